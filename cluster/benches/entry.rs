@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cluster::{
-    Declared, DeclaredMember, Event, Group, GroupEvents, Keys, Levels, Limits, Node, NodeConfig, Startup,
-    Timings,
+    Declared, DeclaredMember, GroupEvent, Group, GroupEvents, Keys, Levels, NodeLimits, Node, NodeConfig, Startup,
+    RaftTimings,
 };
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -130,8 +130,8 @@ fn begin(
         advertise: None,
         detours: Default::default(),
         internal_tls: tls::InternalTls::plain(),
-        timings: Timings::default(),
-        limits: Limits { leaderless_wait: Duration::from_secs(60), ..Limits::default() },
+        timings: RaftTimings::default(),
+        limits: NodeLimits { leaderless_wait: Duration::from_secs(60), ..NodeLimits::default() },
         levels: Levels::default(),
         spread: Default::default(),
         site: String::new(),
@@ -153,15 +153,15 @@ fn begin(
 async fn follow(at: usize, group: Group, mut events: GroupEvents, committed: mpsc::UnboundedSender<usize>) {
     while let Some(event) = events.next().await {
         match event {
-            Event::Committed(entry) => {
+            GroupEvent::Committed(entry) => {
                 for _ in entry.commands.iter().filter(|command| command.origin == group.node()) {
                     // The receiver has gone at the end of the benchmark.
                     let _ = committed.send(at);
                 }
             }
-            Event::Capture(reply) => reply.send(Box::new(std::iter::empty())),
-            Event::Failed { .. } | Event::Lost { .. } => panic!("a command did not reach the log"),
-            Event::Restore { .. } | Event::Leadership { .. } | Event::Split { .. } => {}
+            GroupEvent::Capture(reply) => reply.send(Box::new(std::iter::empty())),
+            GroupEvent::Failed { .. } | GroupEvent::Lost { .. } => panic!("a command did not reach the log"),
+            GroupEvent::Restore { .. } | GroupEvent::Leadership { .. } | GroupEvent::Split { .. } => {}
         }
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use placement::{Directory, Slot, host_port};
+use placement::{Topology, Slot, host_port};
 
 use crate::secrets::Keys;
 
@@ -32,8 +32,8 @@ pub struct NodeConfig {
     pub detours: BTreeMap<String, String>,
     /// TLS of the connections between nodes.
     pub internal_tls: tls::InternalTls,
-    pub timings: Timings,
-    pub limits: Limits,
+    pub timings: RaftTimings,
+    pub limits: NodeLimits,
     pub levels: Levels,
     pub spread: Spread,
 }
@@ -89,7 +89,7 @@ pub struct DeclaredMember {
 
 /// The configuration is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadConfig {
+pub enum BadNodeConfig {
     #[error(
         "no members are configured: list the founders of the cluster; a new node looks for the cluster at their addresses"
     )]
@@ -123,7 +123,7 @@ const MAX_NAME: usize = 255;
 
 impl NodeConfig {
     /// Checks names and addresses.
-    pub fn check(&self) -> Result<(), BadConfig> {
+    pub fn check(&self) -> Result<(), BadNodeConfig> {
         let (mut names, mut addresses) = (BTreeSet::new(), BTreeSet::new());
         let own =
             DeclaredMember { name: self.name.clone(), grpc: self.grpc.clone(), site: self.site.clone() };
@@ -132,39 +132,39 @@ impl NodeConfig {
         let mut sites = BTreeSet::new();
         for DeclaredMember { name, grpc, site } in self.declared.members.iter().chain(joining) {
             if !site.is_empty() && !is_name(site) {
-                return Err(BadConfig::BadSite(site.clone()));
+                return Err(BadNodeConfig::BadSite(site.clone()));
             }
             if *name == self.name && *site != self.site {
-                return Err(BadConfig::OtherSite { own: self.site.clone(), listed: site.clone() });
+                return Err(BadNodeConfig::OtherSite { own: self.site.clone(), listed: site.clone() });
             }
             sites.insert(site.clone());
             if !is_name(name) {
-                return Err(BadConfig::BadName(name.clone()));
+                return Err(BadNodeConfig::BadName(name.clone()));
             }
             if !host_port::is_valid(grpc) {
-                return Err(BadConfig::BadAddress(grpc.clone()));
+                return Err(BadNodeConfig::BadAddress(grpc.clone()));
             }
             if !names.insert(name) {
-                return Err(BadConfig::NameTwice(name.clone()));
+                return Err(BadNodeConfig::NameTwice(name.clone()));
             }
             if !addresses.insert(grpc) {
-                return Err(BadConfig::AddressTwice(grpc.clone()));
+                return Err(BadNodeConfig::AddressTwice(grpc.clone()));
             }
         }
         let others = [Some(&self.sip), Some(&self.grpc), self.advertise.as_ref()];
         if let Some(bad) = others.into_iter().flatten().find(|address| !host_port::is_valid(address)) {
-            return Err(BadConfig::BadAddress(bad.clone()));
+            return Err(BadNodeConfig::BadAddress(bad.clone()));
         }
         if !self.spread.zone.is_empty() && !is_name(&self.spread.zone) {
-            return Err(BadConfig::BadZone(self.spread.zone.clone()));
+            return Err(BadNodeConfig::BadZone(self.spread.zone.clone()));
         }
         if sites.len() > 2 {
-            return Err(BadConfig::Sites(sites));
+            return Err(BadNodeConfig::Sites(sites));
         }
         if names.len() > placement::directory::MAX_MEMBERS {
-            return Err(BadConfig::TooMany(names.len()));
+            return Err(BadNodeConfig::TooMany(names.len()));
         }
-        if self.declared.members.is_empty() { Err(BadConfig::NoMembers) } else { Ok(()) }
+        if self.declared.members.is_empty() { Err(BadNodeConfig::NoMembers) } else { Ok(()) }
     }
 }
 
@@ -175,7 +175,7 @@ impl Declared {
     }
 
     /// Returns whether a new node finds the cluster of this directory.
-    pub fn lists_any_of(&self, directory: &Directory) -> bool {
+    pub fn lists_any_of(&self, directory: &Topology) -> bool {
         directory.members.values().any(|member| self.members.iter().any(|listed| listed.name == member.name))
     }
 
@@ -207,7 +207,7 @@ pub(crate) fn is_name(text: &str) -> bool {
 /// owners may rely on a majority's acknowledgement. It is shorter than `election_min`, so that the other voters are
 /// free to vote when they are asked.
 #[derive(Clone, Debug)]
-pub struct Timings {
+pub struct RaftTimings {
     pub heartbeat: Duration,
     pub lease: Duration,
     pub election_min: Duration,
@@ -225,7 +225,7 @@ pub struct Timings {
     "the timings do not fit: 0 < 2 x heartbeat ({:?}) < lease ({:?}) < election_min ({:?}) < election_max ({:?}) must hold",
     .0.heartbeat, .0.lease, .0.election_min, .0.election_max
 )]
-pub struct BadTimings(Timings);
+pub struct BadTimings(RaftTimings);
 
 /// Limit of a value in the store; see `raft/log_files.rs`.
 pub(crate) const MAX_ENTRY_BYTES: usize = 60 * 1024;
@@ -233,7 +233,7 @@ pub(crate) const MAX_ENTRY_BYTES: usize = 60 * 1024;
 pub(crate) const MAX_UNPACKED_BYTES: usize = 256 * 1024;
 
 #[derive(Clone, Debug)]
-pub struct Limits {
+pub struct NodeLimits {
     /// Commands of this node without an outcome, and commands of all nodes in the leader's queue, per group. At the
     /// limit `Group::propose` returns `QueueFull`.
     pub proposals: usize,
@@ -267,9 +267,9 @@ pub struct Limits {
     pub standby_bytes: usize,
 }
 
-impl Default for Timings {
+impl Default for RaftTimings {
     fn default() -> Self {
-        Timings {
+        RaftTimings {
             heartbeat: Duration::from_millis(100),
             lease: Duration::from_millis(450),
             election_min: Duration::from_millis(500),
@@ -280,9 +280,9 @@ impl Default for Timings {
     }
 }
 
-impl Timings {
+impl RaftTimings {
     pub(crate) fn check(&self) -> Result<(), BadTimings> {
-        let Timings { heartbeat, lease, election_min, election_max, .. } = *self;
+        let RaftTimings { heartbeat, lease, election_min, election_max, .. } = *self;
         // openraft counts in milliseconds.
         let some = heartbeat >= Duration::from_millis(1);
         match some && 2 * heartbeat < lease && lease < election_min && election_min < election_max {
@@ -321,9 +321,9 @@ impl Default for Levels {
     }
 }
 
-impl Default for Limits {
+impl Default for NodeLimits {
     fn default() -> Self {
-        Limits {
+        NodeLimits {
             proposals: 16_384,
             proposal_bytes: 32 * 1024 * 1024,
             entry_commands: 512,
@@ -352,14 +352,14 @@ mod tests {
 
         assert_eq!(check("a", &[("a", "h:1"), ("b", "h:2")]), Ok(()));
         assert_eq!(check("c", &[("a", "h:1")]), Ok(()));
-        assert_eq!(check("c", &[("a", "h:8")]), Err(BadConfig::AddressTwice("h:8".into())));
-        assert_eq!(check("c", &[]), Err(BadConfig::NoMembers));
-        assert_eq!(check("a", &[("a", "h:1"), ("a", "h:2")]), Err(BadConfig::NameTwice("a".into())));
-        assert_eq!(check("a", &[("a", "h:1"), ("b", "h:1")]), Err(BadConfig::AddressTwice("h:1".into())));
-        assert_eq!(check("", &[("", "h:1")]), Err(BadConfig::BadName(String::new())));
+        assert_eq!(check("c", &[("a", "h:8")]), Err(BadNodeConfig::AddressTwice("h:8".into())));
+        assert_eq!(check("c", &[]), Err(BadNodeConfig::NoMembers));
+        assert_eq!(check("a", &[("a", "h:1"), ("a", "h:2")]), Err(BadNodeConfig::NameTwice("a".into())));
+        assert_eq!(check("a", &[("a", "h:1"), ("b", "h:1")]), Err(BadNodeConfig::AddressTwice("h:1".into())));
+        assert_eq!(check("", &[("", "h:1")]), Err(BadNodeConfig::BadName(String::new())));
         for address in ["h", "h:", ":1", "h:0", "h:65536", "http://h:1/", "u@h:1", "h h:1", "1:2 "] {
             let refused = check("a", &[("a", address)]);
-            assert_eq!(refused, Err(BadConfig::BadAddress(address.into())));
+            assert_eq!(refused, Err(BadNodeConfig::BadAddress(address.into())));
         }
         assert_eq!(check("a", &[("a", "[::1]:7")]), Ok(()));
     }
@@ -389,8 +389,8 @@ mod tests {
             data: PathBuf::new(),
             detours: BTreeMap::new(),
             internal_tls: tls::InternalTls::plain(),
-            timings: Timings::default(),
-            limits: Limits::default(),
+            timings: RaftTimings::default(),
+            limits: NodeLimits::default(),
             levels: Levels::default(),
             spread: Default::default(),
             site: String::new(),
@@ -399,13 +399,13 @@ mod tests {
 
     #[test]
     fn a_lease_that_does_not_end_before_an_election_is_refused() {
-        let timings = Timings::default();
+        let timings = RaftTimings::default();
         assert!(timings.check().is_ok());
 
-        let long = Timings { lease: timings.election_min, ..timings.clone() };
-        let short = Timings { lease: 2 * timings.heartbeat, ..timings.clone() };
-        let turned = Timings { election_max: timings.election_min, ..timings.clone() };
-        let still = Timings { heartbeat: Duration::ZERO, ..timings };
+        let long = RaftTimings { lease: timings.election_min, ..timings.clone() };
+        let short = RaftTimings { lease: 2 * timings.heartbeat, ..timings.clone() };
+        let turned = RaftTimings { election_max: timings.election_min, ..timings.clone() };
+        let still = RaftTimings { heartbeat: Duration::ZERO, ..timings };
 
         for timings in [long, short, turned, still] {
             let refused = timings.check().unwrap_err().to_string();

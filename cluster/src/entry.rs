@@ -13,7 +13,7 @@ use proto::v1::{CalendarClock, GroupSplit, LogEntry, LogItem, LogItems, PackedIt
 use crate::clocks::Stamp;
 use crate::config::MAX_UNPACKED_BYTES;
 use crate::directory::wire::{self, BadRecord};
-use crate::events::{Entry, Submitted};
+use crate::events::{CommittedEntry, Submitted};
 
 /// Maximum size of a command in an entry beyond its own bytes, including its share of the stamp.
 pub const ITEM_OVERHEAD: usize = 128;
@@ -66,7 +66,7 @@ fn pack(items: LogItems) -> Content {
 }
 
 /// Returns the commands of an entry, and the split that follows them.
-pub fn decode(term: u64, index: u64, bytes: Bytes) -> Result<(Entry, Option<Split>), BadEntry> {
+pub fn decode(term: u64, index: u64, bytes: Bytes) -> Result<(CommittedEntry, Option<Split>), BadEntry> {
     let unreadable = |reason| BadEntry { index, reason };
     let entry = LogEntry::decode(bytes).map_err(|error| unreadable(error.into()))?;
     let LogItems { mut items } = unpack(entry.content).map_err(unreadable)?;
@@ -75,7 +75,7 @@ pub fn decode(term: u64, index: u64, bytes: Bytes) -> Result<(Entry, Option<Spli
     let splits = splits.collect::<Result<Vec<_>, _>>().map_err(unreadable)?;
     let newest = splits.into_iter().max_by_key(|split| split.child);
     let commands = items.into_iter().map(submitted).collect();
-    Ok((Entry { index, term, stamp: Stamp::new(entry.stamp_ms, entry.calendar), commands }, newest))
+    Ok((CommittedEntry { index, term, stamp: Stamp::new(entry.stamp_ms, entry.calendar), commands }, newest))
 }
 
 fn split(item: LogItem) -> Result<Split, Reason> {

@@ -11,14 +11,14 @@ use crate::clocks::Stamp;
 
 /// The consumer's end of a group. The channel is bounded: if the consumer stops reading, the group stops applying
 /// entries.
-pub struct GroupEvents(mpsc::Receiver<Event>);
+pub struct GroupEvents(mpsc::Receiver<GroupEvent>);
 
 #[derive(Debug)]
-pub enum Event {
+pub enum GroupEvent {
     /// The next entry of the log; it has no commands if it is Raft's own or only records the time. Every node receives every entry once, in
     /// order, from the position of its last `Restore` on. The same ticket may come again, in this entry or a later
     /// one, because a command is proposed again after a leader fails: execute the first and ignore the others.
-    Committed(Entry),
+    Committed(CommittedEntry),
     /// The command was not committed and never will be.
     Failed { ticket: u64 },
     /// The command's outcome is unknown; it may still be committed later.
@@ -30,13 +30,13 @@ pub enum Event {
     /// The next entry, after which some slots belong to a new group. In one step, because the entry can renew the lease: apply it, remove the
     /// state of these slots, and reply with the first state of that group. Refuse later commands for them.
     /// [`Node::next_group`](crate::Node::next_group) then returns the group, unless it is open already.
-    Split { entry: Entry, split: Split, reply: CaptureReply },
+    Split { entry: CommittedEntry, split: Split, reply: CaptureReply },
     /// The leader changed. `mine`: this node leads.
     Leadership { leader: Option<NodeId>, mine: bool },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct CommittedEntry {
     pub index: u64,
     /// The Raft term of the leader that wrote the entry; never below that of an earlier entry.
     pub term: u64,
@@ -62,12 +62,12 @@ pub struct CaptureReply(oneshot::Sender<SnapshotChunks>);
 
 impl GroupEvents {
     /// Returns the next event, or `None` once the group has stopped.
-    pub async fn next(&mut self) -> Option<Event> {
+    pub async fn next(&mut self) -> Option<GroupEvent> {
         self.0.recv().await
     }
 
     /// Returns an event that is already there.
-    pub fn try_next(&mut self) -> Option<Event> {
+    pub fn try_next(&mut self) -> Option<GroupEvent> {
         self.0.try_recv().ok()
     }
 }
@@ -85,7 +85,7 @@ impl fmt::Debug for CaptureReply {
     }
 }
 
-pub(crate) fn channel(capacity: usize) -> (mpsc::Sender<Event>, GroupEvents) {
+pub(crate) fn channel(capacity: usize) -> (mpsc::Sender<GroupEvent>, GroupEvents) {
     let (sender, receiver) = mpsc::channel(capacity.max(1));
     (sender, GroupEvents(receiver))
 }

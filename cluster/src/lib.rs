@@ -45,13 +45,13 @@ mod simulation;
 mod snapshots;
 mod start_error;
 
-pub use backup::contents::RecordFile;
+pub use backup::contents::HistoryFile;
 pub use backup::format::{BackupBegin, BackupDecoder, BackupPart, BadBackup};
 pub use backup::restore::{Founded, Founder, GroupStart, LostGroup, NotRestored, restore, restore_folder};
 pub use backup::take::{BackupInProgress, BackupOrder, Backups};
 pub use clocks::Stamp;
 pub use config::{
-    BadConfig, BadTimings, Declared, DeclaredMember, LEVEL, Levels, Limits, NodeConfig, Spread, Timings,
+    BadNodeConfig, BadTimings, Declared, DeclaredMember, LEVEL, Levels, NodeLimits, NodeConfig, Spread, RaftTimings,
 };
 pub use control::clock_comparison::{ClockReport, Clocks, NotConfirmed};
 pub use control::members::{MemberState, MemberStatus, Members, MembersStatus};
@@ -60,7 +60,7 @@ pub use control::splits::{NotSplit, Splits};
 pub use control::upgrade::{MemberSupport, NotRaised, Upgrade, UpgradeStatus};
 pub use directory::wire::holders;
 pub use disk_space::{DiskSpace, keep_reserve};
-pub use events::{CaptureReply, Entry, Event, GroupEvents, SnapshotChunks, Submitted};
+pub use events::{CaptureReply, CommittedEntry, GroupEvent, GroupEvents, SnapshotChunks, Submitted};
 pub use groups::Group;
 pub use leadership::leader_state::Leading;
 pub use membership::bootstrap::StartRefusal;

@@ -54,7 +54,7 @@ pub fn in_background(name: &str, work: impl FnOnce() + Send + 'static) -> io::Re
 }
 
 /// Returns a channel that connects when it is used.
-pub fn channel(endpoint: &Endpoint, connector: tls::Connector) -> Channel {
+pub fn channel(endpoint: &Endpoint, connector: tls::StreamConnector) -> Channel {
     #[cfg(test)]
     if let Some(machine) = Machine::current() {
         return endpoint.connect_with_connector_lazy(machine.connector());

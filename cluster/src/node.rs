@@ -3,7 +3,7 @@
 //! | file | job |
 //! |---|---|
 //! | `startup` | opens the data folder, finds or founds the cluster, starts the node |
-//! | `service`, `follow` | the gRPC services `Raft` and `Directory` |
+//! | `service`, `follow` | the gRPC services `Raft` and `Topology` |
 //! | `early_appends` | how a far standby keeps up after a split |
 //! | `opener` | starts and removes the groups of splits and moves |
 //! | `supervisor` | ends a node that must not continue |
@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use placement::{Directory, GroupId, NodeId};
+use placement::{Topology, GroupId, NodeId};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tracing::info;
@@ -190,7 +190,7 @@ impl Node {
     }
 
     /// Returns the directory as this node knows it, and its later versions.
-    pub fn directory(&self) -> watch::Receiver<Arc<Directory>> {
+    pub fn directory(&self) -> watch::Receiver<Arc<Topology>> {
         self.local.watch_directory()
     }
 

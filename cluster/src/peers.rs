@@ -57,7 +57,7 @@ impl Peers {
                 Some(known.peer.clone())
             }
             _ => {
-                let credential = Credential { local: self.local.clone(), target: node };
+                let credential = PeerCredential { local: self.local.clone(), target: node };
                 let peer =
                     Peer::new(self.local.dial_address(&address), self.local.connector(), credential).ok()?;
                 open.insert(node, OpenPeer { address, advertised, peer: peer.clone() });
@@ -92,15 +92,15 @@ pub struct Peer {
     log: Channel,
     snapshots: Channel,
     proposals: Channel,
-    credential: Credential,
+    credential: PeerCredential,
 }
 
 impl Peer {
     /// Does not connect yet. Fails if the address is invalid.
     pub fn new(
         address: &str,
-        connector: tls::Connector,
-        credential: Credential,
+        connector: tls::StreamConnector,
+        credential: PeerCredential,
     ) -> Result<Peer, tonic::transport::Error> {
         let endpoint = endpoint(address)?;
         Ok(Peer {
@@ -132,12 +132,12 @@ impl Peer {
 
 /// Adds to every call the proof that this node knows the cluster's secret.
 #[derive(Clone)]
-pub struct Credential {
+pub struct PeerCredential {
     pub local: LocalNode,
     pub target: NodeId,
 }
 
-impl Interceptor for Credential {
+impl Interceptor for PeerCredential {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         if let Some(proof) = self.local.proof_for(self.target) {
             request.metadata_mut().insert_bin(PROOF_KEY, BinaryMetadataValue::from_bytes(&proof));
@@ -146,7 +146,7 @@ impl Interceptor for Credential {
     }
 }
 
-type Client = RaftClient<InterceptedService<Channel, Credential>>;
+type Client = RaftClient<InterceptedService<Channel, PeerCredential>>;
 
 /// Returns the proof in a call's metadata.
 pub fn proof_in(metadata: &MetadataMap) -> Option<bytes::Bytes> {

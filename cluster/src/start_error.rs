@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use placement::GroupId;
 
 use crate::atomic_file::FileError;
-use crate::config::{BadConfig, BadTimings};
+use crate::config::{BadNodeConfig, BadTimings};
 use crate::machine;
 use crate::membership::bootstrap::StartRefusal;
 use crate::membership::data_folder::IdentityError;
@@ -16,7 +16,7 @@ use crate::snapshots::format::SnapshotError;
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error(transparent)]
-    Config(#[from] BadConfig),
+    Config(#[from] BadNodeConfig),
     #[error(transparent)]
     Timings(#[from] BadTimings),
     #[error(transparent)]

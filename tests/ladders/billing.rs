@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use presence_agent::auth::{Authorisation, Decision};
+use presence_agent::auth::{Authorisation, BillingDecision};
 
 use crate::harness::Harness;
 use crate::publish::{OPEN, publish};
@@ -11,7 +11,7 @@ use crate::subscribe::{credentials, subscribe, value, verifies};
 
 const BOB: &str = "bob@lab.test";
 
-fn decided(decision: Decision) -> Authorisation {
+fn decided(decision: BillingDecision) -> Authorisation {
     Authorisation { decision, cache: Duration::from_secs(60), ..Authorisation::allowed() }
 }
 
@@ -31,17 +31,17 @@ fn bob_subscribes(harness: &mut Harness, authorisation: Authorisation) -> String
 fn a_pending_watcher_gets_the_state_when_it_is_approved() {
     let mut harness = Harness::new(false);
     harness.comment("Alice must approve the subscription: it is accepted as pending, without a document");
-    bob_subscribes(&mut harness, decided(Decision::Pending));
+    bob_subscribes(&mut harness, decided(BillingDecision::Pending));
 
     harness.comment("Her publications cause no NOTIFY to the pending watcher");
     let asserted = "Expires: 120\nP-Asserted-Identity: <sip:alice@lab.test>\n";
     harness.phone(&publish(1, 120, "", OPEN).replace("Expires: 120\n", asserted));
-    harness.billing_answers(decided(Decision::Allow));
+    harness.billing_answers(decided(BillingDecision::Allow));
     harness.commit();
 
     harness.comment("She approves, and billing invalidates its decisions for bob");
     harness.billing_invalidates(BOB);
-    harness.billing_answers(decided(Decision::Allow));
+    harness.billing_answers(decided(BillingDecision::Allow));
     harness.commit();
     harness.phone_answers("200 OK");
     harness.compare("approval.ladder");
@@ -55,7 +55,7 @@ fn the_subscription_of_a_blocked_customer_ends_at_once() {
 
     harness.comment("Bob is blocked: the managers ask billing again about his subscription");
     harness.billing_invalidates(BOB);
-    harness.billing_answers(decided(Decision::Deny));
+    harness.billing_answers(decided(BillingDecision::Deny));
     harness.commit();
     harness.phone_answers("200 OK");
 
@@ -76,7 +76,7 @@ fn a_blocked_customer_is_notified_although_the_phone_asked_for_a_pause() {
 
     harness.comment("Bob is blocked: the last NOTIFY is sent at once, because the ended subscription is removed before the pause is over");
     harness.billing_invalidates(BOB);
-    harness.billing_answers(decided(Decision::Deny));
+    harness.billing_answers(decided(BillingDecision::Deny));
     harness.commit();
     harness.phone_answers("200 OK");
     harness.compare("blocked_while_busy.ladder");
@@ -108,14 +108,14 @@ fn an_identity_that_a_trusted_peer_asserts_needs_no_challenge() {
     let anonymous = subscribe(1, 600, "", asserted)
         .replace("From: <sip:bob@lab.test>", "From: \"Anonymous\" <sip:anonymous@anonymous.invalid>");
     harness.phone(&anonymous);
-    harness.billing_answers(decided(Decision::Allow));
+    harness.billing_answers(decided(BillingDecision::Allow));
     harness.commit();
     harness.phone_answers("200 OK");
 
     harness.comment("An account may not publish for another one, unless billing says that it is a PBX");
     let for_alice = "Expires: 120\nP-Asserted-Identity: <sip:bob@lab.test>\n";
     harness.phone(&publish(1, 120, "", OPEN).replace("Expires: 120\n", for_alice));
-    harness.billing_answers(decided(Decision::Allow));
+    harness.billing_answers(decided(BillingDecision::Allow));
     harness.compare("asserted.ladder");
 }
 
@@ -130,11 +130,11 @@ fn without_an_ha1_billing_checks_every_digest() {
     let (_, response) = authorization.split_once("response=\"").expect("credentials have a response");
     let guess = authorization.replace(response, "00000000000000000000000000000000\"\n");
     harness.phone(&subscribe(2, 600, "", &guess));
-    harness.billing_answers(decided(Decision::Deny));
+    harness.billing_answers(decided(BillingDecision::Deny));
 
     harness.comment("The correct digest is another one, so the cached refusal does not apply");
     harness.phone(&subscribe(3, 600, "", &authorization));
-    harness.billing_answers(decided(Decision::Allow));
+    harness.billing_answers(decided(BillingDecision::Allow));
     harness.commit();
     harness.phone_answers("200 OK");
     let local_tag = value(value(&harness.received, "From: ", '\r'), "tag=", ';').to_owned();

@@ -8,14 +8,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use placement::{NodeId, PresentityKey};
 use presence::time::Timestamp;
-use presence_agent::auth::{Authorisation, AuthorisationRequest, Invalidated, Priority, Proof, Subject};
-use presence_agent::config::Settings;
+use presence_agent::auth::{Authorisation, AuthorisationRequest, Invalidated, AuthorisationPriority, Proof, Subject};
+use presence_agent::config::AgentSettings;
 use presence_agent::driver::Shell;
-use presence_agent::{Agent, Config, Leading, LinkId, LogEntry, Now, Output, Silence, Ticket};
+use presence_agent::{Agent, AgentConfig, LeaderView, LinkId, LogEntry, Now, AgentOutput, Silence, Ticket};
 use prost::Message as _;
 use proto::v1;
 use sip::digest::Algorithm;
-use sip::{Instant, Limits, Message};
+use sip::{Instant, MessageLimits, Message};
 
 pub struct Harness {
     managers: Vec<Manager>,
@@ -117,7 +117,7 @@ impl Harness {
         let arrow = format!("phone  -> {}", self.managers[self.at].name);
         write_message(&mut self.ladder, &arrow, &text);
         let message =
-            Message::parse(Bytes::from(text), &Limits::default()).expect("the tests write valid SIP");
+            Message::parse(Bytes::from(text), &MessageLimits::default()).expect("the tests write valid SIP");
         let agent = &mut self.managers[self.at].agent;
         match message.is_request() {
             true => agent.handle_request(LinkId(1), message, self.now),
@@ -204,7 +204,7 @@ impl Harness {
                 lasted: manager.paused_at.map_or(Duration::ZERO, |since| self.now.monotonic - since),
             })
             .collect();
-        let leading = Leading { term: 1, silences: &silences, withdrawn: &[] };
+        let leading = LeaderView { term: 1, silences: &silences, withdrawn: &[] };
         for (at, manager) in
             self.managers.iter_mut().enumerate().filter(|(_, manager)| manager.paused_at.is_none())
         {
@@ -263,7 +263,7 @@ impl Shell for Scribe<'_> {
         ticket: Ticket,
         question: AuthorisationRequest,
         source: String,
-        _: Priority,
+        _: AuthorisationPriority,
     ) -> Option<Authorisation> {
         let (who, Subject { account, method, presentity, .. }) = (self.who, question.subject);
         let proof = match question.proof {
@@ -279,13 +279,13 @@ impl Shell for Scribe<'_> {
         None
     }
 
-    fn perform(&mut self, _: &mut Agent, output: Output) {
+    fn perform(&mut self, _: &mut Agent, output: AgentOutput) {
         match output {
-            Output::Respond { bytes, .. } | Output::Send { bytes, .. } => {
+            AgentOutput::Respond { bytes, .. } | AgentOutput::Send { bytes, .. } => {
                 *self.received = String::from_utf8_lossy(&bytes).into_owned();
                 write_message(self.ladder, &format!("{:<6} -> phone", self.who), self.received);
             }
-            Output::Diverged { .. } | Output::Stop(_) => {
+            AgentOutput::Diverged { .. } | AgentOutput::Stop(_) => {
                 panic!("unexpected output of {}: {output:?}", self.who)
             }
             _ => {}
@@ -298,19 +298,19 @@ fn write_message(ladder: &mut String, arrow: &str, text: &str) {
     let _ = writeln!(ladder, "{arrow}\n{}\n", lines.trim_end());
 }
 
-fn config(node: NodeId, open: bool) -> Config {
-    Config {
+fn config(node: NodeId, open: bool) -> AgentConfig {
+    AgentConfig {
         node,
         rank: node,
         open,
-        settings: Settings {
+        settings: AgentSettings {
             feature_code: "*48".into(),
             trust_asserted_identity: true,
             algorithms: vec![Algorithm::Md5, Algorithm::Sha256],
-            ..Settings::for_tests()
+            ..AgentSettings::for_tests()
         },
         sent_by: format!("127.0.0.1:710{node}"),
-        ..Config::for_tests("the secret of the ladders")
+        ..AgentConfig::for_tests("the secret of the ladders")
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use presence_agent::auth::{Authorisation, Decision};
+use presence_agent::auth::{Authorisation, BillingDecision};
 
 use crate::harness::{Harness, PHONE};
 
@@ -58,7 +58,7 @@ pub fn credentials(nonce: &str) -> (String, String) {
 /// An HA1 for the agent to verify the digest, valid for a minute.
 pub fn verifies(ha1: &str) -> Authorisation {
     let cache = Duration::from_secs(60);
-    Authorisation { decision: Decision::Verify, ha1_md5: ha1.into(), cache, ..Authorisation::allowed() }
+    Authorisation { decision: BillingDecision::Verify, ha1_md5: ha1.into(), cache, ..Authorisation::allowed() }
 }
 
 #[test]

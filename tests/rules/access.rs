@@ -11,9 +11,9 @@ use presence::position::Position;
 use presence::repeat::RepeatKey;
 use presence::status::Status;
 use presence::time::Timestamp;
-use presence_agent::Config;
+use presence_agent::AgentConfig;
 use presence_agent::api::{ApiReply, ApiRequest, Cause, SetDocument, SetSource, SourceState, Write};
-use presence_agent::auth::{Decision as Billing, Invalidated};
+use presence_agent::auth::{BillingDecision as Billing, Invalidated};
 use presence_agent::driver::Input;
 use presence_agent::shard::{Capability, CommandRefusal, WatcherStatus};
 use sip::digest::Algorithm;
@@ -212,7 +212,7 @@ fn a_subscription_to_a_number_ends_when_the_number_gets_another_owner() {
 
 #[test]
 fn a_subscription_from_level_2_follows_its_number_after_a_refresh() {
-    let mut server = Server::with(Config { level: 2, ..config(false) });
+    let mut server = Server::with(AgentConfig { level: 2, ..config(false) });
     let owners = with_numbers(&mut server, &[("201", "alice")]);
     let sent = logged_in(&mut server, PHONE, "bob", &watch("bob", "201", 1, "", PRESENCE));
     let tag = to_tag(&sent[0]);
@@ -485,7 +485,7 @@ fn the_tenants_of_billing_separate_in_a_new_cluster_and_in_an_older_one_on_reque
     for (founded_at, setting, expected) in
         [(3, None, rejected), (3, Some(false), active), (2, None, active), (2, Some(true), rejected)]
     {
-        let mut config = Config { level: founded_at, ..config(false) };
+        let mut config = AgentConfig { level: founded_at, ..config(false) };
         config.settings.separate_tenants = setting;
         let mut server = Server::with(config);
         server.raise_level(3);
@@ -615,7 +615,7 @@ fn a_repeated_write_does_not_undo_a_later_one() {
 #[test]
 fn a_domain_that_rings_through_needs_level_3() {
     let rules = r#"{"ring_through":["@partner.test"]}"#;
-    let mut server = Server::with(Config { level: 2, ..config(false) });
+    let mut server = Server::with(AgentConfig { level: 2, ..config(false) });
 
     server.store("alice@lab.test", "call-rules", rules);
     assert_eq!(server.reply.take(), Some(ApiReply::NeedsLevel(Capability::CallerDomains.level())));
@@ -628,7 +628,7 @@ fn a_domain_that_rings_through_needs_level_3() {
 #[test]
 fn a_document_larger_than_a_command_is_stored_whole_and_below_level_3_refused_with_its_cause() {
     let list: Vec<_> = (0..2_000).map(|n| format!("{n:0>90}@lab.test")).collect();
-    let mut server = Server::with(Config { level: 2, ..config(false) });
+    let mut server = Server::with(AgentConfig { level: 2, ..config(false) });
 
     server.store("team@lab.test", "list", &list.join(" "));
     assert_eq!(server.reply.take(), Some(ApiReply::NeedsLevel(Capability::DocumentParts.level())));

@@ -1,6 +1,6 @@
 //! Calls: the decision, the one status, and the keys of phones.
 
-use presence_agent::Config;
+use presence_agent::AgentConfig;
 use sip::control::{Offer, Onward};
 use sip::digest::Algorithm;
 use sip::{Message, Method, Name};
@@ -44,7 +44,7 @@ fn a_call_without_a_pbx_goes_to_the_last_phone_if_the_caller_may_watch() {
 
 #[test]
 fn an_upgraded_cluster_connects_no_calls_by_itself() {
-    let mut server = Server::with(Config { level: 2, ..config(false) });
+    let mut server = Server::with(AgentConfig { level: 2, ..config(false) });
     server.raise_level(3);
     server.offer = Some(Offer::PhoneIfStrict);
 
@@ -115,7 +115,7 @@ fn keys_and_programs_change_the_same_rules() {
 
 #[test]
 fn at_level_2_keys_and_programs_end_the_forwards_of_each_other() {
-    let mut server = Server::with(Config { level: 2, ..config(true) });
+    let mut server = Server::with(AgentConfig { level: 2, ..config(true) });
     let mut keys = Keys::subscribe(&mut server);
 
     assert_eq!(keys.press(&mut server, Some("202")).as_deref(), Some("202"));

@@ -1,6 +1,6 @@
 //! The limits per account and per source address.
 
-use presence_agent::Config;
+use presence_agent::AgentConfig;
 use presence_agent::config::AgentLimits;
 use sip::digest::Algorithm;
 use sip::{Message, Rate};
@@ -79,7 +79,7 @@ fn a_document_that_is_nested_too_deep_is_refused_with_the_reason() {
 }
 
 fn with(limits: AgentLimits) -> Server {
-    Server::with(Config { limits, ..config(false) })
+    Server::with(AgentConfig { limits, ..config(false) })
 }
 
 fn challenge(server: &mut Server) -> String {

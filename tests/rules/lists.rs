@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use placement::{ClusterId, Directory, GroupId, NodeId, PresentityKey, SlotTable};
-use presence::format::resource_lists::{self, Entry, OwnList};
-use presence_agent::Config;
+use placement::{ClusterId, Topology, GroupId, NodeId, PresentityKey, SlotTable};
+use presence::format::resource_lists::{self, ResourceEntry, OwnList};
+use presence_agent::AgentConfig;
 use presence_agent::api::{ApiReply, ApiRequest};
-use presence_agent::auth::Decision;
+use presence_agent::auth::BillingDecision;
 use presence_agent::driver::Input;
 use router::{Router, RouterLimits, RouterWakeup};
 use sip::{Instant, Message, Name};
@@ -39,7 +39,7 @@ fn an_entry_that_billing_does_not_answer_has_no_state_and_is_asked_again() {
     let mut server = team(Server::with_digest(), 2);
     server.billing = Box::new(|subject, answer| {
         if subject.presentity == "u1@lab.test" {
-            answer.decision = Decision::Unavailable;
+            answer.decision = BillingDecision::Unavailable;
         }
     });
 
@@ -61,7 +61,7 @@ fn a_refresh_sends_the_state_once_and_applies_billing_again() {
     let (_, refreshed) = server.exchange(&watch("eve", "team", 100, &tag, LIST));
     server.billing = Box::new(|subject, answer| {
         if subject.presentity == "u1@lab.test" {
-            answer.decision = Decision::Deny;
+            answer.decision = BillingDecision::Deny;
         }
     });
     let (_, denied) = server.exchange(&watch("eve", "team", 101, &tag, LIST));
@@ -76,7 +76,7 @@ fn the_next_owner_sends_a_full_state_without_billing_and_with_a_higher_version()
     let (_, first) = subscribe(&mut server, "eve", "team");
     server.unanswered = Some(Vec::new());
 
-    let sent = server.restart(Config { incarnation: 2, ..config(false) });
+    let sent = server.restart(AgentConfig { incarnation: 2, ..config(false) });
 
     assert_eq!(states(&sent), ["active"; 2]);
     assert!(body(&sent[0]).contains("fullState=\"true\""));
@@ -263,7 +263,7 @@ fn an_entry_is_a_watcher_with_its_own_state_for_every_reader() {
     let mut server = Server::with_digest();
     server.billing = Box::new(|subject, answer| {
         if (&*subject.account, &*subject.presentity) == ("eve@lab.test", "100@lab.test") {
-            answer.decision = Decision::Pending;
+            answer.decision = BillingDecision::Pending;
         }
     });
     server.store("team@lab.test", "list", "100@lab.test bob@lab.test");
@@ -348,7 +348,7 @@ fn lists_work_across_groups() {
 
 #[test]
 fn at_level_2_a_list_works_and_its_watchers_are_known_by_the_rules() {
-    let mut server = team(Server::with(Config { level: 2, ..config(true) }), 2);
+    let mut server = team(Server::with(AgentConfig { level: 2, ..config(true) }), 2);
     let list = resource_lists::write(&[named("sip:u0@lab.test;user=phone", "U")]);
 
     let (_, stored) = server.exchange(&watch("bob", "team", 1, "", LIST));
@@ -367,13 +367,13 @@ struct Groups(Vec<Server>, Router);
 impl Groups {
     fn new(count: u32) -> Groups {
         let server = |group| {
-            Server::with(Config {
+            Server::with(AgentConfig {
                 group: GroupId(group),
                 initial_slots: SlotTable::round_robin(count),
                 ..config(true)
             })
         };
-        let topology = Directory::initial(ClusterId(1), SlotTable::round_robin(count), [].into());
+        let topology = Topology::initial(ClusterId(1), SlotTable::round_robin(count), [].into());
         let mut router = Router::new(NodeId(1), topology.into(), RouterLimits::default(), Instant(0));
         assert!((1..=count).all(|group| router.add_agent(GroupId(group), Instant(0))));
         let mut groups = Groups((1..=count).map(server).collect(), router);
@@ -479,6 +479,6 @@ fn key(user: &str) -> PresentityKey {
     PresentityKey::restored(&format!("{user}@lab.test"))
 }
 
-fn named(uri: &str, name: &str) -> Entry {
-    Entry { uri: uri.into(), name: name.into() }
+fn named(uri: &str, name: &str) -> ResourceEntry {
+    ResourceEntry { uri: uri.into(), name: name.into() }
 }

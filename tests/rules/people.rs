@@ -3,7 +3,7 @@
 use facts::Fact;
 use people::Editor;
 use placement::PresentityKey;
-use presence_agent::Config;
+use presence_agent::AgentConfig;
 use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, ChangeRoster, Write};
 use presence_agent::driver::Input;
 use proto::v1::roster_change::Kind;
@@ -18,7 +18,7 @@ const LIST: &str = "Event: presence\nExpires: 600\nSupported: eventlist\n";
 
 #[test]
 fn the_directory_has_the_accounts_and_their_further_addresses() {
-    let mut server = Server::with(Config { has_accounts: true, ..config(false) });
+    let mut server = Server::with(AgentConfig { has_accounts: true, ..config(false) });
     let number = Some(Addresses { addresses: vec!["101".into()] });
     set(&mut server, PersonFields { addresses: number, ..person("anna", "Anna", "") });
     set(&mut server, person("bob", "Bob", ""));
@@ -37,7 +37,7 @@ fn the_directory_has_the_accounts_and_their_further_addresses() {
 
 #[test]
 fn a_blocked_account_loses_its_subscriptions() {
-    let mut server = Server::with(Config { has_accounts: true, ..config(false) });
+    let mut server = Server::with(AgentConfig { has_accounts: true, ..config(false) });
     set(&mut server, person("bob", "Bob", ""));
     let sent = logged_in(&mut server, PHONE, "bob", &watch("bob", "anna", 1, "", PRESENCE));
     server.accept(sent);
@@ -52,7 +52,7 @@ fn a_new_or_removed_password_ends_the_subscriptions_of_the_account() {
     for (password, watched, headers) in
         [("another", "anna", PRESENCE), ("", "anna", PRESENCE), ("another", "everybody", LIST)]
     {
-        let mut server = Server::with(Config { has_accounts: true, ..config(false) });
+        let mut server = Server::with(AgentConfig { has_accounts: true, ..config(false) });
         let bob = person("bob", "Bob", "");
         set(&mut server, bob.clone());
         let sent = logged_in(&mut server, PHONE, "bob", &watch("bob", watched, 1, "", headers));
@@ -204,7 +204,7 @@ fn the_directory_is_in_a_snapshot() {
     set(&mut server, person("anna", "Anna", "Sales"));
 
     server.roster = Default::default();
-    server.restart(Config { incarnation: 2, ..config(true) });
+    server.restart(AgentConfig { incarnation: 2, ..config(true) });
 
     assert_eq!(server.roster.served.roster.name_of("anna@lab.test").as_deref(), Some("Anna"));
 }

@@ -1,7 +1,7 @@
 //! Who may see what (RFC 5025), who watches (RFC 3857), stored lists (RFC 4662), and less traffic (RFC 5839, 6446, 5263).
 
 use presence::policy::Ruleset;
-use presence_agent::{Config, Tenant, Tenants};
+use presence_agent::{AgentConfig, Tenant, Tenants};
 use sip::digest::Algorithm;
 use sip::{Message, Method, Name};
 
@@ -346,7 +346,7 @@ fn a_list_shows_what_only_its_owner_may_watch_to_the_owner_alone() {
 #[test]
 fn an_inner_list_of_another_tenant_does_not_show_its_entries() {
     let tenant = Tenant { name: "acme".into(), domains: vec!["acme.test".into()], ..Tenant::default() };
-    let mut server = Server::with(Config { configured_tenants: Tenants::new(vec![tenant]), ..config(true) });
+    let mut server = Server::with(AgentConfig { configured_tenants: Tenants::new(vec![tenant]), ..config(true) });
     server.store("board@acme.test", "list", "chief@acme.test");
     server.store("eve@lab.test", "own-lists", "mine@lab.test board@acme.test");
 

@@ -287,7 +287,7 @@ fn an_answer_without_a_transaction_is_dropped() {
     let mut server = Server::open();
     let (_, notify) = server.subscribed(&subscribe(1, "", PRESENCE));
     let invented = text(&notify).replace("z9hG4bK", "z9hG4bKinvented");
-    let invented = Message::parse(invented.into(), &sip::Limits::default()).unwrap();
+    let invented = Message::parse(invented.into(), &sip::MessageLimits::default()).unwrap();
 
     assert!(server.receive_response(&udp(PHONE), &invented, 481).is_empty());
     assert_eq!(server.subscriptions(), 1);

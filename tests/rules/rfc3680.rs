@@ -1,6 +1,6 @@
 //! The event package `reg` (RFC 3680), and registrations with push parameters (RFC 8599).
 
-use presence_agent::Config;
+use presence_agent::AgentConfig;
 use sip::Name;
 
 use crate::lamps::signed;
@@ -45,7 +45,7 @@ fn only_the_user_fetches_the_contacts_and_gets_the_present_ones() {
 
 #[test]
 fn contacts_are_not_published_and_not_watched_below_level_3() {
-    let mut server = Server::with(Config { level: 2, ..config(true) });
+    let mut server = Server::with(AgentConfig { level: 2, ..config(true) });
 
     assert_eq!(statuses(&server.receive(&udp(PHONE), &watch("alice", "alice", 1, "", REG))), [489]);
     assert_eq!(statuses(&Server::open().receive(&udp(PHONE), &publish(1, REG, "<x/>"))), [489]);

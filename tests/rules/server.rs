@@ -11,17 +11,17 @@ use placement::PresentityKey;
 use presence::position::Position;
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, RosterState, SetDocument, Write};
-use presence_agent::auth::{Authorisation, AuthorisationRequest, Decision, Priority, Subject};
-use presence_agent::config::Settings;
+use presence_agent::auth::{Authorisation, AuthorisationRequest, BillingDecision, AuthorisationPriority, Subject};
+use presence_agent::config::AgentSettings;
 use presence_agent::driver::{Input, Shell};
 use presence_agent::exchange::ToRouter;
-use presence_agent::{Agent, Config, Leading, LinkId, LogEntry, Now, Output, Ticket};
+use presence_agent::{Agent, AgentConfig, LeaderView, LinkId, LogEntry, Now, AgentOutput, Ticket};
 use proxy::deliver::Deliverer;
 use proxy::forward::{self, Forwarder};
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use sip::control::Offer;
 use sip::digest::{self, Algorithm};
-use sip::{Edit, Instant, Limits, Message, Method, OwnRequests, ResponseWriter, Secret, Transport};
+use sip::{Edit, Instant, MessageLimits, Message, Method, OwnRequests, ResponseWriter, Secret, Transport};
 
 use crate::phone::{PHONE, to_tag};
 
@@ -87,13 +87,13 @@ impl Server {
         Server::with(config(false))
     }
 
-    pub fn with_settings(open: bool, change: impl FnOnce(&mut Settings)) -> Server {
+    pub fn with_settings(open: bool, change: impl FnOnce(&mut AgentSettings)) -> Server {
         let mut config = config(open);
         change(&mut config.settings);
         Server::with(config)
     }
 
-    pub fn with(config: Config) -> Server {
+    pub fn with(config: AgentConfig) -> Server {
         let secret = Secret::new(SECRET);
         let now =
             Now { monotonic: Instant(0), log: Timestamp(1_000_000), unix: 1_000, lease: Instant(u64::MAX) };
@@ -224,7 +224,7 @@ impl Server {
 
     pub fn advance(&mut self, millis: u64) -> Vec<Message> {
         self.pass(millis);
-        let leading = Leading { term: self.lab.term, silences: &[], withdrawn: &[] };
+        let leading = LeaderView { term: self.lab.term, silences: &[], withdrawn: &[] };
         self.agent.handle_timeout(self.lab.now, Some(leading));
         self.take_sent()
     }
@@ -233,7 +233,7 @@ impl Server {
     pub fn lose_majority(&mut self, millis: u64) {
         let without_lease = |now| Now { lease: Instant(0), ..now };
         // A leader stays one without its followers.
-        let leading = Leading { term: self.lab.term, silences: &[], withdrawn: &[] };
+        let leading = LeaderView { term: self.lab.term, silences: &[], withdrawn: &[] };
         self.agent.handle_timeout(without_lease(self.lab.now), Some(leading));
         self.pass(millis);
         self.agent.handle_timeout(without_lease(self.lab.now), Some(leading));
@@ -283,7 +283,7 @@ impl Server {
     }
 
     /// Starts the manager again, with the state that it has recorded.
-    pub fn restart(&mut self, config: Config) -> Vec<Message> {
+    pub fn restart(&mut self, config: AgentConfig) -> Vec<Message> {
         let snapshot = self.agent.snapshot();
         self.agent = Agent::new(config, self.lab.now);
         self.agent.restore(snapshot.chunks().collect(), self.lab.index, self.lab.now);
@@ -337,7 +337,7 @@ impl Server {
         {
             Ok(forwarded) => self.agent.handle_request(LinkId(1), parse(forwarded.bytes), self.lab.now),
             Err(refusal) => {
-                let noted = forward::with_source(&message, flow.remote, &Limits::default()).unwrap();
+                let noted = forward::with_source(&message, flow.remote, &MessageLimits::default()).unwrap();
                 let answer = refusal.response(&noted);
                 self.lab.sent.extend(answer.map(|answer| (*flow, parse(answer))));
             }
@@ -394,7 +394,7 @@ impl Shell for Lab {
         ticket: Ticket,
         question: AuthorisationRequest,
         _: String,
-        _: Priority,
+        _: AuthorisationPriority,
     ) -> Option<Authorisation> {
         match &mut self.unanswered {
             _ if self.is_billing_silent => {}
@@ -406,9 +406,9 @@ impl Shell for Lab {
         None
     }
 
-    fn perform(&mut self, agent: &mut Agent, output: Output) {
+    fn perform(&mut self, agent: &mut Agent, output: AgentOutput) {
         match output {
-            Output::Respond { bytes, .. } => {
+            AgentOutput::Respond { bytes, .. } => {
                 let answer = parse(bytes);
                 if answer.vias().count() == 1 {
                     return self.sent.push((udp(INNER), answer));
@@ -417,7 +417,7 @@ impl Shell for Lab {
                     .expect("an answer has the Via of the phone");
                 self.sent.push((path.to, parse(forward::response_for_phone(&answer, &self.local_addresses))));
             }
-            Output::Send { bytes, .. } => {
+            AgentOutput::Send { bytes, .. } => {
                 let request = parse(bytes);
                 match self.deliverer.request(&request, None, &self.local_addresses) {
                     Ok(delivery) => self.sent.push((delivery.to, parse(delivery.bytes))),
@@ -427,11 +427,11 @@ impl Shell for Lab {
                     }
                 }
             }
-            Output::Reply { reply, .. } => self.reply = Some(reply),
-            Output::Roster(roster) => self.roster = *roster,
-            Output::Unreadable(_, fact) => drop(self.unreadable.insert(fact)),
-            Output::LoginRefused(_) => self.refused_logins += 1,
-            Output::Diverged { .. } | Output::Stop(_) => {
+            AgentOutput::Reply { reply, .. } => self.reply = Some(reply),
+            AgentOutput::Roster(roster) => self.roster = *roster,
+            AgentOutput::Unreadable(_, fact) => drop(self.unreadable.insert(fact)),
+            AgentOutput::LoginRefused(_) => self.refused_logins += 1,
+            AgentOutput::Diverged { .. } | AgentOutput::Stop(_) => {
                 panic!("{output:?}")
             }
             _ => {}
@@ -447,7 +447,7 @@ impl Lab {
     fn authorisation(&self, question: &AuthorisationRequest) -> Authorisation {
         let user = question.subject.account.split('@').next().unwrap_or_default();
         let ha1 = |algorithm| digest::ha1(algorithm, user, &question.realm, &format!("{user}pw"));
-        let decision = if self.approval_pending { Decision::Pending } else { Decision::Verify };
+        let decision = if self.approval_pending { BillingDecision::Pending } else { BillingDecision::Verify };
         // 100 is another address of alice, and her login; erin publishes for her.
         let main =
             |address: &str| address.starts_with("100@").then(|| PresentityKey::restored("alice@lab.test"));
@@ -481,9 +481,9 @@ impl DerefMut for Server {
     }
 }
 
-pub fn config(open: bool) -> Config {
-    let settings = Settings { algorithms: vec![Algorithm::Sha256, Algorithm::Md5], ..Settings::for_tests() };
-    Config { open, settings, ..Config::for_tests(SECRET) }
+pub fn config(open: bool) -> AgentConfig {
+    let settings = AgentSettings { algorithms: vec![Algorithm::Sha256, Algorithm::Md5], ..AgentSettings::for_tests() };
+    AgentConfig { open, settings, ..AgentConfig::for_tests(SECRET) }
 }
 
 pub fn udp(remote: &str) -> Flow {
@@ -507,7 +507,7 @@ fn address(text: &str) -> SocketAddr {
 }
 
 fn parse(bytes: Bytes) -> Message {
-    Message::parse(bytes, &Limits::default()).expect("the tests and the server write valid SIP")
+    Message::parse(bytes, &MessageLimits::default()).expect("the tests and the server write valid SIP")
 }
 
 /// Converts line ends of the header to CRLF and fills in `Content-Length: ?`. The body follows the first empty line.

@@ -1,7 +1,7 @@
 //! What subscriptions and fetches negotiate: versions, conditions (RFC 5839), rates (RFC 6446), partial documents (RFC 5263),
 //! single calls (RFC 4235), and watchers that wait (RFC 3857).
 
-use presence_agent::Config;
+use presence_agent::AgentConfig;
 use sip::{Name, ResponseWriter};
 
 use crate::phone::{PHONE, PRESENCE, body, call, header, note, statuses, version, watch};
@@ -43,7 +43,7 @@ fn versions_begin_at_0_rise_by_one_and_jump_above_every_earlier_cseq_after_a_tak
     let approved = server.store("alice@lab.test", "pres-rules", "");
     let mut notifies = server.accept(approved);
     notifies.extend(server.exchange(&call("alice", 1, "c", "early")).1);
-    let restarted = server.restart(Config { incarnation: 2, ..config(true) });
+    let restarted = server.restart(AgentConfig { incarnation: 2, ..config(true) });
     server.accept(restarted);
     let last = server.exchange(&call("alice", 2, "c", "confirmed")).1.remove(0);
 
@@ -93,7 +93,7 @@ fn the_wildcard_silences_a_subscription_until_its_next_request_also_at_another_o
     let dormant = server
         .receive(&udp(PHONE), &watch("bob", "alice", 2, &tag, &format!("{PRESENCE}Suppress-If-Match: *\n")));
     let mut hidden = server.exchange(&note("alice", 1, "first")).1;
-    let restarted = server.restart(Config { incarnation: 2, ..config(true) });
+    let restarted = server.restart(AgentConfig { incarnation: 2, ..config(true) });
     assert!(server.accept(restarted).iter().all(|notify| notify.body().is_empty()));
     hidden.extend(server.exchange(&note("alice", 2, "second")).1);
     let (_, awake) = server.exchange(&watch("bob", "alice", 3, &tag, PRESENCE));

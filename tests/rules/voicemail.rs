@@ -1,6 +1,6 @@
 //! The voicemail lamp as PBXs and phones use it beyond RFC 3842.
 
-use presence_agent::auth::{Decision, Invalidated};
+use presence_agent::auth::{BillingDecision, Invalidated};
 use presence_agent::config::SharedMailbox;
 use presence_agent::driver::Input;
 use sip::{Message, Name};
@@ -57,7 +57,7 @@ fn a_shared_mailbox_is_for_its_listed_users_while_they_are_listed() {
             ("alice@lab.test", _) => {
                 answer.addresses = vec![placement::PresentityKey::restored("100@lab.test")]
             }
-            ("bob@lab.test", "SUBSCRIBE") => answer.decision = Decision::Pending,
+            ("bob@lab.test", "SUBSCRIBE") => answer.decision = BillingDecision::Pending,
             _ => {}
         }
     });
@@ -77,7 +77,7 @@ fn a_shared_mailbox_is_for_its_listed_users_while_they_are_listed() {
     let sent = signed(&mut server, SERVER, "pbx", &report("600", 1, 3));
     assert_eq!(counts(&server.accept(sent)), ["3/0", "3/0"]);
 
-    let sent = server.restart(presence_agent::Config { incarnation: 2, ..config(false) });
+    let sent = server.restart(presence_agent::AgentConfig { incarnation: 2, ..config(false) });
     let ended = server.accept(sent);
     assert_eq!(
         ended.iter().filter(|one| header(one, Name::SubscriptionState).contains("rejected")).count(),
@@ -140,7 +140,7 @@ fn the_phones_of_a_blocked_account_get_no_counts() {
 
     server.billing = Box::new(|subject, answer| {
         if subject.account == "alice@lab.test" {
-            answer.decision = Decision::Deny
+            answer.decision = BillingDecision::Deny
         }
     });
     server.handle(Input::Invalidated(Invalidated::Accounts(vec![placement::PresentityKey::restored(

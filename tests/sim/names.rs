@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use bytes::Bytes;
 use placement::{ClusterId, GroupId, NodeId, PresentityKey, rendezvous};
-use sip::{Limits, Message, Name, Secret};
+use sip::{MessageLimits, Message, Name, Secret};
 
 pub const DOMAIN: &str = "lab.test";
 pub const SECRET: &str = "the secret of the simulation";
@@ -147,7 +147,7 @@ pub fn group_number(group: GroupId) -> usize {
 }
 
 pub fn parse(bytes: Bytes) -> Message {
-    Message::parse(bytes, &Limits::default()).expect("every host sends valid SIP")
+    Message::parse(bytes, &MessageLimits::default()).expect("every host sends valid SIP")
 }
 
 /// Returns what names a message in a trace.

@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
-use placement::{Directory, GroupId};
+use placement::{Topology, GroupId};
 use proto::v1::{BackupEntry, BackupFilePiece, BackupGroup};
 
 use super::format::BackupPart;
@@ -16,12 +16,12 @@ use crate::snapshots::format::{Snapshot, SnapshotReader};
 const PIECE: u64 = 256 * 1024;
 
 pub struct Contents {
-    pub record: Vec<RecordFile>,
+    pub record: Vec<HistoryFile>,
     pub groups: Vec<GroupContents>,
 }
 
 /// A file of the record of changes. Its first `bytes` do not change while it is open.
-pub struct RecordFile {
+pub struct HistoryFile {
     pub name: String,
     pub file: File,
     pub bytes: u64,
@@ -39,7 +39,7 @@ type Parts = Box<dyn Iterator<Item = io::Result<BackupPart>> + Send>;
 
 impl Contents {
     /// Returns a group whose slots are missing: the snapshot of its parent is from after the split, and the group itself is not there.
-    pub fn missing_child(&self, directory: &Directory) -> Option<GroupId> {
+    pub fn missing_child(&self, directory: &Topology) -> Option<GroupId> {
         let split_off = self.groups.iter().flat_map(|group| {
             let last = group.snapshot.as_ref().map_or(0, |snapshot| snapshot.header.last_child);
             let earlier =
@@ -66,7 +66,7 @@ impl GroupContents {
         self.entries.last().map_or(of_snapshot, |entry| crate::entry::stamp(&entry.data)).calendar_time()
     }
 
-    fn parts(self, record: Vec<RecordFile>) -> impl Iterator<Item = io::Result<BackupPart>> + Send {
+    fn parts(self, record: Vec<HistoryFile>) -> impl Iterator<Item = io::Result<BackupPart>> + Send {
         let header = self.snapshot.as_ref().map(|snapshot| snapshot.header.clone()).unwrap_or_default();
         let group = BackupGroup {
             group: self.id.0,
@@ -77,13 +77,13 @@ impl GroupContents {
             file_pieces: record.iter().map(|file| file.bytes.div_ceil(PIECE)).sum(),
         };
         std::iter::once(Ok(BackupPart::Group(group)))
-            .chain(record.into_iter().flat_map(RecordFile::parts))
+            .chain(record.into_iter().flat_map(HistoryFile::parts))
             .chain(self.snapshot.into_iter().flat_map(move |snapshot| chunks(self.id, snapshot)))
             .chain(self.entries.into_iter().map(|entry| Ok(BackupPart::Entry(entry))))
     }
 }
 
-impl RecordFile {
+impl HistoryFile {
     fn parts(self) -> impl Iterator<Item = io::Result<BackupPart>> {
         (0..self.bytes).step_by(PIECE as usize).map(move |at| {
             let mut data = vec![0; PIECE.min(self.bytes - at) as usize];

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use bytes::{Buf, Bytes, BytesMut};
-use placement::{Directory, GroupId};
+use placement::{Topology, GroupId};
 use prost::Message;
 use proto::v1::{self, BackupEnd, BackupEntry, BackupFilePiece, BackupGroup, backup_part::Kind};
 
@@ -31,7 +31,7 @@ const EMPTY_CHUNK: Bytes = Bytes::from_static(&[0x0a, 0]);
 /// The first part of a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BackupBegin {
-    pub directory: Directory,
+    pub directory: Topology,
     /// By the clock of the manager that wrote it, in milliseconds since the Unix epoch.
     pub taken_at: u64,
     /// The release of that manager.

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use placement::directory::Member;
-use placement::{ClusterId, Directory, GroupId, NodeId, Slot, Split};
+use placement::{ClusterId, Topology, GroupId, NodeId, Slot, Split};
 use proto::v1::{BackupFilePiece, BackupGroup, LogId, Members, SnapshotHeader, StoredMembers, VoterSet};
 
 use super::format::{BackupBegin, BackupDecoder, BackupPart, BadBackup};
@@ -23,7 +23,7 @@ use crate::config::{LEVEL, is_name};
 use crate::directory::copy;
 use crate::disk_space::release_reserve;
 use crate::entry;
-use crate::events::{Entry, SnapshotChunks};
+use crate::events::{CommittedEntry, SnapshotChunks};
 use crate::membership::data_folder::{self, Identity, RECORD, STAGING};
 use crate::membership::succession;
 use crate::snapshots::format::{self, SnapshotError};
@@ -55,7 +55,7 @@ pub struct LostGroup {
     /// Of the snapshot; empty if the group had none.
     pub chunks: Vec<Bytes>,
     /// The log after the snapshot, with the splits whose groups are restored too.
-    pub entries: Vec<(Entry, Option<Split>)>,
+    pub entries: Vec<(CommittedEntry, Option<Split>)>,
     /// The slots that splits have moved, with their groups. The snapshot may be from before a split, and then has their state.
     pub moved: Vec<(Slot, GroupId)>,
 }
@@ -269,7 +269,7 @@ fn write_folder<E: Display>(
     let moments = moments.after_restores(restores);
     let (id, cluster) = (data_folder::fresh_id(), succession::successor_id(latest));
     let unfinished = Unfinished::begin(data)?;
-    let mut record = RecordFolder { path: data.join(RECORD), last: None };
+    let mut record = HistoryFolder { path: data.join(RECORD), last: None };
     let mut group: Option<ReadGroup> = None;
     for part in parts {
         let part = part?;
@@ -317,9 +317,9 @@ fn write_folder<E: Display>(
 
 /// Returns the directory with the founder only, which adds its address when it starts. Its level is the highest one:
 /// there is no member of an older release, and below level 2 no member could join.
-fn initial(cluster: ClusterId, id: NodeId, name: &str, lost: &Directory) -> Directory {
+fn initial(cluster: ClusterId, id: NodeId, name: &str, lost: &Topology) -> Topology {
     let founder = Member { name: name.to_owned(), level: LEVEL, ..Member::default() };
-    Directory::initial(cluster, lost.slots.clone(), [(id, founder)].into())
+    Topology::initial(cluster, lost.slots.clone(), [(id, founder)].into())
 }
 
 /// Reads the parts of a backup file.
@@ -354,7 +354,7 @@ struct ReadGroup {
 }
 
 impl ReadGroup {
-    fn begin(group: &BackupGroup, directory: &Directory) -> ReadGroup {
+    fn begin(group: &BackupGroup, directory: &Topology) -> ReadGroup {
         let lost = LostGroup {
             id: GroupId(group.group),
             index: group.index,
@@ -393,13 +393,13 @@ impl ReadGroup {
 }
 
 /// The files of the record. The folder is created with the first piece.
-struct RecordFolder {
+struct HistoryFolder {
     path: PathBuf,
     /// The file of the last piece, and its name.
     last: Option<(File, String)>,
 }
 
-impl RecordFolder {
+impl HistoryFolder {
     fn append(&mut self, piece: &BackupFilePiece) -> io::Result<()> {
         let mut file = match self.last.take() {
             Some((file, name)) if name == piece.name => file,

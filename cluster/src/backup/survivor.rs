@@ -9,9 +9,9 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use placement::{Directory, GroupId};
+use placement::{Topology, GroupId};
 
-use super::contents::{Contents, GroupContents, RecordFile};
+use super::contents::{Contents, GroupContents, HistoryFile};
 use super::format::{BackupBegin, is_file_name};
 use super::restore::NotRestored;
 use crate::atomic_file::existing;
@@ -104,7 +104,7 @@ fn open_log(folder: &Path, scratch: &Path) -> io::Result<Arc<dyn Disk>> {
     Ok(Arc::new(LogFiles::open_copy(&folder.join("log"), &scratch.join("log"))?))
 }
 
-fn is_arriving(directory: &Directory, folder: &Path, group: GroupId) -> bool {
+fn is_arriving(directory: &Topology, folder: &Path, group: GroupId) -> bool {
     directory.is_moving(group) && !path_of(&folder.join("snapshots"), group).exists()
 }
 
@@ -116,13 +116,13 @@ fn open_snapshot(folder: &Path, group: GroupId) -> Result<Option<Snapshot>, Snap
     Ok(Some(Snapshot { header, file, bytes }))
 }
 
-fn open_record(folder: &Path) -> io::Result<Vec<RecordFile>> {
+fn open_record(folder: &Path) -> io::Result<Vec<HistoryFile>> {
     let mut files = Vec::new();
     for entry in existing(fs::read_dir(folder))?.into_iter().flatten() {
         let entry = entry?;
         if let Some(name) = entry.file_name().into_string().ok().filter(|name| is_file_name(name)) {
             let file = File::open(entry.path())?;
-            files.push(RecordFile { name, bytes: file.metadata()?.len(), file });
+            files.push(HistoryFile { name, bytes: file.metadata()?.len(), file });
         }
     }
     files.sort_unstable_by(|one, other| one.name.cmp(&other.name));

@@ -11,13 +11,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::{Directory, GroupId};
+use placement::{Topology, GroupId};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
 use tokio::time::timeout;
 use tracing::{info, warn};
 
-use super::contents::{Contents, GroupContents, RecordFile};
+use super::contents::{Contents, GroupContents, HistoryFile};
 use super::copies;
 use super::format::{BackupBegin, BackupEncoder, BackupPart};
 use crate::groups::open_groups::OpenGroups;
@@ -52,7 +52,7 @@ pub struct BackupOrder {
     /// What the record may lack.
     pub lacks: Vec<String>,
     /// Opens the files of the record. It is called once the snapshots are written, and may block.
-    pub open_record: Box<dyn FnOnce() -> io::Result<Vec<RecordFile>> + Send>,
+    pub open_record: Box<dyn FnOnce() -> io::Result<Vec<HistoryFile>> + Send>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -130,7 +130,7 @@ impl Backups {
             None if known.holders.contains_key(&id) => true,
             None => self.groups.get(id).is_some_and(|group| group.snapshots().current().is_some()),
         };
-        let directory = Directory::clone(&known).with_states(has_state);
+        let directory = Topology::clone(&known).with_states(has_state);
         let taken_at =
             self.groups.get(GroupId::SYSTEM).map_or_else(machine::wall, |system| system.clock().wall_time());
         let ids = directory.slots.groups();

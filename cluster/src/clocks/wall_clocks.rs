@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use placement::directory::MAX_MEMBERS;
-use placement::{Directory, NodeId};
+use placement::{Topology, NodeId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -55,7 +55,7 @@ const CONFIRMED_FOR: u64 = 10_000;
 const REPORTED_FOR: u64 = MINUTE / 2;
 
 impl WallClocks {
-    pub fn set_members(&mut self, me: NodeId, directory: &Directory, now: Instant) {
+    pub fn set_members(&mut self, me: NodeId, directory: &Topology, now: Instant) {
         self.me = Some(me);
         self.level = directory.level;
         self.voters = directory.active().collect();

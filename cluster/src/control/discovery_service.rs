@@ -11,8 +11,8 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use placement::directory::{DirectoryChange, Member, MembersVersion};
-use placement::{ClusterId, Directory, NodeId, host_port};
+use placement::directory::{TopologyChange, Member, MembersVersion};
+use placement::{ClusterId, Topology, NodeId, host_port};
 use proto::v1::membership_server::{Membership, MembershipServer};
 use proto::v1::{self, DirectoryRecord, HelloRequest, JoinRequest};
 use tokio::sync::Semaphore;
@@ -114,16 +114,16 @@ const COMMIT_WAIT: Duration = Duration::from_secs(5);
 
 impl Members {
     /// Admits the node. Returns the committed directory that lists the node.
-    async fn admit(&self, node: NodeId, member: Member) -> Result<Directory, Status> {
+    async fn admit(&self, node: NodeId, member: Member) -> Result<Topology, Status> {
         let directory = self.local.directory();
         if directory.members.get(&node).is_some_and(|known| known.name == member.name) {
-            return Ok(Directory::clone(&directory));
+            return Ok(Topology::clone(&directory));
         }
         let old = self.replaced_id(&directory, node, &member).await?;
         let (seen, name) = (MembersVersion(directory.members_version), member.name.clone());
         let change = match old {
-            Some(old) => DirectoryChange::MemberReplaced { seen, old, new: node, member },
-            None => DirectoryChange::MemberAdded { seen, node, member },
+            Some(old) => TopologyChange::MemberReplaced { seen, old, new: node, member },
+            None => TopologyChange::MemberAdded { seen, node, member },
         };
         match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
             ChangeOutcome::Committed(Ok(())) => {
@@ -141,7 +141,7 @@ impl Members {
     /// Returns the id that the node replaces; `None` if its name is new.
     async fn replaced_id(
         &self,
-        directory: &Directory,
+        directory: &Topology,
         node: NodeId,
         member: &Member,
     ) -> Result<Option<NodeId>, Status> {
@@ -161,11 +161,11 @@ impl Members {
     }
 
     /// Waits until the committed directory is published.
-    async fn directory_with(&self, node: NodeId) -> Result<Directory, Status> {
+    async fn directory_with(&self, node: NodeId) -> Result<Topology, Status> {
         let mut watch = self.local.watch_directory();
         let wait = watch.wait_for(|directory| directory.members.contains_key(&node));
         match tokio::time::timeout(COMMIT_WAIT, wait).await {
-            Ok(Ok(directory)) => Ok(Directory::clone(&directory)),
+            Ok(Ok(directory)) => Ok(Topology::clone(&directory)),
             _ => Err(Status::unavailable("the members changed again")),
         }
     }

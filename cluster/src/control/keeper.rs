@@ -11,15 +11,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::directory::{ChangeRefused, DirectoryChange};
-use placement::{Directory, NodeId, secrets};
+use placement::directory::{ChangeRefused, TopologyChange};
+use placement::{Topology, NodeId, secrets};
 use prost::Message;
 use proto::v1::DirectoryRecord;
 use tokio::sync::{mpsc, oneshot};
 use tracing::{debug, error, info, warn};
 
 use crate::directory::{copy, wire};
-use crate::events::{CaptureReply, Entry, Event, GroupEvents};
+use crate::events::{CaptureReply, CommittedEntry, GroupEvent, GroupEvents};
 use crate::groups::Group;
 use crate::membership::local_node::LocalNode;
 use crate::metrics::{DIRECTORY_REFUSED, DIRECTORY_VERSION, LEVEL, MEMBERS};
@@ -51,7 +51,7 @@ pub struct DirectoryKeeper {
     local: LocalNode,
     data: PathBuf,
     /// The directory according to the log.
-    state: Directory,
+    state: Topology,
     /// The last applied entry. Copied to `read` once the directory is published.
     applied: u64,
     read: AppliedPosition,
@@ -63,7 +63,7 @@ pub struct DirectoryKeeper {
 
 /// A change to be proposed, with the receiver of its outcome.
 pub struct ChangeRequest {
-    pub change: DirectoryChange,
+    pub change: TopologyChange,
     pub reply: oneshot::Sender<ChangeOutcome>,
 }
 
@@ -77,7 +77,7 @@ pub enum ChangeOutcome {
 /// Proposes a change through the keeper and waits for its outcome.
 pub async fn commit(
     requests: &mpsc::Sender<ChangeRequest>,
-    change: DirectoryChange,
+    change: TopologyChange,
     wait: Duration,
 ) -> ChangeOutcome {
     let (reply, outcome) = oneshot::channel();
@@ -105,7 +105,7 @@ impl DirectoryKeeper {
             requests,
             local,
             data,
-            state: Directory::default(),
+            state: Topology::default(),
             applied: 0,
             read: AppliedPosition::default(),
             next_ticket: 0,
@@ -143,21 +143,21 @@ impl DirectoryKeeper {
         }
     }
 
-    fn take(&mut self, event: Event) -> Result<(), wire::BadRecord> {
+    fn take(&mut self, event: GroupEvent) -> Result<(), wire::BadRecord> {
         match event {
-            Event::Committed(entry) => self.perform(entry)?,
-            Event::Failed { ticket } | Event::Lost { ticket } => self.finish(ticket, ChangeOutcome::Unknown),
-            Event::Restore { index, chunks, .. } => {
+            GroupEvent::Committed(entry) => self.perform(entry)?,
+            GroupEvent::Failed { ticket } | GroupEvent::Lost { ticket } => self.finish(ticket, ChangeOutcome::Unknown),
+            GroupEvent::Restore { index, chunks, .. } => {
                 self.state = restored(chunks)?;
                 self.applied = index;
             }
-            Event::Capture(reply) => self.capture(reply),
-            Event::Leadership { .. } | Event::Split { .. } => {}
+            GroupEvent::Capture(reply) => self.capture(reply),
+            GroupEvent::Leadership { .. } | GroupEvent::Split { .. } => {}
         }
         Ok(())
     }
 
-    fn perform(&mut self, entry: Entry) -> Result<(), wire::BadRecord> {
+    fn perform(&mut self, entry: CommittedEntry) -> Result<(), wire::BadRecord> {
         for (place, submitted) in (0..PLACES).zip(entry.commands) {
             let at = entry.index * PLACES + place;
             let outcome = perform(&mut self.state, at, submitted.origin, submitted.command)?;
@@ -195,13 +195,13 @@ impl DirectoryKeeper {
             let mut members = published.members.clone();
             // The initial directory may have an older address of this node; after a restore it has none.
             members.insert(self.group.node(), self.local.directory_entry());
-            DirectoryChange::Bootstrapped { cluster, slots, members }
+            TopologyChange::Bootstrapped { cluster, slots, members }
         } else {
             let node = self.group.node();
             let member = self.local.directory_entry();
             match self.state.members.get(&node) {
                 Some(known) if *known != member && known.incarnation <= member.incarnation => {
-                    DirectoryChange::NodeUp { node, member }
+                    TopologyChange::NodeUp { node, member }
                 }
                 _ => return,
             }
@@ -209,7 +209,7 @@ impl DirectoryKeeper {
         self.announcing = self.propose(&change);
     }
 
-    fn propose(&mut self, change: &DirectoryChange) -> Option<u64> {
+    fn propose(&mut self, change: &TopologyChange) -> Option<u64> {
         self.next_ticket += 1;
         self.group.propose(self.next_ticket, wire::change(change)).ok()?;
         Some(self.next_ticket)
@@ -262,7 +262,7 @@ impl DirectoryKeeper {
 /// Applies one command. An invalid change is refused, as on every other node. A change of an unknown kind may be
 /// valid for newer builds, so this node must not continue.
 fn perform(
-    state: &mut Directory,
+    state: &mut Topology,
     at: u64,
     origin: NodeId,
     command: Bytes,
@@ -284,7 +284,7 @@ fn perform(
     Ok(ChangeOutcome::Committed(done))
 }
 
-fn restored(chunks: Vec<Bytes>) -> Result<Directory, wire::BadRecord> {
+fn restored(chunks: Vec<Bytes>) -> Result<Topology, wire::BadRecord> {
     let chunk = chunks.into_iter().next().ok_or(wire::BadRecord::Part("the snapshot"))?;
     wire::read_record(DirectoryRecord::decode(chunk)?)
 }
@@ -297,7 +297,7 @@ mod tests {
 
     #[test]
     fn an_invalid_change_is_refused_and_an_unknown_kind_stops_the_node() {
-        let mut state = Directory::default();
+        let mut state = Topology::default();
         let mut perform =
             |command: &'static [u8]| perform(&mut state, 1_024, NodeId(2), Bytes::from_static(command));
         let without_member = v1::MemberAdded { seen: 1, member: None };
@@ -308,6 +308,6 @@ mod tests {
         assert!(matches!(perform(without_member.encode_to_vec().leak()), Ok(ChangeOutcome::Unknown)));
         // Field 99 of a later build.
         assert!(matches!(perform(&[0x9a, 0x06, 0x00]), Err(wire::BadRecord::UnknownKind)));
-        assert_eq!(state, Directory::default());
+        assert_eq!(state, Topology::default());
     }
 }

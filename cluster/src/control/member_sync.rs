@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use placement::{Directory, GroupId, NodeId};
+use placement::{Topology, GroupId, NodeId};
 use tokio::time::Instant;
 use tracing::{debug, info};
 
@@ -83,7 +83,7 @@ pub async fn sync_members(
     }
 }
 
-fn describe(step: &MemberStep, directory: &Directory) -> String {
+fn describe(step: &MemberStep, directory: &Topology) -> String {
     let name = |node: &NodeId| directory.name_of(*node);
     match step {
         MemberStep::AddLearner(node) => format!("{} becomes a learner", name(node)),

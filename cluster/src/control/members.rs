@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use placement::directory::{ChangeRefused, DirectoryChange, MembersVersion};
+use placement::directory::{ChangeRefused, TopologyChange, MembersVersion};
 use placement::{GroupId, NodeId};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -232,7 +232,7 @@ impl Members {
                 continue;
             };
             let (seen, name) = (MembersVersion(directory.members_version), directory.name_of(node));
-            let change = DirectoryChange::MemberRemoved { seen, node };
+            let change = TopologyChange::MemberRemoved { seen, node };
             match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
                 ChangeOutcome::Committed(Ok(())) => info!(name, id = %node, "A member has left the cluster"),
                 _ => debug!(name, "The removal of a member is not committed yet"),

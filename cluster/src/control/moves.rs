@@ -11,9 +11,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use metrics::gauge;
-use placement::directory::{DirectoryChange, SPLIT_LEVEL};
+use placement::directory::{TopologyChange, SPLIT_LEVEL};
 use placement::plan::{Planner, Step};
-use placement::{Directory, NodeId};
+use placement::{Topology, NodeId};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
@@ -87,7 +87,7 @@ impl Moves {
                 continue;
             }
             if copies != directory.copies && directory.level >= SPLIT_LEVEL {
-                if self.commit(DirectoryChange::CopiesSet(copies)).await && directory.copies > 0 {
+                if self.commit(TopologyChange::CopiesSet(copies)).await && directory.copies > 0 {
                     warn!(
                         copies,
                         before = directory.copies,
@@ -101,7 +101,7 @@ impl Moves {
     }
 
     /// Ends the moves of the groups that this node leads, if their logs have the planned voters.
-    async fn settle(&self, directory: &Directory) {
+    async fn settle(&self, directory: &Topology) {
         for (id, holders) in directory.holders.iter().filter(|(_, holders)| holders.is_moving()) {
             let members = self
                 .splits
@@ -112,7 +112,7 @@ impl Moves {
             if members
                 .is_some_and(|members| members.has_only(&holders.voters.iter().copied().collect(), directory))
                 && self
-                    .commit(DirectoryChange::MoveSettled { group: *id, moving_since: holders.moving_since })
+                    .commit(TopologyChange::MoveSettled { group: *id, moving_since: holders.moving_since })
                     .await
             {
                 info!(group = %id, managers = names(directory, &holders.voters), "A move has ended");
@@ -121,7 +121,7 @@ impl Moves {
     }
 
     /// Returns the members that are silent, and those of them that are away.
-    fn absent(&self, directory: &Directory, silences: &[(NodeId, Duration)]) -> [BTreeSet<NodeId>; 2] {
+    fn absent(&self, directory: &Topology, silences: &[(NodeId, Duration)]) -> [BTreeSet<NodeId>; 2] {
         let silence = |node: NodeId| silences.iter().find(|(of, _)| *of == node).map(|(_, lasted)| *lasted);
         let others = || directory.active().filter(|node| *node != self.system.node());
         let silent: BTreeSet<_> =
@@ -132,7 +132,7 @@ impl Moves {
         [silent, others().filter(is_away).collect()]
     }
 
-    async fn take_step(&self, directory: &Directory, step: Step) {
+    async fn take_step(&self, directory: &Topology, step: Step) {
         match step {
             Step::Split(split) => {
                 if let Err(reason) = self.splits.begin(split).await {
@@ -142,7 +142,7 @@ impl Moves {
             Step::Place(group, voters) => {
                 let managers = if voters.is_empty() { "all".to_owned() } else { names(directory, &voters) };
                 if self
-                    .commit(DirectoryChange::GroupPlaced { version: directory.version, group, voters })
+                    .commit(TopologyChange::GroupPlaced { version: directory.version, group, voters })
                     .await
                 {
                     info!(%group, managers, "Placed a group; the first manager should lead it");
@@ -151,14 +151,14 @@ impl Moves {
         }
     }
 
-    async fn commit(&self, change: DirectoryChange) -> bool {
+    async fn commit(&self, change: TopologyChange) -> bool {
         matches!(
             keeper::commit(&self.splits.requests, change, COMMIT_WAIT).await,
             ChangeOutcome::Committed(Ok(()))
         )
     }
 
-    fn show(&self, directory: &Directory) {
+    fn show(&self, directory: &Topology) {
         let own = directory.slots.iter().filter(|group| directory.holds(self.system.node(), *group));
         gauge!(SLOTS_HELD).set(own.count() as f64);
         gauge!(GROUPS_MOVING)
@@ -166,6 +166,6 @@ impl Moves {
     }
 }
 
-fn names(directory: &Directory, nodes: &[NodeId]) -> String {
+fn names(directory: &Topology, nodes: &[NodeId]) -> String {
     nodes.iter().map(|node| directory.name_of(*node)).collect::<Vec<_>>().join(", ")
 }

@@ -11,8 +11,8 @@
 
 use std::time::Duration;
 
-use placement::directory::{ChangeRefused, DirectoryChange};
-use placement::{Directory, Split};
+use placement::directory::{ChangeRefused, TopologyChange};
+use placement::{Topology, Split};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tracing::info;
@@ -60,7 +60,7 @@ impl Splits {
         // Older builds stop at a change that they do not know.
         directory.check_split(&split)?;
         let (group, child) = (split.parent, split.child);
-        match keeper::commit(&self.requests, DirectoryChange::SplitBegun(split), COMMIT_WAIT).await {
+        match keeper::commit(&self.requests, TopologyChange::SplitBegun(split), COMMIT_WAIT).await {
             ChangeOutcome::Committed(outcome) => outcome?,
             ChangeOutcome::Unknown => return Err(NotSplit::NotCommitted),
         }
@@ -86,7 +86,7 @@ impl Splits {
             }
             if self.groups.get(split.child).is_some_and(|child| child.is_leader() && child.has_committed()) {
                 let ended =
-                    keeper::commit(&self.requests, DirectoryChange::SplitEnded(split.child), COMMIT_WAIT);
+                    keeper::commit(&self.requests, TopologyChange::SplitEnded(split.child), COMMIT_WAIT);
                 if matches!(ended.await, ChangeOutcome::Committed(Ok(()))) {
                     info!(group = %split.parent, child = %split.child, "A split has ended");
                 }
@@ -95,7 +95,7 @@ impl Splits {
     }
 
     /// Removes the moved slots from the files of their former groups, where a later deletion of their data would not reach them.
-    fn erase_moved_state(&self, directory: &Directory) {
+    fn erase_moved_state(&self, directory: &Topology) {
         for parent in directory.parents.values().filter_map(|parent| self.groups.get(*parent)) {
             parent.erase(parent.progress().split_index());
         }

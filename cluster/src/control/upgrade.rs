@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use placement::NodeId;
-use placement::directory::{ChangeRefused, DirectoryChange};
+use placement::directory::{ChangeRefused, TopologyChange};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -96,7 +96,7 @@ impl Upgrade {
     pub async fn finish(&self) -> Result<u32, NotRaised> {
         let status = self.status().await;
         let Some(level) = status.next_level()? else { return Ok(status.level) };
-        let change = DirectoryChange::LevelRaised { version: status.version, level };
+        let change = TopologyChange::LevelRaised { version: status.version, level };
         match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
             ChangeOutcome::Committed(Ok(())) => {}
             ChangeOutcome::Committed(Err(ChangeRefused::Overtaken)) => return Err(NotRaised::Overtaken),

@@ -6,19 +6,19 @@
 
 use std::path::{Path, PathBuf};
 
-use placement::Directory;
+use placement::Topology;
 use prost::Message;
 use proto::v1::DirectoryRecord;
 
 use super::wire;
 use crate::atomic_file::{self, FileError};
 
-pub fn write(data: &Path, directory: &Directory) -> Result<(), FileError> {
+pub fn write(data: &Path, directory: &Topology) -> Result<(), FileError> {
     atomic_file::write(&path(data), &wire::record(directory).encode_to_vec())
 }
 
 /// Returns `None` if there is no copy.
-pub fn read(data: &Path) -> Result<Option<Directory>, FileError> {
+pub fn read(data: &Path) -> Result<Option<Topology>, FileError> {
     let path = path(data);
     let Some(content) = atomic_file::read(&path)? else { return Ok(None) };
     let record = DirectoryRecord::decode(&content[..]).map_err(|error| FileError::damaged(&path, error))?;
@@ -39,7 +39,7 @@ mod tests {
     fn the_directory_is_read_back_and_damage_is_detected() {
         let data = tempfile::tempdir().unwrap();
         assert_eq!(read(data.path()).unwrap(), None);
-        let directory = Directory::initial(ClusterId(7), SlotTable::round_robin(3), [].into());
+        let directory = Topology::initial(ClusterId(7), SlotTable::round_robin(3), [].into());
 
         write(data.path(), &directory).unwrap();
 

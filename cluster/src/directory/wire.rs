@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use placement::directory::{DirectoryChange, Holders, Member, MembersVersion, Withdrawal};
-use placement::{ClusterId, Directory, GroupId, NodeId, Slot, SlotTable, Split};
+use placement::directory::{TopologyChange, GroupReplicas, Member, MembersVersion, Withdrawal};
+use placement::{ClusterId, Topology, GroupId, NodeId, Slot, SlotTable, Split};
 use prost::Message;
 use proto::v1::{self, directory_change::Kind};
 
@@ -19,7 +19,7 @@ pub enum BadRecord {
     Part(&'static str),
 }
 
-pub fn state(directory: &Directory) -> v1::DirectoryState {
+pub fn state(directory: &Topology) -> v1::DirectoryState {
     let is_standby = |member: &v1::DirectoryMember| directory.standby.contains(&NodeId(member.node));
     let (standby, members) = members(&directory.members).into_iter().partition(is_standby);
     v1::DirectoryState {
@@ -34,8 +34,8 @@ pub fn state(directory: &Directory) -> v1::DirectoryState {
     }
 }
 
-pub fn holders(directory: &Directory) -> Vec<v1::GroupHolders> {
-    let of_group = |(group, holders): (&GroupId, &Holders)| v1::GroupHolders {
+pub fn holders(directory: &Topology) -> Vec<v1::GroupHolders> {
+    let of_group = |(group, holders): (&GroupId, &GroupReplicas)| v1::GroupHolders {
         group: group.0,
         voters: holders.voters.iter().map(|node| node.0).collect(),
         former: holders.former.iter().map(|node| node.0).collect(),
@@ -44,17 +44,17 @@ pub fn holders(directory: &Directory) -> Vec<v1::GroupHolders> {
     directory.holders.iter().map(of_group).collect()
 }
 
-fn read_holders(holders: v1::GroupHolders) -> Result<(GroupId, Holders), BadRecord> {
+fn read_holders(holders: v1::GroupHolders) -> Result<(GroupId, GroupReplicas), BadRecord> {
     let v1::GroupHolders { group, voters, former, moving_since } = holders;
     let (voters, former): (Vec<_>, _) =
         (voters.into_iter().map(NodeId).collect(), former.into_iter().map(NodeId).collect());
     match voters.is_empty() {
         true => Err(BadRecord::Part("a holder")),
-        false => Ok((GroupId(group), Holders { voters, former, moving_since })),
+        false => Ok((GroupId(group), GroupReplicas { voters, former, moving_since })),
     }
 }
 
-pub fn record(directory: &Directory) -> v1::DirectoryRecord {
+pub fn record(directory: &Topology) -> v1::DirectoryRecord {
     let gone = directory.gone.iter().map(|(node, at)| v1::GoneNode { node: node.0, at: *at });
     let withdrawn = directory.withdrawn.iter().map(|(node, withdrawal)| v1::WithdrawnMember {
         node: node.0,
@@ -74,13 +74,13 @@ pub fn record(directory: &Directory) -> v1::DirectoryRecord {
     }
 }
 
-pub fn read_record(record: v1::DirectoryRecord) -> Result<Directory, BadRecord> {
+pub fn read_record(record: v1::DirectoryRecord) -> Result<Topology, BadRecord> {
     let state = record.state.ok_or(BadRecord::Part("the state"))?;
     let withdrawn = record.withdrawn.into_iter().map(|member| {
         let withdrawal = read_withdrawal(member.withdrawal)?.ok_or(BadRecord::Part("a withdrawal"))?;
         Ok((NodeId(member.node), withdrawal))
     });
-    Ok(Directory {
+    Ok(Topology {
         cluster: ClusterId(state.cluster),
         version: state.version,
         members_version: record.members_version,
@@ -125,47 +125,47 @@ fn read_parent(v1::GroupParent { group, parent }: v1::GroupParent) -> Result<(Gr
     (parent < group).then_some((GroupId(group), GroupId(parent))).ok_or(BadRecord::Part("a parent"))
 }
 
-pub fn change(change: &DirectoryChange) -> Bytes {
+pub fn change(change: &TopologyChange) -> Bytes {
     let kind = match change {
-        DirectoryChange::Bootstrapped { cluster, slots: table, members: founders } => {
+        TopologyChange::Bootstrapped { cluster, slots: table, members: founders } => {
             Kind::Born(v1::Born { cluster: cluster.0, slots: slots(table), members: members(founders) })
         }
-        DirectoryChange::NodeUp { node, member: details } => Kind::NodeUp(member(*node, details)),
-        DirectoryChange::MemberReplaced { seen, old, new, member: details } => {
+        TopologyChange::NodeUp { node, member: details } => Kind::NodeUp(member(*node, details)),
+        TopologyChange::MemberReplaced { seen, old, new, member: details } => {
             let member = Some(member(*new, details));
             Kind::Replaced(v1::MemberReplaced { seen: seen.0, old: old.0, member })
         }
-        DirectoryChange::MemberAdded { seen, node, member: details } => {
+        TopologyChange::MemberAdded { seen, node, member: details } => {
             Kind::Added(v1::MemberAdded { seen: seen.0, member: Some(member(*node, details)) })
         }
-        DirectoryChange::MemberRemoved { seen, node } => {
+        TopologyChange::MemberRemoved { seen, node } => {
             Kind::Removed(v1::MemberRemoved { seen: seen.0, node: node.0 })
         }
-        DirectoryChange::LevelRaised { version, level } => {
+        TopologyChange::LevelRaised { version, level } => {
             Kind::LevelRaised(v1::LevelRaised { version: *version, level: *level })
         }
-        DirectoryChange::MemberWithdrawn { seen, node, withdrawal } => Kind::Withdrawn(v1::MemberWithdrawn {
+        TopologyChange::MemberWithdrawn { seen, node, withdrawal } => Kind::Withdrawn(v1::MemberWithdrawn {
             seen: seen.0,
             node: node.0,
             withdrawal: write_withdrawal(*withdrawal).into(),
         }),
-        DirectoryChange::NameAllowed { name } => Kind::NameAllowed(name.clone()),
-        DirectoryChange::SplitBegun(begun) => Kind::SplitBegun(split(begun)),
-        DirectoryChange::SplitEnded(child) => Kind::SplitEnded(child.0),
-        DirectoryChange::CopiesSet(copies) => Kind::CopiesSet(*copies as u32),
-        DirectoryChange::GroupPlaced { version, group, voters } => Kind::Placed(v1::GroupPlaced {
+        TopologyChange::NameAllowed { name } => Kind::NameAllowed(name.clone()),
+        TopologyChange::SplitBegun(begun) => Kind::SplitBegun(split(begun)),
+        TopologyChange::SplitEnded(child) => Kind::SplitEnded(child.0),
+        TopologyChange::CopiesSet(copies) => Kind::CopiesSet(*copies as u32),
+        TopologyChange::GroupPlaced { version, group, voters } => Kind::Placed(v1::GroupPlaced {
             version: *version,
             group: group.0,
             voters: voters.iter().map(|node| node.0).collect(),
         }),
-        DirectoryChange::MoveSettled { group, moving_since } => {
+        TopologyChange::MoveSettled { group, moving_since } => {
             Kind::Settled(v1::MoveSettled { group: group.0, moving_since: *moving_since })
         }
     };
     v1::DirectoryChange { kind: Some(kind) }.encode_to_vec().into()
 }
 
-pub fn read_change(bytes: Bytes) -> Result<DirectoryChange, BadRecord> {
+pub fn read_change(bytes: Bytes) -> Result<TopologyChange, BadRecord> {
     let named =
         |member: Option<v1::DirectoryMember>| member.map(read_member).ok_or(BadRecord::Part("a member"));
     // A change of an unknown kind still has bytes.
@@ -173,18 +173,18 @@ pub fn read_change(bytes: Bytes) -> Result<DirectoryChange, BadRecord> {
         return Err(BadRecord::Part("a change"));
     }
     Ok(match v1::DirectoryChange::decode(bytes)?.kind.ok_or(BadRecord::UnknownKind)? {
-        Kind::Born(born) => DirectoryChange::Bootstrapped {
+        Kind::Born(born) => TopologyChange::Bootstrapped {
             cluster: ClusterId(born.cluster),
             slots: read_slots(born.slots)?,
             members: read_members(born.members),
         },
         Kind::NodeUp(details) => {
             let (node, member) = read_member(details);
-            DirectoryChange::NodeUp { node, member }
+            TopologyChange::NodeUp { node, member }
         }
         Kind::Replaced(replaced) => {
             let (new, member) = named(replaced.member)?;
-            DirectoryChange::MemberReplaced {
+            TopologyChange::MemberReplaced {
                 seen: MembersVersion(replaced.seen),
                 old: NodeId(replaced.old),
                 new,
@@ -193,30 +193,30 @@ pub fn read_change(bytes: Bytes) -> Result<DirectoryChange, BadRecord> {
         }
         Kind::Added(added) => {
             let (node, member) = named(added.member)?;
-            DirectoryChange::MemberAdded { seen: MembersVersion(added.seen), node, member }
+            TopologyChange::MemberAdded { seen: MembersVersion(added.seen), node, member }
         }
         Kind::Removed(removed) => {
-            DirectoryChange::MemberRemoved { seen: MembersVersion(removed.seen), node: NodeId(removed.node) }
+            TopologyChange::MemberRemoved { seen: MembersVersion(removed.seen), node: NodeId(removed.node) }
         }
         Kind::LevelRaised(v1::LevelRaised { version, level }) => {
-            DirectoryChange::LevelRaised { version, level }
+            TopologyChange::LevelRaised { version, level }
         }
-        Kind::Withdrawn(withdrawn) => DirectoryChange::MemberWithdrawn {
+        Kind::Withdrawn(withdrawn) => TopologyChange::MemberWithdrawn {
             seen: MembersVersion(withdrawn.seen),
             node: NodeId(withdrawn.node),
             withdrawal: read_withdrawal(withdrawn.withdrawal)?,
         },
-        Kind::NameAllowed(name) => DirectoryChange::NameAllowed { name },
-        Kind::SplitBegun(begun) => DirectoryChange::SplitBegun(read_split(begun)?),
-        Kind::SplitEnded(child) => DirectoryChange::SplitEnded(GroupId(child)),
-        Kind::CopiesSet(copies) => DirectoryChange::CopiesSet(copies as usize),
-        Kind::Placed(v1::GroupPlaced { version, group, voters }) => DirectoryChange::GroupPlaced {
+        Kind::NameAllowed(name) => TopologyChange::NameAllowed { name },
+        Kind::SplitBegun(begun) => TopologyChange::SplitBegun(read_split(begun)?),
+        Kind::SplitEnded(child) => TopologyChange::SplitEnded(GroupId(child)),
+        Kind::CopiesSet(copies) => TopologyChange::CopiesSet(copies as usize),
+        Kind::Placed(v1::GroupPlaced { version, group, voters }) => TopologyChange::GroupPlaced {
             version,
             group: GroupId(group),
             voters: voters.into_iter().map(NodeId).collect(),
         },
         Kind::Settled(v1::MoveSettled { group, moving_since }) => {
-            DirectoryChange::MoveSettled { group: GroupId(group), moving_since }
+            TopologyChange::MoveSettled { group: GroupId(group), moving_since }
         }
     })
 }
@@ -263,14 +263,14 @@ mod tests {
 
     #[test]
     fn a_directory_is_decoded_as_it_was_encoded() {
-        let directory = Directory {
+        let directory = Topology {
             version: 40,
             members_version: 30,
             level: 2,
             gone: [(NodeId(4), 30)].into(),
             withdrawn: [(NodeId(1), Withdrawal::Drained), (NodeId(2), Withdrawal::Leaving)].into(),
             barred: [("d".into(), 20)].into(),
-            ..Directory::initial(ClusterId(7), SlotTable::round_robin(3), founders())
+            ..Topology::initial(ClusterId(7), SlotTable::round_robin(3), founders())
         };
 
         assert_eq!(read_record(record(&directory)).unwrap(), directory);
@@ -280,19 +280,19 @@ mod tests {
     fn every_change_is_decoded_as_it_was_encoded() {
         let (seen, node, details) = (MembersVersion(9), NodeId(1 << 47), founders()[&NodeId(1)].clone());
         let changes = [
-            DirectoryChange::Bootstrapped {
+            TopologyChange::Bootstrapped {
                 cluster: ClusterId(7),
                 slots: SlotTable::round_robin(2),
                 members: founders(),
             },
-            DirectoryChange::NodeUp { node, member: details.clone() },
-            DirectoryChange::MemberReplaced { seen, old: NodeId(1), new: node, member: details.clone() },
-            DirectoryChange::MemberAdded { seen, node, member: details },
-            DirectoryChange::MemberRemoved { seen, node },
-            DirectoryChange::LevelRaised { version: 9, level: 2 },
-            DirectoryChange::MemberWithdrawn { seen, node, withdrawal: Some(Withdrawal::Removed) },
-            DirectoryChange::MemberWithdrawn { seen, node, withdrawal: None },
-            DirectoryChange::NameAllowed { name: "d".into() },
+            TopologyChange::NodeUp { node, member: details.clone() },
+            TopologyChange::MemberReplaced { seen, old: NodeId(1), new: node, member: details.clone() },
+            TopologyChange::MemberAdded { seen, node, member: details },
+            TopologyChange::MemberRemoved { seen, node },
+            TopologyChange::LevelRaised { version: 9, level: 2 },
+            TopologyChange::MemberWithdrawn { seen, node, withdrawal: Some(Withdrawal::Removed) },
+            TopologyChange::MemberWithdrawn { seen, node, withdrawal: None },
+            TopologyChange::NameAllowed { name: "d".into() },
         ];
         for it in changes {
             assert_eq!(read_change(change(&it)).unwrap(), it);

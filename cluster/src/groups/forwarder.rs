@@ -16,8 +16,8 @@ use tonic::{Response, Status, Streaming};
 use tracing::info;
 
 use crate::calls::{ANSWER_WAIT, Call, Calls};
-use crate::config::Limits;
-use crate::events::Event;
+use crate::config::NodeLimits;
+use crate::events::GroupEvent;
 use crate::groups::leader_queue::LeaderQueue;
 use crate::membership::local_node::EnvelopeHeader;
 use crate::peers::{Peer, Peers};
@@ -35,7 +35,7 @@ pub struct Forwarder {
     proposals: Arc<Proposals>,
     queue: LeaderQueue,
     client: ProposalClient,
-    events: mpsc::Sender<Event>,
+    events: mpsc::Sender<GroupEvent>,
     watch: LeadershipWatch,
     leadership: Leadership,
     batch_commands: usize,
@@ -56,9 +56,9 @@ impl Forwarder {
         proposals: Arc<Proposals>,
         queue: LeaderQueue,
         client: ProposalClient,
-        events: mpsc::Sender<Event>,
+        events: mpsc::Sender<GroupEvent>,
         watch: LeadershipWatch,
-        limits: &Limits,
+        limits: &NodeLimits,
     ) -> Forwarder {
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -144,7 +144,7 @@ impl Forwarder {
         }
         let leader = now.leader.map_or_else(|| "none".to_owned(), |leader| self.client.name_of(leader));
         info!(group = %self.proposals.group, leader, term = now.term, mine = now.mine, "Leadership changed");
-        self.events.send(Event::Leadership { leader: now.leader, mine: now.mine }).await.is_ok()
+        self.events.send(GroupEvent::Leadership { leader: now.leader, mine: now.mine }).await.is_ok()
     }
 
     async fn report_uncommitted(&mut self) -> bool {
@@ -152,11 +152,11 @@ impl Forwarder {
             let event = match fate {
                 Uncommitted::Failed { ticket } => {
                     self.proposals.metrics.proposals_failed.increment(1);
-                    Event::Failed { ticket }
+                    GroupEvent::Failed { ticket }
                 }
                 Uncommitted::Lost { ticket } => {
                     self.proposals.metrics.proposals_lost.increment(1);
-                    Event::Lost { ticket }
+                    GroupEvent::Lost { ticket }
                 }
             };
             if self.events.send(event).await.is_err() {

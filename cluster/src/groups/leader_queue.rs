@@ -30,7 +30,7 @@ use tokio::time::timeout;
 use tracing::debug;
 
 use crate::clocks::{SharedClock, Stamp};
-use crate::config::{Limits, MAX_UNPACKED_BYTES};
+use crate::config::{NodeLimits, MAX_UNPACKED_BYTES};
 use crate::directory::wire;
 use crate::entry::{self, ITEM_OVERHEAD};
 use crate::propose::Proposals;
@@ -96,7 +96,7 @@ pub struct Proposer {
     pub raft: RaftGroup,
     pub proposals: Arc<Proposals>,
     pub clock: SharedClock,
-    pub limits: Limits,
+    pub limits: NodeLimits,
     pub items: mpsc::Receiver<LogItem>,
     pub watch: LeadershipWatch,
 }
@@ -195,7 +195,7 @@ impl Proposer {
 }
 
 /// Makes an entry of the first commands: as many as fit after compression, but at least one.
-fn fill(stamp: Stamp, gathered: &VecDeque<LogItem>, limits: &Limits) -> (Bytes, usize) {
+fn fill(stamp: Stamp, gathered: &VecDeque<LogItem>, limits: &NodeLimits) -> (Bytes, usize) {
     let mut bytes = 0;
     let fits = |item: &&LogItem| {
         bytes += item.command.len() + ITEM_OVERHEAD;
@@ -229,7 +229,7 @@ async fn sleep_until(until: Option<Instant>) {
     }
 }
 
-/// After a slow entry the next one waits longer than `Limits::gather`: this many times as long as the slow one took. Fewer and larger
+/// After a slow entry the next one waits longer than `NodeLimits::gather`: this many times as long as the slow one took. Fewer and larger
 /// entries relieve a busy processor or disk.
 const TIMES_LAST: u32 = 3;
 /// That longer wait has two limits: this time for each expected command, so that light load adds no latency, and [`LONGEST`].
@@ -288,7 +288,7 @@ mod tests {
             .collect()
     }
 
-    fn commands_in(gathered: &VecDeque<LogItem>, limits: &Limits) -> usize {
+    fn commands_in(gathered: &VecDeque<LogItem>, limits: &NodeLimits) -> usize {
         let (entry, count) = fill(Stamp::new(1, None), gathered, limits);
         assert!(count == 1 || entry.len() <= limits.entry_bytes);
         assert_eq!(entry::decode(1, 1, entry).unwrap().0.commands.len(), count);
@@ -297,7 +297,7 @@ mod tests {
 
     #[test]
     fn similar_commands_share_an_entry_beyond_its_uncompressed_size() {
-        let limits = Limits::default();
+        let limits = NodeLimits::default();
         let alike = gathered(1).into_iter().cycle().take(200).collect();
 
         assert_eq!(commands_in(&alike, &limits), 200);
@@ -306,10 +306,10 @@ mod tests {
 
     #[test]
     fn an_entry_has_at_least_one_command_and_at_most_the_limit() {
-        let limits = Limits { entry_bytes: COMMAND / 2, entry_commands: 3, ..Limits::default() };
+        let limits = NodeLimits { entry_bytes: COMMAND / 2, entry_commands: 3, ..NodeLimits::default() };
 
         assert_eq!(commands_in(&gathered(2), &limits), 1);
-        assert_eq!(commands_in(&gathered(9), &Limits { entry_bytes: 9 * COMMAND, ..limits }), 3);
+        assert_eq!(commands_in(&gathered(9), &NodeLimits { entry_bytes: 9 * COMMAND, ..limits }), 3);
     }
 
     const USUAL: Duration = Duration::from_millis(3);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::RwLock;
-use placement::{Directory, GroupId};
+use placement::{Topology, GroupId};
 use proto::v1::{AppendRequest, SnapshotHeader};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -66,20 +66,20 @@ impl OpenGroups {
     }
 
     /// Returns the groups that this node holds, without those that are moving.
-    pub fn settled(&self, directory: &Directory) -> Vec<RaftGroup> {
+    pub fn settled(&self, directory: &Topology) -> Vec<RaftGroup> {
         let is_settled =
             |group: &RaftGroup| directory.holds(group.node(), group.id()) && !directory.is_moving(group.id());
         self.all().into_iter().filter(is_settled).collect()
     }
 
     /// Returns the members of the groups that every member holds. A group that is not open here has none.
-    pub fn members(&self, directory: &Directory) -> Vec<GroupMembers> {
+    pub fn members(&self, directory: &Topology) -> Vec<GroupMembers> {
         let ids = common_groups(directory).chain([GroupId::SYSTEM]);
         ids.map(|id| self.get(id).map(|group| group.members()).unwrap_or_default()).collect()
     }
 
     /// Returns [`RaftGroup::certain_members`] of these groups, without the system group.
-    pub fn certain_members(&self, directory: &Directory) -> Vec<Option<GroupMembers>> {
+    pub fn certain_members(&self, directory: &Topology) -> Vec<Option<GroupMembers>> {
         common_groups(directory).map(|id| self.get(id)?.certain_members()).collect()
     }
 }
@@ -306,10 +306,10 @@ impl GroupStarter {
 }
 
 /// Includes the group that a split is making.
-pub fn presence_groups(directory: &Directory) -> BTreeSet<GroupId> {
+pub fn presence_groups(directory: &Topology) -> BTreeSet<GroupId> {
     directory.slots.iter().chain(directory.splitting.iter().map(|split| split.child)).collect()
 }
 
-fn common_groups(directory: &Directory) -> impl Iterator<Item = GroupId> {
+fn common_groups(directory: &Topology) -> impl Iterator<Item = GroupId> {
     presence_groups(directory).into_iter().filter(|group| directory.holders_of(*group).is_none())
 }

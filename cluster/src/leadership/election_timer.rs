@@ -19,7 +19,7 @@ use std::time::Duration;
 use placement::{GroupId, NodeId};
 use tokio::time::Instant;
 
-use crate::config::Timings;
+use crate::config::RaftTimings;
 use crate::leadership::raft_role::{RaftRole, Voters};
 use crate::random::SeededRandom;
 
@@ -32,7 +32,7 @@ mod tests;
 #[derive(Debug)]
 pub struct ElectionTimer {
     me: NodeId,
-    timings: Timings,
+    timings: RaftTimings,
     /// Its seed is the node's id with the group, so the waits of two nodes differ.
     random: SeededRandom,
     /// The silence after which this node asks for pre-votes; at least `election_min`.
@@ -73,7 +73,7 @@ pub enum ElectionStep {
 }
 
 impl ElectionTimer {
-    pub fn new(me: NodeId, group: GroupId, timings: &Timings, now: Instant) -> ElectionTimer {
+    pub fn new(me: NodeId, group: GroupId, timings: &RaftTimings, now: Instant) -> ElectionTimer {
         let mut election_timer = ElectionTimer {
             me,
             timings: timings.clone(),
@@ -179,7 +179,7 @@ impl ElectionTimer {
 
     /// Chooses new random waits.
     fn restart(&mut self, now: Instant) {
-        let Timings { election_min, election_max, .. } = self.timings;
+        let RaftTimings { election_min, election_max, .. } = self.timings;
         let spread = election_max.saturating_sub(election_min).as_micros() as u64;
         let drawn = Duration::from_micros(self.random.below(spread.max(1)));
         self.timeout = election_min + drawn;

@@ -10,7 +10,7 @@ use placement::{GroupId, NodeId};
 use tokio::time::Instant;
 
 use crate::clocks::millis;
-use crate::config::Timings;
+use crate::config::RaftTimings;
 use crate::leadership::election_timer::{ElectionStep, ElectionTimer};
 use crate::leadership::last_heard::LastHeard;
 use crate::leadership::lease::Lease;
@@ -72,7 +72,7 @@ impl Known {
 }
 
 impl LeaderState {
-    pub fn new(me: NodeId, group: GroupId, timings: &Timings) -> LeaderState {
+    pub fn new(me: NodeId, group: GroupId, timings: &RaftTimings) -> LeaderState {
         let started = Instant::now();
         let known = Known {
             role: RaftRole::default(),
@@ -306,7 +306,7 @@ mod tests {
 
     #[test]
     fn late_metrics_do_not_make_a_leader_of_a_node_that_follows_a_newer_one() {
-        let state = LeaderState::new(NodeId(1), GroupId(1), &Timings::default());
+        let state = LeaderState::new(NodeId(1), GroupId(1), &RaftTimings::default());
         let [own, newer] = [1, 2].map(|number| LeaderId { term: number, leader: NodeId(number) });
         let leading =
             || RaftRole { leader_id: Some(own), leading_since: Some(Instant::now()), ..RaftRole::default() };

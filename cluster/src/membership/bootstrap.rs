@@ -21,7 +21,7 @@ use std::fmt;
 
 use placement::directory::{Member, SITE_LEVEL};
 use placement::secrets::SecretConflict;
-use placement::{ClusterId, Directory, NodeId};
+use placement::{ClusterId, Topology, NodeId};
 
 use crate::config::Declared;
 use crate::membership::member_changes::NotAdmitted;
@@ -36,7 +36,7 @@ pub enum BootstrapAction {
     /// Found a cluster with these members.
     Found(BTreeMap<NodeId, Member>),
     /// Use this directory, which lists this node.
-    Adopt(Directory),
+    Adopt(Topology),
     /// Ask one of these addresses for admission.
     Join {
         cluster: ClusterId,
@@ -144,7 +144,7 @@ pub fn decide(me: &NodeInfo, declared: &Declared, answers: &[Answer]) -> Bootstr
 }
 
 /// Returns why a node may not continue whose id was removed from the directory.
-pub fn removal(me: &NodeInfo, directory: &Directory) -> Option<StartRefusal> {
+pub fn removal(me: &NodeInfo, directory: &Topology) -> Option<StartRefusal> {
     let is_gone = directory.gone.contains_key(&me.id);
     is_gone.then(|| match directory.barred.contains_key(&me.name) {
         true => StartRefusal::Removed(me.name.clone()),
@@ -170,7 +170,7 @@ pub fn conflict(me: &NodeInfo, answers: &[Answer]) -> Option<StartRefusal> {
 
 /// Returns the newest directory of the cluster. After an interrupted bootstrap, initial directories of two clusters
 /// may exist; at most one of them gets bootstrapped, and that one counts.
-fn clusters(answers: &[Answer]) -> Result<Option<&Directory>, StartRefusal> {
+fn clusters(answers: &[Answer]) -> Result<Option<&Topology>, StartRefusal> {
     let names: BTreeSet<_> =
         answers.iter().filter_map(Answer::expected).filter_map(NodeInfo::cluster).collect();
     let directories: Vec<_> =
@@ -186,7 +186,7 @@ fn clusters(answers: &[Answer]) -> Result<Option<&Directory>, StartRefusal> {
 fn join_existing(
     me: &NodeInfo,
     declared: &Declared,
-    directory: &Directory,
+    directory: &Topology,
     answers: &[Answer],
 ) -> BootstrapAction {
     let cluster = directory.cluster;

@@ -15,7 +15,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use placement::{ClusterId, Directory, NodeId};
+use placement::{ClusterId, Topology, NodeId};
 
 use crate::atomic_file::{self, FileError};
 use crate::directory::copy;
@@ -164,7 +164,7 @@ pub fn last_quarantine(data: &Path) -> io::Result<Option<PathBuf>> {
 }
 
 /// Returns the directory in the newest quarantine folder, if it can be read.
-pub fn former_directory(data: &Path) -> Option<Directory> {
+pub fn former_directory(data: &Path) -> Option<Topology> {
     copy::read(&last_quarantine(data).ok()??).ok()?
 }
 
@@ -222,7 +222,7 @@ pub fn fresh_id() -> NodeId {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use placement::{ClusterId, Directory, SlotTable};
+    use placement::{ClusterId, Topology, SlotTable};
 
     #[test]
     fn an_empty_folder_gets_an_id_and_each_saved_start_a_new_incarnation() {
@@ -323,8 +323,8 @@ mod tests {
 
     #[test]
     fn only_data_of_a_bootstrapped_cluster_counts() {
-        let incomplete = Directory::initial(ClusterId(7), SlotTable::round_robin(1), [].into());
-        let bootstrapped = Directory { version: 10, ..incomplete.clone() };
+        let incomplete = Topology::initial(ClusterId(7), SlotTable::round_robin(1), [].into());
+        let bootstrapped = Topology { version: 10, ..incomplete.clone() };
         let log = |data: &Path| fs::create_dir(data.join("log")).unwrap();
         let damaged = |data: &Path, name| fs::write(data.join(name), "damaged").unwrap();
 

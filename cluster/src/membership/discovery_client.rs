@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use placement::{Directory, NodeId};
+use placement::{Topology, NodeId};
 use proto::v1::membership_client::MembershipClient;
 use proto::v1::{self, HelloRequest, JoinRequest};
 use tokio::time::Instant;
@@ -55,7 +55,7 @@ impl DiscoveryClient {
     pub async fn ask_former_members(
         &self,
         local: &LocalNode,
-        former: &Directory,
+        former: &Topology,
         known: &[Answer],
     ) -> Vec<Answer> {
         let me = local.identity().name;
@@ -90,7 +90,7 @@ impl DiscoveryClient {
         local: &LocalNode,
         address: &str,
         request: JoinRequest,
-    ) -> Result<Directory, String> {
+    ) -> Result<Topology, String> {
         let mut client = self.client(local, address, FAR_WAIT)?;
         let proof = self.proof(local, address);
         let mut request = Request::new(JoinRequest { proof, ..request });

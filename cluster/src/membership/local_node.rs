@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 use placement::directory::Member;
-use placement::{ClusterId, Directory, GroupId, NodeId, host_port};
+use placement::{ClusterId, Topology, GroupId, NodeId, host_port};
 use proto::v1::Envelope;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -45,7 +45,7 @@ struct Shared {
     nonce: Nonce,
     nonces: RwLock<BTreeMap<NodeId, Nonce>>,
     /// Empty until this node belongs to a cluster.
-    directory: watch::Sender<Arc<Directory>>,
+    directory: watch::Sender<Arc<Topology>>,
     /// Addresses that members reported and that the directory does not have yet.
     moved: RwLock<BTreeMap<NodeId, Member>>,
     /// Starts of members whose advertised address another node answered at.
@@ -79,7 +79,7 @@ impl EnvelopeHeader {
 }
 
 impl LocalNode {
-    pub fn new(config: &NodeConfig, identity: Identity, directory: Option<Directory>) -> LocalNode {
+    pub fn new(config: &NodeConfig, identity: Identity, directory: Option<Topology>) -> LocalNode {
         let declared = config.declared.members.iter();
         let local = LocalNode(Arc::new(Shared {
             identity: RwLock::new(identity),
@@ -114,7 +114,7 @@ impl LocalNode {
     }
 
     /// Replaces the identity: the node got a new id, or belongs to a cluster now.
-    pub fn set_identity(&self, identity: Identity, directory: Option<Directory>) {
+    pub fn set_identity(&self, identity: Identity, directory: Option<Topology>) {
         *self.0.identity.write() = identity;
         self.0.directory.send_replace(Arc::new(directory.unwrap_or_default()));
         self.follow_directory();
@@ -122,7 +122,7 @@ impl LocalNode {
 
     pub fn info(&self) -> NodeInfo {
         let Identity { id, name, incarnation, cluster, set_aside } = self.identity();
-        let directory = cluster.map(|_| Directory::clone(&self.directory()));
+        let directory = cluster.map(|_| Topology::clone(&self.directory()));
         let (declared, supports, sip) = (self.0.declared, self.0.supports, self.0.sip.clone());
         let level = directory.as_ref().map_or(supports, |directory| directory.level);
         let moved = self.0.moved.read().clone();
@@ -160,7 +160,7 @@ impl LocalNode {
         EnvelopeHeader { cluster: cluster.unwrap_or_default(), node: id, incarnation }
     }
 
-    pub fn directory(&self) -> Arc<Directory> {
+    pub fn directory(&self) -> Arc<Topology> {
         self.0.directory.borrow().clone()
     }
 
@@ -177,12 +177,12 @@ impl LocalNode {
             .is_some_and(|site| *site != self.0.site)
     }
 
-    pub fn watch_directory(&self) -> watch::Receiver<Arc<Directory>> {
+    pub fn watch_directory(&self) -> watch::Receiver<Arc<Topology>> {
         self.0.directory.subscribe()
     }
 
     /// Stores a newer directory of the same cluster; an older one changes nothing.
-    pub fn set_directory(&self, directory: Directory) {
+    pub fn set_directory(&self, directory: Topology) {
         self.0.directory.send_if_modified(|known| {
             let newer = known.cluster == directory.cluster && known.version < directory.version;
             if newer {
@@ -321,7 +321,7 @@ impl LocalNode {
     }
 
     /// Returns the connector for these addresses.
-    pub fn connector(&self) -> tls::Connector {
+    pub fn connector(&self) -> tls::StreamConnector {
         self.0.internal_tls.connector()
     }
 
@@ -354,7 +354,7 @@ impl LocalNode {
 
     /// Returns whether a report is newer than the directory's entry. Before there is a directory, only declared
     /// members count.
-    fn is_newer(&self, directory: &Directory, node: NodeId, report: &Member) -> bool {
+    fn is_newer(&self, directory: &Topology, node: NodeId, report: &Member) -> bool {
         let is_advertised = !report.advertise.is_empty();
         match directory.members.get(&node) {
             Some(known) if report.incarnation == known.incarnation => {

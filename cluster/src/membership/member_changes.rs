@@ -12,8 +12,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use placement::directory::{DirectoryChange, MEMBER_CHANGE_LEVEL, MembersVersion, Withdrawal};
-use placement::{Directory, NodeId};
+use placement::directory::{TopologyChange, MEMBER_CHANGE_LEVEL, MembersVersion, Withdrawal};
+use placement::{Topology, NodeId};
 use tokio::time::Instant;
 
 use crate::membership::reconfiguration::GroupMembers;
@@ -79,7 +79,7 @@ pub enum NotAdmitted {
 /// Returns the id that a joining node with this name replaces, or `None` if it is an additional member. `groups`: those
 /// that every member holds, as this node knows them.
 pub fn member_to_replace(
-    directory: &Directory,
+    directory: &Topology,
     groups: &[GroupMembers],
     node: NodeId,
     name: &str,
@@ -108,17 +108,17 @@ pub fn member_to_replace(
 /// Returns the change for the action, or `None` if there is nothing to change. `silent`: members that do not answer
 /// now.
 pub fn decide(
-    directory: &Directory,
+    directory: &Topology,
     name: &str,
     action: MemberAction,
     silent: &BTreeSet<NodeId>,
-) -> Result<Option<DirectoryChange>, NotChanged> {
+) -> Result<Option<TopologyChange>, NotChanged> {
     if directory.level < MEMBER_CHANGE_LEVEL {
         return Err(NotChanged::Level(directory.level));
     }
     let Some(node) = directory.id_of(name) else {
         return match (action, directory.barred.contains_key(name)) {
-            (MemberAction::Add, true) => Ok(Some(DirectoryChange::NameAllowed { name: name.to_owned() })),
+            (MemberAction::Add, true) => Ok(Some(TopologyChange::NameAllowed { name: name.to_owned() })),
             // A new name joins without permission, and a barred one is removed already.
             (MemberAction::Add, false) | (MemberAction::Remove, true) => Ok(None),
             _ => Err(unknown(directory, name)),
@@ -143,13 +143,13 @@ pub fn decide(
         check_withdrawal(directory, node, wanted, silent)?;
     }
     let seen = MembersVersion(directory.members_version);
-    Ok(Some(DirectoryChange::MemberWithdrawn { seen, node, withdrawal: wanted }))
+    Ok(Some(TopologyChange::MemberWithdrawn { seen, node, withdrawal: wanted }))
 }
 
 /// Checks that the others can do without the member: one of them serves, and a majority of the remaining voters
 /// answers. A drained member keeps its vote but is about to be stopped.
 fn check_withdrawal(
-    directory: &Directory,
+    directory: &Topology,
     node: NodeId,
     wanted: Withdrawal,
     silent: &BTreeSet<NodeId>,
@@ -186,7 +186,7 @@ fn check_withdrawal(
     Ok(())
 }
 
-fn unknown(directory: &Directory, name: &str) -> NotChanged {
+fn unknown(directory: &Topology, name: &str) -> NotChanged {
     let mut there: Vec<_> = directory.members.values().map(|member| member.name.as_str()).collect();
     there.sort_unstable();
     NotChanged::Unknown { name: name.to_owned(), there: there.join(", ") }
@@ -206,7 +206,7 @@ impl PendingRemovals {
     /// voters for certain.
     pub fn removable(
         &mut self,
-        directory: &Directory,
+        directory: &Topology,
         groups: &[Option<GroupMembers>],
         now: Instant,
     ) -> Option<NodeId> {
@@ -241,7 +241,7 @@ mod tests {
         let directory = directory(&[]);
         let marks = |action, silent: &[u64]| decide(&directory, "m3", action, &ids(silent));
         let withdrawn = |withdrawal| {
-            Ok(Some(DirectoryChange::MemberWithdrawn {
+            Ok(Some(TopologyChange::MemberWithdrawn {
                 seen: MembersVersion(10),
                 node: NodeId(3),
                 withdrawal: Some(withdrawal),
@@ -280,7 +280,7 @@ mod tests {
 
     #[test]
     fn an_action_without_effect_changes_nothing_and_an_unknown_name_is_refused() {
-        let directory = Directory {
+        let directory = Topology {
             barred: [("m4".into(), 5)].into(),
             ..directory(&[(2, Withdrawal::Drained), (3, Withdrawal::Removed)])
         };
@@ -303,7 +303,7 @@ mod tests {
 
     #[test]
     fn drained_leaving_and_removed_members_can_be_added_again() {
-        let directory = Directory {
+        let directory = Topology {
             barred: [("m4".into(), 5)].into(),
             ..directory(&[(2, Withdrawal::Drained), (3, Withdrawal::Removed)])
         };
@@ -311,19 +311,19 @@ mod tests {
             |name: &str| decide(&directory, name, MemberAction::Add, &ids(&[1, 2, 3])).unwrap().unwrap();
 
         for node in [2, 3] {
-            let taken_back = DirectoryChange::MemberWithdrawn {
+            let taken_back = TopologyChange::MemberWithdrawn {
                 seen: MembersVersion(10),
                 node: NodeId(node),
                 withdrawal: None,
             };
             assert_eq!(add(&format!("m{node}")), taken_back);
         }
-        assert_eq!(add("m4"), DirectoryChange::NameAllowed { name: "m4".into() });
+        assert_eq!(add("m4"), TopologyChange::NameAllowed { name: "m4".into() });
     }
 
     #[test]
     fn nothing_is_withdrawn_at_level_1() {
-        let directory = Directory { level: 1, ..directory(&[]) };
+        let directory = Topology { level: 1, ..directory(&[]) };
 
         let refused = decide(&directory, "m3", MemberAction::Remove, &ids(&[])).unwrap_err();
 
@@ -348,15 +348,15 @@ mod tests {
         assert_eq!(look(&[&without, &without], 1_700), Some(NodeId(3)));
     }
 
-    fn directory(withdrawn: &[(u64, Withdrawal)]) -> Directory {
+    fn directory(withdrawn: &[(u64, Withdrawal)]) -> Topology {
         let member = |node: u64| (NodeId(node), Member { name: format!("m{node}"), ..Member::default() });
-        Directory {
+        Topology {
             version: 10,
             members_version: 10,
             level: MEMBER_CHANGE_LEVEL,
             members: (1..=3).map(member).collect(),
             withdrawn: withdrawn.iter().map(|(node, withdrawal)| (NodeId(*node), *withdrawal)).collect(),
-            ..Directory::default()
+            ..Topology::default()
         }
     }
 

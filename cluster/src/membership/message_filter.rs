@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use placement::{ClusterId, Directory, NodeId};
+use placement::{ClusterId, Topology, NodeId};
 use proto::v1::Envelope;
 
 /// Limit of the remembered sources, and of the reported ones. Beyond it only members are remembered, and no rejection
@@ -81,7 +81,7 @@ impl MessageFilter {
         &mut self,
         envelope: &Envelope,
         proven: Option<NodeId>,
-        directory: &Directory,
+        directory: &Topology,
     ) -> Result<(), Rejected> {
         let source = NodeId(envelope.source);
         self.check_sender(source, envelope, proven, directory).map_err(|reason| {
@@ -97,7 +97,7 @@ impl MessageFilter {
         source: NodeId,
         envelope: &Envelope,
         proven: Option<NodeId>,
-        directory: &Directory,
+        directory: &Topology,
     ) -> Result<(), Rejection> {
         if envelope.cluster != self.cluster.0 {
             return Err(Rejection::Cluster);
@@ -224,14 +224,14 @@ mod tests {
         MessageFilter::new(ClusterId(7), NodeId(1))
     }
 
-    fn directory() -> Directory {
+    fn directory() -> Topology {
         let member = Member { name: "b".into(), incarnation: 3, ..Member::default() };
-        Directory {
+        Topology {
             cluster: ClusterId(7),
             version: 10,
             members: [(NodeId(2), member)].into(),
             gone: [(NodeId(4), 10)].into(),
-            ..Directory::default()
+            ..Topology::default()
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use placement::directory::{MAX_MEMBERS, Member};
-use placement::{ClusterId, Directory, NodeId};
+use placement::{ClusterId, Topology, NodeId};
 use proto::v1;
 
 use crate::directory::wire;
@@ -29,7 +29,7 @@ pub struct NodeInfo {
     /// Its data folder holds a quarantined store that may contain data of a cluster.
     pub set_aside: bool,
     /// The newest directory that it knows; `None` while it belongs to no cluster.
-    pub directory: Option<Directory>,
+    pub directory: Option<Topology>,
     /// Members that reported a newer address to it than its directory has.
     pub moved: Vec<(NodeId, Member)>,
 }
@@ -97,7 +97,7 @@ pub fn answer_by<'a>(answers: &'a [Answer], node: NodeId, name: &str) -> Result<
 }
 
 /// Returns the newest directory of a cluster among the answers.
-pub fn newest_directory(answers: &[Answer], cluster: ClusterId) -> Option<&Directory> {
+pub fn newest_directory(answers: &[Answer], cluster: ClusterId) -> Option<&Topology> {
     let directories = answers.iter().filter_map(Answer::expected).filter_map(|info| info.directory.as_ref());
     directories.filter(|directory| directory.cluster == cluster).max_by_key(|directory| directory.version)
 }

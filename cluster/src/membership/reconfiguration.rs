@@ -12,8 +12,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use placement::directory::Holders;
-use placement::{Directory, NodeId};
+use placement::directory::GroupReplicas;
+use placement::{Topology, NodeId};
 use tokio::time::Instant;
 
 /// A learner that lacks at most this many records becomes a voter.
@@ -60,7 +60,7 @@ impl LeaveDeadlines {
     /// until `leave_grace` is over or it becomes unreachable.
     pub fn wanted_voters(
         &mut self,
-        directory: &Directory,
+        directory: &Topology,
         live: &BTreeSet<NodeId>,
         leave_grace: Duration,
         now: Instant,
@@ -80,7 +80,7 @@ impl LeaveDeadlines {
     /// Does the same for a group with these holders and these present members.
     pub fn wanted_holders(
         &mut self,
-        (directory, holders): (&Directory, &Holders),
+        (directory, holders): (&Topology, &GroupReplicas),
         members: &GroupMembers,
         live: &BTreeSet<NodeId>,
         leave_grace: Duration,
@@ -112,7 +112,7 @@ impl LeaveDeadlines {
     }
 }
 
-fn staying_standby(directory: &Directory) -> BTreeSet<NodeId> {
+fn staying_standby(directory: &Topology) -> BTreeSet<NodeId> {
     directory.standby.iter().copied().filter(|node| !directory.is_leaving(*node)).collect()
 }
 
@@ -174,12 +174,12 @@ impl GroupMembers {
     }
 
     /// Returns whether exactly the staying members vote and no change is in progress.
-    pub fn is_steady(&self, directory: &Directory) -> bool {
+    pub fn is_steady(&self, directory: &Topology) -> bool {
         self.has_only(&directory.staying(), directory)
     }
 
     /// Returns whether exactly these members vote and no change is in progress.
-    pub fn has_only(&self, wanted: &BTreeSet<NodeId>, directory: &Directory) -> bool {
+    pub fn has_only(&self, wanted: &BTreeSet<NodeId>, directory: &Topology) -> bool {
         self.committed
             && self.learners.is_subset(&directory.standby)
             && matches!(&self.voters[..], [voters] if voters == wanted)
@@ -341,10 +341,10 @@ mod tests {
     #[test]
     fn a_leaving_member_keeps_its_vote_for_a_while_if_it_is_reachable() {
         let (start, leave_grace) = (Instant::now(), Duration::from_secs(5));
-        let directory = Directory {
+        let directory = Topology {
             members: ids(&[1, 2, 3]).into_iter().map(|node| (node, Default::default())).collect(),
             withdrawn: [(NodeId(2), Withdrawal::Drained), (NodeId(3), Withdrawal::Leaving)].into(),
-            ..Directory::default()
+            ..Topology::default()
         };
         let vote = |looks: &[(&[u64], u64)]| {
             let mut leave_deadlines = LeaveDeadlines::default();

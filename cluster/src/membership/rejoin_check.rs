@@ -15,7 +15,7 @@
 use std::time::Duration;
 
 use placement::directory::SITE_LEVEL;
-use placement::{ClusterId, Directory};
+use placement::{ClusterId, Topology};
 
 use crate::config::Declared;
 use crate::membership::bootstrap::{StartRefusal, WaitReason, conflict, missing, removal};
@@ -47,7 +47,7 @@ pub enum Phase {
 /// Decides from the answers; `own` is the newest directory on this node's disk.
 pub fn decide(
     me: &NodeInfo,
-    own: &Directory,
+    own: &Topology,
     declared: &Declared,
     answers: &[Answer],
     phase: Phase,
@@ -89,7 +89,7 @@ pub fn decide(
 /// Returns why a member of the serving site delays its start: a standby that does not answer may have been promoted.
 pub fn wait_for_standbys(
     me: &NodeInfo,
-    own: &Directory,
+    own: &Topology,
     answers: &[Answer],
     waited: Duration,
 ) -> Option<WaitReason> {
@@ -101,7 +101,7 @@ pub fn wait_for_standbys(
 }
 
 /// Decides between a restored cluster and the one that it came from, if this node and an answer belong to such a pair.
-fn after_restore(me: &NodeInfo, own: &Directory, answers: &[Answer], phase: Phase) -> Option<RejoinAction> {
+fn after_restore(me: &NodeInfo, own: &Topology, answers: &[Answer], phase: Phase) -> Option<RejoinAction> {
     if let Some(theirs) = successor(own.cluster, answers) {
         let refusal = StartRefusal::Replaced { ours: own.cluster, theirs };
         return Some(match phase {
@@ -123,7 +123,7 @@ fn after_restore(me: &NodeInfo, own: &Directory, answers: &[Answer], phase: Phas
 }
 
 /// Returns why the directory excludes this start, if it does.
-fn outdated(me: &NodeInfo, newest: &Directory, phase: Phase) -> Option<StartRefusal> {
+fn outdated(me: &NodeInfo, newest: &Topology, phase: Phase) -> Option<StartRefusal> {
     let name = me.name.clone();
     if newest.level > me.supports {
         return Some(StartRefusal::OldBuild { needed: newest.level, ours: me.supports });
@@ -139,7 +139,7 @@ fn outdated(me: &NodeInfo, newest: &Directory, phase: Phase) -> Option<StartRefu
 
 /// Returns a refusal if the settings move this member to the other site: it would keep its role, and pass it on to all that join there.
 /// A site may be renamed, which removes its old name from the list of members.
-fn other_site(me: &NodeInfo, newest: &Directory, declared: &Declared) -> Option<StartRefusal> {
+fn other_site(me: &NodeInfo, newest: &Topology, declared: &Declared) -> Option<StartRefusal> {
     // The founder of a restored cluster has no site until its first start is committed.
     let joined = &newest.members.get(&me.id).filter(|member| member.incarnation > 0)?.site;
     let has_other_role = |node| newest.standby.contains(node) != newest.standby.contains(&me.id);
@@ -155,7 +155,7 @@ fn other_site(me: &NodeInfo, newest: &Directory, declared: &Declared) -> Option<
 /// Returns a refusal if most declared members belong to another cluster, or at the start to several others, as after a restore on
 /// every machine. A minority in another cluster does not stop this node, nor do founders that its cluster has outgrown.
 fn other_cluster(
-    own: &Directory,
+    own: &Topology,
     declared: &Declared,
     answers: &[Answer],
     phase: Phase,
@@ -171,13 +171,13 @@ fn other_cluster(
 }
 
 /// Returns whether a cluster has a majority without its members that are in other clusters now. One or two managers may be a stray restore.
-fn stands_alone(own: &Directory, answers: &[Answer]) -> bool {
+fn stands_alone(own: &Topology, answers: &[Answer]) -> bool {
     let clusters = own.active().map(|node| info_of(answers, &own.name_of(node)).and_then(NodeInfo::cluster));
     let remaining = clusters.filter(|cluster| cluster.is_none_or(|cluster| cluster == own.cluster)).count();
     remaining > 2 && remaining > own.active().count() / 2
 }
 
-fn founder_action(me: &NodeInfo, initial: &Directory, answers: &[Answer], phase: Phase) -> RejoinAction {
+fn founder_action(me: &NodeInfo, initial: &Topology, answers: &[Answer], phase: Phase) -> RejoinAction {
     let (mut present, mut lost, mut silent) = (0, 0, Vec::new());
     for (id, member) in &initial.members {
         match info_of(answers, &member.name) {
@@ -268,7 +268,7 @@ mod tests {
         let mut newer = directory.clone();
         newer.version = 20;
         newer.gone.insert(NodeId(7), 20);
-        let tenure = |newer: &Directory, phase| {
+        let tenure = |newer: &Topology, phase| {
             let answers = [answer_of(&with(&node("b", 3), newer)), no_answer("c")];
             decide(&with(&node("a", 7), &directory), &directory, &declared(), &answers, phase)
         };
@@ -320,8 +320,8 @@ mod tests {
     #[test]
     fn a_build_below_the_clusters_level_is_refused() {
         let directory =
-            |level| Directory { level, ..bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3)])) };
-        let newer = |level| Directory { version: 30, ..directory(level) };
+            |level| Topology { level, ..bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3)])) };
+        let newer = |level| Topology { version: 30, ..directory(level) };
         let answers = |level| [answer_of(&with(&node("b", 3), &newer(level)))];
 
         let refused = RejoinAction::Refuse(StartRefusal::OldBuild { needed: 2, ours: 1 });
@@ -393,7 +393,7 @@ mod tests {
         assert_eq!(at_start("b", 3, &lost, &seen_by_b(&restored)), RejoinAction::Continue);
 
         assert_eq!(at_start("a", 7, &serving, &old), RejoinAction::Continue);
-        let running = |me: &NodeInfo, own: &Directory, answers: &[Answer]| {
+        let running = |me: &NodeInfo, own: &Topology, answers: &[Answer]| {
             decide(&with(me, own), own, &declared(), answers, Phase::Running)
         };
         assert_eq!(running(&node("a", 7), &serving, &old), RejoinAction::Continue);
@@ -445,7 +445,7 @@ mod tests {
         assert_eq!(at_start("a", 7, &ours, &answers), RejoinAction::StartOver(ClusterId(1)));
     }
 
-    fn at_start(name: &str, id: u64, own: &Directory, answers: &[Answer]) -> RejoinAction {
+    fn at_start(name: &str, id: u64, own: &Topology, answers: &[Answer]) -> RejoinAction {
         let me = NodeInfo { incarnation: 2, ..with(&node(name, id), own) };
         decide(&me, own, &declared(), answers, Phase::Start)
     }

@@ -5,7 +5,7 @@
 //! build does not know this rule. A manager that starts does so before it opens its log, so the older release can still open its folder.
 
 use futures_util::future::join_all;
-use placement::Directory;
+use placement::Topology;
 
 use crate::config::LEVEL;
 use crate::membership::discovery_client::ask_anonymously;
@@ -50,7 +50,7 @@ pub async fn check_releases(
 /// A removed node, and a build below the cluster's level, answer until they refuse their own start. They must not stop the cluster.
 pub fn check<'a>(
     ours: u32,
-    directory: Option<&Directory>,
+    directory: Option<&Topology>,
     nodes: impl Iterator<Item = &'a NodeInfo>,
 ) -> Result<(), ReleaseTooOld> {
     let takes_part = |node: &&NodeInfo| {
@@ -108,7 +108,7 @@ mod tests {
         NodeInfo { supports, ..node("b", 3) }
     }
 
-    fn cluster_at(level: u32) -> Directory {
-        Directory { level, ..initial(1, &[&member(level)]) }
+    fn cluster_at(level: u32) -> Topology {
+        Topology { level, ..initial(1, &[&member(level)]) }
     }
 }

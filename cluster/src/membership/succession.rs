@@ -1,6 +1,6 @@
 //! Relates a restored cluster to the lost one, so that managers of the lost cluster that come back stop, and do not stop it.
 
-use placement::{ClusterId, Directory};
+use placement::{ClusterId, Topology};
 
 use crate::membership::node_info::{Answer, NodeInfo};
 
@@ -17,7 +17,7 @@ pub fn successor(cluster: ClusterId, answers: &[Answer]) -> Option<ClusterId> {
 }
 
 /// Returns whether most members of the site that serves are among the answers.
-pub fn has_majority(directory: &Directory, answers: &[Answer]) -> bool {
+pub fn has_majority(directory: &Topology, answers: &[Answer]) -> bool {
     let running = directory
         .active()
         .filter(|id| answers.iter().filter_map(Answer::expected).any(|info| info.id == *id));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use placement::{Directory, GroupId};
+use placement::{Topology, GroupId};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tracing::info;
@@ -48,7 +48,7 @@ impl Opener {
         }
     }
 
-    fn due(&self, directory: &Directory) -> Option<Change> {
+    fn due(&self, directory: &Topology) -> Option<Change> {
         if directory.children().next().is_none() && directory.copies == 0 {
             return None;
         }

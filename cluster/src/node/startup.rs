@@ -10,7 +10,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use placement::{ClusterId, Directory, SlotTable};
+use placement::{ClusterId, Topology, SlotTable};
 use proto::v1::JoinRequest;
 use tokio::sync::watch;
 use tonic::service::Routes;
@@ -126,7 +126,7 @@ impl Startup {
     async fn rejoin(
         &mut self,
         me: &NodeInfo,
-        own: &Directory,
+        own: &Topology,
         answers: &[Answer],
         waited: Duration,
     ) -> Result<Option<WaitReason>, StartError> {
@@ -177,7 +177,7 @@ impl Startup {
             BootstrapAction::Found(founders) => {
                 let cluster = ClusterId(rand::random_range(1..=u64::MAX));
                 info!(%cluster, members = founders.len(), "Founding a cluster");
-                Directory::initial(cluster, SlotTable::round_robin(self.config.declared.groups), founders)
+                Topology::initial(cluster, SlotTable::round_robin(self.config.declared.groups), founders)
             }
             BootstrapAction::Adopt(directory) => directory,
             BootstrapAction::Join { cluster, level, at } => match self.ask_to_join(cluster, level, &at).await
@@ -193,7 +193,7 @@ impl Startup {
         Ok(None)
     }
 
-    async fn ask_to_join(&self, cluster: ClusterId, level: u32, at: &[String]) -> Result<Directory, String> {
+    async fn ask_to_join(&self, cluster: ClusterId, level: u32, at: &[String]) -> Result<Topology, String> {
         let me = self.local.identity().id;
         let mut reason = "no member answers".to_owned();
         for address in at {
@@ -216,7 +216,7 @@ impl Startup {
         blocking(move || Ok(identity.save(&data)?)).await
     }
 
-    async fn save_membership(&self, directory: Directory) -> Result<(), StartError> {
+    async fn save_membership(&self, directory: Topology) -> Result<(), StartError> {
         let cluster = directory.cluster;
         let identity = Identity { cluster: Some(cluster), ..self.local.identity() };
         let (data, kept, known) = (self.config.data.clone(), directory.clone(), identity.clone());
@@ -266,7 +266,7 @@ impl Startup {
 struct OpenedFolder {
     identity: Identity,
     /// `None` if the node belongs to no cluster.
-    directory: Option<Directory>,
+    directory: Option<Topology>,
     /// An earlier store was damaged and has been set aside.
     was_reset: bool,
 }

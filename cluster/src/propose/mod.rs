@@ -13,8 +13,8 @@ use proto::v1::LogItem;
 use tokio::sync::{AcquireError, Notify, Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
-use crate::config::Limits;
-use crate::events::Entry;
+use crate::config::NodeLimits;
+use crate::events::CommittedEntry;
 use crate::metrics::GroupMetrics;
 use crate::propose::pending_proposals::QueueFull;
 use pending_proposals::{PendingProposals, ProposalTimeouts, SentCommand, Uncommitted};
@@ -35,7 +35,7 @@ pub struct Proposals {
 }
 
 impl Proposals {
-    pub fn new(group: GroupId, node: NodeId, incarnation: u64, limits: &Limits) -> Proposals {
+    pub fn new(group: GroupId, node: NodeId, incarnation: u64, limits: &NodeLimits) -> Proposals {
         let timeouts = ProposalTimeouts {
             leaderless_wait: limits.leaderless_wait,
             repropose_after: limits.repropose_after,
@@ -67,7 +67,7 @@ impl Proposals {
     }
 
     /// Ends the commands of this node that the committed entry contains.
-    pub fn committed(&self, entry: &Entry) {
+    pub fn committed(&self, entry: &CommittedEntry) {
         let mut pending = self.pending.lock();
         for command in &entry.commands {
             if command.origin == self.node && command.incarnation == self.incarnation {

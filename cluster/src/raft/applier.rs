@@ -16,7 +16,7 @@ use bytes::Bytes;
 use openraft::storage::{RaftStateMachine, Snapshot as RaftSnapshot};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder, StorageIOError};
 use parking_lot::Mutex;
-use placement::{Directory, GroupId, Split};
+use placement::{Topology, GroupId, Split};
 use proto::v1::SnapshotHeader;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -28,9 +28,9 @@ use super::{
     LogId, Membership, Payload, RaftEntry, SnapshotMeta, StorageError, StoredMembership, TypeConfig,
 };
 use crate::clocks::{SharedClock, Stamp};
-use crate::config::Limits;
+use crate::config::NodeLimits;
 use crate::entry;
-use crate::events::{self, Entry, Event, SnapshotChunks};
+use crate::events::{self, CommittedEntry, GroupEvent, SnapshotChunks};
 use crate::machine;
 use crate::propose::Proposals;
 use crate::snapshots::format::{Snapshot, SnapshotError};
@@ -45,7 +45,7 @@ pub struct Applier {
     proposals: Arc<Proposals>,
     snapshots: Arc<Snapshots>,
     clock: SharedClock,
-    events: mpsc::Sender<Event>,
+    events: mpsc::Sender<GroupEvent>,
     progress: Arc<Progress>,
     snapshot_every: u64,
     snapshot_bytes: u64,
@@ -59,7 +59,7 @@ pub struct Applier {
 pub struct SplitLink {
     /// Has at most one element for each group.
     pub children: mpsc::UnboundedSender<NewChild>,
-    pub directory: watch::Receiver<Arc<Directory>>,
+    pub directory: watch::Receiver<Arc<Topology>>,
 }
 
 /// A group that a split has made, as its first snapshot.
@@ -86,7 +86,7 @@ pub struct Progress {
     /// See [`Position::last_child`]. It advances after the [`NewChild`] was sent.
     last_child: AtomicU32,
     split_index: AtomicU64,
-    /// The child of the last [`Event::Split`] since the start.
+    /// The child of the last [`GroupEvent::Split`] since the start.
     announced_child: AtomicU32,
     /// The members as of `applied`. Set before that advances.
     members: Mutex<Arc<Membership>>,
@@ -112,7 +112,7 @@ pub struct SnapshotBuilder {
     snapshots: Arc<Snapshots>,
     position: Position,
     capture: oneshot::Receiver<SnapshotChunks>,
-    directory: watch::Receiver<Arc<Directory>>,
+    directory: watch::Receiver<Arc<Topology>>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -193,9 +193,9 @@ impl Applier {
         snapshots: Arc<Snapshots>,
         chunks: Vec<Bytes>,
         clock: SharedClock,
-        events: mpsc::Sender<Event>,
+        events: mpsc::Sender<GroupEvent>,
         splits: SplitLink,
-        limits: &Limits,
+        limits: &NodeLimits,
     ) -> Result<Applier, Malformed> {
         let mut applier = Applier {
             proposals,
@@ -228,7 +228,7 @@ impl Applier {
         self.progress.set_last_split(&position);
         self.progress.advance(index);
         self.since_snapshot = Tail::default();
-        let restore = Event::Restore { index, chunks };
+        let restore = GroupEvent::Restore { index, chunks };
         self.position = position;
         self.send(restore).await
     }
@@ -245,12 +245,12 @@ impl Applier {
         // A leader repeats a split until it has applied it.
         match split.filter(|split| split.child.0 > self.position.last_child) {
             Some(split) => self.split(entry, split).await,
-            None => self.send(Event::Committed(entry)).await,
+            None => self.send(GroupEvent::Committed(entry)).await,
         }
     }
 
     /// The new group has the members and the time of this one, and its log continues above the entry.
-    async fn split(&mut self, entry: Entry, split: Split) -> Result<(), StorageError> {
+    async fn split(&mut self, entry: CommittedEntry, split: Split) -> Result<(), StorageError> {
         let (id, index) = (split.child, entry.index);
         // Term 0 is before the first election, so every leader's entries come after it.
         let last = Some(LogId { index, ..LogId::default() });
@@ -260,7 +260,7 @@ impl Applier {
         let (reply, chunks) = events::capture();
         (self.position.last_child, self.position.split_index) = (id.0, index);
         self.progress.announced_child.store(id.0, Ordering::Relaxed);
-        self.send(Event::Split { entry, split, reply }).await?;
+        self.send(GroupEvent::Split { entry, split, reply }).await?;
         // Without a receiver the node is stopping.
         let _ = self.splits.children.send(NewChild { id, parent: self.proposals.group, header, chunks });
         self.progress.set_last_split(&self.position);
@@ -270,8 +270,8 @@ impl Applier {
     /// Forwards an entry without commands, so that the consumer knows its position.
     async fn forward_blank(&self, log_id: LogId) -> Result<(), StorageError> {
         let (index, term) = (log_id.index, log_id.leader_id.term);
-        let entry = Entry { index, term, stamp: self.position.stamp, commands: Vec::new() };
-        self.send(Event::Committed(entry)).await
+        let entry = CommittedEntry { index, term, stamp: self.position.stamp, commands: Vec::new() };
+        self.send(GroupEvent::Committed(entry)).await
     }
 
     fn is_snapshot_due(&self) -> bool {
@@ -282,7 +282,7 @@ impl Applier {
             || is_long && tail.is_worth(self.snapshots.current().map_or(0, |snapshot| snapshot.bytes))
     }
 
-    async fn send(&self, event: Event) -> Result<(), StorageError> {
+    async fn send(&self, event: GroupEvent) -> Result<(), StorageError> {
         let sent = match self.events.try_send(event) {
             Err(TrySendError::Full(event)) => {
                 self.proposals.metrics.events_full.increment(1);
@@ -335,7 +335,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
         self.since_snapshot = Tail::default();
         self.progress.snapshot_begun.send_replace(self.position.last);
         // If the consumer has ended, the reply is dropped with the event, and the builder fails.
-        let _ = self.events.send(Event::Capture(reply)).await;
+        let _ = self.events.send(GroupEvent::Capture(reply)).await;
         SnapshotBuilder {
             proposals: self.proposals.clone(),
             snapshots: self.snapshots.clone(),
@@ -414,7 +414,7 @@ impl SnapshotBuilder {
     async fn build(&mut self) -> Result<Snapshot, NotBuilt> {
         let chunks = (&mut self.capture).await.map_err(|_| NotBuilt::NoSnapshot)?;
         let child = GroupId(self.position.last_child);
-        let has_ended = |directory: &Arc<Directory>| directory.parents.contains_key(&child);
+        let has_ended = |directory: &Arc<Topology>| directory.parents.contains_key(&child);
         if child.0 > 0 {
             self.directory.wait_for(has_ended).await.map_err(|_| NotBuilt::NoSnapshot)?;
         }

@@ -19,7 +19,7 @@ use tracing::{debug, info};
 use super::group::{CALLS_AT_ONCE, RaftGroup};
 use super::network::Network;
 use super::{LogId, wire};
-use crate::config::Timings;
+use crate::config::RaftTimings;
 use crate::leadership::election_timer::ElectionStep;
 use crate::leadership::leader_state::LeaderState;
 use crate::leadership::raft_role::{RaftRole, Voters};
@@ -49,7 +49,7 @@ impl Elections {
         group: RaftGroup,
         network: Network,
         metrics: Arc<ElectionMetrics>,
-        timings: &Timings,
+        timings: &RaftTimings,
     ) -> Elections {
         let (sender, agreed) = mpsc::channel(ANSWERS);
         Elections {

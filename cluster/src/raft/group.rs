@@ -26,7 +26,7 @@ use super::network::Network;
 use super::watermark::Mark;
 use super::{LogId, Payload, Raft, SnapshotMeta, TypeConfig, Vote};
 use crate::clocks::{SharedClock, Stamp, millis};
-use crate::config::{FAR_WAIT, Limits, Timings};
+use crate::config::{FAR_WAIT, NodeLimits, RaftTimings};
 use crate::leadership::leader_state::{LeaderReport, LeaderState};
 use crate::metrics::ElectionMetrics;
 use crate::raft::tail::{self, LogTail};
@@ -99,8 +99,8 @@ impl RaftGroup {
         network: Network,
         applier: Applier,
         snapshots: Arc<Snapshots>,
-        timings: &Timings,
-        limits: &Limits,
+        timings: &RaftTimings,
+        limits: &NodeLimits,
         tasks: &mut JoinSet<()>,
     ) -> Result<RaftGroup, String> {
         let config = config(network.group, timings).validate().map_err(|error| error.to_string())?;
@@ -388,7 +388,7 @@ async fn purge_after_snapshots(raft: Raft, mut begun: watch::Receiver<Option<Log
     }
 }
 
-fn config(group: GroupId, timings: &Timings) -> openraft::Config {
+fn config(group: GroupId, timings: &RaftTimings) -> openraft::Config {
     openraft::Config {
         cluster_name: format!("group-{group}"),
         heartbeat_interval: millis(timings.heartbeat),

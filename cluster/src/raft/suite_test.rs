@@ -17,8 +17,8 @@ use super::log_writer::LogWriter;
 use super::watermark::{Mark, Watermark};
 use super::{StorageError, TypeConfig};
 use crate::clocks::SharedClock;
-use crate::config::Limits;
-use crate::events::{self, Event};
+use crate::config::NodeLimits;
+use crate::events::{self, GroupEvent};
 use crate::propose::Proposals;
 use crate::snapshots::Snapshots;
 
@@ -62,13 +62,13 @@ impl StoreBuilder<TypeConfig, GroupLog, Applier, Guard> for LogBuilder {
         let clock = SharedClock::default();
         let log = GroupLog::open(GROUP, disk, writer, clock.clone(), Mark::default()).unwrap();
 
-        let limits = Limits::default();
+        let limits = NodeLimits::default();
         let proposals = Arc::new(Proposals::new(GROUP, NodeId(0), 1, &limits));
         let (snapshots, chunks) = Snapshots::open(folder.path(), GROUP).unwrap();
         let (sender, mut events) = events::channel(limits.events);
         tokio::spawn(async move {
             while let Some(event) = events.next().await {
-                if let Event::Capture(reply) = event {
+                if let GroupEvent::Capture(reply) = event {
                     reply.send(Box::new(std::iter::once(Bytes::from_static(b"state"))));
                 }
             }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use placement::{GroupId, Split};
 
-use crate::{Entry, Submitted};
+use crate::{CommittedEntry, Submitted};
 
 /// Clones share the history. Times are milliseconds of the world.
 #[derive(Clone, Default)]
@@ -90,7 +90,7 @@ impl History {
         used.map_or(Ok(()), |(group, used)| Err(format!("group {group} has used position {used}")))
     }
 
-    pub fn apply(&self, group: GroupId, entry: &Entry, host: usize) {
+    pub fn apply(&self, group: GroupId, entry: &CommittedEntry, host: usize) {
         let State { entries, births, violation, .. } = &mut *self.0.lock();
         if births.get(&group).is_some_and(|(_, born_at, _)| entry.index <= *born_at) {
             violation

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use placement::Directory;
+use placement::Topology;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::sync::{oneshot, watch};
@@ -82,7 +82,7 @@ struct MachineState {
 pub struct Serving {
     pub members: Members,
     pub splits: Splits,
-    pub directory: watch::Receiver<Arc<Directory>>,
+    pub directory: watch::Receiver<Arc<Topology>>,
     /// Also the system group.
     pub groups: Vec<Group>,
     pub replicas: Vec<Replica>,

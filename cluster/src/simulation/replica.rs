@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::history::LeaseKind;
 use super::host::Machine;
-use crate::{Entry, Event, Group, GroupEvents, LostGroup, SnapshotChunks};
+use crate::{CommittedEntry, GroupEvent, Group, GroupEvents, LostGroup, SnapshotChunks};
 
 /// As in a manager: the silence after which an owner is replaced, and the longest silence of its successor.
 const SILENT: Duration = Duration::from_millis(750);
@@ -113,16 +113,16 @@ impl Replica {
 
     async fn consume(self, mut events: GroupEvents) {
         while let Some(event) = events.next().await {
-            if matches!(event, Event::Split { .. }) {
+            if matches!(event, GroupEvent::Split { .. }) {
                 tokio::time::sleep(self.machine.split_time()).await;
             }
             let mut state = self.state.lock();
             match event {
-                Event::Committed(entry) => self.apply(&mut state, &entry),
-                Event::Failed { ticket } if ticket < OWN_TICKETS => self.machine.history().fail(ticket),
-                Event::Restore { index, chunks, .. } => *state = State::of(index, &chunks),
-                Event::Capture(reply) => reply.send(state.chunks(state.last_child)),
-                Event::Split { entry, split, reply } => {
+                GroupEvent::Committed(entry) => self.apply(&mut state, &entry),
+                GroupEvent::Failed { ticket } if ticket < OWN_TICKETS => self.machine.history().fail(ticket),
+                GroupEvent::Restore { index, chunks, .. } => *state = State::of(index, &chunks),
+                GroupEvent::Capture(reply) => reply.send(state.chunks(state.last_child)),
+                GroupEvent::Split { entry, split, reply } => {
                     self.apply(&mut state, &entry);
                     state.last_child = split.child.0.into();
                     self.machine.history().split(
@@ -133,12 +133,12 @@ impl Replica {
                     );
                     reply.send(state.chunks(0));
                 }
-                Event::Failed { .. } | Event::Lost { .. } | Event::Leadership { .. } => {}
+                GroupEvent::Failed { .. } | GroupEvent::Lost { .. } | GroupEvent::Leadership { .. } => {}
             }
         }
     }
 
-    fn apply(&self, state: &mut State, entry: &Entry) {
+    fn apply(&self, state: &mut State, entry: &CommittedEntry) {
         let history = self.machine.history();
         history.apply(self.group.id(), entry, self.machine.number());
         let date = entry.stamp.calendar_time();

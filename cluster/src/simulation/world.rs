@@ -14,7 +14,7 @@ use super::network::Network;
 use super::replica::Replica;
 use crate::random::SeededRandom;
 use crate::{
-    Declared, DeclaredMember, Group, Keys, Levels, Limits, MemberAction, NodeConfig, Spread, Timings,
+    Declared, DeclaredMember, Group, Keys, Levels, NodeLimits, MemberAction, NodeConfig, Spread, RaftTimings,
 };
 
 /// All times are milliseconds. A message arrives at the start of a step.
@@ -409,12 +409,12 @@ impl World {
             detours: BTreeMap::new(),
             internal_tls: tls::InternalTls::plain(),
             // Shorter waits and logs bring transfers, removals and snapshots into a run.
-            timings: Timings {
+            timings: RaftTimings {
                 settle: Duration::from_secs(1),
                 leave_grace: Duration::from_secs(1),
-                ..Timings::default()
+                ..RaftTimings::default()
             },
-            limits: Limits {
+            limits: NodeLimits {
                 snapshot_every: 40,
                 log_kept: match self.seed {
                     // A new leader has many records to search.
@@ -424,7 +424,7 @@ impl World {
                     _ => 10,
                 },
                 leaderless_wait: Duration::from_secs(1),
-                ..Limits::default()
+                ..NodeLimits::default()
             },
             levels: Levels::default(),
             // Most faults are long enough for a rebuild, so groups leave hosts and return.

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use cluster::Limits;
+use cluster::NodeLimits;
 
 use crate::harness::{Cluster, GROUP, patient, until};
 
@@ -102,7 +102,7 @@ fn a_node_ends_if_its_new_store_is_damaged_as_well() {
 }
 
 fn comes_back_as_new(damage: impl Fn(&std::path::Path)) {
-    let often = Limits { snapshot_every: 20, log_kept: 2, ..patient() };
+    let often = NodeLimits { snapshot_every: 20, log_kept: 2, ..patient() };
     let mut cluster = Cluster::start(1, often);
     let victim = (cluster.leader(GROUP) + 1) % 3;
     let (old, data) = (cluster.id(victim), cluster.config(victim).data);

@@ -1,7 +1,7 @@
 //! The directory is the same on all nodes, and clients can follow it.
 
 use bytes::Bytes;
-use cluster::Limits;
+use cluster::NodeLimits;
 use proto::v1::directory_client::DirectoryClient;
 use proto::v1::{DirectoryState, FollowRequest};
 use tokio::runtime::Runtime;
@@ -39,7 +39,7 @@ fn a_client_receives_the_directory_and_every_change() {
 
 #[test]
 fn a_member_behind_the_purged_log_of_the_directory_gets_its_snapshot() {
-    let mut cluster = Cluster::start(1, Limits { snapshot_every: 2, log_kept: 1, ..patient() });
+    let mut cluster = Cluster::start(1, NodeLimits { snapshot_every: 2, log_kept: 1, ..patient() });
     // Every start of a member is a change.
     for _ in 0..3 {
         for at in 0..3 {

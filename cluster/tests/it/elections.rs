@@ -69,7 +69,7 @@ fn a_stopping_leader_transfers_its_leadership() {
 fn leaders_are_spread_over_the_members_and_again_after_one_has_stopped() {
     let mut cluster = Cluster::prepare(5, patient());
     // A leader votes for no successor during the lease after its own election, so an earlier transfer would fail.
-    cluster.settle = cluster::Timings::default().lease + Duration::from_millis(250);
+    cluster.settle = cluster::RaftTimings::default().lease + Duration::from_millis(250);
     cluster.be_born();
     let leads = |cluster: &Cluster, at: usize| {
         let groups = cluster.directory(at).slots.groups().into_iter().map(|id| cluster.group(at, id));

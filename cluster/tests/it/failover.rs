@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::Limits;
+use cluster::NodeLimits;
 
 use crate::harness::{Cluster, GROUP, patient, until};
 use crate::ledger::Outcome;
@@ -55,7 +55,7 @@ fn a_stopped_follower_does_not_block_the_others_and_catches_up() {
 
 #[test]
 fn a_command_in_the_log_of_an_isolated_leader_is_lost_and_never_failed() {
-    let limits = Limits { give_up: Duration::from_secs(1), ..patient() };
+    let limits = NodeLimits { give_up: Duration::from_secs(1), ..patient() };
     let mut cluster = Cluster::start(1, limits);
     let leader = cluster.leader(GROUP);
     cluster.kill((leader + 1) % 3);
@@ -69,7 +69,7 @@ fn a_command_in_the_log_of_an_isolated_leader_is_lost_and_never_failed() {
 
 #[test]
 fn a_leader_whose_open_entries_a_snapshot_replaced_accepts_commands_when_it_leads_again() {
-    let limits = Limits { snapshot_every: 20, log_kept: 2, entries_in_flight: 1, ..patient() };
+    let limits = NodeLimits { snapshot_every: 20, log_kept: 2, entries_in_flight: 1, ..patient() };
     let cluster = Cluster::start_wired(1, limits);
     let old = cluster.leader(GROUP);
     let others = [(old + 1) % 3, (old + 2) % 3];

@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cluster::{
-    BackupInProgress, Declared, DeclaredMember, Group, Keys, Levels, Limits, MemberAction, MemberState,
-    MembersStatus, Node, NodeConfig, NotChanged, NotRaised, StartError, Startup, Timings,
+    BackupInProgress, Declared, DeclaredMember, Group, Keys, Levels, NodeLimits, MemberAction, MemberState,
+    MembersStatus, Node, NodeConfig, NotChanged, NotRaised, StartError, Startup, RaftTimings,
 };
-use placement::{Directory, GroupId, NodeId};
+use placement::{Topology, GroupId, NodeId};
 use proto::v1::raft_client::RaftClient;
 use proto::v1::{Ballot, Envelope, VoteReply, VoteRequest};
 use tempfile::TempDir;
@@ -44,7 +44,7 @@ pub struct Cluster {
     /// Number of founders.
     count: usize,
     groups: u32,
-    limits: Limits,
+    limits: NodeLimits,
     /// Relays between the nodes that can be cut, if the test needs them.
     relays: Option<Relays>,
     /// Leaders are not balanced unless the test sets this.
@@ -84,8 +84,8 @@ struct Entered {
 }
 
 /// Limits for tests on a busy machine: a command must not fail because there was no leader for a while.
-pub fn patient() -> Limits {
-    Limits { leaderless_wait: PATIENCE, give_up: PATIENCE, ..Limits::default() }
+pub fn patient() -> NodeLimits {
+    NodeLimits { leaderless_wait: PATIENCE, give_up: PATIENCE, ..NodeLimits::default() }
 }
 
 /// A node whose threads are all blocked.
@@ -95,7 +95,7 @@ pub struct Paused {
 
 impl Cluster {
     /// Starts three empty nodes as a cluster with this many groups.
-    pub fn start(groups: u32, limits: Limits) -> Cluster {
+    pub fn start(groups: u32, limits: NodeLimits) -> Cluster {
         let mut cluster = Cluster::prepare(groups, limits);
         cluster.be_born();
         cluster
@@ -113,11 +113,11 @@ impl Cluster {
     }
 
     /// Prepares three nodes without starting them.
-    pub fn prepare(groups: u32, limits: Limits) -> Cluster {
+    pub fn prepare(groups: u32, limits: NodeLimits) -> Cluster {
         Cluster::prepare_many(3, groups, limits)
     }
 
-    pub fn prepare_many(count: usize, groups: u32, limits: Limits) -> Cluster {
+    pub fn prepare_many(count: usize, groups: u32, limits: NodeLimits) -> Cluster {
         Cluster {
             nodes: (1..=count)
                 .map(|number| TestNode::new(format!("manager-{number}"), free_address()))
@@ -131,7 +131,7 @@ impl Cluster {
     }
 
     /// Prepares three nodes with relays between them.
-    pub fn start_wired(groups: u32, limits: Limits) -> Cluster {
+    pub fn start_wired(groups: u32, limits: NodeLimits) -> Cluster {
         let mut cluster = Cluster::prepare(groups, limits);
         let places: Vec<_> = cluster.nodes.iter().map(|place| place.address).collect();
         cluster.relays = Some(Relays::between(&places));
@@ -220,7 +220,7 @@ impl Cluster {
             data: self.nodes[at].folder.path().join("data"),
             detours: detours.collect(),
             internal_tls: self.nodes[at].internal_tls.clone(),
-            timings: Timings { settle: self.settle, leave_grace: LEAVE_GRACE, ..Timings::default() },
+            timings: RaftTimings { settle: self.settle, leave_grace: LEAVE_GRACE, ..RaftTimings::default() },
             limits: self.limits.clone(),
             levels: self.nodes[at].levels.clone(),
             spread: Default::default(),
@@ -364,7 +364,7 @@ impl Cluster {
         &self.running(at).node
     }
 
-    pub fn directory(&self, at: usize) -> Arc<Directory> {
+    pub fn directory(&self, at: usize) -> Arc<Topology> {
         self.node(at).directory().borrow().clone()
     }
 

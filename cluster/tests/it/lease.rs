@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::{Limits, Role};
+use cluster::{NodeLimits, Role};
 
 use crate::harness::{Cluster, GROUP, patient, until};
 
@@ -70,7 +70,7 @@ fn a_leader_without_a_majority_loses_its_lease_and_reports_the_silent_members() 
 #[test]
 fn a_resumed_node_gets_no_lease_from_old_messages_in_its_sockets() {
     let soon = Duration::from_secs(1);
-    let limits = Limits { give_up: soon, leaderless_wait: soon, ..patient() };
+    let limits = NodeLimits { give_up: soon, leaderless_wait: soon, ..patient() };
     let cluster = Cluster::start(1, limits);
     let leader = cluster.leader(GROUP);
     let (paused, third) = ((leader + 1) % 3, (leader + 2) % 3);

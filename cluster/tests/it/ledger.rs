@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use cluster::{Event, Group, GroupEvents};
+use cluster::{GroupEvent, Group, GroupEvents};
 use parking_lot::{Condvar, Mutex};
 use placement::NodeId;
 use tokio::sync::watch;
@@ -90,7 +90,7 @@ pub async fn record_events(group: Group, mut events: GroupEvents, ledger: Arc<Le
         ledger.pauses.closed().await;
         let mut page = ledger.page.lock();
         match event {
-            Event::Committed(entry) => {
+            GroupEvent::Committed(entry) => {
                 // Raft's own entries differ after a restart.
                 if !entry.commands.is_empty() {
                     page.entries.push((entry.index, entry.stamp.log));
@@ -108,19 +108,19 @@ pub async fn record_events(group: Group, mut events: GroupEvents, ledger: Arc<Le
                     }
                 }
             }
-            Event::Failed { ticket } => page.outcomes.entry(ticket).or_default().push(Outcome::Failed),
-            Event::Lost { ticket } => page.outcomes.entry(ticket).or_default().push(Outcome::Lost),
-            Event::Restore { index, chunks, .. } => {
+            GroupEvent::Failed { ticket } => page.outcomes.entry(ticket).or_default().push(Outcome::Failed),
+            GroupEvent::Lost { ticket } => page.outcomes.entry(ticket).or_default().push(Outcome::Lost),
+            GroupEvent::Restore { index, chunks, .. } => {
                 page.state = chunks.iter().map(|c| String::from_utf8(c.to_vec()).unwrap()).collect();
                 page.known = page.state.iter().cloned().collect();
                 page.restored.push(index);
             }
-            Event::Capture(reply) => {
+            GroupEvent::Capture(reply) => {
                 let state = page.state.clone();
                 reply.send(Box::new(state.into_iter().filter(|text| text != DELETED).map(Bytes::from)));
             }
-            Event::Split { .. } => unreachable!("the simulation splits groups, and these tests do not"),
-            Event::Leadership { leader, .. } => page.leader = leader,
+            GroupEvent::Split { .. } => unreachable!("the simulation splits groups, and these tests do not"),
+            GroupEvent::Leadership { leader, .. } => page.leader = leader,
         }
         drop(page);
         ledger.changed.notify_all();

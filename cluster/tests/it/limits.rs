@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Limits, QueueFull};
+use cluster::{NodeLimits, QueueFull};
 
 use crate::harness::{Cluster, GROUP, patient};
 use crate::ledger::Outcome;
@@ -11,7 +11,7 @@ use crate::ledger::Outcome;
 #[test]
 fn a_full_queue_refuses_until_its_commands_have_an_outcome() {
     let short = Duration::from_millis(500);
-    let limits = Limits { proposals: 10, leaderless_wait: short, give_up: short, ..patient() };
+    let limits = NodeLimits { proposals: 10, leaderless_wait: short, give_up: short, ..patient() };
     let mut cluster = Cluster::start(1, limits);
     let at = leave_one(&mut cluster);
     let group = cluster.group(at, GROUP);
@@ -29,7 +29,7 @@ fn a_full_queue_refuses_until_its_commands_have_an_outcome() {
 
 #[test]
 fn proposals_wait_for_a_leader() {
-    let limits = Limits { leaderless_wait: crate::harness::PATIENCE, ..patient() };
+    let limits = NodeLimits { leaderless_wait: crate::harness::PATIENCE, ..patient() };
     let mut cluster = Cluster::start(1, limits);
     let at = leave_one(&mut cluster);
     cluster.propose(at, GROUP, 0..10);

@@ -1,6 +1,6 @@
 //! Members are added and removed while the others serve.
 
-use cluster::{Keys, Limits, MemberAction, MemberState, NotChanged};
+use cluster::{Keys, NodeLimits, MemberAction, MemberState, NotChanged};
 use placement::GroupId;
 
 use crate::harness::{Cluster, GROUP, patient, until};
@@ -142,7 +142,7 @@ fn a_drained_member_votes_and_leads_no_group_until_it_restarts() {
 
 #[test]
 fn a_node_with_another_secret_is_refused_with_its_name() {
-    let mut cluster = Cluster::start(1, Limits::default());
+    let mut cluster = Cluster::start(1, NodeLimits::default());
     let stranger = cluster.newcomer();
     cluster.nodes[stranger].secrets = vec![2];
 

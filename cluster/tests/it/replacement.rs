@@ -1,6 +1,6 @@
 //! A node with a lost disk joins under its name with a new id.
 
-use cluster::Limits;
+use cluster::NodeLimits;
 use tonic::Code;
 
 use crate::harness::{Cluster, GROUP, patient, until};
@@ -33,7 +33,7 @@ fn a_node_with_an_empty_disk_replaces_its_old_id_and_commands_continue() {
 
 #[test]
 fn a_new_member_behind_the_purged_log_gets_the_snapshot() {
-    let often = Limits { snapshot_every: 20, log_kept: 2, ..patient() };
+    let often = NodeLimits { snapshot_every: 20, log_kept: 2, ..patient() };
     let mut cluster = Cluster::start(1, often);
     let lost = follower(&cluster);
     cluster.kill(lost);

@@ -1,6 +1,6 @@
 //! Logs and snapshots are recovered from the disk.
 
-use cluster::Limits;
+use cluster::NodeLimits;
 
 use crate::harness::{Cluster, GROUP, patient};
 use crate::ledger::Page;
@@ -27,7 +27,7 @@ fn after_a_stop_of_all_nodes_each_has_the_same_log_again() {
 
 #[test]
 fn a_former_leader_that_starts_alone_does_not_set_the_time() {
-    let mut cluster = Cluster::start(1, Limits::default());
+    let mut cluster = Cluster::start(1, NodeLimits::default());
     let leader = cluster.leader(GROUP);
     (0..3).for_each(|at| cluster.kill(at));
     cluster.run(leader);
@@ -88,8 +88,8 @@ fn a_node_behind_the_purged_log_gets_the_snapshot() {
 }
 
 /// A snapshot every 20 entries, with very few entries kept before it.
-fn often() -> Limits {
-    Limits { snapshot_every: 20, log_kept: 2, ..patient() }
+fn often() -> NodeLimits {
+    NodeLimits { snapshot_every: 20, log_kept: 2, ..patient() }
 }
 
 /// Proposes the tickets at all three nodes and returns the ledger of the first once it has all of them.

@@ -1,6 +1,6 @@
 //! The cluster's secret: a node with another one is refused, and it is replaced in three steps.
 
-use cluster::Limits;
+use cluster::NodeLimits;
 
 use crate::harness::{Cluster, until};
 
@@ -21,7 +21,7 @@ fn all_have(cluster: &Cluster, secrets: &[u64]) -> bool {
 
 #[test]
 fn a_secret_is_replaced_in_three_steps_and_not_in_fewer() {
-    let mut cluster = Cluster::start(1, Limits::default());
+    let mut cluster = Cluster::start(1, NodeLimits::default());
     until("all say what they have", || all_have(&cluster, &[OLD]));
 
     for wrong in [&[NEW][..], &[NEW, OLD]] {
@@ -38,7 +38,7 @@ fn a_secret_is_replaced_in_three_steps_and_not_in_fewer() {
 
 #[test]
 fn at_level_1_no_directory_entry_names_secrets() {
-    let mut cluster = Cluster::prepare(1, Limits::default());
+    let mut cluster = Cluster::prepare(1, NodeLimits::default());
     cluster.nodes.iter_mut().for_each(|place| place.levels.supports = 1);
     cluster.be_born();
 

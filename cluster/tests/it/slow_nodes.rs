@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use cluster::Limits;
+use cluster::NodeLimits;
 use futures_util::future::join_all;
 use proto::v1::HearsRequest;
 use proto::v1::raft_client::RaftClient;
@@ -32,7 +32,7 @@ fn managers_whose_answers_take_120_ms_commit() {
 /// Its log accepts no entries while a thousand wait for the consumer.
 #[test]
 fn a_follower_without_room_is_not_sent_the_same_entries_again_and_again() {
-    let each_its_entry = Limits { entry_commands: 1, entries_in_flight: 64, ..patient() };
+    let each_its_entry = NodeLimits { entry_commands: 1, entries_in_flight: 64, ..patient() };
     let cluster = Cluster::start_wired(1, each_its_entry);
     let leader = cluster.leader(GROUP);
     let (group, follower) = (cluster.group(leader, GROUP), (leader + 1) % 3);

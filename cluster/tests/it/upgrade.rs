@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::{LEVEL, Limits, NotRaised};
+use cluster::{LEVEL, NodeLimits, NotRaised};
 
 use crate::harness::{Cluster, until};
 
@@ -97,7 +97,7 @@ fn at_level_1_a_new_manager_waits_for_the_end_of_the_upgrade() {
 }
 
 fn cluster_of(count: usize, level: u32) -> Cluster {
-    let mut cluster = Cluster::prepare_many(count, 1, Limits::default());
+    let mut cluster = Cluster::prepare_many(count, 1, NodeLimits::default());
     cluster.nodes.iter_mut().for_each(|place| place.levels.supports = level);
     cluster
 }

@@ -12,7 +12,7 @@ use presence::format::pidf;
 use presence::package;
 use sip::digest::{self, Challenge, ClientAccount, Nonces};
 use sip::remote::{RemoteServer, SubscriberTag};
-use sip::{FlowToken, Frame, Limits, Message, NameAddr, NotSip, Secret, StreamFramer, Uri};
+use sip::{FlowToken, Frame, MessageLimits, Message, NameAddr, NotSip, Secret, StreamFramer, Uri};
 
 // The file instead of its crate, whose gRPC dependencies would make a fuzz build take many minutes.
 #[allow(dead_code)]
@@ -42,7 +42,7 @@ pub const ALL: [(&str, Target); 10] = [
 /// detected. The first byte is the segment size minus one.
 pub fn framing(input: &[u8]) {
     let Some((&cut, stream)) = input.split_first() else { return };
-    let limits = Limits { message: 2_000, ..Limits::default() };
+    let limits = MessageLimits { message: 2_000, ..MessageLimits::default() };
     let at_once = frames([stream].into_iter(), limits);
     let in_pieces = frames(stream.chunks(usize::from(cut) + 1), limits);
     match in_pieces.as_slice() {
@@ -251,10 +251,10 @@ fn ami_settings() -> ami::SessionSettings {
 }
 
 fn parse(bytes: &[u8]) -> Option<Message> {
-    Message::parse(Bytes::copy_from_slice(bytes), &Limits::default()).ok()
+    Message::parse(Bytes::copy_from_slice(bytes), &MessageLimits::default()).ok()
 }
 
-fn frames<'a>(pieces: impl Iterator<Item = &'a [u8]>, limits: Limits) -> Vec<Result<Frame, NotSip>> {
+fn frames<'a>(pieces: impl Iterator<Item = &'a [u8]>, limits: MessageLimits) -> Vec<Result<Frame, NotSip>> {
     let mut framer = StreamFramer::new(limits);
     let mut frames = Vec::new();
     for piece in pieces {

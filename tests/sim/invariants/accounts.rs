@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use presence_agent::auth::Decision;
+use presence_agent::auth::BillingDecision;
 use presence_agent::shard::{Shard, Subscription};
-use sip::header::State;
+use sip::header::Substate;
 
 use super::{Check, History, Rule};
 use crate::workloads::presence::phone::Dialog;
@@ -28,12 +28,12 @@ pub fn within_quota(quota: u32, shard: &Shard) -> Check {
 }
 
 /// Checks that the log agrees with the decisions of billing, which have not changed for a while.
-pub fn decisions_are_applied(decision: impl Fn(&str) -> Decision, history: &History) -> Check {
+pub fn decisions_are_applied(decision: impl Fn(&str) -> BillingDecision, history: &History) -> Check {
     for (id, held) in living(history.shard()) {
         let watcher = held.dialog.watcher();
         let is_applied = match decision(watcher) {
-            Decision::Deny => false,
-            Decision::Pending => held.is_pending(),
+            BillingDecision::Deny => false,
+            BillingDecision::Pending => held.is_pending(),
             _ => !held.is_pending(),
         };
         if !is_applied {
@@ -49,7 +49,7 @@ pub fn decisions_are_applied(decision: impl Fn(&str) -> Decision, history: &Hist
 
 /// Checks that the watcher's last NOTIFY has the current subscription state.
 pub fn state_is_notified(pending: bool, dialog: &Dialog) -> Check {
-    let expected = if pending { State::Pending } else { State::Active };
+    let expected = if pending { Substate::Pending } else { Substate::Active };
     match dialog.state == Some(expected) {
         true => Ok(()),
         false => {

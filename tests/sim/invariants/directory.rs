@@ -1,6 +1,6 @@
 //! The people in the committed catalogue: only an addition makes a person, and no status outlasts the erasure of its person.
 
-use people::Roster;
+use people::Catalogue;
 use proto::v1::Person;
 
 use super::{Register, Rule, Value};
@@ -17,7 +17,7 @@ const ERASED_WITHIN: u64 = 10_000;
 
 impl World {
     /// Returns the committed catalogue.
-    pub fn catalogue(&self) -> &Roster {
+    pub fn catalogue(&self) -> &Catalogue {
         self.groups[self.topology.group_of(&people::roster_key())].committed.shard().roster()
     }
 

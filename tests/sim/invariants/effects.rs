@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use placement::PresentityKey;
-use presence_agent::jobs::Report;
+use presence_agent::jobs::ConnectorReport;
 use sip::{Message, Method, Name};
 
 use super::{Answer, Register, Rule, Value};
@@ -18,7 +18,7 @@ pub(super) struct Effects {
     /// Call-ID, From tag and CSeq of the messages that the phone of a user has accepted.
     pub delivered: BTreeMap<(Marker, User), String>,
     /// The last report about each presentity.
-    pub reports: BTreeMap<PresentityKey, Report>,
+    pub reports: BTreeMap<PresentityKey, ConnectorReport>,
 }
 
 type Markers = BTreeMap<Address, Vec<Marker>>;
@@ -111,7 +111,7 @@ impl World {
         200
     }
 
-    pub fn check_report(&mut self, place: Place, report: Report, has_lease: bool) {
+    pub fn check_report(&mut self, place: Place, report: ConnectorReport, has_lease: bool) {
         self.seen.count(Seen::Reported);
         self.trace(|| format!("{place:?} reports {report:?}"));
         let key = report.presentity.clone();

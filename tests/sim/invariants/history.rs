@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use facts::Fact;
 use placement::{NodeId, PresentityKey, Split};
-use presence::compositor::{Contribution, Origin, View, compose};
+use presence::compositor::{Contribution, SourceOrigin, View, compose};
 use presence::package::{self, Facts};
 use presence::policy::{self, Handling, Ruleset};
 use presence::position::Position;
@@ -318,7 +318,7 @@ fn composed(key: &PresentityKey, presentity: &Presentity) -> Bytes {
     let calls = presentity.sources.iter().map(|(scope, held)| {
         let newest = held.documented_at.0;
         let document = &*held.document;
-        ("dialog", Contribution { scope, newest, document, origin: Origin::Observed })
+        ("dialog", Contribution { scope, newest, document, origin: SourceOrigin::Observed })
     });
     let contributions = published.chain(calls).collect();
     let is_reachable = presentity.is_reachable();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use placement::NodeId;
 use sip::Message;
-use sip::header::State;
+use sip::header::Substate;
 
 use super::{Check, History, Rule};
 
@@ -98,5 +98,5 @@ fn is_of_fetch(notify: &Message) -> bool {
 }
 
 fn is_terminating(notify: &Message) -> bool {
-    notify.subscription_state().ok().flatten().is_some_and(|state| state.state == State::Terminated)
+    notify.subscription_state().ok().flatten().is_some_and(|state| state.state == Substate::Terminated)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use placement::PresentityKey;
-use presence_agent::auth::Decision;
+use presence_agent::auth::BillingDecision;
 use presence_agent::shard::Subscription;
 use sip::Message;
 
@@ -151,7 +151,7 @@ impl World {
     fn check_watcher(&self, phone: &Phone) -> Check {
         let Script::Watcher(watcher) = &phone.script else { return Ok(()) };
         let Some(dialog) = watcher.current().filter(|dialog| dialog.is_live(self.now)) else { return Ok(()) };
-        let is_pending = self.billing.decision(&phone.account()) == Decision::Pending;
+        let is_pending = self.billing.decision(&phone.account()) == BillingDecision::Pending;
         accounts::state_is_notified(is_pending, dialog)?;
         if is_pending {
             return Ok(());

@@ -3,7 +3,7 @@
 //! A manager may act on a decision that is [`DELAY`] old, and during faults on any decision since they began. But notes and rules
 //! share a log, so rules that were replaced before a note was stored never permit it.
 
-use presence_agent::auth::Decision;
+use presence_agent::auth::BillingDecision;
 
 use super::{Register, Rule, Value};
 use crate::coverage::Seen;
@@ -58,15 +58,15 @@ impl World {
                 .any(|own| *own >= Some(Handling::PoliteBlock))
         };
         let is_billed = self.billing.decisions_of(reader).since(since).any(|decision| match decision {
-            Decision::Pending => reader == user || is_approved(),
-            decision => decision == Decision::Allow,
+            BillingDecision::Pending => reader == user || is_approved(),
+            decision => decision == BillingDecision::Allow,
         });
         is_billed && self.decisions(reader, user, since, rules_since).contains(&Handling::Allow)
     }
 
     /// Returns whether billing or the rules have refused a reader at any time, which ends a subscription.
     pub(super) fn was_refused(&self, reader: User, users: &[User]) -> bool {
-        self.billing.decisions_of(reader).since(0).any(|decision| decision == Decision::Deny)
+        self.billing.decisions_of(reader).since(0).any(|decision| decision == BillingDecision::Deny)
             || users.iter().any(|user| self.decisions(reader, *user, 0, 0).contains(&Handling::Block))
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use placement::PresentityKey;
 use presence_agent::Ticket;
-use presence_agent::auth::{Authorisation, AuthorisationRequest, Decision, Invalidated, Proof};
+use presence_agent::auth::{Authorisation, AuthorisationRequest, BillingDecision, Invalidated, Proof};
 use presence_agent::driver::Input;
 use sip::digest::{Algorithm, ha1};
 
@@ -21,7 +21,7 @@ use crate::world::World;
 
 pub struct Billing {
     /// By the main address of each account. Other accounts are denied.
-    pub decisions: BTreeMap<String, Timeline<Decision>>,
+    pub decisions: BTreeMap<String, Timeline<BillingDecision>>,
     /// The user of [`Address::Hotline`].
     pub hotline: Timeline<User>,
     /// The most subscriptions of an account; 0 sets no limit.
@@ -37,7 +37,7 @@ pub struct Billing {
 
 impl Billing {
     pub fn new(shape: Shape, rng: &mut Rng) -> Billing {
-        let allowed = |user| (Address::Main(user).key().to_string(), Timeline::new(Decision::Allow));
+        let allowed = |user| (Address::Main(user).key().to_string(), Timeline::new(BillingDecision::Allow));
         Billing {
             decisions: (0..USERS).map(allowed).collect(),
             hotline: Timeline::new(rng.index(USERS)),
@@ -49,17 +49,17 @@ impl Billing {
         }
     }
 
-    pub fn decision(&self, account: &str) -> Decision {
-        self.decisions.get(account).map_or(Decision::Deny, Timeline::last)
+    pub fn decision(&self, account: &str) -> BillingDecision {
+        self.decisions.get(account).map_or(BillingDecision::Deny, Timeline::last)
     }
 
-    pub fn decisions_of(&self, user: User) -> &Timeline<Decision> {
+    pub fn decisions_of(&self, user: User) -> &Timeline<BillingDecision> {
         &self.decisions[Address::Main(user).key().as_str()]
     }
 
     /// Returns whether a 403 to this account can be correct.
     pub fn may_refuse(&self, account: &str) -> bool {
-        self.quota > 0 || self.decisions[account].since(0).any(|decision| decision != Decision::Allow)
+        self.quota > 0 || self.decisions[account].since(0).any(|decision| decision != BillingDecision::Allow)
     }
 
     /// Returns the users who have had an address since a time.
@@ -77,9 +77,9 @@ impl Billing {
         let presentity = self.main_address(&subject.presentity);
         let decision = match self.decision(account.as_ref().map_or(&subject.account, PresentityKey::as_str)) {
             // Without aliases, billing decides only about watchers.
-            _ if !self.has_aliases && subject.method != "SUBSCRIBE" => Decision::Allow,
-            Decision::Pending if subject.method != "SUBSCRIBE" => Decision::Allow,
-            Decision::Pending if account.is_some() && account == presentity => Decision::Allow,
+            _ if !self.has_aliases && subject.method != "SUBSCRIBE" => BillingDecision::Allow,
+            BillingDecision::Pending if subject.method != "SUBSCRIBE" => BillingDecision::Allow,
+            BillingDecision::Pending if account.is_some() && account == presentity => BillingDecision::Allow,
             decision => decision,
         };
         let mut answer = Authorisation {
@@ -100,8 +100,8 @@ impl Billing {
             && !self.keeps_secrets
         {
             answer.ha1_md5 = ha1(Algorithm::Md5, &digest.username, &digest.realm, PASSWORD);
-            if decision == Decision::Allow {
-                answer.decision = Decision::Verify;
+            if decision == BillingDecision::Allow {
+                answer.decision = BillingDecision::Verify;
             }
         }
         answer
@@ -147,7 +147,7 @@ impl World {
         self.at(answered_at, move |world| world.transmit(Host::Billing, Host::Manager(place.node), arrival));
     }
 
-    pub fn change_account(&mut self, account: PresentityKey, decision: Decision) {
+    pub fn change_account(&mut self, account: PresentityKey, decision: BillingDecision) {
         self.seen.count(Seen::AccountChanged);
         self.trace(|| format!("billing decides {decision:?} for {account}"));
         let decisions =

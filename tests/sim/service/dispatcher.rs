@@ -5,19 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::Directory;
-use placement::directory::Holders;
+use placement::Topology;
+use placement::directory::GroupReplicas;
 use presence_agent::LinkId;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::managers::{ManagerId, Placement, Pong};
 use proxy::upstream::servers::{Server, ServerList, Service};
-use proxy::{Note, Path, Proxy, Settings, Target, Timings, Unsent};
+use proxy::{ProxyEvent, Path, Proxy, ProxySettings, ServerAddress, ProxyTimings, Unsent};
 use router::SipRoute;
 use sip::remote::RemoteServer;
 use sip::{Instant, Message, RequestWriter, Transport};
 
 use super::replica::Place;
-use super::topology::Topology;
+use super::topology::SystemGroup;
 use crate::coverage::{Coverage, Seen};
 use crate::names::{self, DISPATCHERS, MAX_NODES, group_number, node_id, node_number, parse};
 use crate::network::{Host, Network, Running};
@@ -29,7 +29,7 @@ pub struct Dispatcher {
     /// The open connection to each manager.
     pub links: [Option<LinkId>; MAX_NODES],
     /// As it has last read the topology.
-    topology: Arc<Directory>,
+    topology: Arc<Topology>,
     ping: Message,
     /// The time-out among the events.
     timer_at: u64,
@@ -57,12 +57,12 @@ enum Receiver {
 const LINK_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Dispatcher {
-    pub fn new(number: usize, shape: Shape, topology: &Topology) -> Dispatcher {
+    pub fn new(number: usize, shape: Shape, topology: &SystemGroup) -> Dispatcher {
         let listeners = [(names::LISTENER, ListenerProtocol::UdpAndTcp)];
         let local = LocalAddresses::new(names::inner(number), &listeners, &[names::DOMAIN.to_owned()]);
         // Without an upstream the managers get all messages and calls.
         let has_upstream = shape.workload == Workload::Presence;
-        let settings = Settings { has_upstream, observe_calls: has_upstream, ..settings() };
+        let settings = ProxySettings { has_upstream, observe_calls: has_upstream, ..settings() };
         let mut proxy = Proxy::new(settings, Arc::new(local), &names::secret(), 0);
         if has_upstream {
             let servers = vec![Server::only(vec![names::UPSTREAM])];
@@ -79,17 +79,17 @@ impl Dispatcher {
         dispatcher
     }
 
-    fn follow(&mut self, topology: &Topology) {
+    fn follow(&mut self, topology: &SystemGroup) {
         if Arc::ptr_eq(&self.topology, &topology.published) {
             return;
         }
         self.topology = topology.published.clone();
-        let Directory { level, members, slots, holders, .. } = &*self.topology;
+        let Topology { level, members, slots, holders, .. } = &*self.topology;
         self.proxy.set_level(*level);
         self.proxy
             .set_managers(members.iter().map(|(node, member)| (member.name.as_str(), ManagerId(node.0))));
         let ranks =
-            |replicas: &Holders| replicas.voters.iter().map(|node| names::rank(node_number(*node))).collect();
+            |replicas: &GroupReplicas| replicas.voters.iter().map(|node| names::rank(node_number(*node))).collect();
         let holders = holders.iter().map(|(group, replicas)| (*group, ranks(replicas))).collect();
         self.proxy
             .set_placement(self.topology.is_placed().then(|| Placement { slots: slots.clone(), holders }));
@@ -301,7 +301,7 @@ impl proxy::Network for Sockets<'_> {
         }
     }
 
-    fn request_server(&mut self, _: usize, _: Target, request: Bytes) -> Result<(), Unsent> {
+    fn request_server(&mut self, _: usize, _: ServerAddress, request: Bytes) -> Result<(), Unsent> {
         self.sent.push((Receiver::Upstream, request));
         Ok(())
     }
@@ -323,19 +323,19 @@ impl proxy::Network for Sockets<'_> {
 
     fn keep_open(&mut self, _: &Flow) {}
 
-    fn note(&mut self, note: Note<'_>) {
+    fn note(&mut self, note: ProxyEvent<'_>) {
         match note {
-            Note::Retried => self.seen.count(Seen::RequestTriedElsewhere),
+            ProxyEvent::Retried => self.seen.count(Seen::RequestTriedElsewhere),
             // The proxy answers 503 only after all managers did.
-            Note::Responded { status: 503, .. } => self.seen.count(Seen::RequestRefusedByAll),
+            ProxyEvent::Responded { status: 503, .. } => self.seen.count(Seen::RequestRefusedByAll),
             _ => {}
         }
     }
 }
 
-fn settings() -> Settings {
+fn settings() -> ProxySettings {
     let second = Duration::from_secs(1);
-    Settings {
+    ProxySettings {
         // The phones register at the managers, and desk phones at another domain.
         upstream_registers: false,
         upstream_path: Path::Never,
@@ -343,7 +343,7 @@ fn settings() -> Settings {
         feature_code: names::FEATURE_CODE.into(),
         trusted_peers: vec![names::TRUSTED.ip().into()],
         keep_alive: Duration::ZERO,
-        limits: proxy::Limits {
+        limits: proxy::ProxyLimits {
             window: 1_000,
             window_bytes: 1 << 20,
             answered: 1_000,
@@ -353,18 +353,18 @@ fn settings() -> Settings {
             relayed_ways: 1_000,
             observed_calls: 1_000,
             observed_phones: 1_000,
-            ..proxy::Limits::default()
+            ..proxy::ProxyLimits::default()
         },
-        timings: Timings {
+        timings: ProxyTimings {
             retry_after: second,
             ringing: 180 * second,
             upstream_probe: second,
             upstream_idle: 30 * second,
             upstream_silence: 4 * second,
             upstream_hold: Duration::ZERO,
-            ..Timings::default()
+            ..ProxyTimings::default()
         },
-        ..Settings::default()
+        ..ProxySettings::default()
     }
 }
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use people::Served;
-use placement::Directory;
+use placement::Topology;
 use presence_agent::LinkId;
 use presence_agent::driver::Input;
 use presence_agent::exchange::RoutedRequest;
@@ -15,7 +15,7 @@ use sip::{Instant, Message};
 use super::operations::Operations;
 use super::replica::{Place, Replica};
 use super::router::Stream;
-use super::topology::Topology;
+use super::topology::SystemGroup;
 use crate::coverage::Seen;
 use crate::names::{self, DISPATCHERS, DOMAIN, STARTED_AT, group_id, group_number, node_id};
 use crate::network::{Host, Running};
@@ -34,7 +34,7 @@ pub struct Manager {
     /// The inputs that wait until this manager has opened a replica.
     pub unopened: BTreeMap<usize, Vec<Input>>,
     /// As it has last read the topology.
-    pub topology: Arc<Directory>,
+    pub topology: Arc<Topology>,
     pub router: Router,
     /// The wake-ups of the router that are among the events.
     pub wakeups: BTreeSet<RouterWakeup>,
@@ -51,7 +51,7 @@ pub struct Manager {
 }
 
 impl Manager {
-    pub fn new(node: usize, topology: &Topology) -> Manager {
+    pub fn new(node: usize, topology: &SystemGroup) -> Manager {
         Manager {
             incarnation: 0,
             started_at: 0,

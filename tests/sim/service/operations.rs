@@ -124,7 +124,7 @@ impl World {
                 let Some(replaces) = attempt.replaces else {
                     return self.read_position(group, attempt, fact);
                 };
-                let document = fact.check(document, &facts::Owner { key: &key, addresses: &[] });
+                let document = fact.check(document, &facts::DocumentSubject { key: &key, addresses: &[] });
                 let document = document.expect("users write valid documents");
                 let change = SetDocument { key, fact, document, replaces, write };
                 if self.is_for_catalogue(&attempt) {

@@ -6,11 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use placement::GroupId;
 use presence::time::Timestamp;
-use presence_agent::auth::{Authorisation, AuthorisationRequest, Priority};
-use presence_agent::config::{AgentLimits, Expires, Settings};
+use presence_agent::auth::{Authorisation, AuthorisationRequest, AuthorisationPriority};
+use presence_agent::config::{AgentLimits, Expires, AgentSettings};
 use presence_agent::driver::{Input, Shell};
 use presence_agent::exchange::{FromRouter, RoutedCall, ToRouter};
-use presence_agent::{Agent, Config, Leading, LogEntry, MetricEvent, Now, Output, Silence, Ticket};
+use presence_agent::{Agent, AgentConfig, LeaderView, LogEntry, MetricEvent, Now, AgentOutput, Silence, Ticket};
 use router::{AgentStatus, Router};
 use sip::Instant;
 
@@ -46,7 +46,7 @@ pub struct Place {
 
 /// The shell of one call into an agent, which collects the outputs.
 struct Outputs<'a> {
-    outputs: Vec<Output>,
+    outputs: Vec<AgentOutput>,
     routed: Vec<ToRouter>,
     now: Now,
     group: GroupId,
@@ -157,7 +157,7 @@ impl World {
 
     fn new_agent(&self, place: Place) -> Agent {
         let manager = &self.managers[place.node];
-        let mut config = Config {
+        let mut config = AgentConfig {
             cluster: names::CLUSTER,
             level: manager.topology.level,
             node: node_id(place.node),
@@ -168,19 +168,19 @@ impl World {
 
             initial_slots: manager.router.routes().slots.clone(),
             sent_by: names::manager(place.node).to_string(),
-            settings: Settings {
+            settings: AgentSettings {
                 feature_code: names::FEATURE_CODE.into(),
                 trust_asserted_identity: true,
                 confirm_unlisted_watchers: Some(false),
-                ..Settings::for_tests()
+                ..AgentSettings::for_tests()
             },
-            ..Config::for_tests(names::SECRET)
+            ..AgentConfig::for_tests(names::SECRET)
         };
         if self.shape.workload == Workload::Presence {
             // Publications, subscriptions and the history expire within a run.
             let short = Expires { min: 1, default: 60, max: 600 };
             config.settings =
-                Settings { subscribe: short, publish: short, register: short, ..config.settings };
+                AgentSettings { subscribe: short, publish: short, register: short, ..config.settings };
             config.limits = AgentLimits { history_seconds: 1, ..config.limits };
         }
         let now = self.clocks(place);
@@ -252,7 +252,7 @@ impl World {
         let silences: Vec<_> = silences.into_iter().map(silence).collect();
         let withdrawn: Vec<_> =
             self.managers[place.node].topology.withdrawn_from(group_id(place.group)).collect();
-        let leading = Leading { term: log.term(place.node), silences: &silences, withdrawn: &withdrawn };
+        let leading = LeaderView { term: log.term(place.node), silences: &silences, withdrawn: &withdrawn };
         self.call(place, |agent, now| agent.handle_timeout(now, Some(leading)));
     }
 
@@ -289,10 +289,10 @@ impl World {
         self.perform_log(place.group);
     }
 
-    fn perform(&mut self, place: Place, output: Output, has_lease: bool) {
+    fn perform(&mut self, place: Place, output: AgentOutput, has_lease: bool) {
         let Place { node, group } = place;
         match output {
-            Output::Respond { link, bytes } => {
+            AgentOutput::Respond { link, bytes } => {
                 let response = parse(bytes);
                 self.check_sent(place, &response, has_lease);
                 if router::is_routed(link) {
@@ -301,7 +301,7 @@ impl World {
                     self.send_to_dispatcher(node, link, response);
                 }
             }
-            Output::Send { next_hop, bytes } => {
+            AgentOutput::Send { next_hop, bytes } => {
                 let request = parse(bytes);
                 self.check_sent(place, &request, has_lease);
                 let dispatcher = (0..DISPATCHERS).find(|number| names::inner(*number) == next_hop);
@@ -309,25 +309,25 @@ impl World {
                     self.send_to_dispatcher(node, link, request);
                 }
             }
-            Output::Authorise { ticket, question, .. } => self.ask_billing(place, ticket, question),
-            Output::Propose { ticket, command } => {
+            AgentOutput::Authorise { ticket, question, .. } => self.ask_billing(place, ticket, question),
+            AgentOutput::Propose { ticket, command } => {
                 let origin = (node_id(node), self.managers[node].incarnation);
                 self.groups[group].log.propose(node, ticket.0, command, origin, self.now);
             }
-            Output::Reply { ticket, reply } => self.handle_reply(node, ticket, reply),
-            Output::Job(output) if self.shape.workload != Workload::Presence => {
+            AgentOutput::Reply { ticket, reply } => self.handle_reply(node, ticket, reply),
+            AgentOutput::Job(output) if self.shape.workload != Workload::Presence => {
                 self.perform_job(place, output, has_lease)
             }
-            Output::Roster(state) => self.managers[node].catalogue = state.served,
-            Output::SlotsMoved(slots) => self.with_router(node, |router, now| router.set_slots(&slots, now)),
-            Output::Metric(MetricEvent::Pending) => self.seen.count(Seen::AwaitsApproval),
-            Output::Metric(MetricEvent::QuotaUsedUp) => self.seen.count(Seen::OverQuota),
-            Output::Metric(MetricEvent::Rejected) => self.seen.count(Seen::Rejected),
-            Output::Metric(MetricEvent::AskedAgain) => self.seen.count(Seen::AskedAgain),
-            Output::Metric(MetricEvent::Full(bound)) => {
+            AgentOutput::Roster(state) => self.managers[node].catalogue = state.served,
+            AgentOutput::SlotsMoved(slots) => self.with_router(node, |router, now| router.set_slots(&slots, now)),
+            AgentOutput::Metric(MetricEvent::Pending) => self.seen.count(Seen::AwaitsApproval),
+            AgentOutput::Metric(MetricEvent::QuotaUsedUp) => self.seen.count(Seen::OverQuota),
+            AgentOutput::Metric(MetricEvent::Rejected) => self.seen.count(Seen::Rejected),
+            AgentOutput::Metric(MetricEvent::AskedAgain) => self.seen.count(Seen::AskedAgain),
+            AgentOutput::Metric(MetricEvent::Full(bound)) => {
                 self.violated(Rule::BelowLimits, format!("{place:?} reaches {bound:?}"));
             }
-            Output::Diverged { .. } | Output::Stop(_) | Output::Unreadable(..) => {
+            AgentOutput::Diverged { .. } | AgentOutput::Stop(_) | AgentOutput::Unreadable(..) => {
                 self.violated(Rule::ReplicasAgree, format!("{place:?}: {output:?}"));
             }
             _ => {}
@@ -357,7 +357,7 @@ impl Shell for Outputs<'_> {
     }
 
     fn propose(&mut self, ticket: Ticket, command: Bytes) -> bool {
-        self.outputs.push(Output::Propose { ticket, command });
+        self.outputs.push(AgentOutput::Propose { ticket, command });
         true
     }
 
@@ -366,13 +366,13 @@ impl Shell for Outputs<'_> {
         ticket: Ticket,
         question: AuthorisationRequest,
         source: String,
-        priority: Priority,
+        priority: AuthorisationPriority,
     ) -> Option<Authorisation> {
-        self.outputs.push(Output::Authorise { ticket, question, source, priority });
+        self.outputs.push(AgentOutput::Authorise { ticket, question, source, priority });
         None
     }
 
-    fn perform(&mut self, _: &mut Agent, output: Output) {
+    fn perform(&mut self, _: &mut Agent, output: AgentOutput) {
         self.outputs.push(output);
     }
 

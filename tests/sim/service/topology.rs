@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use placement::directory::{Holders, Member, Withdrawal};
-use placement::{Directory, GroupId, PresentityKey, Slot, SlotTable, Split};
+use placement::directory::{GroupReplicas, Member, Withdrawal};
+use placement::{Topology, GroupId, PresentityKey, Slot, SlotTable, Split};
 use presence_agent::shard::Level;
 
 use super::replica::Place;
@@ -15,15 +15,15 @@ use crate::rng::Rng;
 use crate::shape::Shape;
 use crate::world::World;
 
-pub struct Topology {
+pub struct SystemGroup {
     pub level: u32,
     /// After the splits that the logs have committed.
     pub slots: SlotTable,
     pub splitting: Option<Split>,
     /// What managers and dispatchers read.
-    pub published: Arc<Directory>,
+    pub published: Arc<Topology>,
     /// Every member holds the other groups.
-    placed: BTreeMap<GroupId, Holders>,
+    placed: BTreeMap<GroupId, GroupReplicas>,
     /// The replicas that have moved away. None returns, because the model of the log would repeat its tickets.
     removed: Vec<Place>,
     pub members: BTreeSet<usize>,
@@ -50,9 +50,9 @@ pub enum Change {
 /// A leader changes no voter before it has led for this time, in ms.
 const STEADY: u64 = 500;
 
-impl Topology {
-    pub fn new(shape: Shape, rng: &mut Rng) -> Topology {
-        let mut topology = Topology {
+impl SystemGroup {
+    pub fn new(shape: Shape, rng: &mut Rng) -> SystemGroup {
+        let mut topology = SystemGroup {
             splitting: None,
             published: Arc::default(),
             placed: BTreeMap::new(),
@@ -69,7 +69,7 @@ impl Topology {
         for group in (0..shape.groups).filter(|group| shape.is_placed && *group != of_catalogue) {
             let first = rng.index(shape.founders());
             let voters = (first..first + COPIES).map(|node| node_id(node % shape.founders())).collect();
-            topology.placed.insert(group_id(group), Holders { voters, ..Holders::default() });
+            topology.placed.insert(group_id(group), GroupReplicas { voters, ..GroupReplicas::default() });
         }
         topology.publish();
         topology
@@ -97,12 +97,12 @@ impl Topology {
         let member =
             |node: &usize| (node_id(*node), Member { name: MANAGERS[*node].into(), ..Member::default() });
         let slots = if self.splitting.is_some() { &self.published.slots } else { &self.slots };
-        let next = Directory {
+        let next = Topology {
             level: self.level,
             splitting: self.splitting.clone(),
             holders: self.placed.clone(),
             withdrawn: self.withdrawn.iter().map(|node| (node_id(*node), Withdrawal::Drained)).collect(),
-            ..Directory::initial(CLUSTER, slots.clone(), self.members.iter().map(member).collect())
+            ..Topology::initial(CLUSTER, slots.clone(), self.members.iter().map(member).collect())
         };
         if next != *self.published {
             self.published = Arc::new(next);
@@ -217,7 +217,7 @@ impl World {
     }
 
     fn leave(&mut self, node: usize) -> bool {
-        let Topology { members, withdrawn, placed, .. } = &mut self.topology;
+        let SystemGroup { members, withdrawn, placed, .. } = &mut self.topology;
         // As in the cluster, a member that is not drained must stay.
         let is_last = members.difference(withdrawn).all(|other| *other == node);
         if !members.contains(&node) || is_last {
@@ -260,7 +260,7 @@ impl World {
         }
         self.seen.count(Seen::ReplicaMoved);
         let voters = self.topology.placed[&id].voters.clone();
-        self.topology.placed.insert(id, Holders { voters, ..Holders::default() });
+        self.topology.placed.insert(id, GroupReplicas { voters, ..GroupReplicas::default() });
         self.topology.removed.push(from);
         self.topology.leaves_at = None;
         true
@@ -269,7 +269,7 @@ impl World {
     /// Returns whether a manager can take the replica.
     fn begin_move(&mut self, from: Place) -> bool {
         let mut replicas = self.topology.replicas_of(from.group);
-        let Topology { members, placed, removed, .. } = &mut self.topology;
+        let SystemGroup { members, placed, removed, .. } = &mut self.topology;
         let free =
             members.difference(&replicas).copied().find(|&node| !removed.contains(&Place { node, ..from }));
         let Some(to) = free.filter(|_| replicas.contains(&from.node)) else { return false };
@@ -278,7 +278,7 @@ impl World {
         let voters = replicas.into_iter().map(node_id).collect();
         placed.insert(
             group_id(from.group),
-            Holders { voters, former: [node_id(from.node)].into(), moving_since: self.now },
+            GroupReplicas { voters, former: [node_id(from.node)].into(), moving_since: self.now },
         );
         self.groups[from.group].log.join(to, self.now);
         self.trace(|| format!("{from:?} moves to node {to}"));

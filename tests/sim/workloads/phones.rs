@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use proxy::local_addresses::Flow;
-use sip::header::State;
+use sip::header::Substate;
 use sip::{Message, Method, Name, ResponseWriter};
 
 use super::transactions::{Intent, OpenRequest, Request};
@@ -257,10 +257,10 @@ impl World {
             return 500;
         }
         shown.cseq = cseq.number;
-        shown.is_terminated = state.state == State::Terminated;
+        shown.is_terminated = state.state == Substate::Terminated;
         match state.state {
-            State::Pending => self.seen.count(Seen::Pending),
-            State::Terminated if dialog.watch != Watch::Fetch => self.seen.count(Seen::Terminated),
+            Substate::Pending => self.seen.count(Seen::Pending),
+            Substate::Terminated if dialog.watch != Watch::Fetch => self.seen.count(Seen::Terminated),
             _ => {}
         }
 

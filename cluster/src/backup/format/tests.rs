@@ -135,7 +135,7 @@ fn parts(groups: &[&[&'static str]]) -> Vec<BackupPart> {
     let ids = slots.groups();
     let member = Member { name: "manager-1".into(), grpc: "h:1".into(), ..Member::default() };
     let directory =
-        Directory { version: 9, ..Directory::initial(ClusterId(7), slots, [(NodeId(3), member)].into()) };
+        Topology { version: 9, ..Topology::initial(ClusterId(7), slots, [(NodeId(3), member)].into()) };
     let mut parts = vec![BackupPart::Begin(BackupBegin {
         directory,
         taken_at: 1_000,

@@ -203,7 +203,7 @@ fn backup(level: u32) -> Vec<u8> {
     let member = |id, name: &str| (NodeId(id), Member { name: name.into(), level, ..Member::default() });
     let members = [member(5, "manager-2"), member(6, "manager-1")].into();
     let directory =
-        Directory { version: 9, ..Directory::initial(ClusterId(7), SlotTable::round_robin(2), members) };
+        Topology { version: 9, ..Topology::initial(ClusterId(7), SlotTable::round_robin(2), members) };
     let mut encoder = BackupEncoder::default();
     let begin =
         BackupBegin { directory, taken_at: NOW - HOUR, release: "9.9.9".into(), ..BackupBegin::default() };

@@ -222,7 +222,7 @@ fn learners_and_nodes_without_members_never_start_an_election() {
 fn a_node_that_never_had_a_leader_asks_sooner() {
     let start = Instant::now();
     let (_, role, _) = follower();
-    let mut election_timer = ElectionTimer::new(ME, GroupId(1), &Timings::default(), start);
+    let mut election_timer = ElectionTimer::new(ME, GroupId(1), &RaftTimings::default(), start);
 
     assert!(matches!(election_timer.next_step(&role, start + ms(450)), ElectionStep::Ask { .. }));
 }
@@ -235,7 +235,7 @@ fn follower_of(me: NodeId, sets: &[&[u64]]) -> (ElectionTimer, RaftRole, Instant
     let start = Instant::now();
     let set = |set: &&[u64]| set.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
     let role = RaftRole { voters: Voters::new(sets.iter().map(set).collect()), ..RaftRole::default() };
-    let mut election_timer = ElectionTimer::new(me, GroupId(1), &Timings::default(), start);
+    let mut election_timer = ElectionTimer::new(me, GroupId(1), &RaftTimings::default(), start);
     election_timer.leader_seen(start);
     (election_timer, role, start)
 }

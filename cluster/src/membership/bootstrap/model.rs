@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use placement::directory::{DirectoryChange, MembersVersion};
+use placement::directory::{TopologyChange, MembersVersion};
 
 use super::tests::{answer_of, declared, no_answer};
 use super::*;
@@ -163,7 +163,7 @@ impl World {
         let member = super::tests::node(name, id).member("x:1");
         let (new, seen) = (NodeId(id), MembersVersion(directory.members_version));
         let position = directory.version + 1;
-        directory.apply(position, DirectoryChange::MemberReplaced { seen, old, new, member }).unwrap();
+        directory.apply(position, TopologyChange::MemberReplaced { seen, old, new, member }).unwrap();
         self.bootstrapped = Some(Record::of(&directory));
         self.nodes[at].record = self.bootstrapped.clone();
     }
@@ -216,7 +216,7 @@ impl Node {
 }
 
 impl Record {
-    fn of(directory: &Directory) -> Record {
+    fn of(directory: &Topology) -> Record {
         Record {
             cluster: directory.cluster.0,
             version: directory.version,
@@ -225,7 +225,7 @@ impl Record {
         }
     }
 
-    fn directory(&self) -> Directory {
+    fn directory(&self) -> Topology {
         let nodes: Vec<_> = self.members.iter().map(|(id, name)| super::tests::node(name, *id)).collect();
         let mut directory = super::tests::initial(self.cluster, &nodes.iter().collect::<Vec<_>>());
         (directory.version, directory.members_version) = (self.version, self.version);

@@ -158,7 +158,7 @@ fn an_undeclared_node_waits_for_the_cluster_and_joins_it() {
     // The founders' list may have changed since.
     let d = NodeInfo { declared: 43, supports: 2, ..node("d", 1) };
     let incomplete = [answer_of(&a), answer_of(&b), answer_of(&c)];
-    let bootstrapped = with(&b, &Directory { level: 2, ..bootstrapped(&initial(1, &[&a, &b, &c])) });
+    let bootstrapped = with(&b, &Topology { level: 2, ..bootstrapped(&initial(1, &[&a, &b, &c])) });
 
     assert_eq!(decide(&d, &declared(), &incomplete), BootstrapAction::Wait(WaitReason::Founder("b".into())));
     let joins = BootstrapAction::Join { cluster: ClusterId(1), level: 2, at: vec!["b:1".into()] };
@@ -172,7 +172,7 @@ fn an_undeclared_node_waits_for_the_cluster_and_joins_it() {
 #[test]
 fn a_removed_name_waits_until_an_operator_allows_it() {
     let (a, b) = (node("a", 7), node("b", 3));
-    let directory = Directory { barred: [("c".into(), 9)].into(), ..bootstrapped(&initial(1, &[&a, &b])) };
+    let directory = Topology { barred: [("c".into(), 9)].into(), ..bootstrapped(&initial(1, &[&a, &b])) };
 
     let verdict = decide(&node("c", 5), &declared(), &[answer_of(&with(&a, &directory))]);
 
@@ -194,7 +194,7 @@ fn an_id_that_was_replaced_before_it_adopted_is_not_used_again() {
 #[test]
 fn a_build_below_the_clusters_level_does_not_join() {
     let (a, b) = (node("a", 7), node("b", 3));
-    let directory = Directory { level: 5, ..bootstrapped(&initial(1, &[&a, &b])) };
+    let directory = Topology { level: 5, ..bootstrapped(&initial(1, &[&a, &b])) };
 
     let verdict = decide(&b, &declared(), &[answer_of(&with(&a, &directory))]);
 
@@ -222,7 +222,7 @@ fn a_cluster_starts_at_the_highest_level_that_all_founders_support() {
         });
         match decide(&a, &declared(), &[answer_of(&b), answer_of(&c)]) {
             BootstrapAction::Found(founders) => {
-                Directory::initial(ClusterId(1), SlotTable::round_robin(1), founders).level
+                Topology::initial(ClusterId(1), SlotTable::round_robin(1), founders).level
             }
             verdict => panic!("{verdict:?}"),
         }
@@ -259,18 +259,18 @@ fn set_aside(name: &str, id: u64) -> NodeInfo {
     NodeInfo { set_aside: true, ..node(name, id) }
 }
 
-pub fn with(node: &NodeInfo, directory: &Directory) -> NodeInfo {
+pub fn with(node: &NodeInfo, directory: &Topology) -> NodeInfo {
     NodeInfo { directory: Some(directory.clone()), ..node.clone() }
 }
 
-pub fn initial(cluster: u64, nodes: &[&NodeInfo]) -> Directory {
+pub fn initial(cluster: u64, nodes: &[&NodeInfo]) -> Topology {
     // The model needs very many of them.
     static SLOTS: LazyLock<SlotTable> = LazyLock::new(|| SlotTable::round_robin(1));
-    Directory::initial(ClusterId(cluster), SLOTS.clone(), founders(nodes))
+    Topology::initial(ClusterId(cluster), SLOTS.clone(), founders(nodes))
 }
 
-pub fn bootstrapped(initial: &Directory) -> Directory {
-    Directory { version: 10, members_version: 10, ..initial.clone() }
+pub fn bootstrapped(initial: &Topology) -> Topology {
+    Topology { version: 10, members_version: 10, ..initial.clone() }
 }
 
 pub fn answer_of(node: &NodeInfo) -> Answer {

@@ -31,9 +31,9 @@ struct World {
     start: Instant,
     now: Duration,
     /// Each committed state of the directory with its time.
-    directories: Vec<(Duration, Rc<Directory>)>,
+    directories: Vec<(Duration, Rc<Topology>)>,
     /// Proposed and not yet committed; some are lost.
-    proposals: Vec<DirectoryChange>,
+    proposals: Vec<TopologyChange>,
     groups: [Group; 2],
     processes: Vec<Process>,
     /// Maximum number of processes.
@@ -85,12 +85,12 @@ impl World {
         let count = 1 + seed % 3;
         let founders: BTreeSet<_> = (1..=count).map(NodeId).collect();
         let member = |node: &NodeId| (*node, Member { name: format!("m{node}"), ..Member::default() });
-        let directory = Directory {
+        let directory = Topology {
             version: 1,
             members_version: 1,
             level: MEMBER_CHANGE_LEVEL,
             members: founders.iter().map(member).collect(),
-            ..Directory::default()
+            ..Topology::default()
         };
         let group = Group { voters: vec![founders.clone()], caught_up: founders.clone(), ..Group::default() };
         let mut world = World {
@@ -245,8 +245,8 @@ impl World {
             (MembersVersion(known.members_version), Member { name: name.clone(), ..Member::default() });
         let change = match member_to_replace(known, &groups, id, &name) {
             Ok(Some(old)) if self.runs(old) => return,
-            Ok(Some(old)) => DirectoryChange::MemberReplaced { seen, old, new: id, member },
-            Ok(None) => DirectoryChange::MemberAdded { seen, node: id, member },
+            Ok(Some(old)) => TopologyChange::MemberReplaced { seen, old, new: id, member },
+            Ok(None) => TopologyChange::MemberAdded { seen, node: id, member },
             Err(_) => return,
         };
         self.proposals.push(change);
@@ -283,10 +283,10 @@ impl World {
             return;
         }
         let (position, mut directory) =
-            (self.directories.len() as u64 + 1, Directory::clone(self.directory()));
+            (self.directories.len() as u64 + 1, Topology::clone(self.directory()));
         if let Ok(()) = directory.apply(position, change.clone()) {
             self.trace.push(format!("{:?} {change:?}", self.now));
-            if let DirectoryChange::MemberRemoved { node, .. } = change {
+            if let TopologyChange::MemberRemoved { node, .. } = change {
                 let counts = |group: &Group| group.voters.iter().flatten().any(|voter| *voter == node);
                 assert!(!self.groups.iter().any(counts), "{node} votes and is removed: {:#?}", self.trace);
             }
@@ -347,7 +347,7 @@ impl World {
         }
         let groups: Vec<_> = self.groups.iter().map(|group| Some(self.members(group))).collect();
         if let Some(node) = self.processes[at].pending_removals.removable(&directory, &groups, now) {
-            self.proposals.push(DirectoryChange::MemberRemoved {
+            self.proposals.push(TopologyChange::MemberRemoved {
                 seen: MembersVersion(directory.members_version),
                 node,
             });
@@ -390,7 +390,7 @@ impl World {
             && self.groups.iter().all(|group| self.members(group).is_steady(directory))
             && self.processes.iter().all(joins);
         let groups: Vec<_> = self.groups.iter().map(|group| (group.leader, &group.voters)).collect();
-        let Directory { members, withdrawn, barred, .. } = &**directory;
+        let Topology { members, withdrawn, barred, .. } = &**directory;
         (!is_done).then(|| format!("{:?} {withdrawn:?} {barred:?} {groups:?}", members.keys()))
     }
 
@@ -406,11 +406,11 @@ impl World {
         }
     }
 
-    fn directory(&self) -> &Rc<Directory> {
+    fn directory(&self) -> &Rc<Topology> {
         &self.directories.last().expect("there is a first one").1
     }
 
-    fn known_by(&self, at: usize) -> &Rc<Directory> {
+    fn known_by(&self, at: usize) -> &Rc<Topology> {
         &self.directories[self.processes[at].read - 1].1
     }
 

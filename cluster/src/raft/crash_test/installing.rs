@@ -30,8 +30,8 @@ use super::folder_for_marks;
 use super::group::SingleNode;
 use super::on_files::copied;
 use crate::clocks::SharedClock;
-use crate::config::Limits;
-use crate::events::{self, Event, GroupEvents};
+use crate::config::NodeLimits;
+use crate::events::{self, GroupEvent, GroupEvents};
 use crate::propose::Proposals;
 use crate::snapshots::format::Snapshot;
 use crate::snapshots::{SnapshotData, Snapshots};
@@ -130,7 +130,7 @@ struct Follower {
 
 impl Follower {
     async fn start(disk: Arc<dyn Disk>, folder: &Path) -> Follower {
-        let (log, clock, limits) = (open(disk, folder), SharedClock::default(), Limits::default());
+        let (log, clock, limits) = (open(disk, folder), SharedClock::default(), NodeLimits::default());
         let (snapshots, chunks) = Snapshots::open(folder, GROUP).unwrap();
         let snapshots = Arc::new(snapshots);
         log.attach(snapshots.clone()).await.unwrap();
@@ -168,7 +168,7 @@ impl Follower {
     /// Reads the events up to the next snapshot. Returns the index of that.
     async fn next_restored(&mut self) -> u64 {
         loop {
-            if let Event::Restore { index, .. } = self.events.next().await.expect("the group runs") {
+            if let GroupEvent::Restore { index, .. } = self.events.next().await.expect("the group runs") {
                 return index;
             }
         }

@@ -70,11 +70,11 @@ struct Kind {
 }
 
 /// Returns the form to store, or why the document is refused.
-type Check = fn(Bytes, &Owner<'_>) -> Result<Bytes, String>;
+type Check = fn(Bytes, &DocumentSubject<'_>) -> Result<Bytes, String>;
 
 /// The presentity or domain that a document is about.
 #[derive(Clone, Copy, Debug)]
-pub struct Owner<'a> {
+pub struct DocumentSubject<'a> {
     pub key: &'a PresentityKey,
     /// The further addresses of the user.
     pub addresses: &'a [PresentityKey],
@@ -192,7 +192,7 @@ impl Fact {
     }
 
     /// Checks the document of a client, and returns the form to store. An empty document removes the stored one.
-    pub fn check(self, document: Bytes, owner: &Owner<'_>) -> Result<Bytes, BadFact> {
+    pub fn check(self, document: Bytes, owner: &DocumentSubject<'_>) -> Result<Bytes, BadFact> {
         let check = self.kind().check.ok_or_else(|| BadFact::Unknown(self.name().to_owned()))?;
         let fitting = |document: Bytes| match document.len() {
             size if size > self.max_bytes() => Err(BadFact::TooLarge { size, max: self.max_bytes() }),
@@ -232,7 +232,7 @@ impl Fact {
     }
 }
 
-impl Owner<'_> {
+impl DocumentSubject<'_> {
     fn all_addresses(&self) -> Vec<&str> {
         self.addresses.iter().chain([self.key]).map(PresentityKey::as_str).collect()
     }
@@ -281,7 +281,7 @@ mod tests {
 
     pub fn check(fact: Fact, document: &str) -> Result<Bytes, BadFact> {
         let [key, number] = ["alice@lab.test", "201@lab.test"].map(PresentityKey::restored);
-        fact.check(document.to_owned().into(), &Owner { key: &key, addresses: &[number] })
+        fact.check(document.to_owned().into(), &DocumentSubject { key: &key, addresses: &[number] })
     }
 
     #[test]

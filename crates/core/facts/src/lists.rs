@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use placement::PresentityKey;
-use presence::format::resource_lists::{self, Entry, MAX_ENTRIES, OwnList};
-use xcap::Refusal;
+use presence::format::resource_lists::{self, ResourceEntry, MAX_ENTRIES, OwnList};
+use xcap::XcapRefusal;
 
-use crate::Owner;
+use crate::DocumentSubject;
 use crate::checks::Checked;
 
 /// The entries of a list that managers of level 2 serve.
@@ -40,7 +40,7 @@ pub fn key(uri: &str, domain: &str) -> Option<PresentityKey> {
 }
 
 /// Returns the document [`crate::Fact::List`].
-pub fn list(entries: &[Entry], domain: &str) -> String {
+pub fn list(entries: &[ResourceEntry], domain: &str) -> String {
     match is_plain(entries, domain) {
         true => addresses(entries, domain).join(" "),
         false => resource_lists::write(entries),
@@ -48,15 +48,15 @@ pub fn list(entries: &[Entry], domain: &str) -> String {
 }
 
 /// Returns the lists to which `owner` can subscribe (RFC 4826 section 4.5), from its two stored documents.
-pub fn own(rls_services: &[u8], resource_lists: &[u8], owner: &Owner<'_>) -> Result<OwnLists, Refusal> {
+pub fn own(rls_services: &[u8], resource_lists: &[u8], owner: &DocumentSubject<'_>) -> Result<OwnLists, XcapRefusal> {
     let domain = owner.key.domain();
     let services = match rls_services.is_empty() {
         true => Vec::new(),
         false => xcap::services_of(&owner.all_addresses(), rls_services, resource_lists)?,
     };
     // Other kinds of URIs cannot be subscribed to.
-    let entry = |xcap::Entry { uri, name }| normalised(Entry { uri, name }, domain, Form::Xml).ok();
-    let list = |service: xcap::Service| {
+    let entry = |xcap::ServiceEntry { uri, name }| normalised(ResourceEntry { uri, name }, domain, Form::Xml).ok();
+    let list = |service: xcap::ListService| {
         let entries = service.entries.into_iter().filter_map(entry).collect();
         Some(OwnList { address: key(&service.uri, domain)?.to_string(), entries })
     };
@@ -65,19 +65,19 @@ pub fn own(rls_services: &[u8], resource_lists: &[u8], owner: &Owner<'_>) -> Res
 }
 
 /// Returns the addresses of the services in a document [`crate::Fact::RlsServices`].
-pub fn service_addresses(rls_services: &[u8], owner: &Owner<'_>) -> BTreeSet<PresentityKey> {
+pub fn service_addresses(rls_services: &[u8], owner: &DocumentSubject<'_>) -> BTreeSet<PresentityKey> {
     let services = xcap::services_of(&owner.all_addresses(), rls_services, b"").unwrap_or_default();
     services.iter().filter_map(|service| key(&service.uri, owner.key.domain())).collect()
 }
 
 /// Returns the form to store of a list in either form.
-pub(crate) fn check(document: Bytes, owner: &Owner<'_>) -> Checked {
+pub(crate) fn check(document: Bytes, owner: &DocumentSubject<'_>) -> Checked {
     let entries = resource_lists::parse_stored(&document).map_err(|bad| bad.to_string())?;
     let domain = owner.key.domain();
     Ok(list(&checked(owner.key.as_str(), entries, domain, Form::of(&document))?, domain).into())
 }
 
-pub(crate) fn check_own(document: Bytes, owner: &Owner<'_>) -> Checked {
+pub(crate) fn check_own(document: Bytes, owner: &DocumentSubject<'_>) -> Checked {
     let domain = owner.key.domain();
     let check = |OwnList { address, entries }| {
         let address =
@@ -109,7 +109,7 @@ pub(crate) fn own_without(
     (lists.iter_mut().map(remove).sum::<usize>() > 0).then(|| write_own(&lists, domain))
 }
 
-fn checked(address: &str, entries: Vec<Entry>, domain: &str, form: Form) -> Result<Vec<Entry>, String> {
+fn checked(address: &str, entries: Vec<ResourceEntry>, domain: &str, form: Form) -> Result<Vec<ResourceEntry>, String> {
     match entries.len() {
         0..=MAX_ENTRIES => entries.into_iter().map(|entry| normalised(entry, domain, form)).collect(),
         count => Err(format!("the list {address} has {count} entries; the limit is {MAX_ENTRIES}")),
@@ -117,14 +117,14 @@ fn checked(address: &str, entries: Vec<Entry>, domain: &str, form: Form) -> Resu
 }
 
 /// Keeps the spelling of a URI in XML. Clients write contacts without a scheme too.
-fn normalised(entry: Entry, domain: &str, form: Form) -> Result<Entry, String> {
+fn normalised(entry: ResourceEntry, domain: &str, form: Form) -> Result<ResourceEntry, String> {
     let scheme = entry.uri.split(':').next().unwrap_or_default();
     let has_scheme = ["sip", "sips", "pres", "tel"].iter().any(|known| known.eq_ignore_ascii_case(scheme));
     if form == Form::Xml && has_scheme && PresentityKey::of_uri_in(&entry.uri, domain).is_some() {
         return Ok(entry);
     }
     let key = PresentityKey::read(&entry.uri).map_err(|bad| bad.in_domain(domain).to_string())?;
-    Ok(Entry { uri: key.uri(), ..entry })
+    Ok(ResourceEntry { uri: key.uri(), ..entry })
 }
 
 fn write_own(lists: &[OwnList], domain: &str) -> String {
@@ -141,13 +141,13 @@ fn lines(lists: &[OwnList], domain: &str) -> String {
     lists.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-fn addresses(entries: &[Entry], domain: &str) -> Vec<String> {
+fn addresses(entries: &[ResourceEntry], domain: &str) -> Vec<String> {
     entries.iter().filter_map(|entry| Some(key(&entry.uri, domain)?.to_string())).collect()
 }
 
 /// Returns whether the form of level 2 has all of the entries.
-fn is_plain(entries: &[Entry], domain: &str) -> bool {
-    let is_address = |entry: &Entry| {
+fn is_plain(entries: &[ResourceEntry], domain: &str) -> bool {
+    let is_address = |entry: &ResourceEntry| {
         key(&entry.uri, domain).is_some_and(|key| key.uri() == entry.uri || key.as_str() == entry.uri)
     };
     entries.len() <= MAX_PLAIN && entries.iter().all(|entry| entry.name.is_empty() && is_address(entry))
@@ -164,7 +164,7 @@ mod tests {
         let numbers = |count: usize| {
             (0..count).map(|number| format!("{number}@lab.test")).collect::<Vec<_>>().join(" ")
         };
-        let named = resource_lists::write(&[Entry { uri: "bob@lab.test".into(), name: "Bob".into() }]);
+        let named = resource_lists::write(&[ResourceEntry { uri: "bob@lab.test".into(), name: "Bob".into() }]);
         let is_xml = |document: &str| check(Fact::List, document).unwrap().starts_with(b"<");
 
         assert_eq!(check(Fact::List, "sip:a@LAB.test  b@lab.test").unwrap(), "a@lab.test b@lab.test");
@@ -185,7 +185,7 @@ mod tests {
         let own = own(
             services.as_bytes(),
             b"",
-            &Owner { key: &PresentityKey::restored("alice@lab.test"), addresses: &[] },
+            &DocumentSubject { key: &PresentityKey::restored("alice@lab.test"), addresses: &[] },
         )
         .unwrap();
 

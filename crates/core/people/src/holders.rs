@@ -6,7 +6,7 @@ use proto::v1::{Person, PersonFields, Role};
 
 use crate::texts::PERSON_TEXTS;
 use crate::words::fold;
-use crate::{Roster, domain_of};
+use crate::{Catalogue, domain_of};
 
 pub(crate) fn has_other_holder(before: Option<&Person>, person: &Person) -> bool {
     before.is_some_and(|before| !before.supplier_id.is_empty() && id_key(before) != id_key(person))
@@ -33,7 +33,7 @@ pub(crate) fn is_same_name(before: &str, after: &str) -> bool {
 
 /// Returns whether a row of an import may describe another person than the stored one, who has a way into the pages.
 pub(crate) fn may_be_other_than_stored(
-    roster: &Roster,
+    roster: &Catalogue,
     stored: &Person,
     fields: &PersonFields,
     imported: &Person,

@@ -12,13 +12,13 @@ use crate::person::changed;
 use crate::roster::names;
 use crate::texts::PERSON_TEXTS;
 use crate::words::fold;
-use crate::{BadChange, Editor, PeopleQuery, Roster, covers, domain_of};
+use crate::{BadChange, Editor, PeopleQuery, Catalogue, covers, domain_of};
 
 /// The lines that the warnings of one kind name.
 const MAX_WARNINGS: usize = 10;
 
 /// The main address of the holder of each domain and person id.
-type Holders = BTreeMap<(String, String), String>;
+type AddressesById = BTreeMap<(String, String), String>;
 
 /// The stored record, if there is one, and the record after a row.
 type Edited = (Option<Person>, Person);
@@ -55,7 +55,7 @@ struct Planner<'a> {
     freed: BTreeSet<String>,
     /// The main addresses that a row describes.
     described: BTreeSet<String>,
-    holders: Holders,
+    holders: AddressesById,
     /// The line of each address and login in the accepted rows.
     lines: BTreeMap<String, u32>,
     /// The addresses that may get another holder, each with its warning.
@@ -105,7 +105,7 @@ impl ImportPlan {
     }
 }
 
-impl Roster {
+impl Catalogue {
     /// Returns the changes that make the `moves` of an import.
     pub fn with_addresses(&self, moves: Vec<(String, Vec<String>)>) -> Vec<(Person, Vec<&'static str>)> {
         let moved = |(main, addresses): (String, _)| {
@@ -198,7 +198,7 @@ impl Editor<'_> {
     }
 
     /// Returns what may be a mistake in an accepted row.
-    fn doubt(&self, before: Option<&Person>, person: &Person, holders: &mut Holders) -> Option<String> {
+    fn doubt(&self, before: Option<&Person>, person: &Person, holders: &mut AddressesById) -> Option<String> {
         if !person.supplier_id.is_empty() {
             let holder = holders.entry(id_key(person)).or_insert_with(|| person.address.clone());
             if before.is_none() && *holder != person.address {
@@ -237,7 +237,7 @@ impl Editor<'_> {
     }
 
     /// Reads the people only if a row has an id.
-    fn holders_of_ids(&self, rows: &[ImportRow]) -> Holders {
+    fn holders_of_ids(&self, rows: &[ImportRow]) -> AddressesById {
         let has_ids = rows.iter().flat_map(|row| &row.fields).any(|fields| fields.supplier_id.is_some());
         let domains: Vec<_> = self
             .served

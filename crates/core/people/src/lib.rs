@@ -1,6 +1,6 @@
 //! The directory of people: tenants with their domains, people, and the tokens, invitations and sessions that identify them.
 //!
-//! The type is called [`Roster`], because `Directory` has the members of the cluster. One group stores the whole roster, so one log
+//! The type is called [`Catalogue`], because `Directory` has the members of the cluster. One group stores the whole roster, so one log
 //! decides who has an address.
 //!
 //! | file | what |
@@ -50,7 +50,7 @@ use placement::PresentityKey;
 use proto::v1;
 pub use roles::{role_name, role_of};
 pub use roster::search::{LIST_PREFIXES, PeopleQuery, is_list_name, list_address, slug};
-pub use roster::{RightsVersion, Roster, RosterNews, RosterRefusal, names};
+pub use roster::{RightsVersion, Catalogue, RosterNews, RosterRefusal, names};
 pub use served::{Configured, Served};
 pub use supply::Supply;
 pub use texts::{PERSON_TEXTS, PersonText, PersonTextKind};

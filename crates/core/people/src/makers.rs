@@ -7,7 +7,7 @@ use proto::v1::roster_change::Kind;
 use proto::v1::{Pass, PassKind, Role, RosterChange};
 
 use crate::roster::has_lost_page_login;
-use crate::{Roster, RosterNews, RosterRefusal, Served, domain_of, has_lost_sip_password, is_blocked};
+use crate::{Catalogue, RosterNews, RosterRefusal, Served, domain_of, has_lost_sip_password, is_blocked};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Maker<'a> {
@@ -42,7 +42,7 @@ impl Served {
     }
 }
 
-impl Roster {
+impl Catalogue {
     /// Applies changes as [`Self::apply`] does, and removes the invitations of makers that lose their rights. Otherwise the end of a block,
     /// or the next administrator with the same address, would make those invitations valid again. Also removes the invitations of
     /// makers whose password or identity is replaced, because a thief may have made those invitations.
@@ -69,7 +69,7 @@ impl Roster {
         Ok(news)
     }
 
-    fn has_lost_login(&self, before: &Roster, maker: Maker<'_>) -> bool {
+    fn has_lost_login(&self, before: &Catalogue, maker: Maker<'_>) -> bool {
         let Maker::Person(address) = maker else { return false };
         let records = before.person(address).zip(self.person(address));
         records.is_some_and(|(old, new)| has_lost_page_login(&old, &new) || has_lost_sip_password(&old, &new))

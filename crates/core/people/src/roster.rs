@@ -28,7 +28,7 @@ use crate::domain_of;
 type SharedMap<K, V> = Map<K, V, 8>;
 
 #[derive(Clone, Debug, Default)]
-pub struct Roster {
+pub struct Catalogue {
     /// The number of commands that have changed the roster.
     version: u64,
     rights: RightsVersion,
@@ -75,7 +75,7 @@ pub enum RosterRefusal {
     Unknown,
 }
 
-impl Roster {
+impl Catalogue {
     /// The most sessions of a person or a token. Above: the oldest is removed.
     pub const MAX_SESSIONS: usize = 20;
     /// The people in one part of a snapshot.
@@ -102,7 +102,7 @@ impl Roster {
     /// Applies all changes, or none. `now` is the calendar time in milliseconds.
     pub fn apply(&mut self, changes: Vec<v1::RosterChange>, now: u64) -> Result<RosterNews, RosterRefusal> {
         let (mut next, mut news) =
-            (Roster { version: self.version + 1, ..self.clone() }, RosterNews::default());
+            (Catalogue { version: self.version + 1, ..self.clone() }, RosterNews::default());
         for change in changes {
             match change.kind.ok_or(RosterRefusal::Unknown)? {
                 Kind::SetPerson(person) => next.set_person(person, now, &mut news)?,
@@ -408,7 +408,7 @@ impl Roster {
         let room = match pass.kind() {
             PassKind::Token => usize::MAX,
             PassKind::Invitation => 0,
-            PassKind::Session => Roster::MAX_SESSIONS - 1,
+            PassKind::Session => Catalogue::MAX_SESSIONS - 1,
         };
         let alike = self.passes_of(owner(&pass)).filter(|other| other.kind == pass.kind);
         let mut alike: Vec<_> = alike.map(|other| (other.began, other.key.clone())).collect();
@@ -437,7 +437,7 @@ impl Roster {
 
 impl Encoded {
     pub fn decoded(&self) -> Person {
-        // `Roster::insert` has encoded it.
+        // `Catalogue::insert` has encoded it.
         Person::decode(&*self.0).unwrap_or_default()
     }
 }
@@ -488,7 +488,7 @@ fn lasts(pass: &Pass, now: u64) -> bool {
 
 fn chunks<T>(mut items: impl Iterator<Item = T>) -> impl Iterator<Item = Vec<T>> {
     std::iter::from_fn(move || {
-        Some(items.by_ref().take(Roster::PART).collect::<Vec<_>>()).filter(|part| !part.is_empty())
+        Some(items.by_ref().take(Catalogue::PART).collect::<Vec<_>>()).filter(|part| !part.is_empty())
     })
 }
 

@@ -11,13 +11,13 @@ use proto::v1::{self, ConnectorRights, Person, Tenant};
 
 use crate::BadChangeKind::{Conflict, Forbidden, Invalid, Missing};
 use crate::roster::{names, since};
-use crate::{BadChange, Layered, PeopleQuery, Roster, covers, domain_of};
+use crate::{BadChange, Layered, PeopleQuery, Catalogue, covers, domain_of};
 
 /// Clones share their data.
 #[derive(Clone, Debug, Default)]
 pub struct Served {
     configured: Arc<Configured>,
-    pub roster: Roster,
+    pub roster: Catalogue,
     domains: Arc<[String]>,
     /// The domains that each tenant claims.
     claims: Arc<Layered<Vec<String>>>,
@@ -48,7 +48,7 @@ impl Served {
         served
     }
 
-    pub fn set_roster(&mut self, roster: Roster) {
+    pub fn set_roster(&mut self, roster: Catalogue) {
         let has_other_domains = !std::ptr::eq(roster.domains(), self.roster.domains());
         self.roster = roster;
         if has_other_domains {

@@ -2,7 +2,7 @@
 
 use std::alloc::System;
 
-use people::{Configured, Editor, Roster, Served, change};
+use people::{Configured, Editor, Catalogue, Served, change};
 use proto::v1::roster_change::Kind;
 use proto::v1::{ConnectorRights, PersonFields};
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
@@ -17,7 +17,7 @@ fn a_person_with_a_mail_address_and_a_sip_password_takes_at_most_600_bytes() {
     let served = Served::new(Configured { domains: vec!["vedette.test".into()], ..Configured::default() });
     let rights = ConnectorRights { is_operator: true, domains: Vec::new() };
     let editor = Editor { served: &served, rights: &rights, has_accounts: true };
-    let mut roster = Roster::default();
+    let mut roster = Catalogue::default();
     let before = bytes_in_use();
 
     for number in 0..PEOPLE {

@@ -1,7 +1,7 @@
 //! The directory: the members of the cluster, their addresses, and the group of each slot.
 //!
 //! It is the state machine of the system group: every member applies the same changes at the same positions of its log.
-//! Only [`Directory::apply`] changes it. A change that the state does not allow is refused on every node.
+//! Only [`Topology::apply`] changes it. A change that the state does not allow is refused on every node.
 //!
 //! The level is the newest format that the logs of the cluster may contain. Members of two releases run at the level of
 //! the older one, so that a downgrade is possible until `LevelRaised`. Level 1 has another rule, which is applied
@@ -25,13 +25,13 @@ mod holders;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use self::holders::Holders;
+pub use self::holders::GroupReplicas;
 use crate::{ClusterId, GroupId, NodeId, Slot, SlotTable, Split};
 
-/// The replicated state. It begins as [`Directory::default`], and every member calls [`Directory::apply`] for each log entry,
+/// The replicated state. It begins as [`Topology::default`], and every member calls [`Topology::apply`] for each log entry,
 /// in the order of the log. The fields are read-only for all other code.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Directory {
+pub struct Topology {
     pub cluster: ClusterId,
     /// The log position of the last change; 0 before the bootstrap.
     pub version: u64,
@@ -56,7 +56,7 @@ pub struct Directory {
     /// The number of members that hold each group; 0: all.
     pub copies: usize,
     /// Every member holds the groups that are not here.
-    pub holders: BTreeMap<GroupId, Holders>,
+    pub holders: BTreeMap<GroupId, GroupReplicas>,
 }
 
 /// Why a member leads no group and notifies no watcher.
@@ -92,7 +92,7 @@ pub struct Member {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DirectoryChange {
+pub enum TopologyChange {
     Bootstrapped {
         cluster: ClusterId,
         slots: SlotTable,
@@ -152,7 +152,7 @@ pub enum DirectoryChange {
     },
 }
 
-/// The [`Directory::members_version`] on which a change of the members is based. Of two changes with the same one, the
+/// The [`Topology::members_version`] on which a change of the members is based. Of two changes with the same one, the
 /// second is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MembersVersion(pub u64);
@@ -227,18 +227,18 @@ impl Member {
     }
 }
 
-impl Default for Directory {
+impl Default for Topology {
     /// The state before the first log entry.
-    fn default() -> Directory {
-        Directory::initial(ClusterId(0), SlotTable::round_robin(1), BTreeMap::new())
+    fn default() -> Topology {
+        Topology::initial(ClusterId(0), SlotTable::round_robin(1), BTreeMap::new())
     }
 }
 
-impl Directory {
+impl Topology {
     /// Returns the directory that the first members agree on before the bootstrap is in the log.
-    pub fn initial(cluster: ClusterId, slots: SlotTable, members: BTreeMap<NodeId, Member>) -> Directory {
+    pub fn initial(cluster: ClusterId, slots: SlotTable, members: BTreeMap<NodeId, Member>) -> Topology {
         let level = lowest_level(&members);
-        Directory {
+        Topology {
             cluster,
             version: 0,
             members_version: 0,
@@ -300,7 +300,7 @@ impl Directory {
 
     /// Returns the directory of a member whose logs are before or after the splits that the directory knows. `has_state`: whether the member
     /// has the state of a group that a split has made. Otherwise the parent still has these slots there.
-    pub fn with_states(mut self, has_state: impl Fn(GroupId) -> bool) -> Directory {
+    pub fn with_states(mut self, has_state: impl Fn(GroupId) -> bool) -> Topology {
         self.end_split();
         for (child, parent) in self.parents.clone().into_iter().rev().filter(|(child, _)| !has_state(*child))
         {
@@ -329,36 +329,36 @@ impl Directory {
     }
 
     /// Applies the change at log position `position`. On error nothing is changed.
-    pub fn apply(&mut self, position: u64, change: DirectoryChange) -> Result<(), ChangeRefused> {
+    pub fn apply(&mut self, position: u64, change: TopologyChange) -> Result<(), ChangeRefused> {
         let before = self.clone();
         match change {
-            DirectoryChange::Bootstrapped { cluster, slots, members } => {
+            TopologyChange::Bootstrapped { cluster, slots, members } => {
                 return self.bootstrap(position, cluster, slots, members);
             }
             _ if !self.is_bootstrapped() => return Err(ChangeRefused::NotBootstrapped),
-            DirectoryChange::MemberReplaced { .. }
-            | DirectoryChange::MemberAdded { .. }
-            | DirectoryChange::MemberRemoved { .. }
+            TopologyChange::MemberReplaced { .. }
+            | TopologyChange::MemberAdded { .. }
+            | TopologyChange::MemberRemoved { .. }
                 if let Some(split) = &self.splitting =>
             {
                 return Err(ChangeRefused::Splitting(split.parent));
             }
-            DirectoryChange::SplitBegun(split) => {
+            TopologyChange::SplitBegun(split) => {
                 self.check_split(&split)?;
                 self.splitting = Some(split);
             }
-            DirectoryChange::SplitEnded(child) => match &self.splitting {
+            TopologyChange::SplitEnded(child) => match &self.splitting {
                 Some(split) if split.child == child => self.end_split(),
                 _ => return Err(ChangeRefused::OutdatedSplit),
             },
-            DirectoryChange::CopiesSet(copies) => self.set_copies(copies)?,
-            DirectoryChange::GroupPlaced { version, .. } if version != self.version => {
+            TopologyChange::CopiesSet(copies) => self.set_copies(copies)?,
+            TopologyChange::GroupPlaced { version, .. } if version != self.version => {
                 return Err(ChangeRefused::Overtaken);
             }
-            DirectoryChange::GroupPlaced { group, voters, .. } => self.place(position, group, voters)?,
-            DirectoryChange::MoveSettled { group, moving_since } => self.settle(group, moving_since)?,
-            DirectoryChange::NodeUp { node, member } => self.record_start(node, member)?,
-            DirectoryChange::MemberReplaced { seen, old, new, member } => {
+            TopologyChange::GroupPlaced { group, voters, .. } => self.place(position, group, voters)?,
+            TopologyChange::MoveSettled { group, moving_since } => self.settle(group, moving_since)?,
+            TopologyChange::NodeUp { node, member } => self.record_start(node, member)?,
+            TopologyChange::MemberReplaced { seen, old, new, member } => {
                 self.check_version(seen)?;
                 self.check_new(new, &member, Some(old))?;
                 if self.is_leaving(old) {
@@ -369,7 +369,7 @@ impl Directory {
                 self.add(position, new, member, is_standby);
                 self.replace_holder(position, old, new);
             }
-            DirectoryChange::MemberAdded { seen, node, member } => {
+            TopologyChange::MemberAdded { seen, node, member } => {
                 self.check_version(seen)?;
                 self.check_new(node, &member, None)?;
                 if self.members.len() >= MAX_MEMBERS {
@@ -382,7 +382,7 @@ impl Directory {
                 self.pin_groups(usize::from(!is_standby));
                 self.add(position, node, member, is_standby);
             }
-            DirectoryChange::MemberRemoved { seen, node } => {
+            TopologyChange::MemberRemoved { seen, node } => {
                 self.check_version(seen)?;
                 if self.members.len() == 1 {
                     return Err(ChangeRefused::LastMember);
@@ -395,12 +395,12 @@ impl Directory {
                 }
                 self.remove(position, node)?;
             }
-            DirectoryChange::MemberWithdrawn { seen, node, withdrawal } => {
+            TopologyChange::MemberWithdrawn { seen, node, withdrawal } => {
                 self.check_version(seen)?;
                 self.withdraw(position, node, withdrawal)?;
             }
-            DirectoryChange::NameAllowed { name } => drop(self.barred.remove(&name)),
-            DirectoryChange::LevelRaised { version, level } => {
+            TopologyChange::NameAllowed { name } => drop(self.barred.remove(&name)),
+            TopologyChange::LevelRaised { version, level } => {
                 return self.raise_level(position, version, level);
             }
         }
@@ -430,7 +430,7 @@ impl Directory {
         if names.len() != members.len() || members.is_empty() || members.len() > MAX_MEMBERS {
             return Err(ChangeRefused::InvalidBootstrap);
         }
-        *self = Directory::initial(cluster, slots, members);
+        *self = Topology::initial(cluster, slots, members);
         (self.version, self.members_version) = (position, position);
         Ok(())
     }

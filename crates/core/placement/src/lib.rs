@@ -13,6 +13,6 @@ pub mod slot;
 
 pub use address::hash::hash;
 pub use address::{BadAddress, PresentityKey};
-pub use directory::Directory;
+pub use directory::Topology;
 pub use node_id::{ClusterId, GroupId, NodeId};
 pub use slot::{Slot, SlotTable, Split};

@@ -6,8 +6,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::directory::{DirectoryChange, Holders};
-use crate::{Directory, GroupId, NodeId, Slot, Split};
+use crate::directory::{TopologyChange, GroupReplicas};
+use crate::{Topology, GroupId, NodeId, Slot, Split};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
@@ -17,7 +17,7 @@ pub enum Step {
 }
 
 pub struct Planner<'a> {
-    pub directory: &'a Directory,
+    pub directory: &'a Topology,
     /// The slot that every member needs. It gets a group of its own.
     pub common: Slot,
     /// The slots that leave its group at a time.
@@ -40,7 +40,7 @@ type Loads = BTreeMap<NodeId, usize>;
 impl Planner<'_> {
     /// Returns `None` if all is in place, or while a step is in progress. A move that waits for a silent member delays no other.
     pub fn next_step(&self) -> Option<Step> {
-        let progresses = |holders: &Holders| holders.is_moving() && self.all_answer(holders);
+        let progresses = |holders: &GroupReplicas| holders.is_moving() && self.all_answer(holders);
         if self.directory.holders.values().any(progresses) {
             return None;
         }
@@ -62,20 +62,20 @@ impl Planner<'_> {
         while count < MAX_COUNTED {
             let moving = directory.holders.iter().find(|(_, holders)| holders.is_moving());
             let change = match (&directory.splitting, moving) {
-                (Some(split), _) => DirectoryChange::SplitEnded(split.child),
+                (Some(split), _) => TopologyChange::SplitEnded(split.child),
                 (_, Some((&group, holders))) => {
-                    DirectoryChange::MoveSettled { group, moving_since: holders.moving_since }
+                    TopologyChange::MoveSettled { group, moving_since: holders.moving_since }
                 }
                 _ => match (Planner { directory: &directory, ..*self }).next_step() {
                     Some(Step::Split(split)) => {
                         count += 1;
-                        DirectoryChange::SplitBegun(split)
+                        TopologyChange::SplitBegun(split)
                     }
                     Some(Step::Place(group, voters)) => {
                         // Another leader is no move.
                         let before = BTreeSet::from_iter(&directory.holders[&group].voters);
                         count += usize::from(before != BTreeSet::from_iter(&voters));
-                        DirectoryChange::GroupPlaced { version: directory.version, group, voters }
+                        TopologyChange::GroupPlaced { version: directory.version, group, voters }
                     }
                     None => break,
                 },
@@ -88,7 +88,7 @@ impl Planner<'_> {
     }
 
     /// Replaces voters that leave or are away, and corrects the number of copies.
-    fn repair(&self, group: GroupId, holders: &Holders) -> Option<Step> {
+    fn repair(&self, group: GroupId, holders: &GroupReplicas) -> Option<Step> {
         let answering =
             holders.voters.iter().chain(&holders.former).filter(|node| !self.silent.contains(node));
         let is_splitting = self.directory.splitting.as_ref().is_some_and(|split| split.parent == group);
@@ -183,15 +183,15 @@ impl Planner<'_> {
         })
     }
 
-    fn groups(&self) -> impl Iterator<Item = (GroupId, &Holders)> {
+    fn groups(&self) -> impl Iterator<Item = (GroupId, &GroupReplicas)> {
         self.directory.holders.iter().map(|(group, holders)| (*group, holders))
     }
 
-    fn movable(&self) -> impl Iterator<Item = (GroupId, &Holders)> {
+    fn movable(&self) -> impl Iterator<Item = (GroupId, &GroupReplicas)> {
         self.groups().filter(|(_, holders)| !holders.is_moving() && self.all_answer(holders))
     }
 
-    fn all_answer(&self, holders: &Holders) -> bool {
+    fn all_answer(&self, holders: &GroupReplicas) -> bool {
         holders.voters.iter().all(|node| !self.silent.contains(node))
     }
 
@@ -225,7 +225,7 @@ impl Planner<'_> {
         self.loads_by(|holders| &holders.voters)
     }
 
-    fn loads_by(&self, carriers: impl Fn(&Holders) -> &[NodeId]) -> Loads {
+    fn loads_by(&self, carriers: impl Fn(&GroupReplicas) -> &[NodeId]) -> Loads {
         let mut loads: Loads = self.directory.active().map(|node| (node, 0)).collect();
         for (group, holders) in self.groups() {
             let size = self.size(group);

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use placement::NodeId;
 use presence::position::Position;
 use presence::time::Timestamp;
-use presence_agent::{Agent, Config, Leading, LogEntry, Now, Output, Silence};
+use presence_agent::{Agent, AgentConfig, LeaderView, LogEntry, Now, AgentOutput, Silence};
 use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
-use sip::{Limits, Message, ResponseWriter};
+use sip::{MessageLimits, Message, ResponseWriter};
 
 mod lab;
 
@@ -37,7 +37,7 @@ struct Manager {
 }
 
 fn main() {
-    let agent = Agent::new(Config { level: 1, ..config() }, NOW);
+    let agent = Agent::new(AgentConfig { level: 1, ..config() }, NOW);
     let mut manager = Manager { agent, index: 0, now: NOW, longest: Duration::ZERO, steps: 0 };
     for node in 1..=REPLICAS {
         manager.boot(node, 1);
@@ -69,7 +69,7 @@ fn main() {
     println!("{:40} {:8.1} ms", "a snapshot", millis(started.elapsed()));
     let chunks: Vec<_> = snapshot.chunks().collect();
     let index = manager.index;
-    manager.agent = Agent::new(Config { level: 2, incarnation: 2, ..config() }, manager.now);
+    manager.agent = Agent::new(AgentConfig { level: 2, incarnation: 2, ..config() }, manager.now);
     while manager.agent.poll_output().is_some() {}
     manager.measure("a snapshot of the leader", |manager| {
         manager.step(Box::new(|agent, now| agent.restore(chunks, index, now)));
@@ -114,7 +114,7 @@ impl Manager {
             rank: NodeId(number),
         };
         let silences: Vec<_> = (2..=REPLICAS).map(silence).collect();
-        let leading = Leading { term: 1, silences: &silences, withdrawn: &[] };
+        let leading = LeaderView { term: 1, silences: &silences, withdrawn: &[] };
         self.step(Box::new(|agent, now| agent.handle_timeout(now, Some(leading))));
     }
 
@@ -149,11 +149,11 @@ impl Manager {
         let mut proposed = Vec::new();
         while let Some(output) = self.agent.poll_output() {
             match output {
-                Output::Propose { ticket, command } => proposed.push((Some(ticket), command)),
-                Output::Send { bytes, .. } => {
-                    let notify = Message::parse(bytes, &Limits::default()).expect("a NOTIFY is well-formed");
+                AgentOutput::Propose { ticket, command } => proposed.push((Some(ticket), command)),
+                AgentOutput::Send { bytes, .. } => {
+                    let notify = Message::parse(bytes, &MessageLimits::default()).expect("a NOTIFY is well-formed");
                     let answer = ResponseWriter::new(&notify, 200).finish();
-                    let answer = Message::parse(answer, &Limits::default()).expect("so is its response");
+                    let answer = Message::parse(answer, &MessageLimits::default()).expect("so is its response");
                     self.agent.handle_response(&answer, self.now);
                 }
                 _ => {}

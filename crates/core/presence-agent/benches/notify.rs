@@ -5,11 +5,11 @@ use std::cell::RefCell;
 
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use presence_agent::{Agent, LogEntry, Output};
+use presence_agent::{Agent, LogEntry, AgentOutput};
 use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
-use sip::{Limits, Message, ResponseWriter};
+use sip::{MessageLimits, Message, ResponseWriter};
 
 mod lab;
 
@@ -62,7 +62,7 @@ impl Owner {
         };
         self.agent.handle_entry(entry, NOW);
         while let Some(output) = self.agent.poll_output() {
-            if let Output::Send { bytes, .. } = output {
+            if let AgentOutput::Send { bytes, .. } = output {
                 self.sent.push(bytes);
             }
         }
@@ -70,7 +70,7 @@ impl Owner {
 
     /// Returns the responses to the NOTIFYs sent.
     fn answers(&mut self) -> Vec<Message> {
-        let parse = |bytes| Message::parse(bytes, &Limits::default()).expect("it is SIP");
+        let parse = |bytes| Message::parse(bytes, &MessageLimits::default()).expect("it is SIP");
         let sent = self.sent.drain(..).map(parse);
         sent.map(|notify| parse(ResponseWriter::new(&notify, 200).finish())).collect()
     }

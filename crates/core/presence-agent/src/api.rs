@@ -39,9 +39,9 @@ pub enum ApiRequest {
     /// Billing's decision about a watch of a board. The address may be a further one.
     Admit(BoardReader, PresentityKey),
     /// What a reader sees of these watches.
-    Glance(BoardReader, Vec<Admission>),
+    Glance(BoardReader, Vec<BoardAdmission>),
     /// The whole view of one watch.
-    Show(BoardReader, Admission),
+    Show(BoardReader, BoardAdmission),
     /// The phones and the kept messages of a user.
     Belongings(PresentityKey),
     /// The addresses of the stored lists, as far as the groups have reported them.
@@ -97,7 +97,7 @@ impl ApiRequest {
                 (!fact.is_copied(key)).then_some(key)
             }
             Self::SetSource(SetSource { presentity: key, .. })
-            | Self::Show(_, Admission { main: key, .. })
+            | Self::Show(_, BoardAdmission { main: key, .. })
             | Self::View { presentity: key, .. }
             | Self::Decide { called: key, .. }
             | Self::Explain { presentity: key, .. }
@@ -260,7 +260,7 @@ pub enum BoardReader {
 
 /// What billing grants a watch of a board.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Admission {
+pub struct BoardAdmission {
     pub main: PresentityKey,
     pub billing: WatcherStatus,
     /// The further addresses of the reader.
@@ -358,7 +358,7 @@ pub enum ApiReply {
     /// The version of the roster with the change.
     RosterAt(u64),
     Refused(CommandRefusal),
-    Admitted(Admission),
+    Admitted(BoardAdmission),
     Glanced(Vec<Glance>),
     /// The messages are encoded.
     Belongings(Vec<v1::Phone>, Vec<Bytes>),
@@ -375,7 +375,7 @@ pub enum ApiReply {
     /// The source has tried too many wrong passwords for the account.
     TooManyAttempts,
     /// The present owner of an address.
-    Resolved(Owner),
+    Resolved(AddressUser),
     /// The state of a watch, and the presentity as the watcher sees it while the watch is active.
     Viewed(WatcherStatus, Option<Box<PresentityState>>),
     Decided(Decision),
@@ -388,7 +388,7 @@ pub enum ApiReply {
     History(Vec<HistoryEntry>),
     /// With the position of its last change; empty and 0 if there is no document.
     Document(Bytes, Position),
-    Counts(Counts),
+    Counts(AgentCounts),
     /// Certainly not stored.
     Unavailable(Cause),
     /// Not stored, because the upgrade of the cluster is not finished.
@@ -420,7 +420,7 @@ pub enum Cause {
 
 /// The user who has an address.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Owner {
+pub struct AddressUser {
     pub main: PresentityKey,
     /// The further addresses, as far as billing names them.
     pub addresses: Vec<PresentityKey>,
@@ -499,7 +499,7 @@ impl fmt::Debug for LogIn {
 
 /// Counts for metrics and status requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Counts {
+pub struct AgentCounts {
     pub presentities: usize,
     pub publications: usize,
     pub sources: usize,

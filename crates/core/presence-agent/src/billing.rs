@@ -8,11 +8,11 @@ use sip::Instant;
 use crate::api::LogIn;
 use crate::auth::identity::Authenticator;
 use crate::auth::{
-    Authorisation, AuthorisationCache, AuthorisationRequest, Decision, Invalidated, peers, roster,
+    Authorisation, AuthorisationCache, AuthorisationRequest, BillingDecision, Invalidated, peers, roster,
 };
-use crate::config::Config;
+use crate::config::AgentConfig;
 use crate::context::pending::{AuthorisationPurpose, Waiting};
-use crate::context::{Context, MetricEvent, Output, TraceStep};
+use crate::context::{Context, MetricEvent, AgentOutput, TraceStep};
 use crate::notifier::RecheckQueue;
 use crate::requests::responses::Refusal;
 use crate::shard::Bound;
@@ -35,7 +35,7 @@ pub(crate) struct Answered {
 const SILENCE: Duration = Duration::from_secs(2);
 
 impl Billing {
-    pub fn new(config: &Config) -> Billing {
+    pub fn new(config: &AgentConfig) -> Billing {
         Billing {
             cache: AuthorisationCache::new(config.limits.verdicts, &config.secret),
             silent_until: Instant(0),
@@ -75,7 +75,7 @@ impl Billing {
         let waiting =
             Waiting::Authorisation { purpose, question: Box::new(question), count: changes.count() };
         let ticket = cx.outbox.pending.add(waiting);
-        cx.outbox.push(Output::Authorise { ticket, question: asked, source, priority });
+        cx.outbox.push(AgentOutput::Authorise { ticket, question: asked, source, priority });
         None
     }
 
@@ -107,7 +107,7 @@ impl Billing {
         if changes.was_reported_since(&asked.subject.account, count) {
             return self.ask(cx, changes, purpose, question);
         }
-        if authorisation.decision == Decision::Unavailable {
+        if authorisation.decision == BillingDecision::Unavailable {
             self.silent_until = cx.now.monotonic + SILENCE;
         }
         self.cache.put(asked, &authorisation, cx.now.monotonic);

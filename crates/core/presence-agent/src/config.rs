@@ -7,9 +7,9 @@ use sip::{Rate, Secret};
 use crate::shard::Level;
 use crate::values::tenants::Tenants;
 
-pub use crate::settings::{Expires, LampState, Lamps, Settings, SharedMailbox};
+pub use crate::settings::{Expires, LampState, Lamps, AgentSettings, SharedMailbox};
 #[derive(Clone, Debug)]
-pub struct Config {
+pub struct AgentConfig {
     pub cluster: ClusterId,
     /// The level of the cluster when the agent starts; see `Agent::set_level`.
     pub level: u32,
@@ -34,7 +34,7 @@ pub struct Config {
     pub initial_slots: SlotTable,
     /// `host:port` of this manager's SIP link, for the Via of its requests.
     pub sent_by: String,
-    pub settings: Settings,
+    pub settings: AgentSettings,
     pub limits: AgentLimits,
 }
 
@@ -50,14 +50,14 @@ pub struct Peer {
     pub max_subscriptions: usize,
 }
 
-impl Config {
+impl AgentConfig {
     pub fn peer_of(&self, domain: &str) -> Option<&Peer> {
         self.peers.iter().find(|peer| peer.domains.iter().any(|own| own == domain))
     }
 
     /// Returns a configuration for tests and benches: the only manager of `lab.test`, without authentication.
-    pub fn for_tests(secret: &str) -> Config {
-        Config {
+    pub fn for_tests(secret: &str) -> AgentConfig {
+        AgentConfig {
             cluster: ClusterId(1),
             level: Level::HIGHEST.recorded(),
             node: NodeId(1),
@@ -72,7 +72,7 @@ impl Config {
             has_accounts: false,
             initial_slots: SlotTable::round_robin(1),
             sent_by: "127.0.0.1:7101".into(),
-            settings: Settings::for_tests(),
+            settings: AgentSettings::for_tests(),
             limits: AgentLimits::default(),
         }
     }

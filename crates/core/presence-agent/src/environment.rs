@@ -4,11 +4,11 @@
 use people::Served;
 use placement::{PresentityKey, Slot, SlotTable};
 
-use crate::config::Config;
+use crate::config::AgentConfig;
 use crate::values::tenants::Tenants;
 
 pub(crate) struct Environment {
-    pub config: Config,
+    pub config: AgentConfig,
     /// The newest catalogue together with the settings.
     pub served: Served,
     /// Which users may watch which across domains, by the settings and the catalogue.
@@ -20,7 +20,7 @@ pub(crate) struct Environment {
 }
 
 impl Environment {
-    pub fn new(config: Config) -> Environment {
+    pub fn new(config: AgentConfig) -> Environment {
         let tenants = config.configured_tenants.clone();
         let peers = config.peers.iter().flat_map(|peer| peer.domains.iter().chain([&peer.name]).cloned());
         let served = Served::new(tenants.configured(config.domains.clone(), peers.collect()));

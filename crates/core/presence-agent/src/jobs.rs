@@ -32,9 +32,9 @@ use sip::{Instant, Message};
 use voicemail::VoicemailLamps;
 
 use crate::auth::{Authorisation, Invalidated};
-use crate::config::Config;
+use crate::config::AgentConfig;
 use crate::context::pending::{JobCommand, Waiting};
-use crate::context::{Context, Output};
+use crate::context::{Context, AgentOutput};
 use crate::features::messages::Mailboxes;
 use crate::features::name_migration::NameMigration;
 use crate::notifier::ListWatchers;
@@ -42,8 +42,8 @@ use crate::shard::{Capability, Effect, Outcome, Presentity};
 use crate::values::LinkId;
 
 pub use crate::values::jobs::{
-    CalendarOrder, CalendarResult, CalendarVersion, CalendarsHealth, JobInput, JobOutput, Pbx, Remote,
-    RemoteHealth, Report, Room,
+    CalendarOrder, CalendarResult, CalendarVersion, CalendarsHealth, JobInput, JobOutput, Pbx, RemoteService,
+    RemoteHealth, ConnectorReport, Room,
 };
 
 pub(crate) struct Jobs {
@@ -122,11 +122,11 @@ pub(crate) fn report_unmoved(cx: &mut Context<'_>) {
             settings.pbxs.insert(domain.to_owned(), stored.document.clone());
         }
     }
-    cx.outbox.push(Output::Job(JobOutput::Unmoved(Box::new(settings))));
+    cx.outbox.push(AgentOutput::Job(JobOutput::Unmoved(Box::new(settings))));
 }
 
 impl Jobs {
-    pub fn new(config: &Config) -> Jobs {
+    pub fn new(config: &AgentConfig) -> Jobs {
         Jobs {
             term: None,
             unscanned: None,
@@ -333,7 +333,7 @@ impl Jobs {
             self.pbx.follow(cx, term.is_some());
             (self.unscanned, self.needs_lists) =
                 (term.and(Slot::new(0)), term.is_some() && self.pbx.has_any());
-            cx.outbox.push(Output::Job(JobOutput::Term(term)));
+            cx.outbox.push(AgentOutput::Job(JobOutput::Term(term)));
         }
     }
 

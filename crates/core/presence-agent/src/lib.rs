@@ -44,8 +44,8 @@ mod subscription_log;
 mod values;
 
 pub use agent::{Agent, driver};
-pub use config::Config;
-pub use context::{MetricEvent, Output, TraceStep, Traced};
+pub use config::AgentConfig;
+pub use context::{MetricEvent, AgentOutput, TraceStep, Traced};
 pub use gate::OwnStatus;
 pub use mutants;
 pub use requests::common::{sender, slot_of_request};
@@ -55,4 +55,4 @@ pub use requests::responses::unavailable;
 pub use shard::{self, Bound};
 pub use values::disposition::Disposition;
 pub use values::tenants::{Tenant, Tenants};
-pub use values::{Leading, LinkId, LogEntry, Now, Silence, Ticket};
+pub use values::{LeaderView, LinkId, LogEntry, Now, Silence, Ticket};

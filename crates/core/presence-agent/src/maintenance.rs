@@ -15,7 +15,7 @@ use crate::environment::Environment;
 use crate::features::ownership::{Ownership, rank_of};
 use crate::notifier::Notifier;
 use crate::shard::{Capability, Level, RecentChanges, Shard};
-use crate::values::{Leading, Now};
+use crate::values::{LeaderView, Now};
 
 /// When each task is due next. A command is proposed again only after the previous one ended.
 #[derive(Debug)]
@@ -118,7 +118,7 @@ impl Maintenance {
     pub fn assign_owners(
         &mut self,
         cx: &mut Context<'_>,
-        leading: Option<Leading<'_>>,
+        leading: Option<LeaderView<'_>>,
         ownership: &mut Ownership,
     ) {
         let Some(leading) = leading else { return ownership.forget() };
@@ -190,7 +190,7 @@ impl Maintenance {
     fn take_over_silent(
         &mut self,
         cx: &mut Context<'_>,
-        Leading { term, silences, withdrawn }: Leading<'_>,
+        LeaderView { term, silences, withdrawn }: LeaderView<'_>,
     ) -> Vec<NodeId> {
         let recorded = |node| cx.shard.node(node).map_or(0, |state| state.incarnation);
         let silence = |node: NodeId| match silences.iter().find(|of| of.node == node) {

@@ -8,7 +8,7 @@ use sip::digest::Algorithm;
 /// A field without `skip` is a key of `[manager]`; `vedette.toml` explains each key.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Settings {
+pub struct AgentSettings {
     /// The digest algorithms to offer, one header each in this order. RFC 8760 wants the strongest first, but some
     /// clients (SIPp 3.6 among them) read only the first header and support only MD5.
     #[serde(skip)]
@@ -95,7 +95,7 @@ pub struct Expires {
     pub max: u32,
 }
 
-impl Settings {
+impl AgentSettings {
     /// Checks the domains and addresses, and writes them as keys have them. A name without a domain is in that of its mailbox.
     pub fn normalise(&mut self, served: &[String]) -> Result<(), String> {
         let check = |setting: &str, domain: &str| match served.iter().any(|known| known == domain) {
@@ -141,21 +141,21 @@ impl Settings {
         Ok(())
     }
 
-    pub fn for_tests() -> Settings {
+    pub fn for_tests() -> AgentSettings {
         let (md5_only, feature_code) = Default::default();
-        Settings {
+        AgentSettings {
             algorithms: vec![Algorithm::Md5],
             md5_only,
             trust_asserted_identity: false,
             feature_code,
-            ..Settings::default()
+            ..AgentSettings::default()
         }
     }
 }
 
-impl Default for Settings {
-    fn default() -> Settings {
-        Settings {
+impl Default for AgentSettings {
+    fn default() -> AgentSettings {
+        AgentSettings {
             algorithms: vec![Algorithm::Md5, Algorithm::Sha256],
             // baresip 1.0 answers no challenge if any of them has SHA-256.
             md5_only: vec!["baresip v0.".into(), "baresip v1.".into()],
@@ -215,7 +215,7 @@ mod tests {
     fn the_users_of_a_mailbox_are_read_as_any_list_of_users() {
         let users = |address: &str, users: &str| {
             let mailboxes = vec![SharedMailbox { address: address.into(), users: vec![users.into()] }];
-            let mut settings = Settings { mailboxes, ..Settings::default() };
+            let mut settings = AgentSettings { mailboxes, ..AgentSettings::default() };
             settings.normalise(&["x".into()]).map(|()| settings.mailboxes[0].users.join(" "))
         };
 

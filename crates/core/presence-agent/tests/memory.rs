@@ -3,11 +3,11 @@
 use std::alloc::System;
 use std::time::Duration;
 
-use presence_agent::{Agent, LogEntry, Now, Output};
+use presence_agent::{Agent, LogEntry, Now, AgentOutput};
 use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
-use sip::{Limits, Message, ResponseWriter};
+use sip::{MessageLimits, Message, ResponseWriter};
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 
 #[path = "../benches/lab/mod.rs"]
@@ -65,10 +65,10 @@ fn commit(agent: &mut Agent, index: u64, command: Kind) {
         NOW,
     );
     while let Some(output) = agent.poll_output() {
-        if let Output::Send { bytes, .. } = output {
-            let notify = Message::parse(bytes, &Limits::default()).unwrap();
+        if let AgentOutput::Send { bytes, .. } = output {
+            let notify = Message::parse(bytes, &MessageLimits::default()).unwrap();
             let answer = ResponseWriter::new(&notify, 200).finish();
-            agent.handle_response(&Message::parse(answer, &Limits::default()).unwrap(), NOW);
+            agent.handle_response(&Message::parse(answer, &MessageLimits::default()).unwrap(), NOW);
         }
     }
 }

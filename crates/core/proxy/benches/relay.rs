@@ -7,7 +7,7 @@ use criterion::{Criterion, criterion_group, criterion_main};
 use proxy::deliver::Deliverer;
 use proxy::forward::{self, Forwarder};
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
-use sip::{Edit, FlowToken, Limits, Message, ResponseWriter, Secret, Transport};
+use sip::{Edit, FlowToken, MessageLimits, Message, ResponseWriter, Secret, Transport};
 
 const PUBLIC: &str = "192.0.2.1:5060";
 const PHONE: &str = "198.51.100.7:40000";
@@ -62,7 +62,7 @@ fn relay(criterion: &mut Criterion) {
     let remote = PHONE.parse().expect("an address");
     let token = FlowToken { transport: Transport::Udp, listener: public, remote, connection: 0 };
     let flow = Flow { transport: Transport::Udp, listener: 0, remote, connection: 0 };
-    let limits = Limits { message: 128 << 10, headers: 160, ..Limits::default() };
+    let limits = MessageLimits { message: 128 << 10, headers: 160, ..MessageLimits::default() };
     let parse = |bytes: &Bytes| Message::parse(bytes.clone(), &limits).expect("the text is SIP");
 
     let notify = Bytes::from(notify(&token.seal(&secret.derive("flow"))));

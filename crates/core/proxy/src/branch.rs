@@ -17,7 +17,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use sip::digits::push_hex;
 use sip::header::via::BRANCH_COOKIE as COOKIE;
-use sip::{Checked, Message, Method, Name, Secret, SigningKey};
+use sip::{CheckedHeaders, Message, Method, Name, Secret, SigningKey};
 
 use crate::local_addresses::Flow;
 
@@ -38,7 +38,7 @@ pub struct InnerBranch {
 
 impl InnerBranch {
     /// Returns the same branch for every retransmission of a request over the same flow.
-    pub fn of(request: &Message, checked: &Checked, flow: &Flow) -> InnerBranch {
+    pub fn of(request: &Message, checked: &CheckedHeaders, flow: &Flow) -> InnerBranch {
         InnerBranch {
             key: key(request, checked, request.method_text(), flow),
             listener: flow.listener,
@@ -207,7 +207,7 @@ pub fn ping_sequence(branch: &str) -> Option<u32> {
 }
 
 /// Returns the keys of the requests that a CANCEL may refer to: it differs from its request only in the method (RFC 3261 9.1).
-pub fn cancelled(cancel: &Message, checked: &Checked, flow: &Flow) -> impl Iterator<Item = Key> {
+pub fn cancelled(cancel: &Message, checked: &CheckedHeaders, flow: &Flow) -> impl Iterator<Item = Key> {
     Method::CANCELLABLE.iter().map(move |method| key(cancel, checked, method.as_str(), flow))
 }
 
@@ -222,9 +222,9 @@ pub fn to_tag(request: &Message) -> String {
 }
 
 /// Returns the same key for every retransmission of a request with this method.
-fn key(request: &Message, checked: &Checked, method: &str, flow: &Flow) -> Key {
+fn key(request: &Message, checked: &CheckedHeaders, method: &str, flow: &Flow) -> Key {
     let mut hasher = DefaultHasher::new();
-    let Checked { via, cseq, .. } = checked;
+    let CheckedHeaders { via, cseq, .. } = checked;
     (via.branch, via.host, via.port).hash(&mut hasher);
     // Separates phones that send identical requests, such as copies of one configuration behind two NATs.
     (flow.listener, flow.remote, flow.connection).hash(&mut hasher);
@@ -264,7 +264,7 @@ fn from_hex(text: &str) -> Option<u128> {
 
 #[cfg(test)]
 mod tests {
-    use sip::{Limits, Transport};
+    use sip::{MessageLimits, Transport};
 
     use super::*;
 
@@ -388,6 +388,6 @@ mod tests {
             "{method} sip:b@x SIP/2.0\r\nVia: SIP/2.0/UDP h;branch={branch}\r\nFrom: <sip:a@x>;tag=1\r\n\
              To: <sip:b@x>\r\nCall-ID: c\r\nCSeq: 1 {method}\r\n\r\n"
         );
-        Message::parse(text.into(), &Limits::default()).unwrap()
+        Message::parse(text.into(), &MessageLimits::default()).unwrap()
     }
 }

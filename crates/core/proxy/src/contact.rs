@@ -225,7 +225,7 @@ fn replace_contacts<'a>(
 
 #[cfg(test)]
 mod tests {
-    use sip::Limits;
+    use sip::MessageLimits;
 
     use super::*;
 
@@ -324,6 +324,6 @@ mod tests {
     }
 
     fn message(bytes: Bytes) -> Message {
-        Message::parse(bytes, &Limits::default()).unwrap()
+        Message::parse(bytes, &MessageLimits::default()).unwrap()
     }
 }

@@ -13,7 +13,7 @@ use crate::branch::{ManagerVia, OuterBranches};
 use crate::forward;
 use crate::local_addresses::{self, Flow, LocalAddresses};
 use crate::network::DropReason;
-use crate::refusal::Refusal;
+use crate::refusal::ProxyRefusal;
 use sip::remote::RemoteServer;
 
 /// The largest UDP payload over IPv4, in bytes.
@@ -21,7 +21,7 @@ const LARGEST_DATAGRAM: usize = 65_507;
 
 /// A request to be sent to a phone.
 #[derive(Debug, PartialEq)]
-pub struct Delivery {
+pub struct PhoneDelivery {
     pub to: Flow,
     pub bytes: Bytes,
 }
@@ -57,7 +57,7 @@ impl Deliverer {
         request: &Message,
         manager: Option<SocketAddr>,
         local: &LocalAddresses,
-    ) -> Result<Delivery, Refusal> {
+    ) -> Result<PhoneDelivery, ProxyRefusal> {
         request.fault().map_or(Ok(()), Err)?;
         let hops = forward::hops_left(request)?;
         let Routes { token, own, next } = self.routes(request, local)?;
@@ -75,17 +75,17 @@ impl Deliverer {
         };
         let bytes = record_route(request, &to, local, edit).finish();
         if !to.transport.reliable() && bytes.len() > LARGEST_DATAGRAM {
-            return Err(Refusal::TooLarge);
+            return Err(ProxyRefusal::TooLarge);
         }
-        Ok(Delivery { to, bytes })
+        Ok(PhoneDelivery { to, bytes })
     }
 
     /// Returns the server that a manager at the address `source` names, and the branch that leads back to that manager.
-    pub fn to_remote(&self, request: &Message, source: IpAddr) -> Result<(RemoteServer, String), Refusal> {
-        let server = RemoteServer::of(request, &self.remote_key).ok_or(Refusal::NoFlow)?;
+    pub fn to_remote(&self, request: &Message, source: IpAddr) -> Result<(RemoteServer, String), ProxyRefusal> {
+        let server = RemoteServer::of(request, &self.remote_key).ok_or(ProxyRefusal::NoFlow)?;
         let address = local_addresses::address_at(&request.via()?, source);
         let branch = self.branches.seal(&ManagerVia { address, branch: manager_branch(request)?.to_owned() });
-        Ok((server, branch.ok_or(Refusal::NoFlow)?))
+        Ok((server, branch.ok_or(ProxyRefusal::NoFlow)?))
     }
 
     /// Returns the address of the manager that a response is for, and the response without this proxy's Via.
@@ -109,7 +109,7 @@ impl Deliverer {
         Ok((address, Edit::new(response).pop_via().finish()))
     }
 
-    fn routes<'a>(&self, request: &'a Message, local: &LocalAddresses) -> Result<Routes<'a>, Refusal> {
+    fn routes<'a>(&self, request: &'a Message, local: &LocalAddresses) -> Result<Routes<'a>, ProxyRefusal> {
         let mut flow = None;
         let (mut own, mut next) = (0, None);
         for route in request.values(Name::Route) {
@@ -125,7 +125,7 @@ impl Deliverer {
             flow = flow.or(token);
             own += 1;
         }
-        Ok(Routes { token: flow.ok_or(Refusal::NoFlow)?, own, next })
+        Ok(Routes { token: flow.ok_or(ProxyRefusal::NoFlow)?, own, next })
     }
 
     /// Returns the flow token of a Route to this proxy, if it has one; `None` for a Route to another element.
@@ -165,10 +165,10 @@ fn through_strict_router<'a>(request: &Message, router: &str, edit: Edit<'a>) ->
     edit.request_uri(&uri::in_request(router)).pop_routes(1).append("Route", target)
 }
 
-pub(crate) fn flow_of(token: &FlowToken, local: &LocalAddresses) -> Result<Flow, Refusal> {
-    let listener = local.listener(token.listener).ok_or(Refusal::FlowFailed)?;
+pub(crate) fn flow_of(token: &FlowToken, local: &LocalAddresses) -> Result<Flow, ProxyRefusal> {
+    let listener = local.listener(token.listener).ok_or(ProxyRefusal::FlowFailed)?;
     if !local.speaks(listener, token.transport) {
-        return Err(Refusal::FlowFailed);
+        return Err(ProxyRefusal::FlowFailed);
     }
     Ok(Flow { transport: token.transport, listener, remote: token.remote, connection: token.connection })
 }
@@ -183,6 +183,6 @@ fn branch_of_ours<'a>(via: &'a [u8], local: &LocalAddresses) -> Option<&'a str> 
     via.branch.filter(|_| local.listener(address).is_some())
 }
 
-fn manager_branch(request: &Message) -> Result<&str, Refusal> {
-    request.branch().ok_or(Refusal::Fault(sip::Fault::bad("Via Without Branch")))
+fn manager_branch(request: &Message) -> Result<&str, ProxyRefusal> {
+    request.branch().ok_or(ProxyRefusal::Fault(sip::Fault::bad("Via Without Branch")))
 }

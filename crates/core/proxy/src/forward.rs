@@ -9,20 +9,20 @@ use bytes::Bytes;
 use ipnet::IpNet;
 use sip::control::Offer;
 use sip::{
-    Checked, Edit, FlowToken, Limits, Message, Method, Name, NameAddr, Scheme, Secret, Transport, Uri, Via,
+    CheckedHeaders, Edit, FlowToken, MessageLimits, Message, Method, Name, NameAddr, Scheme, Secret, Transport, Uri, Via,
 };
 
 use crate::branch::{InnerBranch, Key};
 use crate::local_addresses::{self, Flow, LocalAddresses};
 use crate::network::DropReason;
-use crate::pending_requests::Priority;
-use crate::refusal::Refusal;
+use crate::pending_requests::RequestPriority;
+use crate::refusal::ProxyRefusal;
 
 /// A request to be sent to a manager.
 #[derive(Debug, PartialEq)]
 pub struct Forwarded {
     pub key: Key,
-    pub priority: Priority,
+    pub priority: RequestPriority,
     pub bytes: Bytes,
 }
 
@@ -48,7 +48,7 @@ impl Forwarder {
         request: &Message,
         from: &Flow,
         local: &LocalAddresses,
-    ) -> Result<Forwarded, Refusal> {
+    ) -> Result<Forwarded, ProxyRefusal> {
         self.request_with_offer(request, from, None, local)
     }
 
@@ -58,7 +58,7 @@ impl Forwarder {
         from: &Flow,
         offer: Option<Offer>,
         local: &LocalAddresses,
-    ) -> Result<Forwarded, Refusal> {
+    ) -> Result<Forwarded, ProxyRefusal> {
         let (checked, hops) = check(request)?;
         let branch = InnerBranch::of(request, &checked, from);
         let via = [local.inner_via(), &branch.text(), offer.map_or("", Offer::parameter)];
@@ -114,7 +114,7 @@ impl Forwarder {
 
     /// Returns the address of the next element in the dialog.
     pub(crate) fn next_named(&self, request: &Message, local: &LocalAddresses) -> Option<SocketAddr> {
-        let in_dialog = request.to().is_ok_and(|to| priority(&to) == Priority::InDialog);
+        let in_dialog = request.to().is_ok_and(|to| priority(&to) == RequestPriority::InDialog);
         self.next_element(request, in_dialog.then(|| request.request_uri()), local)
     }
 
@@ -246,30 +246,30 @@ pub fn without_via_as(response: &Message, status: Option<u16>) -> Bytes {
     status.into_iter().fold(edit, Edit::status).finish()
 }
 
-/// Returns the request with its source in the Via (RFC 3581), as [`Refusal::response`] expects it.
-pub fn with_source(request: &Message, source: SocketAddr, limits: &Limits) -> Option<Message> {
+/// Returns the request with its source in the Via (RFC 3581), as [`ProxyRefusal::response`] expects it.
+pub fn with_source(request: &Message, source: SocketAddr, limits: &MessageLimits) -> Option<Message> {
     Message::parse(Edit::new(request).note_source(source).finish(), limits).ok()
 }
 
 /// Validates a request (RFC 3261 16.3) and returns its new Max-Forwards.
-fn check(request: &Message) -> Result<(Checked<'_>, u8), Refusal> {
+fn check(request: &Message) -> Result<(CheckedHeaders<'_>, u8), ProxyRefusal> {
     let checked = request.checked()?;
     let hops = hops_left(request)?;
     if request.method() == Method::Cancel {
-        return Err(Refusal::NothingToCancel);
+        return Err(ProxyRefusal::NothingToCancel);
     }
     Ok((checked, hops))
 }
 
 /// Returns the new Max-Forwards of a request that may be forwarded. Requests of managers need no other check.
-pub(crate) fn hops_left(request: &Message) -> Result<u8, Refusal> {
+pub(crate) fn hops_left(request: &Message) -> Result<u8, ProxyRefusal> {
     let hops = match request.max_forwards()? {
-        Some(0) => return Err(Refusal::TooManyHops),
+        Some(0) => return Err(ProxyRefusal::TooManyHops),
         Some(hops) => hops - 1,
         None => 70,
     };
     if request.values(Name::ProxyRequire).next().is_some() {
-        return Err(Refusal::ProxyRequire);
+        return Err(ProxyRefusal::ProxyRequire);
     }
     Ok(hops)
 }
@@ -293,8 +293,8 @@ fn is_strictly_routed(request: &Message, local: &LocalAddresses) -> bool {
         .is_ok_and(|uri| uri.user.is_none() && uri.params.get("lr").is_some() && local.is_local(&uri))
 }
 
-fn priority(to: &NameAddr) -> Priority {
-    if to.tag().is_some() { Priority::InDialog } else { Priority::New }
+fn priority(to: &NameAddr) -> RequestPriority {
+    if to.tag().is_some() { RequestPriority::InDialog } else { RequestPriority::New }
 }
 
 /// Returns the address for responses to a phone on UDP (RFC 3261 18.2.2, RFC 3581 4). This proxy wrote the source into the Via of

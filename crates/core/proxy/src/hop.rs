@@ -116,7 +116,7 @@ fn parameter(names: &OuterBranches, address: SocketAddr) -> String {
 
 #[cfg(test)]
 mod tests {
-    use sip::{Limits, Transport};
+    use sip::{MessageLimits, Transport};
 
     use super::*;
 
@@ -133,7 +133,7 @@ mod tests {
     fn an_envelope_opens_until_it_is_changed() {
         let address = "192.0.2.1:5060".parse().unwrap();
         let flow = FlowToken { transport: Transport::Tls, listener: address, remote: address, connection: 7 };
-        let parse = |bytes: Bytes| Message::parse(bytes, &Limits::default()).unwrap();
+        let parse = |bytes: Bytes| Message::parse(bytes, &MessageLimits::default()).unwrap();
 
         let envelope = hops("lab", 1).wrap(&flow, b"BYE sip:a SIP/2.0\r\n\r\n");
 

@@ -28,6 +28,6 @@ mod settings;
 pub mod throttle;
 pub mod upstream;
 
-pub use network::{DropReason, Network, Note, Queue, Target, Unsent};
+pub use network::{DropReason, Network, ProxyEvent, Queue, ServerAddress, Unsent};
 pub use proxy::Proxy;
-pub use settings::{DomainUpstream, Limits, Path, Settings, Timings};
+pub use settings::{DomainUpstream, ProxyLimits, Path, ProxySettings, ProxyTimings};

@@ -246,7 +246,7 @@ impl Liveness {
 
 #[cfg(test)]
 mod tests {
-    use sip::Limits;
+    use sip::MessageLimits;
 
     use super::*;
 
@@ -409,6 +409,6 @@ mod tests {
             "{method} {uri} SIP/2.0\r\nVia: SIP/2.0/UDP 192.0.2.9;branch=z9hG4bK1\r\nFrom: <sip:bob@lab.test>;tag=a\r\n\
              To: <sip:bob@lab.test>\r\nCall-ID: {call_id}\r\nCSeq: 1 {method}\r\nContent-Length: 0\r\n\r\n"
         );
-        Message::parse(text.into(), &Limits::default()).unwrap()
+        Message::parse(text.into(), &MessageLimits::default()).unwrap()
     }
 }

@@ -10,7 +10,7 @@ use crate::branch::Key;
 use crate::local_addresses::Flow;
 use crate::managers::ManagerId;
 use crate::oversize::OversizePolicy;
-use crate::refusal::Refusal;
+use crate::refusal::ProxyRefusal;
 use crate::throttle::Excess;
 use sip::remote::RemoteServer;
 
@@ -36,7 +36,7 @@ pub trait Network {
     fn respond_to_manager(&mut self, to: SocketAddr, response: Bytes);
 
     /// Sends a request to a server of the upstream, from the public listener with this position.
-    fn request_server(&mut self, listener: usize, to: Target, request: Bytes) -> Result<(), Unsent>;
+    fn request_server(&mut self, listener: usize, to: ServerAddress, request: Bytes) -> Result<(), Unsent>;
 
     /// Sends a request of a manager to a PBX or a peer, from the public listener with this position.
     fn request_remote(&mut self, listener: usize, to: &RemoteServer, request: Bytes) -> Result<(), Unsent>;
@@ -55,7 +55,7 @@ pub trait Network {
     fn keep_open(&mut self, flow: &Flow);
 
     /// Records an event for logs, metrics and traces.
-    fn note(&mut self, note: Note<'_>);
+    fn note(&mut self, note: ProxyEvent<'_>);
 }
 
 /// Why a message was not sent.
@@ -69,7 +69,7 @@ pub enum Unsent {
 
 /// An event in the proxy.
 #[derive(Debug)]
-pub enum Note<'a> {
+pub enum ProxyEvent<'a> {
     /// A request of a phone goes to the managers; also for each retransmission.
     Forwarded {
         key: Key,
@@ -88,7 +88,7 @@ pub enum Note<'a> {
     Answered(u16),
     Refused {
         from: &'a Flow,
-        refusal: &'a Refusal,
+        refusal: &'a ProxyRefusal,
     },
     Throttled {
         excess: Excess,
@@ -103,9 +103,9 @@ pub enum Note<'a> {
     Retried,
     /// A request got no final response in time.
     TimedOut,
-    /// A request to a phone on UDP exceeds [`crate::Limits::datagram`], and was handled in this way.
+    /// A request to a phone on UDP exceeds [`crate::ProxyLimits::datagram`], and was handled in this way.
     Oversize(OversizePolicy),
-    /// A new request goes to the upstream with this position; see [`crate::Settings::domain_upstreams`].
+    /// A new request goes to the upstream with this position; see [`crate::ProxySettings::domain_upstreams`].
     UpstreamAsked(usize),
     /// No server of the upstream answers any longer.
     UpstreamSilent(usize),
@@ -172,7 +172,7 @@ pub enum Queue {
 
 /// The address and transport of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Target {
+pub struct ServerAddress {
     pub transport: Transport,
     pub address: SocketAddr,
 }

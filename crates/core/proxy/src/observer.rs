@@ -4,7 +4,7 @@
 //! to phone is two calls here, whatever Call-IDs the upstream uses, and any dispatcher recognises a later message of it. The
 //! user is that of the phone's registration ([`phones`]), never the dialled one: somebody else may have answered.
 //!
-//! Pure, and not on the way of the call: it reads messages that were handled. For each change there is a [`Report`], and
+//! Pure, and not on the way of the call: it reads messages that were handled. For each change there is a [`ObserverReport`], and
 //! the next one of a call follows when a manager has confirmed the last, so a later state is never overtaken.
 
 mod call;
@@ -26,7 +26,7 @@ use sip::{Instant, Message, Method, Name};
 use crate::branch::Key;
 use crate::contact;
 use crate::local_addresses::Flow;
-use crate::settings::Settings;
+use crate::settings::ProxySettings;
 
 /// Call [`Self::register`], [`Self::registered`], [`Self::request`] and [`Self::response`] for messages after they were handled.
 /// Send what [`Self::poll_report`] returns, and pass in the result: [`Self::confirmed`], [`Self::refuted`] or [`Self::failed`].
@@ -44,22 +44,22 @@ pub struct Observer {
     sent: BTreeMap<Key, CallKey>,
     /// The INVITEs and UPDATEs within calls, and whether the phone's offer holds the call. That counts when the request is accepted.
     offers: Cache<Key, Option<bool>>,
-    reports: VecDeque<Report>,
+    reports: VecDeque<ObserverReport>,
     next_report: u64,
     refused: u64,
 }
 
 /// What managers must record.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Report {
+pub struct ObserverReport {
     /// Identifies the request.
     pub key: Key,
     pub user: PresentityKey,
-    pub change: Change,
+    pub change: ObservedChange,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Change {
+pub enum ObservedChange {
     /// Set the state of a call, for at most this time; without a document the call has ended.
     Call { source: String, document: Option<Bytes>, expires: Duration },
     /// The upstream has registered this contact of a phone, or removed it: 0. `*` removes all contacts.
@@ -91,7 +91,7 @@ const RANG_BEFORE_START: Duration = Duration::from_secs(180);
 
 impl Observer {
     /// `seed` is random, so that the reports of two dispatchers, and of two starts of one, are never taken for copies.
-    pub fn new(settings: &Settings, seed: u64) -> Observer {
+    pub fn new(settings: &ProxySettings, seed: u64) -> Observer {
         Observer {
             phones: Phones::new(&settings.limits),
             max_calls: settings.limits.observed_calls,
@@ -236,7 +236,7 @@ impl Observer {
         }
     }
 
-    pub fn poll_report(&mut self) -> Option<Report> {
+    pub fn poll_report(&mut self) -> Option<ObserverReport> {
         self.reports.pop_front()
     }
 
@@ -419,7 +419,7 @@ impl Observer {
             self.next_report = self.next_report.wrapping_add(1);
             self.sent.insert(report, key.clone());
             let change = call.report(key, report, now);
-            self.reports.push_back(Report { key: report, user: call.user.clone(), change });
+            self.reports.push_back(ObserverReport { key: report, user: call.user.clone(), change });
         }
         let due = call.next_timeout().max(now);
         self.timers.remove(&(call.due, key.clone()));

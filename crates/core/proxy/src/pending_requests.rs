@@ -5,7 +5,7 @@
 //! its sender has given up. Retries are harmless, because managers repeat their first response.
 //!
 //! If a manager refuses and still answers pings with 200, it is overloaded, and the sender soon gets 503. If no manager serves, as
-//! while the last one is replaced, a request waits for the first that does; after [`Timings::hold`] the sender gets 503.
+//! while the last one is replaced, a request waits for the first that does; after [`ProxyTimings::hold`] the sender gets 503.
 //!
 //! The keys of answered requests are kept while their senders may retransmit them ([`answered`]): a retransmission that crossed the
 //! response is never answered 503. One that crossed a 503 gets 503 again: its sender assumes that nothing was stored.
@@ -23,7 +23,7 @@ use sip::{Instant, Message};
 use crate::branch::Key;
 use crate::local_addresses::Flow;
 use crate::managers::{ManagerHealths, ManagerId, Order};
-use crate::settings::{Limits, Timings};
+use crate::settings::{ProxyLimits, ProxyTimings};
 
 mod answered;
 mod pending_request;
@@ -35,20 +35,20 @@ use pending_request::PendingRequest;
 const CROSSING: Duration = Duration::from_secs(2);
 
 pub struct PendingRequests {
-    limits: Limits,
-    timings: Timings,
+    limits: ProxyLimits,
+    timings: ProxyTimings,
     entries: BTreeMap<Key, PendingRequest>,
     answered: Answered,
     just_refused: Answered,
     bytes: usize,
     admitted: u64,
     timers: BTreeSet<(Instant, Key)>,
-    outputs: VecDeque<Output>,
+    outputs: VecDeque<RequestAction>,
 }
 
 /// What the caller must do.
 #[derive(Debug, PartialEq)]
-pub enum Output {
+pub enum RequestAction {
     /// Send to this manager; call [`PendingRequests::unsent`] if that fails.
     Send { key: Key, manager: ManagerId, request: Bytes, retry: bool },
     /// Every manager refused: answer 503.
@@ -59,7 +59,7 @@ pub enum Output {
 
 /// A tenth of the room is reserved for requests within dialogs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Priority {
+pub enum RequestPriority {
     InDialog,
     /// Only the first manager of the order knows the dialog, and the 481 of another would end it. So the request stays with that manager,
     /// whatever its health, until the manager refuses the request or its connection breaks.
@@ -70,16 +70,16 @@ pub enum Priority {
 /// There is no room for the request; answer 503.
 #[derive(Debug, PartialEq, thiserror::Error)]
 #[error("too many requests are pending")]
-pub struct Full;
+pub struct TooManyRequests;
 
 impl PendingRequests {
-    pub fn new(limits: &Limits, timings: &Timings) -> PendingRequests {
+    pub fn new(limits: &ProxyLimits, timings: &ProxyTimings) -> PendingRequests {
         // Pauses of 0 would repeat rounds without end.
         let at_least = |wait: Duration| wait.max(Duration::from_millis(1));
         let (patience, pause) = (at_least(timings.patience), at_least(timings.pause));
         PendingRequests {
             limits: *limits,
-            timings: Timings { patience, pause, ..*timings },
+            timings: ProxyTimings { patience, pause, ..*timings },
             entries: BTreeMap::new(),
             answered: Answered::new(limits.answered, timings.give_up),
             just_refused: Answered::new(limits.answered, CROSSING),
@@ -91,32 +91,32 @@ impl PendingRequests {
     }
 
     /// Adds a request and sends it to the best manager. A retransmission goes to the manager that has the request, or to the next
-    /// if that one is down; but see [`Priority::InLocalDialog`].
+    /// if that one is down; but see [`RequestPriority::InLocalDialog`].
     pub fn admit(
         &mut self,
         key: Key,
         request: Bytes,
         order: Order,
-        priority: Priority,
+        priority: RequestPriority,
         healths: &ManagerHealths,
         now: Instant,
-    ) -> Result<(), Full> {
+    ) -> Result<(), TooManyRequests> {
         let full = self.is_full_for(priority, request.len());
         match self.entries.entry(key) {
             Entry::Occupied(mut entry) => match entry.get_mut().repeat(healths) {
                 Some((manager, request)) => {
-                    self.outputs.push_back(Output::Send { key, manager, request, retry: true });
+                    self.outputs.push_back(RequestAction::Send { key, manager, request, retry: true });
                 }
                 None => self.advance(key, healths, now),
             },
-            Entry::Vacant(_) if full => return Err(Full),
+            Entry::Vacant(_) if full => return Err(TooManyRequests),
             Entry::Vacant(vacant) => {
                 self.bytes += request.len();
                 self.admitted += 1;
                 let answered = self.answered.holds(key, now);
                 let entry =
                     vacant.insert(PendingRequest::new(key, request, self.admitted, order, answered, now));
-                entry.stays_with_first = priority == Priority::InLocalDialog;
+                entry.stays_with_first = priority == RequestPriority::InLocalDialog;
                 self.advance(key, healths, now);
             }
         }
@@ -203,14 +203,14 @@ impl PendingRequests {
                 _ => {
                     self.timers.remove(&(due, key));
                     if let Some(PendingRequest { request, .. }) = self.remove(key) {
-                        self.outputs.push_back(Output::GaveUp { request });
+                        self.outputs.push_back(RequestAction::GaveUp { request });
                     }
                 }
             }
         }
     }
 
-    pub fn poll_output(&mut self) -> Option<Output> {
+    pub fn poll_output(&mut self) -> Option<RequestAction> {
         self.outputs.pop_front()
     }
 
@@ -222,10 +222,10 @@ impl PendingRequests {
         self.entries.is_empty()
     }
 
-    fn is_full_for(&self, priority: Priority, length: usize) -> bool {
+    fn is_full_for(&self, priority: RequestPriority, length: usize) -> bool {
         let (requests, bytes) = match priority {
-            Priority::InDialog | Priority::InLocalDialog => (self.limits.window, self.limits.window_bytes),
-            Priority::New => (self.limits.window / 10 * 9, self.limits.window_bytes / 10 * 9),
+            RequestPriority::InDialog | RequestPriority::InLocalDialog => (self.limits.window, self.limits.window_bytes),
+            RequestPriority::New => (self.limits.window / 10 * 9, self.limits.window_bytes / 10 * 9),
         };
         self.entries.len() >= requests || self.bytes + length > bytes
     }
@@ -254,7 +254,7 @@ impl PendingRequests {
         let retry = !entry.is_new();
         let wait = match entry.next(healths) {
             Some((manager, request)) => {
-                self.outputs.push_back(Output::Send { key, manager, request, retry });
+                self.outputs.push_back(RequestAction::Send { key, manager, request, retry });
                 self.timings.patience
             }
             None if !entry.is_refused() => entry.rest(self.timings.patience),
@@ -274,7 +274,7 @@ impl PendingRequests {
         self.just_refused.add(key, now);
         if let Some(entry) = self.remove(key) {
             debug_assert!(entry.is_refused(), "a 503 means that no manager has processed the request");
-            self.outputs.push_back(Output::Refuse { request: entry.request });
+            self.outputs.push_back(RequestAction::Refuse { request: entry.request });
         }
     }
 

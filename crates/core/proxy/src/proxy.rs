@@ -15,7 +15,7 @@ use trying::Tryings;
 use undelivered::{Sender, Undelivered};
 
 use crate::branch;
-use crate::deliver::{Deliverer, Delivery};
+use crate::deliver::{Deliverer, PhoneDelivery};
 use crate::forward::{self, Forwarder};
 use crate::incoming::Incoming;
 use crate::incoming::diversion::RecentForwards;
@@ -23,14 +23,14 @@ use crate::keep_alive::{KeptFlows, UdpFlow};
 use crate::local_addresses::{Flow, LocalAddresses};
 use crate::locator::Locator;
 use crate::managers::Managers;
-use crate::network::{DropReason, Network, Note, Queue, Unsent};
+use crate::network::{DropReason, Network, ProxyEvent, Queue, Unsent};
 use crate::observer::Observer;
 use crate::oversize::{self, OversizePolicy, OversizeRequests};
-use crate::pending_requests::{PendingRequests, Priority, Relayed};
-use crate::refusal::{self, Refusal};
+use crate::pending_requests::{PendingRequests, RequestPriority, Relayed};
+use crate::refusal::{self, ProxyRefusal};
 use crate::registrations::Registrations;
-use crate::settings::Settings;
-use crate::throttle::{Admission, Credentials, Excess, Source, Throttle};
+use crate::settings::ProxySettings;
+use crate::throttle::{Admission, HasCredentials, Excess, ThrottledSource, Throttle};
 use crate::upstream::relay::Relay;
 use crate::upstream::routing_policy::RoutingPolicy;
 use crate::upstream::set::Upstreams;
@@ -62,10 +62,10 @@ mod upstream_side;
 /// 3. calls [`Proxy::handle_timeout`] at the time that [`Proxy::poll_timeout`] returns; with an upstream also every 500 ms, to
 ///    detect its silence.
 ///
-/// Messages are sent through the [`Network`] during these calls, so calls for one proxy must not overlap. [`Settings`] limits all
+/// Messages are sent through the [`Network`] during these calls, so calls for one proxy must not overlap. [`ProxySettings`] limits all
 /// stored state. Responses are returned by the branches of their Vias, also after a restart.
 pub struct Proxy {
-    settings: Settings,
+    settings: ProxySettings,
     local: Arc<LocalAddresses>,
     forwarder: Forwarder,
     deliverer: Deliverer,
@@ -100,8 +100,8 @@ pub struct Proxy {
 
 impl Proxy {
     /// `secret` signs flow tokens and branches; `probe_key` is random, and makes the requests of this proxy different from others.
-    pub fn new(settings: Settings, local: Arc<LocalAddresses>, secret: &Secret, probe_key: u64) -> Proxy {
-        let Settings { limits, timings, .. } = &settings;
+    pub fn new(settings: ProxySettings, local: Arc<LocalAddresses>, secret: &Secret, probe_key: u64) -> Proxy {
+        let ProxySettings { limits, timings, .. } = &settings;
         let upstreams = Upstreams::new(&settings, probe_key);
         let has_upstream = !upstreams.is_empty();
         let has_calls = has_upstream || settings.direct_calls != Some(false);
@@ -194,7 +194,7 @@ impl Proxy {
         self.handle_datagram(from, now);
         match self.check_rate(from, now) {
             Admission::Pass => network.respond(from, response),
-            _ => network.note(Note::Throttled { excess: Excess::Requests, is_answered: false }),
+            _ => network.note(ProxyEvent::Throttled { excess: Excess::Requests, is_answered: false }),
         }
     }
 
@@ -279,11 +279,11 @@ impl Proxy {
         if request.method() == Method::Register {
             self.register(key, request, from, now, network);
         }
-        network.note(Note::Forwarded { key, request });
+        network.note(ProxyEvent::Forwarded { key, request });
         if !self.pending.holds(key) {
             if self.is_draining {
                 // The phone retransmits the request, and a load balancer then sends it to another dispatcher.
-                return network.note(Note::Dropped(DropReason::Draining));
+                return network.note(ProxyEvent::Dropped(DropReason::Draining));
             }
             if self.pending.was_just_refused(key, now) {
                 return self.refuse(request, from, self.unavailable(), network);
@@ -291,10 +291,10 @@ impl Proxy {
             if self.restart.may_be_stored(request, from.transport, now) {
                 self.pending.answered(key, now);
             }
-            network.note(Note::Pending(from));
+            network.note(ProxyEvent::Pending(from));
         }
         let priority =
-            self.managers.subscriber(request).map_or(forwarded.priority, |_| Priority::InLocalDialog);
+            self.managers.subscriber(request).map_or(forwarded.priority, |_| RequestPriority::InLocalDialog);
         let admitted = self.with_pending(now, network, |pending, managers, now| {
             pending.admit(key, forwarded.bytes, order, priority, managers, now)
         });
@@ -304,7 +304,7 @@ impl Proxy {
         if admitted.is_err() {
             full(network, Queue::PendingRequests, 1);
             self.refuse(request, from, self.unavailable(), network);
-            network.note(Note::Completed(from));
+            network.note(ProxyEvent::Completed(from));
         }
     }
 
@@ -328,7 +328,7 @@ impl Proxy {
     fn phone_response(&mut self, response: &Message, from: &Flow, now: Instant, network: &mut dyn Network) {
         // Two parsers might find different messages in it. The manager or the upstream checks the rest.
         if response.fault().is_some() {
-            return network.note(Note::Dropped(DropReason::Malformed));
+            return network.note(ProxyEvent::Dropped(DropReason::Malformed));
         }
         if self.relays_response(response, from, now, network) {
             return;
@@ -338,7 +338,7 @@ impl Proxy {
                 network.respond_to_manager(manager, self.with_connection(bytes, from))
             }
             Ok((manager, bytes)) => network.respond_to_manager(manager, bytes),
-            Err(reason) => network.note(Note::Dropped(reason)),
+            Err(reason) => network.note(ProxyEvent::Dropped(reason)),
         }
     }
 
@@ -358,7 +358,7 @@ impl Proxy {
     fn check_rate(&mut self, from: &Flow, now: Instant) -> Admission {
         match self.forwarder.is_trusted(from.remote.ip()) {
             true => Admission::Pass,
-            false => self.throttle.check_rate(Source::of(from), now),
+            false => self.throttle.check_rate(ThrottledSource::of(from), now),
         }
     }
 
@@ -375,12 +375,12 @@ impl Proxy {
         }
         // Over a connection a phone does not repeat its request, and cannot forge its address.
         let is_answered = admission == Admission::Refuse || from.connection != 0;
-        network.note(Note::Throttled { excess, is_answered });
+        network.note(ProxyEvent::Throttled { excess, is_answered });
         if is_answered {
             // Many phones that were refused together do not come back together.
             let wait = self.settings.timings.retry_after.as_secs();
             let spread = placement::hash(request.call_id().as_bytes()) % (wait + 1);
-            let refusal = Refusal::Throttled(excess.reason(), Duration::from_secs(wait + spread));
+            let refusal = ProxyRefusal::Throttled(excess.reason(), Duration::from_secs(wait + spread));
             self.refuse(request, from, refusal, network);
         }
         false
@@ -393,8 +393,8 @@ impl Proxy {
         }
         let credentials = [Name::Authorization, Name::ProxyAuthorization].map(|name| request.header(name));
         let credentials =
-            if credentials == [None, None] { Credentials::Absent } else { Credentials::Present };
-        let admission = self.throttle.check_refusals(Source::of(from), credentials, now);
+            if credentials == [None, None] { HasCredentials::Absent } else { HasCredentials::Present };
+        let admission = self.throttle.check_refusals(ThrottledSource::of(from), credentials, now);
         // Any sender can write a To-tag, but the flow token in the Route is signed. Verifying it is slow, so that comes last.
         match admission {
             Admission::Refuse | Admission::Drop if self.forwarder.is_in_dialog(request) => Admission::Pass,
@@ -409,7 +409,7 @@ impl Proxy {
         }
         match self.forwarder.request(ack, from, &self.local) {
             Ok(forwarded) => self.send_to_first_live(ack, forwarded.bytes, now, network),
-            Err(_) => network.note(Note::Dropped(DropReason::Malformed)),
+            Err(_) => network.note(ProxyEvent::Dropped(DropReason::Malformed)),
         }
     }
 
@@ -419,7 +419,7 @@ impl Proxy {
             Err(fault) => return self.refuse(cancel, from, fault.into(), network),
         };
         let Some(key) = branch::cancelled(cancel, &checked, from).find(|key| self.pending.holds(*key)) else {
-            return self.refuse(cancel, from, Refusal::NothingToCancel, network);
+            return self.refuse(cancel, from, ProxyRefusal::NothingToCancel, network);
         };
         self.reply(cancel, from, 200, network, |noted| Some(refusal::cancelled(noted)));
         self.withdraw_call(key, now, network);
@@ -430,12 +430,12 @@ impl Proxy {
         Message::parse(bytes, &self.settings.limits.inner_message).ok()
     }
 
-    fn unavailable(&self) -> Refusal {
-        Refusal::Unavailable(self.settings.timings.retry_after)
+    fn unavailable(&self) -> ProxyRefusal {
+        ProxyRefusal::Unavailable(self.settings.timings.retry_after)
     }
 
-    fn refuse(&self, request: &Message, from: &Flow, refusal: Refusal, network: &mut dyn Network) {
-        network.note(Note::Refused { from, refusal: &refusal });
+    fn refuse(&self, request: &Message, from: &Flow, refusal: ProxyRefusal, network: &mut dyn Network) {
+        network.note(ProxyEvent::Refused { from, refusal: &refusal });
         self.reply(request, from, refusal.status(), network, |noted| refusal.response(noted));
     }
 
@@ -452,9 +452,9 @@ impl Proxy {
         let Some((noted, response)) =
             noted.and_then(|noted| response(&noted).map(|response| (noted, response)))
         else {
-            return network.note(Note::Dropped(DropReason::Unanswerable));
+            return network.note(ProxyEvent::Dropped(DropReason::Unanswerable));
         };
-        network.note(Note::Answered(status));
+        network.note(ProxyEvent::Answered(status));
         let remote = noted.via().ok().and_then(|via| forward::sender(&via)).unwrap_or(from.remote);
         self.respond(&Flow { remote, ..*from }, response, network);
     }
@@ -463,11 +463,11 @@ impl Proxy {
     fn deliver(
         &self,
         request: &Message,
-        delivery: Delivery,
+        delivery: PhoneDelivery,
         now: Instant,
         network: &mut dyn Network,
-    ) -> Result<(), Refusal> {
-        let Delivery { to, bytes } = delivery;
+    ) -> Result<(), ProxyRefusal> {
+        let PhoneDelivery { to, bytes } = delivery;
         let policy = match to.transport {
             Transport::Udp => self.oversize.policy(to.remote, bytes.len(), now),
             _ => None,
@@ -475,24 +475,24 @@ impl Proxy {
         match policy {
             None => {}
             Some(OversizePolicy::Refuse) => {
-                network.note(Note::Oversize(OversizePolicy::Refuse));
-                return Err(Refusal::TooLarge);
+                network.note(ProxyEvent::Oversize(OversizePolicy::Refuse));
+                return Err(ProxyRefusal::TooLarge);
             }
             Some(OversizePolicy::Tcp)
                 if network.request_phone_over_tcp(to.remote, oversize::over_tcp(&bytes)).is_ok() =>
             {
-                network.note(Note::Oversize(OversizePolicy::Tcp));
+                network.note(ProxyEvent::Oversize(OversizePolicy::Tcp));
                 return Ok(());
             }
             // If no connection can be opened, the sender's retransmission takes this path.
-            Some(_) => network.note(Note::Oversize(OversizePolicy::Send)),
+            Some(_) => network.note(ProxyEvent::Oversize(OversizePolicy::Send)),
         }
         match network.request_phone(&to, bytes.clone()) {
             Ok(()) => Ok(()),
             Err(Unsent::Gone) if to.transport == Transport::Tcp && self.settings.reconnects => {
                 self.reconnect(request, &to, bytes, now, network)
             }
-            Err(_) => Err(Refusal::FlowFailed),
+            Err(_) => Err(ProxyRefusal::FlowFailed),
         }
     }
 
@@ -505,7 +505,7 @@ impl Proxy {
         bytes: Bytes,
         now: Instant,
         network: &mut dyn Network,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ProxyRefusal> {
         let next = self.forwarder.next_element(request, Some(request.request_uri()), &self.local);
         let next = next.filter(|next| {
             // Many phones behind NAT name the port of their closed connection, where nothing listens.
@@ -513,7 +513,7 @@ impl Proxy {
                 && !self.oversize.was_unreachable(*next, oversize::RESTART, now)
         });
         let sent = next.map(|next| network.request_phone_over_tcp(next, bytes));
-        if sent.is_some_and(|sent| sent.is_ok()) { Ok(()) } else { Err(Refusal::FlowFailed) }
+        if sent.is_some_and(|sent| sent.is_ok()) { Ok(()) } else { Err(ProxyRefusal::FlowFailed) }
     }
 
     /// A phone's flow is kept open while its NOTIFYs use it.
@@ -534,7 +534,7 @@ impl Proxy {
 
 fn full(network: &mut dyn Network, queue: Queue, times: u64) {
     if times > 0 {
-        network.note(Note::Full { queue, times });
+        network.note(ProxyEvent::Full { queue, times });
     }
 }
 

@@ -10,7 +10,7 @@ use sip::{Fault, Message, Name, ResponseWriter};
 use crate::branch;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum ProxyRefusal {
     #[error(transparent)]
     Fault(#[from] Fault),
     #[error("Max-Forwards is 0")]
@@ -65,21 +65,21 @@ pub fn cancelled(cancel: &Message) -> Bytes {
     ResponseWriter::new(cancel, 200).to_tag(&branch::to_tag(cancel)).finish()
 }
 
-impl Refusal {
+impl ProxyRefusal {
     pub fn status(&self) -> u16 {
         match self {
-            Refusal::Fault(fault) => fault.status,
-            Refusal::TooManyHops => 483,
-            Refusal::Loop => 482,
-            Refusal::ProxyRequire => 420,
-            Refusal::NothingToCancel => 481,
-            Refusal::Unavailable(_) => 503,
-            Refusal::UpstreamSilent => 504,
-            Refusal::Throttled(..) | Refusal::NoTls | Refusal::SentBack | Refusal::NoPhone => 480,
-            Refusal::Cancelled => 487,
-            Refusal::FlowFailed => 430,
-            Refusal::NoFlow | Refusal::NotOfPeer | Refusal::OtherUpstream => 403,
-            Refusal::TooLarge => 513,
+            ProxyRefusal::Fault(fault) => fault.status,
+            ProxyRefusal::TooManyHops => 483,
+            ProxyRefusal::Loop => 482,
+            ProxyRefusal::ProxyRequire => 420,
+            ProxyRefusal::NothingToCancel => 481,
+            ProxyRefusal::Unavailable(_) => 503,
+            ProxyRefusal::UpstreamSilent => 504,
+            ProxyRefusal::Throttled(..) | ProxyRefusal::NoTls | ProxyRefusal::SentBack | ProxyRefusal::NoPhone => 480,
+            ProxyRefusal::Cancelled => 487,
+            ProxyRefusal::FlowFailed => 430,
+            ProxyRefusal::NoFlow | ProxyRefusal::NotOfPeer | ProxyRefusal::OtherUpstream => 403,
+            ProxyRefusal::TooLarge => 513,
         }
     }
 
@@ -91,21 +91,21 @@ impl Refusal {
         let tag = branch::to_tag(request);
         let response = ResponseWriter::new(request, self.status()).to_tag(&tag);
         let response = match self {
-            Refusal::Fault(fault) => response.reason(fault.reason),
-            Refusal::ProxyRequire => {
+            ProxyRefusal::Fault(fault) => response.reason(fault.reason),
+            ProxyRefusal::ProxyRequire => {
                 let unsupported = request.values(Name::ProxyRequire);
                 unsupported.fold(response, |response, tag| {
                     response.header("Unsupported", String::from_utf8_lossy(tag))
                 })
             }
-            Refusal::OtherUpstream => response.reason("User Of Another Upstream"),
-            Refusal::NoTls => response.reason("No Way Over TLS"),
-            Refusal::NotOfPeer => response.reason("Watcher Is Not Of Your Domains"),
-            Refusal::UpstreamSilent => response.reason("SIP Service Does Not Answer"),
-            Refusal::Throttled(what, wait) => {
+            ProxyRefusal::OtherUpstream => response.reason("User Of Another Upstream"),
+            ProxyRefusal::NoTls => response.reason("No Way Over TLS"),
+            ProxyRefusal::NotOfPeer => response.reason("Watcher Is Not Of Your Domains"),
+            ProxyRefusal::UpstreamSilent => response.reason("SIP Service Does Not Answer"),
+            ProxyRefusal::Throttled(what, wait) => {
                 response.reason(what).header("Retry-After", wait.as_secs().max(1))
             }
-            Refusal::Unavailable(wait) => response.header("Retry-After", wait.as_secs().max(1)),
+            ProxyRefusal::Unavailable(wait) => response.header("Retry-After", wait.as_secs().max(1)),
             _ => response,
         };
         Some(response.finish())

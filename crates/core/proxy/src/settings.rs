@@ -13,7 +13,7 @@ use crate::throttle::RefusalLimits;
 /// The settings of a proxy. A field without `skip` is a key of `[dispatcher]`; `vedette.toml` explains each key.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Settings {
+pub struct ProxySettings {
     /// Whether REGISTER requests go to the upstream too.
     pub upstream_registers: bool,
     /// The phones whose REGISTER requests get a Path (RFC 3327).
@@ -64,9 +64,9 @@ pub struct Settings {
     #[serde(skip)]
     pub keeps_messages: bool,
     #[serde(skip)]
-    pub limits: Limits,
+    pub limits: ProxyLimits,
     #[serde(skip)]
-    pub timings: Timings,
+    pub timings: ProxyTimings,
 }
 
 /// An upstream for the phones of some domains.
@@ -80,10 +80,10 @@ pub struct DomainUpstream {
 
 /// The limits of all that a proxy stores. Each comment says what happens at the limit.
 #[derive(Clone, Copy, Debug)]
-pub struct Limits {
+pub struct ProxyLimits {
     /// Limits of a manager's message, and of a phone's with the headers of this proxy. A manager that sends a larger message is
     /// disconnected.
-    pub inner_message: sip::Limits,
+    pub inner_message: sip::MessageLimits,
     /// Requests that wait for a response of a manager. At nine tenths new requests are answered 503 with Retry-After, at the limit
     /// also those within a dialog.
     pub window: usize,
@@ -120,7 +120,7 @@ pub struct Limits {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Timings {
+pub struct ProxyTimings {
     /// A manager gets new requests for this time after it last answered a ping with 200.
     pub live: Duration,
     /// Time without a response after which a request goes to the next manager.
@@ -152,9 +152,9 @@ pub struct Timings {
     pub retry_after: Duration,
 }
 
-impl Default for Settings {
-    fn default() -> Settings {
-        Settings {
+impl Default for ProxySettings {
+    fn default() -> ProxySettings {
+        ProxySettings {
             upstream_registers: true,
             upstream_path: Path::default(),
             upstream_contact: ContactForm::default(),
@@ -173,16 +173,16 @@ impl Default for Settings {
             has_upstream_tls: false,
             feature_code: String::new(),
             keeps_messages: true,
-            limits: Limits::default(),
-            timings: Timings::default(),
+            limits: ProxyLimits::default(),
+            timings: ProxyTimings::default(),
         }
     }
 }
 
-impl Default for Limits {
-    fn default() -> Limits {
-        Limits {
-            inner_message: sip::Limits {
+impl Default for ProxyLimits {
+    fn default() -> ProxyLimits {
+        ProxyLimits {
+            inner_message: sip::MessageLimits {
                 message: 128 << 10,
                 headers: 160,
                 start_line: 128 << 10,
@@ -205,9 +205,9 @@ impl Default for Limits {
     }
 }
 
-impl Default for Timings {
-    fn default() -> Timings {
-        Timings {
+impl Default for ProxyTimings {
+    fn default() -> ProxyTimings {
+        ProxyTimings {
             live: Duration::from_millis(750),
             patience: Duration::from_secs(1),
             hold: Duration::from_secs(3),

@@ -41,14 +41,14 @@ impl Default for RefusalLimits {
 /// The network of a sender, separately for UDP and for connections: the source of a datagram can be forged, and must not block
 /// connections from the same address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Source {
+pub struct ThrottledSource {
     network: SourceNetwork,
     datagrams: bool,
 }
 
 /// Whether a request has credentials.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Credentials {
+pub enum HasCredentials {
     Absent,
     /// Right or wrong.
     Present,
@@ -72,8 +72,8 @@ pub enum Admission {
 pub struct Throttle {
     rate: Rate,
     limits: RefusalLimits,
-    refusals: Cache<Source, Count>,
-    requests: Cache<Source, Count>,
+    refusals: Cache<ThrottledSource, Count>,
+    requests: Cache<ThrottledSource, Count>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -105,9 +105,9 @@ impl Excess {
     }
 }
 
-impl Source {
-    pub fn of(flow: &Flow) -> Source {
-        Source { network: SourceNetwork::of(flow.remote.ip()), datagrams: flow.connection == 0 }
+impl ThrottledSource {
+    pub fn of(flow: &Flow) -> ThrottledSource {
+        ThrottledSource { network: SourceNetwork::of(flow.remote.ip()), datagrams: flow.connection == 0 }
     }
 }
 
@@ -118,7 +118,7 @@ impl Throttle {
     }
 
     /// Counts a request of this source and returns whether it is admitted.
-    pub fn check_rate(&mut self, source: Source, now: Instant) -> Admission {
+    pub fn check_rate(&mut self, source: ThrottledSource, now: Instant) -> Admission {
         let Rate { per_second, burst } = self.rate;
         if per_second == 0.0 {
             return Admission::Pass;
@@ -132,10 +132,10 @@ impl Throttle {
     }
 
     /// Returns whether a request outside a dialog is admitted.
-    pub fn check_refusals(&mut self, source: Source, credentials: Credentials, now: Instant) -> Admission {
+    pub fn check_refusals(&mut self, source: ThrottledSource, credentials: HasCredentials, now: Instant) -> Admission {
         let max = match credentials {
-            Credentials::Absent => f64::from(self.limits.burst),
-            Credentials::Present => self.ceiling(),
+            HasCredentials::Absent => f64::from(self.limits.burst),
+            HasCredentials::Present => self.ceiling(),
         };
         // A dropped request counts as a use too, so that an active source is not forgotten.
         let Some(count) = self.refusals.get(&source) else { return Admission::Pass };
@@ -146,7 +146,7 @@ impl Throttle {
     }
 
     /// Counts a response to this source.
-    pub fn record_response(&mut self, source: Source, status: u16, method: Method, now: Instant) {
+    pub fn record_response(&mut self, source: ThrottledSource, status: u16, method: Method, now: Instant) {
         let rate = f64::from(self.limits.per_second);
         if rate == 0.0 {
             return;
@@ -212,14 +212,14 @@ pub(crate) mod tests {
     #[test]
     fn of_33270_requests_in_22_seconds_a_tenth_is_admitted_and_few_are_refused() {
         let mut throttle = Throttle::new(
-            crate::Limits::default().requests_per_source,
+            crate::ProxyLimits::default().requests_per_source,
             RefusalLimits { burst: 1_000, ..RefusalLimits::default() },
         );
         let (mut admitted, mut refused, mut dropped) = (0, 0, 0);
         for n in 0..33_270 {
             let now = at(n * 22_000 / 33_270);
             assert_eq!(throttle.check_rate(flooder(), now), Admission::Pass);
-            match throttle.check_refusals(flooder(), Credentials::Absent, now) {
+            match throttle.check_refusals(flooder(), HasCredentials::Absent, now) {
                 Admission::Pass => {
                     admitted += 1;
                     throttle.record_response(flooder(), 401, Method::Subscribe, now);
@@ -254,7 +254,7 @@ pub(crate) mod tests {
         challenged(&mut throttle, flooder(), 100, at(0));
 
         let admissions: Vec<_> =
-            (0..20).map(|_| throttle.check_refusals(flooder(), Credentials::Absent, at(0))).collect();
+            (0..20).map(|_| throttle.check_refusals(flooder(), HasCredentials::Absent, at(0))).collect();
 
         assert_eq!(admissions[..5], [Admission::Refuse; 5]);
         assert_eq!(admissions[5..], [Admission::Drop; 15]);
@@ -272,9 +272,9 @@ pub(crate) mod tests {
     fn any_number_of_phones_at_one_address_is_admitted_if_they_answer_their_challenges() {
         let mut throttle = Throttle::new(NO_RATE, BOUNDS);
         for _ in 0..5_000 {
-            assert_eq!(throttle.check_refusals(flooder(), Credentials::Absent, at(0)), Admission::Pass);
+            assert_eq!(throttle.check_refusals(flooder(), HasCredentials::Absent, at(0)), Admission::Pass);
             throttle.record_response(flooder(), 401, Method::Subscribe, at(0));
-            assert_eq!(throttle.check_refusals(flooder(), Credentials::Present, at(0)), Admission::Pass);
+            assert_eq!(throttle.check_refusals(flooder(), HasCredentials::Present, at(0)), Admission::Pass);
             throttle.record_response(flooder(), 200, Method::Subscribe, at(0));
         }
     }
@@ -283,7 +283,7 @@ pub(crate) mod tests {
     fn requests_with_credentials_are_admitted_beside_a_flood_without_and_lower_the_count() {
         let mut throttle = Throttle::new(NO_RATE, BOUNDS);
         challenged(&mut throttle, flooder(), 1_000, at(0));
-        assert_eq!(throttle.check_refusals(flooder(), Credentials::Present, at(0)), Admission::Pass);
+        assert_eq!(throttle.check_refusals(flooder(), HasCredentials::Present, at(0)), Admission::Pass);
 
         throttle.record_response(flooder(), 202, Method::Register, at(0));
 
@@ -296,7 +296,7 @@ pub(crate) mod tests {
         let admitted = (0..10_000)
             .filter(|_| {
                 let passed =
-                    throttle.check_refusals(flooder(), Credentials::Present, at(0)) == Admission::Pass;
+                    throttle.check_refusals(flooder(), HasCredentials::Present, at(0)) == Admission::Pass;
                 if passed {
                     throttle.record_response(flooder(), 403, Method::Publish, at(0));
                 }
@@ -319,7 +319,7 @@ pub(crate) mod tests {
             throttle.record_response(flooder(), status, method, at(0));
         }
 
-        assert_ne!(throttle.check_refusals(flooder(), Credentials::Absent, at(0)), Admission::Pass);
+        assert_ne!(throttle.check_refusals(flooder(), HasCredentials::Absent, at(0)), Admission::Pass);
     }
 
     #[test]
@@ -328,7 +328,7 @@ pub(crate) mod tests {
         challenged(&mut throttle, flooder(), 1_000, at(0));
 
         assert_eq!(
-            throttle.check_refusals(source("192.0.2.1", 7), Credentials::Absent, at(0)),
+            throttle.check_refusals(source("192.0.2.1", 7), HasCredentials::Absent, at(0)),
             Admission::Pass
         );
     }
@@ -342,7 +342,7 @@ pub(crate) mod tests {
             challenged(&mut throttle, flooder(), 3, at(0));
         }
 
-        assert_ne!(throttle.check_refusals(flooder(), Credentials::Absent, at(0)), Admission::Pass);
+        assert_ne!(throttle.check_refusals(flooder(), HasCredentials::Absent, at(0)), Admission::Pass);
     }
 
     #[test]
@@ -356,20 +356,20 @@ pub(crate) mod tests {
         Instant(milliseconds)
     }
 
-    fn flooder() -> Source {
+    fn flooder() -> ThrottledSource {
         source("192.0.2.1", 0)
     }
 
-    pub(crate) fn source(ip: &str, connection: u64) -> Source {
+    pub(crate) fn source(ip: &str, connection: u64) -> ThrottledSource {
         let remote = std::net::SocketAddr::new(ip.parse().unwrap(), 5060);
         let transport = if connection == 0 { sip::Transport::Udp } else { sip::Transport::Tcp };
-        Source::of(&Flow { transport, listener: 0, remote, connection })
+        ThrottledSource::of(&Flow { transport, listener: 0, remote, connection })
     }
 
     /// Sends requests without credentials; returns how many were challenged.
-    fn challenged(throttle: &mut Throttle, source: Source, times: usize, now: Instant) -> usize {
+    fn challenged(throttle: &mut Throttle, source: ThrottledSource, times: usize, now: Instant) -> usize {
         let count = (0..times).filter(|_| {
-            let passed = throttle.check_refusals(source, Credentials::Absent, now) == Admission::Pass;
+            let passed = throttle.check_refusals(source, HasCredentials::Absent, now) == Admission::Pass;
             if passed {
                 throttle.record_response(source, 401, Method::Subscribe, now);
             }

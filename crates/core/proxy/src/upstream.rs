@@ -18,10 +18,10 @@ use sip::{Instant, Message, RequestWriter, Scheme, Transport};
 use crate::branch::Key;
 use crate::forward::Forwarder;
 use crate::local_addresses::LocalAddresses;
-use crate::network::Target;
+use crate::network::ServerAddress;
 use crate::pending_requests::Relayed;
 use crate::registrations::Way;
-use crate::settings::Settings;
+use crate::settings::ProxySettings;
 
 pub mod acknowledge;
 pub mod branch;
@@ -62,7 +62,7 @@ const FIRST_REQUEST: Duration = Duration::from_secs(65);
 
 impl Upstream {
     /// `probe_key` is random.
-    fn new(settings: &Settings, domains: Vec<String>, has_tls: bool, probe_key: u64) -> Upstream {
+    fn new(settings: &ProxySettings, domains: Vec<String>, has_tls: bool, probe_key: u64) -> Upstream {
         Upstream {
             failover: Failover::new(&settings.limits, settings.timings),
             health: UpstreamHealth::new(settings.timings, Instant(0)),
@@ -114,7 +114,7 @@ impl Upstream {
     /// Returns whether all servers need datagrams from an address that is at another host.
     pub(crate) fn needs_absent_address(&self, local: &LocalAddresses) -> bool {
         let targets = self.servers.targets(0);
-        let is_absent = |target: &Target| {
+        let is_absent = |target: &ServerAddress| {
             let listener = local.listener_for(target.address, target.transport);
             listener.map(|listener| target.transport == Transport::Udp && !local.is_present(listener))
         };
@@ -124,7 +124,7 @@ impl Upstream {
 
     /// Returns OPTIONS for the servers in turn, and the listener to send them from; `None` if no server is known. `named` is the
     /// parameter that names this dispatcher.
-    pub(crate) fn probe(&mut self, local: &LocalAddresses, named: &str) -> Option<(usize, Bytes, Target)> {
+    pub(crate) fn probe(&mut self, local: &LocalAddresses, named: &str) -> Option<(usize, Bytes, ServerAddress)> {
         let targets = self.servers.targets(0);
         let (key, number) = (self.probe_key, self.probes);
         self.probes = (number + 1) & 0x7fff_ffff;
@@ -183,7 +183,7 @@ impl Upstream {
     ) -> Targets {
         let targets = self.servers.targets(key.0 as u64);
         let only_tls = Scheme::of(request.request_uri()) == Scheme::Sips;
-        let fits = |target: &Target| !only_tls || target.transport == Transport::Tls;
+        let fits = |target: &ServerAddress| !only_tls || target.transport == Transport::Tls;
         let usable = targets.into_iter().filter(|target| fits(target) && is_faced(target, local));
         let mut targets = self.failover.ranked(usable.collect(), now);
         relay::prefer(&mut targets, request, forwarder, local);
@@ -197,6 +197,6 @@ pub fn unfaced(servers: &ServerList, local: &LocalAddresses) -> Option<SocketAdd
     servers.addresses().next().filter(|_| !has_listener)
 }
 
-fn is_faced(target: &Target, local: &LocalAddresses) -> bool {
+fn is_faced(target: &ServerAddress, local: &LocalAddresses) -> bool {
     local.listener_for(target.address, target.transport).is_some()
 }

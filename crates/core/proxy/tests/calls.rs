@@ -8,9 +8,9 @@ use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::managers::{ManagerId, Pong};
 
 use proxy::upstream::servers::{Server, ServerList, Service};
-use proxy::{DomainUpstream, Network, Note, Proxy, Settings, Target, Unsent};
+use proxy::{DomainUpstream, Network, ProxyEvent, Proxy, ProxySettings, ServerAddress, Unsent};
 use sip::control::{Location, Offer, Onward};
-use sip::{Edit, Instant, Limits, Message, Method, Name, ResponseWriter, Secret, Transport};
+use sip::{Edit, Instant, MessageLimits, Message, Method, Name, ResponseWriter, Secret, Transport};
 
 const PBX: &str = "203.0.113.1:5060";
 const OTHER_PBX: &str = "203.0.113.2:5060";
@@ -88,7 +88,7 @@ fn a_connection_at_another_dispatcher_is_reached_in_one_hop() {
 #[test]
 fn an_upstream_gets_and_reaches_only_the_phones_of_its_domains() {
     let domain_upstreams = vec![DomainUpstream { domains: vec!["other.test".into()], has_tls: false }];
-    let mut lab = Lab::new(1, Settings { has_upstream: true, domain_upstreams, ..Settings::default() });
+    let mut lab = Lab::new(1, ProxySettings { has_upstream: true, domain_upstreams, ..ProxySettings::default() });
     lab.proxy.set_servers_of(0, servers(PBX));
     lab.proxy.set_servers_of(1, servers(OTHER_PBX));
     let (register, _) = lab.register(udp("198.51.100.7:40000"));
@@ -128,7 +128,7 @@ fn a_subscription_that_the_managers_pass_on_meets_a_stale_challenge() {
 
 #[test]
 fn a_call_without_an_upstream_goes_only_where_a_manager_sends_it() {
-    let mut lab = Lab::new(1, Settings { call_rules: false, ..Settings::default() });
+    let mut lab = Lab::new(1, ProxySettings { call_rules: false, ..ProxySettings::default() });
     let (callee, caller) = (udp("198.51.100.7:40000"), udp("198.51.100.8:5060"));
     lab.receive(&request("REGISTER", "sip:lab.test", "alice@lab.test", ""), callee);
     let register = lab.sent.to_managers.pop().unwrap();
@@ -148,7 +148,7 @@ fn a_call_without_an_upstream_goes_only_where_a_manager_sends_it() {
 
 #[test]
 fn a_call_without_an_upstream_skips_a_phone_whose_connection_is_closed() {
-    let mut lab = Lab::new(1, Settings { call_rules: false, ..Settings::default() });
+    let mut lab = Lab::new(1, ProxySettings { call_rules: false, ..ProxySettings::default() });
     let desk = udp("198.51.100.7:40000");
     let softphone = Flow { transport: Transport::Tcp, connection: CLOSED, ..udp("198.51.100.9:40000") };
     let phones = [softphone, desk].map(|flow| {
@@ -196,7 +196,7 @@ fn a_registration_without_a_way_for_calls_is_reported() {
 #[test]
 fn an_upstream_that_refuses_connections_is_silent() {
     let mut lab = Lab::with_upstream(1);
-    let target = Target { transport: Transport::Tcp, address: PBX.parse().unwrap() };
+    let target = ServerAddress { transport: Transport::Tcp, address: PBX.parse().unwrap() };
     let servers = vec![Server::only(vec![target.address])];
     lab.proxy.set_servers(ServerList::new(vec![Service { transport: target.transport, servers }]));
 
@@ -438,7 +438,7 @@ struct Lab {
 
 impl Lab {
     /// All dispatchers have the same public address.
-    fn new(number: u8, settings: Settings) -> Lab {
+    fn new(number: u8, settings: ProxySettings) -> Lab {
         let listeners = [("192.0.2.1:5060".parse().unwrap(), ListenerProtocol::UdpAndTcp)];
         let local = LocalAddresses::new(inner(number), &listeners, &["lab.test".into(), "other.test".into()]);
         let local = Arc::new(local);
@@ -452,7 +452,7 @@ impl Lab {
     }
 
     fn with_upstream(number: u8) -> Lab {
-        let mut lab = Lab::new(number, Settings { has_upstream: true, ..Settings::default() });
+        let mut lab = Lab::new(number, ProxySettings { has_upstream: true, ..ProxySettings::default() });
         lab.proxy.set_servers(servers(PBX));
         lab
     }
@@ -541,7 +541,7 @@ impl Network for Sent {
 
     fn respond_to_manager(&mut self, _: SocketAddr, _: Bytes) {}
 
-    fn request_server(&mut self, _: usize, to: Target, request: Bytes) -> Result<(), Unsent> {
+    fn request_server(&mut self, _: usize, to: ServerAddress, request: Bytes) -> Result<(), Unsent> {
         self.to_servers.push((to.address, parse(request)));
         Ok(())
     }
@@ -561,12 +561,12 @@ impl Network for Sent {
 
     fn keep_open(&mut self, _: &Flow) {}
 
-    fn note(&mut self, note: Note<'_>) {
+    fn note(&mut self, note: ProxyEvent<'_>) {
         match note {
-            Note::CallsBypass { registrations, .. } => self.bypassing += registrations,
-            Note::UpstreamSilent(_) => self.is_upstream_silent = true,
-            Note::ContactsOnConnection(_) => self.contacts_on_connection += 1,
-            Note::UpstreamAnswers { .. } | Note::UpstreamUnchecked(_) => self.is_upstream_silent = false,
+            ProxyEvent::CallsBypass { registrations, .. } => self.bypassing += registrations,
+            ProxyEvent::UpstreamSilent(_) => self.is_upstream_silent = true,
+            ProxyEvent::ContactsOnConnection(_) => self.contacts_on_connection += 1,
+            ProxyEvent::UpstreamAnswers { .. } | ProxyEvent::UpstreamUnchecked(_) => self.is_upstream_silent = false,
             _ => {}
         }
     }
@@ -616,5 +616,5 @@ fn udp(remote: &str) -> Flow {
 }
 
 fn parse(bytes: impl AsRef<[u8]>) -> Message {
-    Message::parse(Bytes::copy_from_slice(bytes.as_ref()), &Limits::default()).unwrap()
+    Message::parse(Bytes::copy_from_slice(bytes.as_ref()), &MessageLimits::default()).unwrap()
 }

@@ -8,9 +8,9 @@ use proxy::branch::InnerBranch;
 use proxy::deliver::Deliverer;
 use proxy::forward::{self, Forwarder};
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
-use proxy::pending_requests::Priority;
-use proxy::refusal::Refusal;
-use sip::{FlowToken, Limits, Message, Method, Name, ResponseWriter, Scheme, Secret, Transport};
+use proxy::pending_requests::RequestPriority;
+use proxy::refusal::ProxyRefusal;
+use sip::{FlowToken, MessageLimits, Message, Method, Name, ResponseWriter, Scheme, Secret, Transport};
 
 const INNER: &str = "10.0.0.1:7060";
 const PUBLIC: &str = "192.0.2.1:5060";
@@ -104,8 +104,8 @@ fn a_retransmission_has_the_same_branch_and_another_request_another() {
 fn a_request_within_a_dialog_has_priority() {
     let inside = SUBSCRIBE.replace("To: <sip:bob@lab.test>", "To: <sip:bob@lab.test>;tag=b");
 
-    assert_eq!(forward(SUBSCRIBE, &udp()).unwrap().priority, Priority::New);
-    assert_eq!(forward(&inside, &udp()).unwrap().priority, Priority::InDialog);
+    assert_eq!(forward(SUBSCRIBE, &udp()).unwrap().priority, RequestPriority::New);
+    assert_eq!(forward(&inside, &udp()).unwrap().priority, RequestPriority::InDialog);
 }
 
 #[test]
@@ -205,7 +205,7 @@ fn a_cancel_is_answered_481() {
 fn an_ack_is_never_answered() {
     let ack = parse(SUBSCRIBE.replace("SUBSCRIBE", "ACK"));
 
-    for refusal in [Refusal::TooManyHops, Refusal::Unavailable(std::time::Duration::from_secs(5))] {
+    for refusal in [ProxyRefusal::TooManyHops, ProxyRefusal::Unavailable(std::time::Duration::from_secs(5))] {
         assert_eq!(refusal.response(&ack), None);
     }
 }
@@ -235,7 +235,7 @@ fn the_ack_of_a_200_is_recognised_by_its_flow_token() {
 #[test]
 fn a_503_has_retry_after_and_the_same_to_tag_for_each_retransmission() {
     let request = parse(SUBSCRIBE);
-    let refusal = Refusal::Unavailable(std::time::Duration::from_secs(5));
+    let refusal = ProxyRefusal::Unavailable(std::time::Duration::from_secs(5));
 
     let response = parse(refusal.response(&request).unwrap());
 
@@ -403,8 +403,8 @@ fn a_notify_without_a_valid_flow_token_is_refused() {
     let bare = notify(&udp()).replace(&format!("Route: {}\r\n", inner_route(&udp())), "");
     let forged = notify(&udp()).replace("Route: <sip:", "Route: <sip:A");
 
-    assert_eq!(deliver(&bare), Err(Refusal::NoFlow));
-    assert_eq!(deliver(&forged), Err(Refusal::NoFlow));
+    assert_eq!(deliver(&bare), Err(ProxyRefusal::NoFlow));
+    assert_eq!(deliver(&forged), Err(ProxyRefusal::NoFlow));
 }
 
 #[test]
@@ -412,16 +412,16 @@ fn a_notify_larger_than_any_datagram_is_answered_513() {
     let body = "x".repeat(66_000);
     let length = format!("Content-Length: {}\r\n\r\n{body}", body.len());
     let large = notify(&udp()).replace("Content-Length: 0\r\n\r\n", &length);
-    let large = Message::parse(large.into(), &Limits { message: 100_000, ..Limits::default() }).unwrap();
+    let large = Message::parse(large.into(), &MessageLimits { message: 100_000, ..MessageLimits::default() }).unwrap();
 
-    assert_eq!(Deliverer::new(&secret()).request(&large, None, &local()), Err(Refusal::TooLarge));
+    assert_eq!(Deliverer::new(&secret()).request(&large, None, &local()), Err(ProxyRefusal::TooLarge));
 }
 
 #[test]
 fn a_notify_with_max_forwards_0_is_answered_483() {
     assert_eq!(
         deliver(&notify(&udp()).replace("Max-Forwards: 70", "Max-Forwards: 0")),
-        Err(Refusal::TooManyHops)
+        Err(ProxyRefusal::TooManyHops)
     );
 }
 
@@ -478,7 +478,7 @@ fn forwarder() -> Forwarder {
 }
 
 fn parse(bytes: impl Into<Bytes>) -> Message {
-    Message::parse(bytes.into(), &Limits::default()).unwrap()
+    Message::parse(bytes.into(), &MessageLimits::default()).unwrap()
 }
 
 fn text(message: &Message) -> String {
@@ -489,7 +489,7 @@ fn values(message: &Message, name: Name) -> Vec<&str> {
     message.values(name).map(|value| std::str::from_utf8(value).unwrap()).collect()
 }
 
-fn forward(request: &str, flow: &Flow) -> Result<forward::Forwarded, Refusal> {
+fn forward(request: &str, flow: &Flow) -> Result<forward::Forwarded, ProxyRefusal> {
     forwarder().request(&parse(request.to_owned()), flow, &local())
 }
 
@@ -497,7 +497,7 @@ fn forwarded(request: &str, flow: &Flow) -> Message {
     parse(forward(request, flow).unwrap().bytes)
 }
 
-fn refusal(request: &str) -> Refusal {
+fn refusal(request: &str) -> ProxyRefusal {
     forward(request, &udp()).unwrap_err()
 }
 
@@ -543,7 +543,7 @@ fn notify(flow: &Flow) -> String {
     )
 }
 
-fn deliver(request: &str) -> Result<proxy::deliver::Delivery, Refusal> {
+fn deliver(request: &str) -> Result<proxy::deliver::PhoneDelivery, ProxyRefusal> {
     Deliverer::new(&secret()).request(&parse(request.to_owned()), None, &local())
 }
 

@@ -8,9 +8,9 @@ use bytes::Bytes;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::managers::{ManagerId, Pong};
 use proxy::upstream::servers::{Server, ServerList, Service};
-use proxy::{Network, Note, Path, Proxy, Settings, Target, Timings, Unsent};
+use proxy::{Network, ProxyEvent, Path, Proxy, ProxySettings, ServerAddress, ProxyTimings, Unsent};
 use sip::{
-    FlowToken, Instant, Limits, Message, Method, OwnRequests, ResponseWriter, Secret, Signed, Transport,
+    FlowToken, Instant, MessageLimits, Message, Method, OwnRequests, ResponseWriter, Secret, Signed, Transport,
 };
 
 const PUBLIC: &str = "192.0.2.1:5060";
@@ -256,7 +256,7 @@ impl Network for Sent {
 
     fn respond_to_manager(&mut self, _: SocketAddr, _: Bytes) {}
 
-    fn request_server(&mut self, _: usize, _: Target, request: Bytes) -> Result<(), Unsent> {
+    fn request_server(&mut self, _: usize, _: ServerAddress, request: Bytes) -> Result<(), Unsent> {
         self.to_servers.push(request);
         Ok(())
     }
@@ -267,7 +267,7 @@ impl Network for Sent {
         to: &sip::remote::RemoteServer,
         request: Bytes,
     ) -> Result<(), Unsent> {
-        self.request_server(listener, Target { transport: to.transport, address: to.address }, request)
+        self.request_server(listener, ServerAddress { transport: to.transport, address: to.address }, request)
     }
 
     fn check_port(&mut self, _: SocketAddr, _: &[u8]) -> Option<bool> {
@@ -278,10 +278,10 @@ impl Network for Sent {
         self.kept_open.push(*flow);
     }
 
-    fn note(&mut self, note: Note<'_>) {
+    fn note(&mut self, note: ProxyEvent<'_>) {
         match note {
-            Note::Pending(phone) => self.waiting.push(phone.remote),
-            Note::Completed(phone) => self.waiting.retain(|waiting| *waiting != phone.remote),
+            ProxyEvent::Pending(phone) => self.waiting.push(phone.remote),
+            ProxyEvent::Completed(phone) => self.waiting.retain(|waiting| *waiting != phone.remote),
             _ => {}
         }
     }
@@ -354,24 +354,24 @@ fn proxy_with(has_upstream: bool) -> Proxy {
     let listeners = [(address(PUBLIC), ListenerProtocol::UdpAndTcp)];
     let local = LocalAddresses::new(address("10.0.0.1:7060"), &listeners, &["lab.test".to_owned()]);
     let second = Duration::from_secs(1);
-    let settings = Settings {
+    let settings = ProxySettings {
         has_upstream,
         upstream_path: Path::Never,
-        limits: proxy::Limits {
+        limits: proxy::ProxyLimits {
             window: 10,
             answered: 10,
             relayed: 10,
             relayed_per_source: 10,
-            ..proxy::Limits::default()
+            ..proxy::ProxyLimits::default()
         },
-        timings: Timings {
+        timings: ProxyTimings {
             upstream_probe: second,
             upstream_idle: 30 * second,
             upstream_silence: 4 * second,
             upstream_hold: Duration::ZERO,
-            ..Timings::default()
+            ..ProxyTimings::default()
         },
-        ..Settings::default()
+        ..ProxySettings::default()
     };
     let mut proxy = Proxy::new(settings, Arc::new(local), &secret(), 0);
     proxy.set_managers([("manager-0", ManagerId(1))]);
@@ -407,7 +407,7 @@ fn phone() -> Flow {
 }
 
 fn parse(bytes: impl AsRef<[u8]>) -> Message {
-    Message::parse(Bytes::copy_from_slice(bytes.as_ref()), &Limits::default()).unwrap()
+    Message::parse(Bytes::copy_from_slice(bytes.as_ref()), &MessageLimits::default()).unwrap()
 }
 
 fn secret() -> Secret {

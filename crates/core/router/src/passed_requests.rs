@@ -75,7 +75,7 @@ mod tests {
         let [unanswered, refused, new] = [1, 2, 3].map(request);
         let now = Instant(0);
         let refusal =
-            |request| Message::parse(presence_agent::unavailable(request), &sip::Limits::default()).unwrap();
+            |request| Message::parse(presence_agent::unavailable(request), &sip::MessageLimits::default()).unwrap();
         let mut passed = PassedRequests::new(8, now);
         passed.add(&unanswered, now);
         passed.add(&refused, now);

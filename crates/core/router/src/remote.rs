@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::{Directory, GroupId, NodeId};
+use placement::{Topology, GroupId, NodeId};
 use presence_agent::LinkId;
 use presence_agent::exchange::{
     CallFailure, CallNumber, FeedUpdate, RoutedAnswer, RoutedCall, RoutedRequest,
@@ -73,8 +73,8 @@ struct Stream {
 pub(crate) struct Context<'a> {
     pub now: Instant,
     pub node: NodeId,
-    pub topology: &'a Directory,
-    pub sip_limits: &'a sip::Limits,
+    pub topology: &'a Topology,
+    pub sip_limits: &'a sip::MessageLimits,
     pub calls: &'a mut OpenCalls,
     pub outputs: &'a mut Outputs,
 }
@@ -366,7 +366,7 @@ impl Stream {
 }
 
 /// Returns the other replicas of a group. Managers begin at different replicas, so that these share the work.
-fn replicas_in_order(topology: &Directory, group: GroupId, own: NodeId) -> Vec<NodeId> {
+fn replicas_in_order(topology: &Topology, group: GroupId, own: NodeId) -> Vec<NodeId> {
     let mut replicas: Vec<_> =
         topology.active().filter(|node| *node != own && topology.holds(*node, group)).collect();
     let first = topology.active().position(|node| node == own).unwrap_or(0) + group.0 as usize;
@@ -375,7 +375,7 @@ fn replicas_in_order(topology: &Directory, group: GroupId, own: NodeId) -> Vec<N
     replicas
 }
 
-fn as_503(response: &Bytes, limits: &sip::Limits) -> Option<Message> {
+fn as_503(response: &Bytes, limits: &sip::MessageLimits) -> Option<Message> {
     if !response.starts_with(b"SIP/2.0 503") {
         return None;
     }

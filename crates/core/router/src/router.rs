@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use placement::directory::{MAX_GROUPS, MAX_MEMBERS};
-use placement::{Directory, GroupId, NodeId, Slot, SlotTable, Split};
+use placement::{Topology, GroupId, NodeId, Slot, SlotTable, Split};
 use presence_agent::LinkId;
 use presence_agent::api::{ApiReply, ApiRequest};
 use presence_agent::exchange::{
@@ -64,7 +64,7 @@ const MAX_STREAMS: usize = 2 * MAX_MEMBERS * MAX_GROUPS;
 pub struct Router {
     node: NodeId,
     limits: RouterLimits,
-    topology: Arc<Directory>,
+    topology: Arc<Topology>,
     routes: GroupRoutes,
     agents: BTreeMap<GroupId, LocalAgent>,
     remote: RemoteGroups,
@@ -85,7 +85,7 @@ pub struct RouterLimits {
     /// Records of the SIP requests of the last 32 s that went to the replicas of one group. Above: the older half is dropped.
     pub passed_requests: usize,
     /// For the responses of other managers.
-    pub sip: sip::Limits,
+    pub sip: sip::MessageLimits,
 }
 
 /// The listeners that get some updates.
@@ -112,7 +112,7 @@ macro_rules! context {
 
 /// Where the groups are.
 impl Router {
-    pub fn new(node: NodeId, topology: Arc<Directory>, limits: RouterLimits, now: Instant) -> Router {
+    pub fn new(node: NodeId, topology: Arc<Topology>, limits: RouterLimits, now: Instant) -> Router {
         let slots = topology.slots.clone();
         let expected = |group| (group, LocalAgent::new(group, AgentState::default()));
         let mut router = Router {
@@ -136,7 +136,7 @@ impl Router {
         &self.routes
     }
 
-    pub fn set_topology(&mut self, topology: Arc<Directory>, now: Instant) {
+    pub fn set_topology(&mut self, topology: Arc<Topology>, now: Instant) {
         // A standby has all groups, and gets no requests.
         self.routes.is_placed |= topology.is_placed() && !topology.standby.contains(&self.node);
         // A manager with all groups follows a split when its own replica has applied the split.
@@ -606,7 +606,7 @@ impl Default for RouterLimits {
             requests: 16_384,
             calls: 131_072,
             passed_requests: 65_536,
-            sip: sip::Limits::default(),
+            sip: sip::MessageLimits::default(),
         }
     }
 }

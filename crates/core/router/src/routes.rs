@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use placement::directory::Holders;
-use placement::{Directory, GroupId, NodeId, Slot, SlotTable};
+use placement::directory::GroupReplicas;
+use placement::{Topology, GroupId, NodeId, Slot, SlotTable};
 use sip::Message;
 use sip::remote::SubscriberTag;
 
@@ -132,7 +132,7 @@ impl GroupRoutes {
     }
 
     /// Returns whether the agent of a group at `node` asks the dispatchers to use other managers.
-    pub fn is_withdrawn(&self, topology: &Directory, node: NodeId, group: GroupId) -> bool {
+    pub fn is_withdrawn(&self, topology: &Topology, node: NodeId, group: GroupId) -> bool {
         if topology.standby.contains(&node) {
             return true;
         }
@@ -146,7 +146,7 @@ impl GroupRoutes {
         }
         // New managers serve only once they have the catalogue, so a leaving manager serves until a manager that stays holds the group.
         let stays = |node: &NodeId| !topology.withdrawn.contains_key(node);
-        let is_handed_over = |replicas: &Holders| !replicas.is_moving() && replicas.voters.iter().any(stays);
+        let is_handed_over = |replicas: &GroupReplicas| !replicas.is_moving() && replicas.voters.iter().any(stays);
         !stays(&node) && replicas.is_none_or(is_handed_over)
     }
 
@@ -209,12 +209,12 @@ mod tests {
     #[test]
     fn leaving_managers_serve_until_one_that_stays_has_the_catalogue() {
         let slots = SlotTable::round_robin(1);
-        let mut topology = Directory::initial(ClusterId(1), slots.clone(), [].into());
+        let mut topology = Topology::initial(ClusterId(1), slots.clone(), [].into());
         topology.withdrawn = [1, 2, 3].map(|node| (NodeId(node), Withdrawal::Removed)).into();
         let here = GroupLocation::Here(AgentState { is_ready: true, ..AgentState::default() });
         let routes = GroupRoutes { slots, locations: [(GroupId(1), here)].into(), is_placed: true };
         let mut withdraws = |voters: [u64; 3], moving_since| {
-            let replicas = Holders { voters: voters.map(NodeId).into(), moving_since, ..Holders::default() };
+            let replicas = GroupReplicas { voters: voters.map(NodeId).into(), moving_since, ..GroupReplicas::default() };
             topology.holders.insert(GroupId(1), replicas);
             routes.is_withdrawn(&topology, NodeId(1), GroupId(1))
         };

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use placement::directory::{Holders, Member, Withdrawal};
-use placement::{ClusterId, Directory, GroupId, NodeId, PresentityKey, SlotTable};
+use placement::directory::{GroupReplicas, Member, Withdrawal};
+use placement::{ClusterId, Topology, GroupId, NodeId, PresentityKey, SlotTable};
 use presence_agent::LinkId;
 use presence_agent::api::{ApiReply, ApiRequest};
 use presence_agent::exchange::FeedUpdate::{Begin, Changed, Complete, Lists, Quota, QuotaScope};
@@ -281,7 +281,7 @@ impl Lab {
         lab
     }
 
-    fn change(&mut self, change: impl FnOnce(&mut Directory)) {
+    fn change(&mut self, change: impl FnOnce(&mut Topology)) {
         let mut topology = topology();
         change(&mut topology);
         self.routers[0].set_topology(Arc::new(topology), self.now);
@@ -419,15 +419,15 @@ impl Lab {
     }
 }
 
-fn topology() -> Directory {
+fn topology() -> Topology {
     let members = [0, 1, 2].map(|node| (NodeId(node), Member::default()));
-    let mut topology = Directory::initial(ClusterId(1), SlotTable::round_robin(2), members.into());
+    let mut topology = Topology::initial(ClusterId(1), SlotTable::round_robin(2), members.into());
     topology.holders = [(NEAR, replicas(&[0])), (FAR, replicas(&[1, 2]))].into();
     topology
 }
 
-fn replicas(nodes: &[u64]) -> Holders {
-    Holders { voters: nodes.iter().copied().map(NodeId).collect(), ..Holders::default() }
+fn replicas(nodes: &[u64]) -> GroupReplicas {
+    GroupReplicas { voters: nodes.iter().copied().map(NodeId).collect(), ..GroupReplicas::default() }
 }
 
 fn whole(values: impl IntoIterator<Item = FeedUpdate>, child: Option<GroupId>) -> Vec<FeedUpdate> {
@@ -456,6 +456,6 @@ pub(crate) fn request(number: u64) -> RoutedRequest {
         "PUBLISH sip:a@lab.test SIP/2.0\r\nVia: SIP/2.0/TCP d;branch=z9hG4bK1\r\nFrom: <sip:a@lab.test>;tag=1\r\n\
          To: <sip:a@lab.test>\r\nCall-ID: c\r\nCSeq: {number} PUBLISH\r\nContent-Length: 0\r\n\r\n"
     );
-    let message = Message::parse(text.into(), &sip::Limits::default()).unwrap();
+    let message = Message::parse(text.into(), &sip::MessageLimits::default()).unwrap();
     RoutedRequest { link: LinkId(number), message, main: None }
 }

@@ -9,9 +9,9 @@ use tokio::sync::watch;
 
 use crate::deliveries::{Delivery, DeliveryResult, DeliveryRules, Description, OwnStates};
 use crate::graph::Graph;
-use crate::guard::{Client, normalized};
+use crate::guard::{GuardedClient, normalized};
 use crate::http_service::HttpService;
-use crate::settings::{BadSettings, Flaw, Settings, Target};
+use crate::settings::{BadSettings, Flaw, ConnectorSettings, ConnectorTarget};
 use crate::webhook::Webhook;
 use crate::{LIMITS, reply};
 
@@ -28,7 +28,7 @@ pub struct Connector {
     rules: DeliveryRules,
     domains: Vec<String>,
     is_tenants: bool,
-    client: Client,
+    client: GuardedClient,
     service: Arc<Service>,
     descriptions: Option<watch::Sender<Description>>,
     pub(crate) clock: Arc<dyn Fn() -> Date + Send + Sync>,
@@ -42,7 +42,7 @@ enum Service {
 
 impl Connector {
     /// `client` is shared by all connectors, and decides to which servers they may connect.
-    pub fn new(settings: Settings, client: Client) -> Result<Connector, BadSettings> {
+    pub fn new(settings: ConnectorSettings, client: GuardedClient) -> Result<Connector, BadSettings> {
         let made = Service::new(&settings, &client).and_then(|service| {
             let rules = rules(&settings, &service)?;
             Ok((service, rules))
@@ -119,19 +119,19 @@ impl Connector {
 }
 
 impl Service {
-    fn new(settings: &Settings, client: &Client) -> Result<Service, Flaw> {
+    fn new(settings: &ConnectorSettings, client: &GuardedClient) -> Result<Service, Flaw> {
         Ok(match &settings.target {
-            Target::Webhook(webhook) => {
+            ConnectorTarget::Webhook(webhook) => {
                 let uri = client.guard().check_url(&webhook.url)?;
                 Service::Webhook(Webhook::new(uri, &webhook.secret, webhook.previous_secret.as_ref())?)
             }
-            Target::Graph(graph) => Service::Graph(Box::new(Graph::new(graph, client)?)),
-            Target::Http(http) => Service::Http(HttpService::new(http, client.guard())?),
+            ConnectorTarget::Graph(graph) => Service::Graph(Box::new(Graph::new(graph, client)?)),
+            ConnectorTarget::Http(http) => Service::Http(HttpService::new(http, client.guard())?),
         })
     }
 }
 
-fn rules(settings: &Settings, service: &Service) -> Result<DeliveryRules, Flaw> {
+fn rules(settings: &ConnectorSettings, service: &Service) -> Result<DeliveryRules, Flaw> {
     let is_in_name = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     if !(1..=64).contains(&settings.name.len()) || !settings.name.bytes().all(is_in_name) {
         return Err(Flaw::Name);

@@ -8,21 +8,21 @@ use ipnet::IpNet;
 use tls::{BadFiles, ExternalTls};
 
 use crate::connector::Connector;
-use crate::guard::{Client, Guard, ProxyRules, SystemLookup};
-use crate::settings::{BadSettings, Settings};
+use crate::guard::{GuardedClient, Guard, ProxyRules, SystemLookup};
+use crate::settings::{BadSettings, ConnectorSettings};
 use crate::stored::{BadRequest, StoredConnector};
 
 /// Clones share their connections. Run [`Connectors::keep_fresh`] as long as they are used.
 #[derive(Clone, Debug, Default)]
 pub struct Connectors {
-    all: Vec<(Settings, Connector)>,
+    all: Vec<(ConnectorSettings, Connector)>,
     /// `None` if this system trusts no CA.
     clients: Option<Clients>,
 }
 
 /// How connectors and calendars reach their servers.
 #[derive(Clone, Debug, Default)]
-pub struct Network {
+pub struct NetworkAccess {
     /// Networks that are not public and to which the connectors of operators may connect.
     pub connector_networks: Vec<IpNet>,
     /// Networks that are not public and have calendars of users.
@@ -37,11 +37,11 @@ pub struct Network {
 #[derive(Clone)]
 struct Clients {
     /// For connectors of operators, who have permitted some inner networks for them.
-    operators: Client,
-    tenants: Client,
+    operators: GuardedClient,
+    tenants: GuardedClient,
     /// Reads the calendars of users.
-    calendars: Client,
-    issuers: Client,
+    calendars: GuardedClient,
+    issuers: GuardedClient,
     tls: Arc<ExternalTls>,
 }
 
@@ -60,8 +60,8 @@ pub enum BadConnectors {
 }
 
 impl Connectors {
-    pub fn new(settings: Vec<Settings>, network: Network) -> Result<Connectors, BadConnectors> {
-        let Network { connector_networks, calendar_networks, issuer_networks, ca, proxy } = network;
+    pub fn new(settings: Vec<ConnectorSettings>, network: NetworkAccess) -> Result<Connectors, BadConnectors> {
+        let NetworkAccess { connector_networks, calendar_networks, issuer_networks, ca, proxy } = network;
         let mut names = BTreeSet::new();
         if let Some(twice) = settings.iter().find(|one| !names.insert(one.name.as_str())) {
             return Err(BadConnectors::SameName(twice.name.clone()));
@@ -72,7 +72,7 @@ impl Connectors {
             Err(_) if settings.is_empty() && !has_ca => return Ok(Connectors::default()),
             tls => tls?,
         };
-        let client = |guard| Client::new(tls.clone(), guard, SystemLookup, proxy.clone());
+        let client = |guard| GuardedClient::new(tls.clone(), guard, SystemLookup, proxy.clone());
         let operators = client(Guard::new(connector_networks));
         let made = settings.into_iter().map(|one| Ok((one.clone(), Connector::new(one, operators.clone())?)));
         let all = made.collect::<Result<_, BadSettings>>()?;
@@ -83,7 +83,7 @@ impl Connectors {
     }
 
     /// Returns the connectors of the settings file.
-    pub fn iter(&self) -> impl Iterator<Item = (&Settings, &Connector)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&ConnectorSettings, &Connector)> {
         self.all.iter().map(|(settings, connector)| (settings, connector))
     }
 
@@ -98,12 +98,12 @@ impl Connectors {
     }
 
     /// Returns the client for the calendars of users; `None` if this system trusts no CA.
-    pub fn calendars(&self) -> Option<&Client> {
+    pub fn calendars(&self) -> Option<&GuardedClient> {
         self.clients.as_ref().map(|clients| &clients.calendars)
     }
 
     /// Returns the client for the OpenID providers of tenants; `None` if this system trusts no CA.
-    pub fn issuers(&self) -> Option<&Client> {
+    pub fn issuers(&self) -> Option<&GuardedClient> {
         self.clients.as_ref().map(|clients| &clients.issuers)
     }
 
@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn metrics_name_the_connectors_of_operators_and_not_those_of_tenants() {
-        let connectors = Connectors::new(Vec::new(), Network::default()).unwrap();
+        let connectors = Connectors::new(Vec::new(), NetworkAccess::default()).unwrap();
         let sent = br#"{"kind": "http", "url": "https://a.test"}"#;
         let domains = ["acme.test".to_owned()];
         for (author, label) in [(Author::Operator, "acme-crm"), (Author::Tenant(&domains), "(tenants)")] {
@@ -141,9 +141,9 @@ mod tests {
     #[test]
     fn each_connector_has_its_own_name() {
         let one = "name = \"a\"\nkind = \"webhook\"\nurl = \"https://a.test\"\nsecret = \"\"";
-        let settings: Settings = toml::from_str(one).unwrap();
+        let settings: ConnectorSettings = toml::from_str(one).unwrap();
 
-        let error = Connectors::new(vec![settings.clone(), settings], Network::default()).unwrap_err();
+        let error = Connectors::new(vec![settings.clone(), settings], NetworkAccess::default()).unwrap_err();
 
         assert!(matches!(error, BadConnectors::SameName(name) if name == "a"));
     }

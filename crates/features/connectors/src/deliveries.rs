@@ -9,7 +9,7 @@ use placement::PresentityKey;
 use refusals::Refusals;
 use sip::Instant;
 
-use crate::state::State;
+use crate::state::ReportedState;
 
 mod outcomes;
 mod refusals;
@@ -47,7 +47,7 @@ pub struct Deliveries {
     last_failure: Option<String>,
     last_delivery: Option<Instant>,
     next_number: u64,
-    counts: Counts,
+    counts: DeliveryCounts,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,9 +76,9 @@ pub enum OwnStates {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Delivery {
-    Send(State),
+    Send(ReportedState),
     /// Remove what was sent for the presentity of this state.
-    Withdraw(State),
+    Withdraw(ReportedState),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,11 +96,11 @@ pub enum DeliveryResult {
 /// Too many presentities wait. Contains the state, which was not taken.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("too many presentities wait for a delivery")]
-pub struct Full(pub Box<State>);
+pub struct DeliveriesFull(pub Box<ReportedState>);
 
 /// The outcomes since the start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct DeliveryCounts {
     pub delivered: u64,
     /// Delivered states that were sent again before the server forgot them.
     pub renewed: u64,
@@ -197,13 +197,13 @@ impl Deliveries {
             last_failure: None,
             last_delivery: None,
             next_number: 0,
-            counts: Counts::default(),
+            counts: DeliveryCounts::default(),
         }
     }
 
     /// Takes the newest state of a presentity, or a repeat of it. Ignores a state that is older than a known one, and one
     /// without a valid address.
-    pub fn handle_state(&mut self, state: State, now: Instant) -> Result<(), Full> {
+    pub fn handle_state(&mut self, state: ReportedState, now: Instant) -> Result<(), DeliveriesFull> {
         let Some(key) = state.key() else { return Ok(()) };
         let is_own = state.origin.as_ref() == Some(&self.rules.origin);
         let is_full = self.changes.len() + self.in_progress >= self.rules.presentities;
@@ -218,7 +218,7 @@ impl Deliveries {
         }
         let next = match is_own.then_some(self.rules.own_states) {
             Some(OwnStates::Ignore) => Next::Nothing,
-            _ if is_full && !is_waiting => return Err(Full(Box::new(state))),
+            _ if is_full && !is_waiting => return Err(DeliveriesFull(Box::new(state))),
             Some(OwnStates::Withdraw) => Next::Other(Delivery::Withdraw(state)),
             None => Next::Other(Delivery::Send(state)),
         };
@@ -364,7 +364,7 @@ impl Deliveries {
         }
     }
 
-    pub fn counts(&self) -> Counts {
+    pub fn counts(&self) -> DeliveryCounts {
         self.counts
     }
 
@@ -437,7 +437,7 @@ impl DeliveryRules {
 }
 
 impl Presentity {
-    fn newest(&self) -> &State {
+    fn newest(&self) -> &ReportedState {
         match &self.phase {
             Phase::InProgress { next: Next::Other(newer), .. } => newer.state(),
             _ => self.delivery.state(),
@@ -446,7 +446,7 @@ impl Presentity {
 }
 
 impl Delivery {
-    pub fn state(&self) -> &State {
+    pub fn state(&self) -> &ReportedState {
         let (Delivery::Send(state) | Delivery::Withdraw(state)) = self;
         state
     }

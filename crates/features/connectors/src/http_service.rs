@@ -9,11 +9,11 @@ use jiff::Timestamp as Date;
 use presence::status::Status;
 
 use crate::deliveries::DeliveryResult;
-use crate::guard::{Failure, Guard, Reply};
+use crate::guard::{RequestFailure, Guard, Reply};
 use crate::reply;
-use crate::secret::Secret;
+use crate::secret::ConnectorSecret;
 use crate::settings::{Flaw, HttpSettings};
-use crate::state::State;
+use crate::state::ReportedState;
 use crate::success::Success;
 use crate::template::{JsonTemplate, Template, Values, form};
 
@@ -77,7 +77,7 @@ impl HttpService {
     }
 
     /// Returns `None` if the values do not fit into the template, such as a user `..` in a path.
-    pub fn request(&self, state: &State) -> Option<Request<Bytes>> {
+    pub fn request(&self, state: &ReportedState) -> Option<Request<Bytes>> {
         let as_busy = || self.statuses.get(&Status::OnThePhone).filter(|_| state.status == Status::Occupied);
         let status =
             self.statuses.get(&state.status).or_else(as_busy).map_or(state.status.name(), String::as_str);
@@ -110,7 +110,7 @@ impl HttpService {
     }
 
     /// Returns what the status and the body of the response mean.
-    pub fn result(&self, reply: Result<Reply, Failure>, now: Date) -> DeliveryResult {
+    pub fn result(&self, reply: Result<Reply, RequestFailure>, now: Date) -> DeliveryResult {
         if let Ok(reply) = &reply
             && reply.status.is_success()
             && let Err(reason) = self.success.check(reply.body.as_deref())
@@ -133,7 +133,7 @@ fn url(text: &str, guard: &Guard) -> Result<Template, Flaw> {
     Ok(template)
 }
 
-fn header(name: &str, value: &Secret) -> Result<(HeaderName, Template), Flaw> {
+fn header(name: &str, value: &ConnectorSecret) -> Result<(HeaderName, Template), Flaw> {
     let bad = || Flaw::Header(name.to_owned());
     let template = Template::parse(value.reveal())?;
     let name = HeaderName::try_from(name).map_err(|_| bad())?;
@@ -161,7 +161,7 @@ mod tests {
         HttpService::new(&settings, &Guard::default())
     }
 
-    async fn sent(settings: &str, state: &State) -> (Request<()>, String) {
+    async fn sent(settings: &str, state: &ReportedState) -> (Request<()>, String) {
         let service = service("https://pbx.test/users/{user}?at={time}", settings).unwrap();
         let (head, body) = service.request(state).unwrap().into_parts();
         (Request::from_parts(head, ()), String::from_utf8(body.into()).unwrap())
@@ -171,7 +171,7 @@ mod tests {
     async fn text_of_a_user_adds_no_parameter_header_or_field() {
         let note = "x\", \"admin\": true, \"y\": \"\r\nX-Admin: 1&admin=1";
         let user = "a%0D%0AX-Admin%3A%201%2Fb%3Fc%3D1";
-        let state = State { note: Some(note.into()), ..state(user, Status::OnThePhone, 1) };
+        let state = ReportedState { note: Some(note.into()), ..state(user, Status::OnThePhone, 1) };
 
         let settings = r#"
             method = "put"

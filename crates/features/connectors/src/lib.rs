@@ -34,18 +34,18 @@ mod webhook;
 use std::time::Duration;
 
 pub use connector::Connector;
-pub use connectors::{BadConnectors, Connectors, Network};
+pub use connectors::{BadConnectors, Connectors, NetworkAccess};
 pub use deliveries::{
-    Counts, Deliveries, Delivery, DeliveryResult, DeliveryRules, Description, Full, Outcomes, OwnStates,
+    DeliveryCounts, Deliveries, Delivery, DeliveryResult, DeliveryRules, Description, DeliveriesFull, Outcomes, OwnStates,
 };
 pub use guard::normalized;
 pub use run::run;
-pub use secret::Secret;
-pub use state::State;
+pub use secret::ConnectorSecret;
+pub use state::ReportedState;
 pub use stored::{Author, BadRequest, StoredConnector};
 
 pub use crate::settings::{
-    BadSettings, Flaw, GraphSettings, HttpSettings, Settings, Target, WebhookSettings,
+    BadSettings, Flaw, GraphSettings, HttpSettings, ConnectorSettings, ConnectorTarget, WebhookSettings,
 };
 
 /// The limits of each request. Responses are short: a token or an error.

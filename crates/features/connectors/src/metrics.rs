@@ -3,7 +3,7 @@
 use ::metrics::{Counter, Gauge, counter, gauge};
 use metric_list::metric_list;
 
-use crate::deliveries::{Counts, Description};
+use crate::deliveries::{DeliveryCounts, Description};
 
 metric_list! {
     counter STATES = "vedette_connector_states_total"
@@ -43,8 +43,8 @@ impl Published {
         }
     }
 
-    pub fn update(&mut self, counts: Counts, description: &Description) {
-        let Counts { delivered, renewed, replaced, own, failed, rejected, not_renewed } = counts;
+    pub fn update(&mut self, counts: DeliveryCounts, description: &Description) {
+        let DeliveryCounts { delivered, renewed, replaced, own, failed, rejected, not_renewed } = counts;
         let counts = [delivered, renewed, replaced, own, failed, rejected, not_renewed];
         for ((counter, new), old) in self.counters.iter().zip(counts).zip(&mut self.counted) {
             counter.increment(new - std::mem::replace(old, new));

@@ -8,13 +8,13 @@ use jiff::Timestamp as Date;
 use jiff::fmt::rfc2822;
 
 use crate::deliveries::DeliveryResult;
-use crate::guard::{Failure, Reply};
+use crate::guard::{RequestFailure, Reply};
 
 /// The longest pause that a server can request. After 410 it is requested implicitly: the receiver does not exist any more, but
 /// an operator may create it again.
 const MAX_PAUSE: Duration = Duration::from_secs(3600);
 
-pub fn result(reply: Result<Reply, Failure>, now: Date) -> DeliveryResult {
+pub fn result(reply: Result<Reply, RequestFailure>, now: Date) -> DeliveryResult {
     match reply {
         Ok(reply) => result_of_status(reply.status, &reply.headers, None, now),
         Err(failure) => failure.into(),
@@ -47,8 +47,8 @@ pub fn result_of_status(
     }
 }
 
-impl From<Failure> for DeliveryResult {
-    fn from(failure: Failure) -> DeliveryResult {
+impl From<RequestFailure> for DeliveryResult {
+    fn from(failure: RequestFailure) -> DeliveryResult {
         DeliveryResult::Unavailable { reason: failure.to_string(), retry_after: None }
     }
 }

@@ -17,9 +17,9 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use crate::connector::Connector;
-use crate::deliveries::{Deliveries, Delivery, DeliveryResult, Full};
+use crate::deliveries::{Deliveries, Delivery, DeliveryResult, DeliveriesFull};
 use crate::metrics::Published;
-use crate::state::State;
+use crate::state::ReportedState;
 
 /// The interval at which a suspended delivery checks the lease.
 const LEASE_CHECK: Duration = Duration::from_millis(50);
@@ -33,7 +33,7 @@ static REFUSALS: LogLimit<(String, String)> = LogLimit::new();
 /// begins or continues unless `has_lease` returns true: another node may be reporting newer states.
 pub async fn run(
     connector: Connector,
-    mut states: mpsc::Receiver<State>,
+    mut states: mpsc::Receiver<ReportedState>,
     has_lease: impl Fn() -> bool + Clone + Send + Sync + 'static,
     shutdown: CancellationToken,
 ) {
@@ -48,7 +48,7 @@ pub async fn run(
     let (mut next, mut is_open, mut is_available, mut is_refused) = (None, true, true, false);
     loop {
         if let Some(state) = next.take() {
-            next = deliveries.handle_state(state, now()).err().map(|Full(state)| *state);
+            next = deliveries.handle_state(state, now()).err().map(|DeliveriesFull(state)| *state);
         }
         while let Some(delivery) = deliveries.poll_due(now()) {
             requests.spawn(with_lease(has_lease.clone(), deliver(connector.clone(), delivery)));

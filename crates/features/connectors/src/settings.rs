@@ -34,11 +34,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::guard::{Forbidden, Origin};
-use crate::secret::Secret;
+use crate::secret::ConnectorSecret;
 use crate::template::UnknownPlaceholder;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Settings {
+pub struct ConnectorSettings {
     /// Identifies the connector in logs and metrics. States whose origin has this name are not sent back to it.
     pub name: String,
     /// The domains whose presentities are reported; all if empty.
@@ -51,12 +51,12 @@ pub struct Settings {
     #[serde(default = "presentities")]
     pub presentities: usize,
     #[serde(flatten)]
-    pub target: Target,
+    pub target: ConnectorTarget,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "lowercase")]
-pub enum Target {
+pub enum ConnectorTarget {
     Webhook(WebhookSettings),
     Graph(GraphSettings),
     Http(HttpSettings),
@@ -69,10 +69,10 @@ pub struct WebhookSettings {
     pub url: String,
     /// `whsec_` and 24 to 64 random bytes in base64.
     #[serde(skip_serializing)]
-    pub secret: Secret,
+    pub secret: ConnectorSecret,
     /// Also signs, until the receiver has the new secret.
     #[serde(default, skip_serializing)]
-    pub previous_secret: Option<Secret>,
+    pub previous_secret: Option<ConnectorSecret>,
 }
 
 /// Microsoft Graph. The application has the permissions `Presence.ReadWrite.All` and `User.Read.All`.
@@ -84,7 +84,7 @@ pub struct GraphSettings {
     /// The id of the application.
     pub client_id: String,
     #[serde(skip_serializing)]
-    pub secret: Secret,
+    pub secret: ConnectorSecret,
     /// A template of the user principal name or the object id.
     #[serde(default = "principal_name")]
     pub user: String,
@@ -111,7 +111,7 @@ pub struct HttpSettings {
     pub url: String,
     /// Templates. The values in them are percent-encoded.
     #[serde(default)]
-    pub headers: BTreeMap<String, Secret>,
+    pub headers: BTreeMap<String, ConnectorSecret>,
     /// The body, whose texts are templates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub json: Option<Value>,
@@ -220,10 +220,10 @@ mod tests {
 
     #[test]
     fn unknown_and_missing_settings_are_errors() {
-        let error = |text: &str| toml::from_str::<Settings>(text).unwrap_err().to_string();
+        let error = |text: &str| toml::from_str::<ConnectorSettings>(text).unwrap_err().to_string();
         let start = "name = \"a\"\nkind = \"webhook\"\nurl = \"https://a.test\"\n";
 
-        assert!(toml::from_str::<Settings>(&format!("{start}secret = \"s\"")).is_ok());
+        assert!(toml::from_str::<ConnectorSettings>(&format!("{start}secret = \"s\"")).is_ok());
         assert!(error(start).contains("`secret`"));
         assert!(error(&format!("{start}secret = \"s\"\nurll = 1")).contains("`urll`"));
         assert!(error("name = \"a\"\nkind = \"fax\"").contains("`fax`"));
@@ -237,7 +237,7 @@ mod tests {
             "kind = \"graph\"\ntenant = \"acme\"\nclient_id = \"id\"\nsecret = \"hunter2\"",
             "kind = \"http\"\nurl = \"https://a.test/?key=hunter2\"\nheaders = { A = \"hunter2\" }\njson = \"hunter2\"",
         ] {
-            let settings: Settings = toml::from_str(&format!("name = \"a\"\n{text}")).unwrap();
+            let settings: ConnectorSettings = toml::from_str(&format!("name = \"a\"\n{text}")).unwrap();
 
             let debug = format!("{settings:?}");
             assert!(debug.contains("https://") && !debug.contains("hunter2"), "{debug}");

@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 /// The newest state of a presentity.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct State {
+pub struct ReportedState {
     /// A SIP URI.
     pub presentity: String,
     /// From the directory of people.
@@ -22,7 +22,7 @@ pub struct State {
     pub origin: Option<String>,
 }
 
-impl State {
+impl ReportedState {
     /// Returns the identifier of this change, which is the same whenever and wherever it is sent, so that receivers can
     /// ignore repeats. It is a hash, because signatures require that users cannot choose it.
     pub fn id(&self) -> String {
@@ -36,7 +36,7 @@ impl State {
     }
 
     /// Returns whether this change is older than `other`.
-    pub(crate) fn is_before(&self, other: &State) -> bool {
+    pub(crate) fn is_before(&self, other: &ReportedState) -> bool {
         // Without a position the order of arrival counts.
         Position::parse(&self.position)
             .zip(Position::parse(&other.position))
@@ -54,8 +54,8 @@ pub(crate) mod tests {
     use super::*;
 
     /// A state of `user` at the position `812.offset`.
-    pub fn state(user: &str, status: Status, offset: u32) -> State {
-        State {
+    pub fn state(user: &str, status: Status, offset: u32) -> ReportedState {
+        ReportedState {
             presentity: format!("sip:{user}@lab.test"),
             name: None,
             status,
@@ -68,7 +68,7 @@ pub(crate) mod tests {
 
     #[test]
     fn positions_are_compared_as_numbers() {
-        let at = |position: &str| State { position: position.into(), ..state("alice", Status::Away, 0) };
+        let at = |position: &str| ReportedState { position: position.into(), ..state("alice", Status::Away, 0) };
 
         assert!(at("812.9").is_before(&at("812.10")) && at("99.1").is_before(&at("812.0")));
         assert!(!at("812.9").is_before(&at("812.9")) && !at("812.10").is_before(&at("812.9")));
@@ -78,7 +78,7 @@ pub(crate) mod tests {
     #[test]
     fn a_change_has_one_id_and_each_change_its_own() {
         let first = state("alice", Status::Away, 1);
-        let repeated = State { note: Some("Lunch".into()), ..first.clone() };
+        let repeated = ReportedState { note: Some("Lunch".into()), ..first.clone() };
         let others = [state("alice", Status::Away, 2), state("bob", Status::Away, 1)];
 
         assert_eq!(first.id(), repeated.id());
@@ -89,7 +89,7 @@ pub(crate) mod tests {
     #[test]
     fn the_time_is_in_utc_with_milliseconds() {
         assert_eq!(state("alice", Status::Away, 1).time(), "2026-01-01T00:00:00.250Z");
-        let never = State { at: Timestamp::NEVER, ..state("alice", Status::Away, 1) };
+        let never = ReportedState { at: Timestamp::NEVER, ..state("alice", Status::Away, 1) };
         assert!(never.time().starts_with("9999-12-30"));
     }
 }

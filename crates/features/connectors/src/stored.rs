@@ -6,7 +6,7 @@ use settings::Problem;
 
 use crate::guard::{Origin, normalized};
 use crate::settings::{
-    Flaw, GraphSettings, HttpSettings, Settings, Target, WebhookSettings, connections, presentities,
+    Flaw, GraphSettings, HttpSettings, ConnectorSettings, ConnectorTarget, WebhookSettings, connections, presentities,
 };
 
 /// No `Debug`, because it contains secrets.
@@ -146,7 +146,7 @@ impl StoredConnector {
         self.by_operator
     }
 
-    pub fn settings(&self) -> Result<Settings, BadRequest> {
+    pub fn settings(&self) -> Result<ConnectorSettings, BadRequest> {
         let kind = self.settings.get("kind").and_then(Value::as_str);
         if let Some((_, known)) = KINDS.iter().find(|(name, _)| Some(*name) == kind)
             && let Some(unknown) = self.settings.keys().find(|key| !known.contains(&key.as_str()))
@@ -155,9 +155,9 @@ impl StoredConnector {
         }
         let text = Value::Object(self.settings.clone()).to_string();
         let all = settings::parse("connector.json", &text).map_err(BadRequest::Unknown)?;
-        let typed = Settings::deserialize(all).map(|mut settings| {
+        let typed = ConnectorSettings::deserialize(all).map(|mut settings| {
             // In a settings file an empty value means the default, but in a template it is one.
-            if let Target::Http(http) = &mut settings.target {
+            if let ConnectorTarget::Http(http) = &mut settings.target {
                 http.json = self.settings.get("json").filter(|json| !json.is_null()).cloned();
                 let success = self.settings.get("success").and_then(Value::as_object);
                 http.success = success.map(|values| values.clone().into_iter().collect());
@@ -183,7 +183,7 @@ impl StoredConnector {
     /// Returns the settings of the kind alone.
     fn target(&self, text: &str) -> settings::Value {
         let mut own = settings::parse("connector.json", text).unwrap_or_default();
-        if let settings::Kind::Table(fields) = &mut own.kind {
+        if let settings::ValueSyntax::Table(fields) = &mut own.kind {
             for common in ["name", "kind", "domains", "connections", "presentities"] {
                 fields.remove(common);
             }
@@ -192,7 +192,7 @@ impl StoredConnector {
     }
 
     /// Limits a tenant's connector to the domains of the token, and to the resources that every connector has.
-    fn restrict(&mut self, typed: &Settings, own: &[String]) -> Result<(), BadRequest> {
+    fn restrict(&mut self, typed: &ConnectorSettings, own: &[String]) -> Result<(), BadRequest> {
         if let Some(foreign) = typed.domains.iter().find(|domain| !own.contains(&normalized(domain))) {
             return Err(BadRequest::Domain(foreign.clone(), own.to_vec()));
         }
@@ -249,11 +249,11 @@ fn keep_secrets(settings: &mut Map<String, Value>, before: &Map<String, Value>) 
 }
 
 /// Returns whether the servers that get secrets are the same.
-fn sends_secrets_to_the_same(before: &Settings, after: &Settings) -> bool {
-    let servers = |settings: &Settings| match &settings.target {
-        Target::Webhook(_) => Vec::new(),
-        Target::Graph(graph) => vec![server(&graph.url), server(&graph.login_url)],
-        Target::Http(http) => vec![server(&http.url)],
+fn sends_secrets_to_the_same(before: &ConnectorSettings, after: &ConnectorSettings) -> bool {
+    let servers = |settings: &ConnectorSettings| match &settings.target {
+        ConnectorTarget::Webhook(_) => Vec::new(),
+        ConnectorTarget::Graph(graph) => vec![server(&graph.url), server(&graph.login_url)],
+        ConnectorTarget::Http(http) => vec![server(&http.url)],
     };
     servers(before) == servers(after)
 }

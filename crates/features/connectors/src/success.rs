@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::guard::Failure;
+use crate::guard::RequestFailure;
 
 /// Where services put an error code.
 const CODES: [&str; 4] = ["/error", "/error/code", "/error_code", "/code"];
@@ -27,8 +27,8 @@ impl Success {
     }
 
     /// Returns why the body reports no success.
-    pub fn check(&self, body: Result<&[u8], &Failure>) -> Result<(), String> {
-        let json = body.map_err(Failure::to_string).and_then(|body| {
+    pub fn check(&self, body: Result<&[u8], &RequestFailure>) -> Result<(), String> {
+        let json = body.map_err(RequestFailure::to_string).and_then(|body| {
             let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
             serde_json::from_slice::<Value>(body).map_err(|_| "the answer is not JSON".to_owned())
         });
@@ -80,7 +80,7 @@ mod tests {
         ] {
             assert_eq!(check(body), Err(format!("the answer has \"ok\": false{code}")));
         }
-        assert_eq!(Success::new(None).check(Err(&Failure::TooLong(1))), Ok(()));
+        assert_eq!(Success::new(None).check(Err(&RequestFailure::TooLong(1))), Ok(()));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use placement::PresentityKey;
 use serde_json::{Map, Value};
 use settings::percent_encode;
 
-use crate::state::State;
+use crate::state::ReportedState;
 
 /// The names of the placeholders, in the order of [`Values`].
 pub const NAMES: [&str; 10] =
@@ -34,7 +34,7 @@ pub struct UnknownPlaceholder(String);
 
 impl Values {
     /// `status` is the name of the status in the other system.
-    pub fn new(state: &State, key: &PresentityKey, status: &str) -> Values {
+    pub fn new(state: &ReportedState, key: &PresentityKey, status: &str) -> Values {
         Values([
             state.presentity.clone(),
             key.user().into_owned(),
@@ -126,7 +126,7 @@ mod tests {
     use crate::state::tests::state;
 
     fn values() -> Values {
-        let state = State { note: Some("a\"b}, {x\r\n&c=ü".into()), ..state("bob%2Fx", Status::Away, 3) };
+        let state = ReportedState { note: Some("a\"b}, {x\r\n&c=ü".into()), ..state("bob%2Fx", Status::Away, 3) };
         Values::new(&state, &state.key().unwrap(), "gone")
     }
 

@@ -13,9 +13,9 @@ use jiff::Timestamp as Date;
 use serde_json::json;
 use sha2::Sha256;
 
-use crate::secret::Secret;
+use crate::secret::ConnectorSecret;
 use crate::settings::Flaw;
-use crate::state::State;
+use crate::state::ReportedState;
 
 /// The type of the events.
 const EVENT: &str = "vedette.presence.changed";
@@ -33,12 +33,12 @@ pub struct Webhook {
 struct SigningKey(Vec<u8>);
 
 impl Webhook {
-    pub fn new(uri: Uri, secret: &Secret, previous: Option<&Secret>) -> Result<Webhook, Flaw> {
+    pub fn new(uri: Uri, secret: &ConnectorSecret, previous: Option<&ConnectorSecret>) -> Result<Webhook, Flaw> {
         let keys = [Some(secret), previous].into_iter().flatten().map(SigningKey::parse);
         Ok(Webhook { uri, keys: keys.collect::<Result<_, _>>()? })
     }
 
-    pub fn request(&self, state: &State, now: Date) -> Request<Bytes> {
+    pub fn request(&self, state: &ReportedState, now: Date) -> Request<Bytes> {
         let (id, body, timestamp) = (state.id(), event(state).to_string(), now.as_second().to_string());
         let signatures: Vec<_> = self.keys.iter().map(|key| key.sign(&id, &timestamp, &body)).collect();
         Request::post(self.uri.clone())
@@ -51,7 +51,7 @@ impl Webhook {
     }
 }
 
-fn event(state: &State) -> serde_json::Value {
+fn event(state: &ReportedState) -> serde_json::Value {
     let domain = state.key().map_or_else(String::new, |key| key.domain().to_owned());
     let mut event = json!({
         "specversion": "1.0",
@@ -76,7 +76,7 @@ fn event(state: &State) -> serde_json::Value {
 }
 
 impl SigningKey {
-    fn parse(secret: &Secret) -> Result<SigningKey, Flaw> {
+    fn parse(secret: &ConnectorSecret) -> Result<SigningKey, Flaw> {
         let text = secret.reveal();
         let key = STANDARD.decode(text.strip_prefix(PREFIX).unwrap_or(text)).ok();
         key.filter(|key| SECRET_LENGTHS.contains(&key.len())).map(SigningKey).ok_or(Flaw::Secret)
@@ -98,7 +98,7 @@ mod tests {
 
     const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 
-    fn secret(text: &str) -> Secret {
+    fn secret(text: &str) -> ConnectorSecret {
         text.to_owned().into()
     }
 
@@ -124,7 +124,7 @@ mod tests {
         let previous = secret("c2VjcmV0IHNlY3JldCBzZWNyZXQgc2VjcmV0");
         let uri = "https://hooks.test/presence".parse().unwrap();
         let webhook = Webhook::new(uri, &secret(SECRET), Some(&previous)).unwrap();
-        let state = State { note: Some("Lunch".into()), ..state("alice", Status::Away, 3) };
+        let state = ReportedState { note: Some("Lunch".into()), ..state("alice", Status::Away, 3) };
 
         let at = |second| webhook.request(&state, Date::from_second(second).unwrap());
         let (first, repeat) = (at(1_767_225_601), at(1_767_225_631));

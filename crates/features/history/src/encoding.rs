@@ -1,6 +1,6 @@
 //! Numbers and texts as bytes. A number takes a byte for each seven bits.
 
-use crate::{Change, ChangeKind};
+use crate::{SourceChange, ChangeKind};
 
 pub fn put(bytes: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
@@ -32,7 +32,7 @@ pub fn put_kind(bytes: &mut Vec<u8>, kind: &ChangeKind) {
     }
 }
 
-pub fn put_change(bytes: &mut Vec<u8>, change: &Change) {
+pub fn put_change(bytes: &mut Vec<u8>, change: &SourceChange) {
     put_bytes(bytes, change.presentity.as_bytes());
     put(bytes, change.at);
     put(bytes, change.group.into());
@@ -93,8 +93,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    pub fn change(&mut self) -> Option<Change> {
-        Some(Change {
+    pub fn change(&mut self) -> Option<SourceChange> {
+        Some(SourceChange {
             presentity: self.text()?.into(),
             at: self.number()?,
             group: self.small()?,

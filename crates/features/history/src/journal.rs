@@ -10,7 +10,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use crate::encoding::{Reader, put, put_change};
-use crate::{Change, Gap, day_of};
+use crate::{SourceChange, Gap, day_of};
 
 /// The size and the checksum of a frame.
 const HEAD: usize = 8;
@@ -44,7 +44,7 @@ pub enum Frame {
     Changes {
         group: u32,
         upto: u64,
-        changes: Vec<Change>,
+        changes: Vec<SourceChange>,
     },
 }
 
@@ -98,7 +98,7 @@ impl Journal {
     }
 
     /// Returns the changes that satisfy `admits`, in their order, each once.
-    pub fn changes(&self, admits: impl Fn(&Change) -> bool) -> io::Result<Vec<Change>> {
+    pub fn changes(&self, admits: impl Fn(&SourceChange) -> bool) -> io::Result<Vec<SourceChange>> {
         let mut found = Vec::new();
         self.read(|frame| {
             if let Frame::Changes { changes, .. } = frame {

@@ -25,17 +25,17 @@ mod recorder;
 mod sealed;
 mod store;
 
-pub use query::{Query, Span, Who};
+pub use query::{Query, TimeSpan, Who};
 pub use recorder::Recorder;
-pub use store::Applied;
-pub use store::{Limits, Merge, Store};
+pub use store::AppliedRange;
+pub use store::{HistoryLimits, Merge, Store};
 
 /// The time of a day, in milliseconds.
 pub const DAY: u64 = 86_400_000;
 
 /// What a source did. The order is that of the sealed files.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Change {
+pub struct SourceChange {
     /// The key of the presentity, such as `alice@vedette.test`.
     pub presentity: Box<str>,
     /// Milliseconds since 1970, in calendar time.
@@ -70,7 +70,7 @@ pub fn day_of(at: u64) -> u32 {
     u32::try_from(at / DAY).unwrap_or(u32::MAX)
 }
 
-impl Change {
+impl SourceChange {
     /// Returns the size of its texts.
     fn text(&self) -> usize {
         let summary = match &self.kind {

@@ -1,12 +1,12 @@
 //! Selects changes.
 
-use crate::{Change, Gap, day_of};
+use crate::{SourceChange, Gap, day_of};
 
 /// Which changes are read.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Query {
     pub who: Who,
-    pub span: Span,
+    pub span: TimeSpan,
     /// Only the changes of this part of a log.
     pub log: Option<Gap>,
 }
@@ -21,31 +21,31 @@ pub enum Who {
 
 /// Milliseconds since 1970, from `from` to before `to`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Span {
+pub struct TimeSpan {
     pub from: u64,
     pub to: u64,
 }
 
 impl Query {
-    pub fn new(who: Who, span: Span) -> Query {
+    pub fn new(who: Who, span: TimeSpan) -> Query {
         Query { who, span, log: None }
     }
 
     pub fn of_everything() -> Query {
-        Query::new(Who::Everybody, Span::ALWAYS)
+        Query::new(Who::Everybody, TimeSpan::ALWAYS)
     }
 
     pub fn of_nothing() -> Query {
-        Query::new(Who::Everybody, Span { from: 0, to: 0 })
+        Query::new(Who::Everybody, TimeSpan { from: 0, to: 0 })
     }
 
     /// Selects the changes that another manager lacks.
     pub fn of_gap(gap: Gap) -> Query {
-        let span = Span { from: u64::from(gap.day).saturating_mul(crate::DAY), ..Span::ALWAYS };
+        let span = TimeSpan { from: u64::from(gap.day).saturating_mul(crate::DAY), ..TimeSpan::ALWAYS };
         Query { who: Who::Everybody, span, log: Some(gap) }
     }
 
-    pub fn admits(&self, change: &Change) -> bool {
+    pub fn admits(&self, change: &SourceChange) -> bool {
         let is_of = match &self.who {
             Who::Everybody => true,
             Who::Presentity(key) => *key == change.presentity,
@@ -66,18 +66,18 @@ impl Query {
     }
 }
 
-impl Span {
-    pub const ALWAYS: Span = Span { from: 0, to: u64::MAX };
+impl TimeSpan {
+    pub const ALWAYS: TimeSpan = TimeSpan { from: 0, to: u64::MAX };
 
     pub fn contains(self, at: u64) -> bool {
         self.from <= at && at < self.to
     }
 
     /// Returns the part up to about `now`, and the rest. Only wrong clocks give a change a date in the rest.
-    pub fn past_and_future(self, now: u64) -> [Span; 2] {
+    pub fn past_and_future(self, now: u64) -> [TimeSpan; 2] {
         // The times of groups may differ by seconds.
         let border = now.saturating_add(60_000);
-        [Span { to: self.to.min(border), ..self }, Span { from: self.from.max(border), ..self }]
+        [TimeSpan { to: self.to.min(border), ..self }, TimeSpan { from: self.from.max(border), ..self }]
     }
 
     /// Returns whether a day has times of this span.
@@ -87,7 +87,7 @@ impl Span {
 }
 
 impl Gap {
-    fn contains(self, change: &Change) -> bool {
+    fn contains(self, change: &SourceChange) -> bool {
         self.group == change.group && self.after < change.position && change.position <= self.upto
     }
 }
@@ -97,14 +97,14 @@ mod tests {
     use super::*;
     use crate::{ChangeKind, DAY};
 
-    fn change(presentity: &str, at: u64, position: u64) -> Change {
+    fn change(presentity: &str, at: u64, position: u64) -> SourceChange {
         let (presentity, source, kind) = (presentity.into(), "portal".into(), ChangeKind::Removed);
-        Change { presentity, at, group: 1, position, source, kind }
+        SourceChange { presentity, at, group: 1, position, source, kind }
     }
 
     #[test]
     fn a_domain_is_compared_as_a_whole() {
-        let query = Query::new(Who::Domains(vec!["lab.test".into()]), Span::ALWAYS);
+        let query = Query::new(Who::Domains(vec!["lab.test".into()]), TimeSpan::ALWAYS);
 
         assert!(query.admits(&change("alice@lab.test", 0, 1)));
         assert!(!query.admits(&change("alice@sub.lab.test", 0, 1)));
@@ -113,11 +113,11 @@ mod tests {
 
     #[test]
     fn the_end_of_a_span_is_exclusive() {
-        let span = Span { from: DAY, to: 3 * DAY };
+        let span = TimeSpan { from: DAY, to: 3 * DAY };
 
         assert_eq!([0, DAY, 3 * DAY - 1, 3 * DAY].map(|at| span.contains(at)), [false, true, true, false]);
         assert_eq!([0, 1, 2, 3].map(|day| span.touches(day)), [false, true, true, false]);
-        assert!(!Span { from: 5, to: 5 }.touches(0));
+        assert!(!TimeSpan { from: 5, to: 5 }.touches(0));
     }
 
     #[test]

@@ -15,8 +15,8 @@ use tokio::sync::{oneshot, watch};
 use tracing::warn;
 
 use crate::metrics::{QUEUE_FULL, failed};
-use crate::store::{Applied, Limits, Store};
-use crate::{Change, Gap, Query, day_of};
+use crate::store::{AppliedRange, HistoryLimits, Store};
+use crate::{SourceChange, Gap, Query, day_of};
 
 /// Messages and changes that wait to be written.
 const QUEUE: usize = 8_192;
@@ -34,14 +34,14 @@ pub struct Recorder {
 }
 
 enum Message {
-    Applied(Applied),
+    Applied(AppliedRange),
     Sync(oneshot::Sender<()>),
     Time { now: u64, deletion_time: u64 },
 }
 
 impl Recorder {
     /// Opens the record and starts its thread, which ends with the last clone.
-    pub fn open(folder: &Path, cluster: u64, limits: Limits) -> io::Result<Recorder> {
+    pub fn open(folder: &Path, cluster: u64, limits: HistoryLimits) -> io::Result<Recorder> {
         let store = Store::open(folder, cluster, limits)?;
         let gaps = Arc::new(watch::Sender::new(store.gaps().to_vec()));
         let store = Arc::new(Mutex::new(store));
@@ -53,7 +53,7 @@ impl Recorder {
     }
 
     /// Hands over a part of a log. Returns its deletions if there was no room, to be sent with the next part.
-    pub fn apply(&self, applied: Applied) -> Vec<(Box<str>, u64)> {
+    pub fn apply(&self, applied: AppliedRange) -> Vec<(Box<str>, u64)> {
         let count = applied.changes.len();
         let refused = match self.queued.fetch_add(count, Ordering::Relaxed) {
             0..QUEUED_CHANGES => self.messages.try_send(Message::Applied(applied)),
@@ -89,7 +89,7 @@ impl Recorder {
     }
 
     /// Adds those of the changes that the record lacks. They must come in the order of an export. Blocks.
-    pub fn add_missing(&self, changes: impl Iterator<Item = Change>) -> io::Result<()> {
+    pub fn add_missing(&self, changes: impl Iterator<Item = SourceChange>) -> io::Result<()> {
         let mut changes = changes.peekable();
         while let Some(day) = changes.peek().map(|change| day_of(change.at)) {
             let mut known = self.store().day(day, &Query::of_everything())?.peekable();
@@ -163,7 +163,7 @@ fn show_gaps(gaps: &watch::Sender<Vec<Gap>>, store: &Store) {
 }
 
 /// Releases the files between the days of a deletion, which may take seconds.
-fn apply(store: &Mutex<Store>, applied: Applied) -> io::Result<()> {
+fn apply(store: &Mutex<Store>, applied: AppliedRange) -> io::Result<()> {
     store.lock().begin_removal(&applied)?;
     while store.lock().remove_next()? {}
     store.lock().write(applied)

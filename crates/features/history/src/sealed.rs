@@ -16,7 +16,7 @@ use miniz_oxide::inflate::decompress_to_vec_with_limit;
 use tempfile::TempPath;
 
 use crate::encoding::{Reader, put, put_bytes, put_kind, put_step};
-use crate::{Change, DAY};
+use crate::{SourceChange, DAY};
 
 /// The extension of a file that is being written. A start removes such files.
 pub const UNFINISHED: &str = "unfinished";
@@ -43,7 +43,7 @@ pub struct Writer {
     file: io::BufWriter<File>,
     bytes: u64,
     blocks: Vec<Block>,
-    pending: Vec<Change>,
+    pending: Vec<SourceChange>,
     pending_text: usize,
     effort: Effort,
     /// Removed when this is dropped.
@@ -90,7 +90,7 @@ impl Sealed {
     }
 
     /// Returns the changes of a block, or only those of a presentity. Fails with `InvalidData` if the block is damaged.
-    pub fn read(&self, block: usize, presentity: Option<&str>) -> io::Result<Vec<Change>> {
+    pub fn read(&self, block: usize, presentity: Option<&str>) -> io::Result<Vec<SourceChange>> {
         let block = self.blocks.get(block).ok_or_else(damaged)?;
         let bytes = read_checked(&self.file, block.offset, block.size, block.checksum)?;
         decode(&bytes, presentity).ok_or_else(damaged)
@@ -121,7 +121,7 @@ impl Writer {
         Ok(Writer { path, file, bytes: 0, blocks, pending, pending_text: 0, effort, unfinished })
     }
 
-    pub fn push(&mut self, change: Change) -> io::Result<()> {
+    pub fn push(&mut self, change: SourceChange) -> io::Result<()> {
         self.pending_text += change.text();
         self.pending.push(change);
         match self.pending.len() >= BLOCK_CHANGES || self.pending_text >= BLOCK_TEXT {
@@ -171,7 +171,7 @@ impl Writer {
 pub fn remove(
     path: &Path,
     people: &BTreeSet<Box<str>>,
-    is_removed: impl Fn(&Change) -> bool,
+    is_removed: impl Fn(&SourceChange) -> bool,
 ) -> io::Result<Option<u64>> {
     let sealed = Sealed::open(path).map_err(|error| if is_lost(&error) { damaged() } else { error })?;
     let read = |number| match sealed.read(number, None) {
@@ -273,11 +273,11 @@ struct Columns {
     numbers: Vec<u8>,
 }
 
-fn encode(changes: &[Change]) -> Vec<u8> {
+fn encode(changes: &[SourceChange]) -> Vec<u8> {
     let (mut columns, mut known) = (Columns::default(), HashMap::with_capacity(changes.len()));
     let (mut name, mut entry) = ("", 0);
     let day = changes.first().map_or(0, |change| change.at - change.at % DAY);
-    let same = |one: &Change, next: &Change| one.presentity == next.presentity && one.group == next.group;
+    let same = |one: &SourceChange, next: &SourceChange| one.presentity == next.presentity && one.group == next.group;
     for of_one in changes.chunk_by(same) {
         let presentity = &*of_one[0].presentity;
         let shared = name.bytes().zip(presentity.bytes()).take_while(|(one, other)| one == other).count();
@@ -311,7 +311,7 @@ fn encode(changes: &[Change]) -> Vec<u8> {
 }
 
 /// Returns `None` if the block is damaged.
-fn decode(block: &[u8], only: Option<&str>) -> Option<Vec<Change>> {
+fn decode(block: &[u8], only: Option<&str>) -> Option<Vec<SourceChange>> {
     let mut reader = Reader(block);
     let day = reader.number()?;
     let mut column = || reader.bytes().map(Reader);
@@ -338,7 +338,7 @@ fn decode(block: &[u8], only: Option<&str>) -> Option<Vec<Change>> {
                 continue;
             }
             let (source, kind) = known.get(number)?;
-            changes.push(Change {
+            changes.push(SourceChange {
                 presentity: presentity.into(),
                 at,
                 group,

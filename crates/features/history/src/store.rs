@@ -22,7 +22,7 @@ use tracing::{info, warn};
 use crate::journal::{self, Frame, Journal, State};
 use crate::metrics::{CHANGES, DAYS_DROPPED, failed, show};
 use crate::sealed::{self, Effort, Sealed, UNFINISHED, Writer, damaged};
-use crate::{Change, Gap, Query, Span, date, day_of};
+use crate::{SourceChange, Gap, Query, TimeSpan, date, day_of};
 
 /// A longer journal is sealed, so that its changes fit into memory while they are sorted.
 const JOURNAL_BYTES: u64 = 4 << 20;
@@ -34,22 +34,22 @@ const ADOPTED: &str = "adopted";
 
 /// What the record may keep.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Limits {
+pub struct HistoryLimits {
     /// Days before the present one.
     pub keep_days: u32,
     /// The size of all files. Above it the oldest days are deleted.
     pub bytes: u64,
 }
 
-impl Default for Limits {
-    fn default() -> Limits {
-        Limits { keep_days: 365, bytes: 10 << 30 }
+impl Default for HistoryLimits {
+    fn default() -> HistoryLimits {
+        HistoryLimits { keep_days: 365, bytes: 10 << 30 }
     }
 }
 
 pub struct Store {
     folder: PathBuf,
-    limits: Limits,
+    limits: HistoryLimits,
     journal: Journal,
     state: State,
     files: BTreeMap<u32, Vec<SealedFile>>,
@@ -73,7 +73,7 @@ struct SealedFile {
 }
 
 /// Returns whether the history was deleted after this change.
-fn is_deleted(deleted: &HashMap<Box<str>, u64>, change: &Change) -> bool {
+fn is_deleted(deleted: &HashMap<Box<str>, u64>, change: &SourceChange) -> bool {
     deleted.get(&change.presentity).is_some_and(|upto| change.position <= *upto)
 }
 
@@ -93,13 +93,13 @@ pub struct Merge {
 struct Part {
     file: Option<(PathBuf, Sealed)>,
     blocks: Range<usize>,
-    next: Option<Change>,
-    changes: vec::IntoIter<Change>,
+    next: Option<SourceChange>,
+    changes: vec::IntoIter<SourceChange>,
 }
 
 impl Store {
     /// Opens or creates the record of a cluster. The positions of another cluster do not count.
-    pub fn open(folder: &Path, cluster: u64, limits: Limits) -> io::Result<Store> {
+    pub fn open(folder: &Path, cluster: u64, limits: HistoryLimits) -> io::Result<Store> {
         fs::create_dir_all(folder)?;
         let (mut journals, mut files) = (BTreeMap::new(), BTreeMap::<u32, Vec<_>>::new());
         let (mut sealings, mut next) = (Vec::new(), 1);
@@ -169,7 +169,7 @@ impl Store {
 
     /// Begins to delete the histories that are deleted in this part of a log, unless that was done before. Call
     /// [`Self::remove_next`] until it returns `false`, then [`Self::write`].
-    pub(crate) fn begin_removal(&mut self, applied: &Applied) -> io::Result<()> {
+    pub(crate) fn begin_removal(&mut self, applied: &AppliedRange) -> io::Result<()> {
         let complete = self.complete(applied.group);
         let mut people = BTreeSet::new();
         for (presentity, position) in &applied.deleted {
@@ -200,7 +200,7 @@ impl Store {
             return Ok(false);
         };
         let deleted = &self.deleted;
-        let is_deleted = |change: &Change| is_deleted(deleted, change);
+        let is_deleted = |change: &SourceChange| is_deleted(deleted, change);
         // Those without bytes were removed by an earlier attempt.
         for file in self.files.get_mut(&day).into_iter().flatten().filter(|file| file.bytes > 0) {
             match sealed::remove(&file.path, people, is_deleted) {
@@ -220,11 +220,11 @@ impl Store {
     }
 
     /// Writes the changes to the journal. Those that are known are skipped.
-    pub(crate) fn write(&mut self, applied: Applied) -> io::Result<()> {
+    pub(crate) fn write(&mut self, applied: AppliedRange) -> io::Result<()> {
         if self.removal.is_some() {
             return Err(io::Error::other("a history could not be deleted"));
         }
-        let Applied { group, after, upto, mut changes, .. } = applied;
+        let AppliedRange { group, after, upto, mut changes, .. } = applied;
         let complete = self.complete(group);
         if upto <= complete {
             return Ok(());
@@ -286,7 +286,7 @@ impl Store {
     }
 
     /// Returns the days with changes in a span, oldest first.
-    pub fn days(&self, span: Span) -> Vec<u32> {
+    pub fn days(&self, span: TimeSpan) -> Vec<u32> {
         let days: BTreeSet<_> = self.files.keys().chain(&self.journal.days).copied().collect();
         days.into_iter().filter(|day| span.touches(*day)).collect()
     }
@@ -327,7 +327,7 @@ impl Store {
     }
 
     /// Adds changes from another manager, except those that were deleted since.
-    pub fn fill(&mut self, mut changes: Vec<Change>) -> io::Result<()> {
+    pub fn fill(&mut self, mut changes: Vec<SourceChange>) -> io::Result<()> {
         changes.retain(|change| day_of(change.at) >= self.oldest && !self.is_deleted(change));
         changes.sort_unstable();
         changes.dedup();
@@ -363,7 +363,7 @@ impl Store {
 
     /// Makes the record of a lost cluster complete for a group of the new one. `applied` has all deleted histories, and the changes
     /// that the record may lack.
-    pub fn carry_over(&mut self, mut applied: Applied) -> io::Result<()> {
+    pub fn carry_over(&mut self, mut applied: AppliedRange) -> io::Result<()> {
         self.begin_removal(&applied)?;
         while self.remove_next()? {}
         // They may be too many for a frame of the journal.
@@ -382,7 +382,7 @@ impl Store {
         fs::write(self.folder.join(ADOPTED), self.state.cluster.to_string())
     }
 
-    fn is_deleted(&self, change: &Change) -> bool {
+    fn is_deleted(&self, change: &SourceChange) -> bool {
         is_deleted(&self.deleted, change)
     }
 
@@ -449,7 +449,7 @@ impl Store {
         if day < self.today { Effort::Small } else { Effort::Quick }
     }
 
-    fn write_file(&self, day: u32, number: String, changes: Vec<Change>) -> io::Result<SealedFile> {
+    fn write_file(&self, day: u32, number: String, changes: Vec<SourceChange>) -> io::Result<SealedFile> {
         let path = self.folder.join(format!("{}-{number}", date::name(day)));
         let mut writer = Writer::create(path.clone(), self.effort(day))?;
         changes.into_iter().try_for_each(|change| writer.push(change))?;
@@ -474,9 +474,9 @@ impl Store {
 }
 
 impl Iterator for Merge {
-    type Item = Change;
+    type Item = SourceChange;
 
-    fn next(&mut self) -> Option<Change> {
+    fn next(&mut self) -> Option<SourceChange> {
         for part in &mut self.parts {
             if let Err(error) = part.load(&self.query) {
                 self.failure = Some(error);
@@ -570,7 +570,7 @@ fn journal_path(folder: &Path, number: u64) -> PathBuf {
 }
 
 /// Splits sorted changes by day.
-fn by_day(changes: Vec<Change>) -> BTreeMap<u32, Vec<Change>> {
+fn by_day(changes: Vec<SourceChange>) -> BTreeMap<u32, Vec<SourceChange>> {
     let mut days = BTreeMap::<u32, Vec<_>>::new();
     for change in changes {
         days.entry(day_of(change.at)).or_default().push(change);
@@ -585,11 +585,11 @@ fn warn_damaged(path: &Path) {
 
 /// A part of the log of a group that was applied: the positions above `after`, up to `upto`.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Applied {
+pub struct AppliedRange {
     pub group: u32,
     pub after: u64,
     pub upto: u64,
-    pub changes: Vec<Change>,
+    pub changes: Vec<SourceChange>,
     /// Presentities whose history was deleted, with the positions of that. All changes before are removed.
     pub deleted: Vec<(Box<str>, u64)>,
 }

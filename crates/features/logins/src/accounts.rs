@@ -87,7 +87,7 @@ fn only<T>(all: impl IntoIterator<Item = T>) -> Option<T> {
 
 #[cfg(test)]
 mod tests {
-    use people::{Configured, Roster};
+    use people::{Configured, Catalogue};
     use proto::v1::roster_change::Kind;
     use proto::v1::{Identity, Pass, Tenant};
 
@@ -193,7 +193,7 @@ mod tests {
             ends: 1_000,
             ..Pass::default()
         });
-        let mut roster = Roster::default();
+        let mut roster = Catalogue::default();
         roster.apply(people.chain([tenant, invitation]).map(people::change).collect(), 1).unwrap();
         let mut served = Served::new(Configured {
             domains: vec!["a.test".into(), "b.test".into()],

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use connectors::guard::{Client, Failure, Forbidden, RequestLimits};
+use connectors::guard::{GuardedClient, RequestFailure, Forbidden, RequestLimits};
 use http_client::Bytes;
 use http_client::http::{Request, header};
 use limits::Cache;
@@ -99,7 +99,7 @@ impl Providers {
     /// Returns where the browser goes, and the state for [`Self::finish`]. The caller adds the tenant, the invitation and the end.
     pub async fn begin(
         &self,
-        http: &Client,
+        http: &GuardedClient,
         issuer: &Issuer,
         redirect_uri: &str,
     ) -> Result<(String, LoginState), LoginRefusal> {
@@ -127,7 +127,7 @@ impl Providers {
     /// Exchanges the code in the provider's answer for an ID token, and checks both.
     pub async fn finish(
         &self,
-        http: &Client,
+        http: &GuardedClient,
         issuer: &Issuer,
         state: &LoginState,
         answer: &FinishLoginRequest,
@@ -166,7 +166,7 @@ impl Providers {
 
     async fn discover(
         &self,
-        http: &Client,
+        http: &GuardedClient,
         issuer: &Issuer,
     ) -> Result<(Arc<Discovery>, OwnedSemaphorePermit), LoginRefusal> {
         let provider = self.provider(&issuer.url);
@@ -224,7 +224,7 @@ impl Discovery {
 }
 
 async fn exchange(
-    http: &Client,
+    http: &GuardedClient,
     client: OAuthClient,
     state: &LoginState,
     code: &str,
@@ -235,7 +235,7 @@ async fn exchange(
             let reply = http.send(request.map(Bytes::from), LIMITS).await?;
             let mut response = oauth2::HttpResponse::new(without_lifetime(&reply.body?));
             *response.status_mut() = reply.status;
-            Ok::<_, Failure>(response)
+            Ok::<_, RequestFailure>(response)
         }
     };
     let request = client.exchange_code(AuthorizationCode::new(code.to_owned()));
@@ -263,7 +263,7 @@ fn without_lifetime(answer: &[u8]) -> Vec<u8> {
 
 /// Reads a JSON document. A redirect is not followed, because it could leave TLS or pass the token on.
 async fn read<T: DeserializeOwned>(
-    http: &Client,
+    http: &GuardedClient,
     url: &Url,
     token: Option<&AccessToken>,
     what: &str,
@@ -275,7 +275,7 @@ async fn read<T: DeserializeOwned>(
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.secret()));
         }
         let reply = http.send(request.body(Bytes::new()).map_err(|_| Forbidden::NotHttp)?, LIMITS).await?;
-        if reply.status.is_success() { reply.body } else { Err(Failure::Status(reply.status.as_u16())) }
+        if reply.status.is_success() { reply.body } else { Err(RequestFailure::Status(reply.status.as_u16())) }
     };
     let body = fetch.await.map_err(|failure| provider_fault(format!("{what} cannot be read: {failure}")))?;
     serde_json::from_slice(&body)

@@ -9,7 +9,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use connectors::guard::{Client, Guard, SystemLookup};
+use connectors::guard::{GuardedClient, Guard, SystemLookup};
 use logins::{LoginRefusal, ProvenUser, Providers};
 use parking_lot::Mutex;
 use proto::v1::{FinishLoginRequest, Identity, Issuer};
@@ -220,12 +220,12 @@ fn key() -> Arc<EcdsaKeyPair> {
     Arc::new(EcdsaKeyPair::from_pkcs8(&P256, pkcs8.as_ref(), &random).unwrap())
 }
 
-fn permitted() -> Client {
+fn permitted() -> GuardedClient {
     client(Guard::for_tenants().permitting(vec!["127.0.0.1/32".parse().unwrap()]))
 }
 
-fn client(guard: Guard) -> Client {
+fn client(guard: Guard) -> GuardedClient {
     static TLS: std::sync::LazyLock<Arc<ExternalTls>> =
         std::sync::LazyLock::new(|| ExternalTls::adding_to_system("issuers", None).unwrap());
-    Client::new(TLS.clone(), guard, SystemLookup, None)
+    GuardedClient::new(TLS.clone(), guard, SystemLookup, None)
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ami::{CallSettings, LampSettings, NameTemplate, Numbers, SessionSettings};
-use connectors::Secret;
+use connectors::ConnectorSecret;
 use connectors::guard::{Forbidden, Guard};
 use placement::PresentityKey;
 use presence::status::Status;
@@ -204,7 +204,7 @@ fn is_host(text: &str) -> bool {
     matches!(Guard::default().check_host(text), Ok(()) | Err(Forbidden::Address(_)))
 }
 
-fn account(fields: (&str, &str), user: &str, password: &Option<Secret>) -> Result<ClientAccount, BadPbx> {
+fn account(fields: (&str, &str), user: &str, password: &Option<ConnectorSecret>) -> Result<ClientAccount, BadPbx> {
     if !(1..=128).contains(&user.len()) || user.contains(|one: char| one.is_control() || "\"\\".contains(one))
     {
         return Err(invalid(
@@ -212,7 +212,7 @@ fn account(fields: (&str, &str), user: &str, password: &Option<Secret>) -> Resul
             "must have 1 to 128 characters, without quotes, backslashes and line ends",
         ));
     }
-    let password = password.as_ref().map(Secret::reveal).filter(|password| !password.is_empty());
+    let password = password.as_ref().map(ConnectorSecret::reveal).filter(|password| !password.is_empty());
     let password = password
         .ok_or_else(|| invalid(fields.1, &format!("is missing; set it to the password of `{}`", fields.0)))?;
     Ok(ClientAccount { username: user.to_owned(), password: password.to_owned() })

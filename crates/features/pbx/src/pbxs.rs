@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use connectors::Secret;
+use connectors::ConnectorSecret;
 use connectors::guard::Guard;
 use ipnet::IpNet;
 use tls::ExternalTls;
@@ -78,7 +78,7 @@ impl fmt::Debug for Pbxs {
     }
 }
 
-fn read_password(field: &str, password: &mut Option<Secret>, file: &Option<PathBuf>) -> Result<(), BadPbx> {
+fn read_password(field: &str, password: &mut Option<ConnectorSecret>, file: &Option<PathBuf>) -> Result<(), BadPbx> {
     let Some(file) = file else { return Ok(()) };
     if password.is_some() {
         return Err(invalid(field, &format!("and `{field}_file` exclude each other; remove one")));

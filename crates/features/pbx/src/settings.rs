@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use connectors::Secret;
+use connectors::ConnectorSecret;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -19,7 +19,7 @@ pub struct PbxSettings {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub auth_user: Option<String>,
     #[serde(skip_serializing)]
-    pub password: Option<Secret>,
+    pub password: Option<ConnectorSecret>,
     #[serde(skip_serializing)]
     pub password_file: Option<PathBuf>,
     /// The host in the URIs at the PBX, if it is not that of `server`.
@@ -38,7 +38,7 @@ pub struct AmiSettings {
     pub server: String,
     pub user: String,
     #[serde(default, skip_serializing)]
-    pub password: Option<Secret>,
+    pub password: Option<ConnectorSecret>,
     #[serde(default, skip_serializing)]
     pub password_file: Option<PathBuf>,
     /// The contexts whose hints are read, best first; all if empty.

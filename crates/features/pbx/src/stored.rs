@@ -1,6 +1,6 @@
 //! A PBX that came through the API, as the managers store it.
 
-use connectors::Secret;
+use connectors::ConnectorSecret;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -46,7 +46,7 @@ impl StoredPbx {
         {
             return Err(invalid("password_file", "is for the settings file; send `password`"));
         }
-        let text = |secret: Secret| secret.reveal().to_owned();
+        let text = |secret: ConnectorSecret| secret.reveal().to_owned();
         let mut stored = StoredPbx {
             password: settings.password.take().map(text),
             ami_password: settings.ami.as_mut().and_then(|ami| ami.password.take()).map(text),
@@ -76,9 +76,9 @@ impl StoredPbx {
     /// Returns the settings with their passwords.
     pub fn settings(&self) -> PbxSettings {
         let mut settings =
-            PbxSettings { password: self.password.clone().map(Secret::from), ..self.settings.clone() };
+            PbxSettings { password: self.password.clone().map(ConnectorSecret::from), ..self.settings.clone() };
         if let Some(ami) = &mut settings.ami {
-            ami.password = self.ami_password.clone().map(Secret::from);
+            ami.password = self.ami_password.clone().map(ConnectorSecret::from);
         }
         settings
     }

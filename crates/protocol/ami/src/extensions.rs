@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use address::PresentityKey;
 use bytes::Bytes;
-use presence::format::dialog_info::{self, Dialog, DialogState, Direction};
+use presence::format::dialog_info::{self, CallDialog, DialogState, Direction};
 use presence::format::message_summary::MessageSummary;
 use presence::package;
 use presence::status::Status;
@@ -370,15 +370,15 @@ impl Phone {
         }
     }
 
-    fn dialog(self) -> Dialog<'static> {
+    fn dialog(self) -> CallDialog<'static> {
         let is_ringing = self == Phone::Ringing;
-        Dialog {
+        CallDialog {
             id: "ami".into(),
             identifiers: None,
             direction: is_ringing.then_some(Direction::Recipient),
             state: if is_ringing { DialogState::Early } else { DialogState::Confirmed },
             is_held: self == Phone::Held,
-            remote: dialog_info::Remote::default(),
+            remote: dialog_info::RemoteParty::default(),
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use jiff::civil::{DateTime, Time};
 
-use crate::Kind;
+use crate::EventKind;
 use crate::component::{Component, Property};
 use crate::identity::{Occurrence, Uid};
 use crate::passed_over::{PassedOver, quote};
@@ -141,12 +141,12 @@ impl EventReader {
     }
 
     /// Reads the times of a FREEBUSY property, unless they are free.
-    pub fn published(&mut self, times: &Property, line: usize) -> Option<(Kind, Vec<(Instant, Instant)>)> {
+    pub fn published(&mut self, times: &Property, line: usize) -> Option<(EventKind, Vec<(Instant, Instant)>)> {
         let kind = match times.parameter("FBTYPE").map(str::to_ascii_uppercase).as_deref() {
             Some("FREE") => return None,
             // Exchange publishes this type while the owner is out of office.
-            Some("BUSY-UNAVAILABLE") => Kind::Away,
-            _ => Kind::Meeting,
+            Some("BUSY-UNAVAILABLE") => EventKind::Away,
+            _ => EventKind::Meeting,
         };
         let zone = self.named_zone(times, line).unwrap_or_else(|| self.zones.default());
         let whole = |text: &str| period(text, &zone).and_then(|(start, end)| Some((start, end?)));
@@ -256,7 +256,7 @@ impl Event {
 }
 
 /// Returns whether and how an event keeps its owner busy. A tentative one does (RFC 5545 section 3.2.9).
-fn kind(component: &Component) -> Option<Kind> {
+fn kind(component: &Component) -> Option<EventKind> {
     let has = |name, value| component.property(name).is_some_and(|property| property.is(value));
     let outlook = ["X-MICROSOFT-CDO-BUSYSTATUS", "X-MICROSOFT-CDO-INTENDEDSTATUS"];
     let status = outlook.iter().find_map(|name| component.property(name));
@@ -264,7 +264,7 @@ fn kind(component: &Component) -> Option<Kind> {
     let is_free =
         has("STATUS", "CANCELLED") || has("TRANSP", "TRANSPARENT") || is("FREE") || is("WORKINGELSEWHERE");
     let is_away = is("OOF") || component.property("X-NEXTCLOUD-OUT-OF-OFFICE").is_some();
-    (!is_free).then_some(if is_away { Kind::Away } else { Kind::Meeting })
+    (!is_free).then_some(if is_away { EventKind::Away } else { EventKind::Meeting })
 }
 
 fn moment(property: &Property) -> Result<Moment, String> {

@@ -98,13 +98,13 @@ pub struct Guessed {
 pub struct Busy {
     pub from: Timestamp,
     pub until: Timestamp,
-    pub kind: Kind,
+    pub kind: EventKind,
     /// Of the event, if it is not private. At most 200 characters.
     pub summary: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum EventKind {
     Meeting,
     /// Out of office.
     Away,

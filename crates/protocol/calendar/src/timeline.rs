@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::Kind;
+use crate::EventKind;
 use crate::zone::Instant;
 
 /// Keeps the earliest periods: if there are too many, the window ends earlier.
@@ -26,7 +26,7 @@ pub struct Period {
 /// What the status shows of an event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Appearance {
-    pub kind: Kind,
+    pub kind: EventKind,
     pub summary: Option<Rc<str>>,
 }
 
@@ -80,7 +80,7 @@ impl Timeline {
 /// kind the first is shown until its end.
 fn merge(periods: Vec<Period>) -> Vec<Period> {
     let (away, meetings): (Vec<_>, Vec<_>) =
-        periods.into_iter().partition(|period| period.appearance.kind == Kind::Away);
+        periods.into_iter().partition(|period| period.appearance.kind == EventKind::Away);
     let away = sequence(away);
     let mut merged = Vec::new();
     let mut next = 0;

@@ -9,7 +9,7 @@ use presence::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::zone::{Definitions, Zones};
-use crate::{BadCalendar, Busy, BusyQuery, Guessed, Kind, unknown_zone};
+use crate::{BadCalendar, Busy, BusyQuery, Guessed, EventKind, unknown_zone};
 
 /// The periods of a calendar that are kept, and of these the days.
 const MAX_MEETINGS: usize = 250;
@@ -145,7 +145,7 @@ impl UserCalendar {
     fn meeting(&self, Busy { from, until, kind, summary }: Busy) -> Meeting {
         let title = summary.filter(|_| self.shows_titles).unwrap_or_default();
         let title = title.chars().take(TITLE).collect();
-        Meeting { from: from.date(), until: until.date(), title, away: kind == Kind::Away }
+        Meeting { from: from.date(), until: until.date(), title, away: kind == EventKind::Away }
     }
 }
 

@@ -29,10 +29,10 @@ use utoipa::ToSchema;
 
 use crate::json::{self, Object, Text, quoted};
 use crate::party::Callers;
-use crate::target::Target;
+use crate::target::ForwardTarget;
 use crate::zone::Zone;
 
-json::written_as_text!(Target, Zone);
+json::written_as_text!(ForwardTarget, Zone);
 
 /// The key of the forwards for statuses without their own.
 const DEFAULT: &str = "default";
@@ -123,7 +123,7 @@ pub struct Forwarding {
 pub struct Forward {
     /// A number or an address.
     #[schema(value_type = String)]
-    pub to: Target,
+    pub to: ForwardTarget,
     /// Seconds, only for calls without an answer.
     #[serde(default, deserialize_with = "delay", skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 600)]

@@ -10,7 +10,7 @@ use crate::bad_rules::BadRules;
 use crate::document::{Forward, Forwarding};
 use crate::party::Identity;
 use crate::rules::CallRules;
-use crate::target::Target;
+use crate::target::ForwardTarget;
 
 /// The seconds from one ring to the next.
 const RING: u32 = 5;
@@ -89,7 +89,7 @@ impl Forward {
 
 /// Returns the forward of a key that is on. What the key leaves out or repeats stays as in the `present` forward.
 fn forward(key: &Key, present: Option<&Forward>, own: &[String]) -> Result<Forward, BadRules> {
-    let to: Target = match present {
+    let to: ForwardTarget = match present {
         Some(present) if key.to.is_empty() => present.to.clone(),
         _ => key.to.parse().map_err(BadRules::Value)?,
     };

@@ -18,5 +18,5 @@ mod zone;
 pub use bad_rules::BadRules;
 pub use document::Document as CallRulesFields;
 pub use rules::{Call, CallRules, Decision, QuietHours};
-pub use target::Target;
+pub use target::ForwardTarget;
 pub use target_limits::TargetLimits;

@@ -7,7 +7,7 @@ use presence::time::Timestamp;
 use crate::bad_rules::{self, BadRules};
 use crate::document::{Condition, Document, Forward};
 use crate::party::{Callers, Identity};
-use crate::target::Target;
+use crate::target::ForwardTarget;
 use crate::{json, typed};
 
 /// The name of the only status that refuses calls.
@@ -48,11 +48,11 @@ pub struct QuietHours {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
     Ring {
-        if_busy: Option<Target>,
+        if_busy: Option<ForwardTarget>,
         /// With the seconds after which the call is forwarded.
-        if_unanswered: Option<(Target, u32)>,
+        if_unanswered: Option<(ForwardTarget, u32)>,
     },
-    Forward(Target),
+    Forward(ForwardTarget),
     Refuse {
         /// The comment of the person or the name of the status, fit for a reason phrase.
         reason: String,
@@ -79,7 +79,7 @@ impl CallRules {
         let rules = CallRules::read_by(typed::read, document)?;
         let own: Vec<_> = own_addresses.iter().map(|address| Identity::parse(address.as_ref())).collect();
         let own_target = rules.document.forwards().map(|forward| &forward.to).find(|to| to.is_one_of(&own));
-        match own_target.map(Target::to_string) {
+        match own_target.map(ForwardTarget::to_string) {
             Some(target) => Err(BadRules::OwnAddress(target)),
             None => Ok(rules),
         }

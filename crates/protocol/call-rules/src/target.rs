@@ -12,20 +12,20 @@ use crate::party::Identity;
 
 /// A number, or a SIP or tel URI.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Target {
+pub enum ForwardTarget {
     /// Without separators. The PBX or the proxy of the user knows where it leads.
     Number(String),
     Uri(String),
 }
 
-impl Target {
+impl ForwardTarget {
     /// Reads what a person wrote. [`FromStr`] reads a stored target.
-    pub fn read(text: &str) -> Result<Target, String> {
+    pub fn read(text: &str) -> Result<ForwardTarget, String> {
         let refusal = |bad: BadInput| bad.to_string();
         let is_pattern =
             |number: &String| (number.starts_with('+') || number.starts_with("00")) && number.ends_with('*');
         if let Some(number) = notation::number(text).map_err(refusal)?.filter(|number| !is_pattern(number)) {
-            return Ok(Target::Number(number));
+            return Ok(ForwardTarget::Number(number));
         }
         // A URI may have any parameters, which a list would take for further parties.
         let is_uri =
@@ -37,7 +37,7 @@ impl Target {
             [] => text.parse(),
             [one] => match &one.party {
                 Party::Number(number) if Scheme::of(one.text) != Scheme::Tel => {
-                    Ok(Target::Number(number.clone()))
+                    Ok(ForwardTarget::Number(number.clone()))
                 }
                 Party::Number(_) | Party::Address(_) | Party::Name(_) => one.text.parse(),
                 _ => Err(refusal(BadInput::new(
@@ -56,15 +56,15 @@ impl Target {
 
     pub fn as_str(&self) -> &str {
         match self {
-            Target::Number(text) | Target::Uri(text) => text,
+            ForwardTarget::Number(text) | ForwardTarget::Uri(text) => text,
         }
     }
 
     /// Returns the URI for a Contact. `domain` is that of the user, in which a number is dialled.
     pub fn uri(&self, domain: &str) -> String {
         match self {
-            Target::Number(number) => format!("sip:{}@{domain}", number.replace('#', "%23")),
-            Target::Uri(uri) => uri.clone(),
+            ForwardTarget::Number(number) => format!("sip:{}@{domain}", number.replace('#', "%23")),
+            ForwardTarget::Uri(uri) => uri.clone(),
         }
     }
 
@@ -84,13 +84,13 @@ impl Target {
     }
 }
 
-impl FromStr for Target {
+impl FromStr for ForwardTarget {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Target, String> {
+    fn from_str(text: &str) -> Result<ForwardTarget, String> {
         let text = text.trim();
         if let Some(number) = normalise_number(text) {
-            return Ok(Target::Number(number));
+            return Ok(ForwardTarget::Number(number));
         }
         let refuse = |reason: &str| Err(format!("{} {reason}", quoted(text)));
         match Scheme::of(text) {
@@ -98,7 +98,7 @@ impl FromStr for Target {
                 let (number, params) = text[4..].split_at(text[4..].find(';').unwrap_or(text.len() - 4));
                 let uri = normalise_number(number).map(|number| format!("tel:{number}{params}"));
                 match uri.filter(|uri| Uri::parse(uri).is_ok()) {
-                    Some(uri) => Ok(Target::Uri(uri)),
+                    Some(uri) => Ok(ForwardTarget::Uri(uri)),
                     None => refuse("is not a tel URI; write for example tel:+43123456"),
                 }
             }
@@ -107,11 +107,11 @@ impl FromStr for Target {
                 Ok(uri) if !uri.headers.is_empty() || uri.params.get("method").is_some() => {
                     refuse("has headers or a method, which a call must not get; remove them")
                 }
-                Ok(_) => Ok(Target::Uri(text.to_owned())),
+                Ok(_) => Ok(ForwardTarget::Uri(text.to_owned())),
                 Err(_) => refuse("is not a SIP URI; write for example sip:alice@example.com"),
             },
             _ if text.contains('@') => match PresentityKey::read(text) {
-                Ok(address) => Ok(Target::Uri(address.uri())),
+                Ok(address) => Ok(ForwardTarget::Uri(address.uri())),
                 Err(error) => Err(format!("{}; {}", error.fault(), error.remedy())),
             },
             _ => refuse(
@@ -121,7 +121,7 @@ impl FromStr for Target {
     }
 }
 
-impl fmt::Display for Target {
+impl fmt::Display for ForwardTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
     }
@@ -151,7 +151,7 @@ mod tests {
             ("sips:voicemail.lab.test", "sips:voicemail.lab.test", "sips:voicemail.lab.test"),
             (" bob@LAB.test ", "sip:bob@lab.test", "sip:bob@lab.test"),
         ] {
-            let parsed: Target = written.parse().unwrap();
+            let parsed: ForwardTarget = written.parse().unwrap();
 
             assert_eq!((parsed.as_str(), &*parsed.uri("lab.test")), (target, uri), "{written}");
             assert_eq!(target.parse(), Ok(parsed));
@@ -174,7 +174,7 @@ mod tests {
             "@lab.test",
             "sip:bob@lab.test\r\nVia: x",
         ] {
-            let error = written.parse::<Target>().unwrap_err();
+            let error = written.parse::<ForwardTarget>().unwrap_err();
 
             assert!(
                 error.starts_with(&format!("{written:?}"))
@@ -197,12 +197,12 @@ mod tests {
             "tel:+43123456",
             "sip:+43123456@lab.test;user=phone",
         ] {
-            assert!(target.parse::<Target>().unwrap().is_one_of(&own), "{target}");
+            assert!(target.parse::<ForwardTarget>().unwrap().is_one_of(&own), "{target}");
         }
         for target in
             ["bob@lab.test", "alice@other.test", "101", "sip:100@other.test", "sip:lab.test", "tel:100;x=y"]
         {
-            let is_own = target.parse::<Target>().unwrap().is_one_of(&own);
+            let is_own = target.parse::<ForwardTarget>().unwrap().is_one_of(&own);
             assert_eq!(is_own, target.starts_with("tel:100"), "{target}");
         }
     }

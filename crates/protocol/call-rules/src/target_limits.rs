@@ -6,7 +6,7 @@ use notation::BadInput;
 
 use crate::json::Line;
 use crate::party::{Callers, Identity};
-use crate::{BadRules, CallRules, Target};
+use crate::{BadRules, CallRules, ForwardTarget};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TargetLimits {
@@ -45,7 +45,7 @@ impl TargetLimits {
         TargetLimits { forbidden: restored(forbidden), allowed: restored(allowed), domain: domain.to_owned() }
     }
 
-    pub fn forbid(&self, target: &Target) -> bool {
+    pub fn forbid(&self, target: &ForwardTarget) -> bool {
         let mut target = Identity::parse(target.as_str());
         // A gateway ignores what follows the number, such as `;phone-context=`.
         target.number =
@@ -146,7 +146,7 @@ mod tests {
     fn a_star_at_the_end_of_a_feature_code_stands_for_further_digits() {
         let stored = TargetLimits::read(&["*72*, #31#*, *21*0*, *97".to_owned()]).unwrap();
         let is_forbidden =
-            |target| TargetLimits::restored("lab.test", &stored, &[]).forbid(&Target::read(target).unwrap());
+            |target| TargetLimits::restored("lab.test", &stored, &[]).forbid(&ForwardTarget::read(target).unwrap());
 
         assert_eq!(["*720043", "#31#0043", "*21*0043#", "*97"].map(is_forbidden), [true; 4]);
         assert_eq!(["*73", "720043", "*971"].map(is_forbidden), [false; 3]);
@@ -173,7 +173,7 @@ mod tests {
             let read = |text: &str| TargetLimits::read(&[text.to_owned()]).unwrap();
             let limits = TargetLimits::restored("lab.test", &read(forbidden), &read(allowed));
 
-            let found = [refused, accepted].map(|target| limits.forbid(&Target::read(target).unwrap()));
+            let found = [refused, accepted].map(|target| limits.forbid(&ForwardTarget::read(target).unwrap()));
 
             assert_eq!(found, [true, false], "{forbidden} except {allowed}");
         }
@@ -183,7 +183,7 @@ mod tests {
     fn a_number_abroad_is_forbidden_in_every_form() {
         let read = |text: &str| TargetLimits::read(&[text.to_owned()]).unwrap();
         let limits = TargetLimits::restored("lab.test", &read("00*, +*"), &read("+49*, 0049*"));
-        let is_forbidden = |target| limits.forbid(&Target::read(target).unwrap());
+        let is_forbidden = |target| limits.forbid(&ForwardTarget::read(target).unwrap());
 
         for abroad in [
             "0044 20 7946 0958",

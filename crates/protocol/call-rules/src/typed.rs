@@ -13,7 +13,7 @@ use crate::bad_rules::BadRules;
 use crate::document::Document;
 use crate::json::{self, quoted};
 use crate::party::Callers;
-use crate::target::Target;
+use crate::target::ForwardTarget;
 
 /// JSON in which no object has a name twice. [`Value`] would keep only the last of the two.
 struct UniqueNames;
@@ -50,7 +50,7 @@ fn normalise(value: &mut Value, path: &mut Vec<String>) -> Result<(), String> {
         "ring_through" => Callers::read(&text).map(lines).map_err(|bad| bad.to_string()),
         "hours" | "except" if text.trim().is_empty() => Ok(Value::Array(Vec::new())),
         "hours" | "except" => Hours::read(&text).map(lines).map_err(|bad| bad.to_string()),
-        "to" | "always" | "busy" | "no_answer" => Target::read(&text).map(|target| target.as_str().into()),
+        "to" | "always" | "busy" | "no_answer" => ForwardTarget::read(&text).map(|target| target.as_str().into()),
         "after" => {
             notation::duration(&text, TimeUnit::Seconds).map(Value::from).map_err(|bad| bad.to_string())
         }

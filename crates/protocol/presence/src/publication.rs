@@ -35,12 +35,12 @@ pub struct Publication {
     pub made_by: RequestId,
     pub changed_by: RequestId,
     /// The client of the last request; `None` if it was recorded below level 2.
-    pub client: Option<Client>,
+    pub client: Option<PublishingClient>,
 }
 
 /// The client of a PUBLISH (RFC 3261 sections 8.1.1.3 to 8.1.1.5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Client {
+pub struct PublishingClient {
     /// A hash of Call-ID and From-tag.
     pub call: u64,
     pub cseq: u32,
@@ -58,7 +58,7 @@ pub struct Publish {
     /// The entity-tag also matches a publication that has run out, but is not removed yet.
     pub may_be_late: bool,
     pub id: RequestId,
-    pub client: Option<Client>,
+    pub client: Option<PublishingClient>,
 }
 
 /// The four kinds of PUBLISH.
@@ -74,12 +74,12 @@ pub enum Request {
 /// must not restore removed state.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Accepted {
-    pub change: Change,
+    pub change: PublicationChange,
     pub forgotten: Vec<RequestId>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Change {
+pub enum PublicationChange {
     /// The composed state may have changed.
     Document,
     /// Watchers see no change: only the entity-tag and the lifetime may have changed.
@@ -106,26 +106,26 @@ impl Publications {
         let (document, documented_at, made_by, change) = match request {
             // A publication with a lifetime of 0 is accepted and never stored (RFC 3903 section 6 step 6).
             Request::Initial { .. } if lifetime == Lifetime::ZERO => {
-                return Ok(Accepted { change: Change::Refreshed, forgotten: vec![id] });
+                return Ok(Accepted { change: PublicationChange::Refreshed, forgotten: vec![id] });
             }
             Request::Initial { document } => {
                 forgotten = self.drop_abandoned(client, &event);
-                (document, at, id, Change::Document)
+                (document, at, id, PublicationChange::Document)
             }
             Request::Refresh { tag } => {
                 let old = self.take(&tag, &event, live_at)?;
-                (old.document, old.documented_at, old.made_by.superseded(), Change::Refreshed)
+                (old.document, old.documented_at, old.made_by.superseded(), PublicationChange::Refreshed)
             }
             Request::Modify { tag, document } => {
                 let old = self.take(&tag, &event, live_at)?;
                 forgotten = self.drop_duplicates(&old);
-                (document, at, old.made_by.superseded(), Change::Document)
+                (document, at, old.made_by.superseded(), PublicationChange::Document)
             }
             Request::Remove { tag } => {
                 let old = self.take(&tag, &event, live_at)?;
                 forgotten = self.drop_duplicates(&old);
                 forgotten.extend([old.made_by.superseded(), old.changed_by.superseded(), id]);
-                return Ok(Accepted { change: Change::Document, forgotten });
+                return Ok(Accepted { change: PublicationChange::Document, forgotten });
             }
         };
         let expires_at = now + lifetime + grace;
@@ -165,7 +165,7 @@ impl Publications {
 
     /// Returns whether `client` has sent a later request that changed a publication. Then this one is a delayed copy, and its
     /// document is outdated.
-    pub fn is_overtaken(&self, client: Client, event: &str, now: Timestamp) -> bool {
+    pub fn is_overtaken(&self, client: PublishingClient, event: &str, now: Timestamp) -> bool {
         let mut last = self.iter().filter_map(|(_, publication)| Some((publication, publication.client?)));
         last.any(|(publication, last)| {
             publication.event == event
@@ -204,7 +204,7 @@ impl Publications {
 
     /// Removes the earlier publications of a client that sends an initial PUBLISH: it has lost the entity-tag, because it
     /// restarted or did not receive the response. Returns the requests that created and changed them.
-    fn drop_abandoned(&mut self, client: Option<Client>, event: &str) -> Vec<RequestId> {
+    fn drop_abandoned(&mut self, client: Option<PublishingClient>, event: &str) -> Vec<RequestId> {
         let Some(client) = client else { return Vec::new() };
         let mut dropped = Vec::new();
         self.by_tag.retain(|(_, publication)| {
@@ -307,7 +307,7 @@ mod tests {
         let change = publications.apply(refresh, "second".into(), Position(2), Timestamp(30_000)).unwrap();
 
         let publication = publications.get(&"second".into()).unwrap();
-        assert_eq!(change.change, Change::Refreshed);
+        assert_eq!(change.change, PublicationChange::Refreshed);
         assert_eq!(
             (publication.document.as_ref(), publication.expires_at),
             (b"open".as_ref(), Timestamp(90_000))
@@ -412,7 +412,7 @@ mod tests {
     /// Returns a request of the client whose Call-ID and From-tag hash to 7.
     fn sent(cseq: u32, request: Request, now: Timestamp) -> Publish {
         let id = RequestId::new(RepeatKey([cseq as u8; 16]), u64::from(cseq) << 1).applied(now);
-        Publish { id, client: Some(Client { call: 7, cseq }), ..publish(request, 0) }
+        Publish { id, client: Some(PublishingClient { call: 7, cseq }), ..publish(request, 0) }
     }
 
     #[test]
@@ -435,7 +435,7 @@ mod tests {
         let newer = sent(3, Request::Initial { document: "closed".into() }, Timestamp(0));
         publications.apply(newer, "newer".into(), Position(1), Timestamp(0)).unwrap();
         let overtaken =
-            |cseq, call, now| publications.is_overtaken(Client { call, cseq }, "presence", Timestamp(now));
+            |cseq, call, now| publications.is_overtaken(PublishingClient { call, cseq }, "presence", Timestamp(now));
 
         assert!(overtaken(2, 7, 63_999));
         assert!(!overtaken(2, 7, 64_000) && !overtaken(3, 7, 0) && !overtaken(2, 8, 0));

@@ -4,7 +4,7 @@ use std::hint::black_box;
 
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use sip::{Limits, Message};
+use sip::{MessageLimits, Message};
 
 /// A desk phone behind NAT that answers a challenge.
 const SUBSCRIBE: &str = "\
@@ -68,7 +68,7 @@ Content-Length: 0\r
 fn scan(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("scan");
     for (name, text) in [("subscribe", SUBSCRIBE), ("publish", PUBLISH), ("answer", ANSWER)] {
-        let (bytes, limits) = (Bytes::from_static(text.as_bytes()), Limits::default());
+        let (bytes, limits) = (Bytes::from_static(text.as_bytes()), MessageLimits::default());
         let message = Message::parse(bytes.clone(), &limits).expect("it is SIP");
         assert!(message.check().is_ok(), "{name}: {:?}", message.check());
         group.throughput(Throughput::Bytes(bytes.len() as u64));

@@ -14,7 +14,7 @@ use crate::uri::{Scheme, Uri};
 
 /// The headers that `check` has parsed, for the further processing of the message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Checked<'a> {
+pub struct CheckedHeaders<'a> {
     /// The topmost Via.
     pub via: Via<'a>,
     /// The second Via, of the element before the last proxy.
@@ -75,7 +75,7 @@ impl Message {
     }
 
     /// As [`Self::check`], and returns the parsed headers.
-    pub fn checked(&self) -> Result<Checked<'_>, Fault> {
+    pub fn checked(&self) -> Result<CheckedHeaders<'_>, Fault> {
         self.fault().map_or(Ok(()), Err)?;
         self.check_repeats()?;
         let (via, via_below) = self.check_routing()?;
@@ -83,7 +83,7 @@ impl Message {
         let from_uri = Uri::parse(from.uri).map_err(|_| Fault::bad("Bad From"))?;
         let (to, contacts) = self.check_dialog()?;
         let cseq = self.check_numbers()?;
-        let checked = Checked { via, via_below, from, from_uri, to, contacts, cseq };
+        let checked = CheckedHeaders { via, via_below, from, from_uri, to, contacts, cseq };
         if self.is_request() {
             self.check_request(&checked)?;
         }
@@ -163,7 +163,7 @@ impl Message {
         is_needed(name, self.method())
     }
 
-    fn check_request(&self, checked: &Checked) -> Result<(), Fault> {
+    fn check_request(&self, checked: &CheckedHeaders) -> Result<(), Fault> {
         if checked.cseq.method != self.method_text() {
             return Err(Fault::bad("CSeq Method Mismatch"));
         }
@@ -196,7 +196,7 @@ fn is_call_id(text: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::Limits;
+    use crate::wire::MessageLimits;
 
     fn checked(method: &str, line: &str) -> Result<(), Fault> {
         let text = format!(
@@ -204,7 +204,7 @@ mod tests {
              From: <sip:alice@lab.test>;tag=a\r\nTo: <sip:bob@lab.test>\r\nCall-ID: c\r\nCSeq: 1 {method}\r\n\
              {line}\r\nContent-Length: 0\r\n\r\n"
         );
-        Message::parse(text.into(), &Limits::default()).unwrap().check()
+        Message::parse(text.into(), &MessageLimits::default()).unwrap().check()
     }
 
     #[test]

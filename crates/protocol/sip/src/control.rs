@@ -3,11 +3,11 @@
 //!
 //! | request of the dispatcher | meaning | response of the manager |
 //! |---|---|---|
-//! | OPTIONS `sip:ping@...`, [`Origin::ping`] | does the manager serve? | [`Pong`] |
-//! | OPTIONS to a user, [`Origin::call_question`] | what happens to a call or a message for this user? | [`CallDecision`] |
-//! | OPTIONS to a user, [`Origin::phones_question`] | where are the phones of this user? | [`Onward`] |
-//! | PUBLISH, [`Origin::call_report`] | the state of a call at one phone | 200; 481 if the call is known to have ended |
-//! | REGISTER, [`Origin::binding_report`] | a binding that the upstream keeps | 200; 481 if the phone has registered anew |
+//! | OPTIONS `sip:ping@...`, [`RequestOrigin::ping`] | does the manager serve? | [`Pong`] |
+//! | OPTIONS to a user, [`RequestOrigin::call_question`] | what happens to a call or a message for this user? | [`CallDecision`] |
+//! | OPTIONS to a user, [`RequestOrigin::phones_question`] | where are the phones of this user? | [`Onward`] |
+//! | PUBLISH, [`RequestOrigin::call_report`] | the state of a call at one phone | 200; 481 if the call is known to have ended |
+//! | REGISTER, [`RequestOrigin::binding_report`] | a binding that the upstream keeps | 200; 481 if the phone has registered anew |
 //! | MESSAGE of a phone | the upstream has authenticated the sender, and has not delivered the message | as to any MESSAGE |
 //! | SUBSCRIBE or INVITE of a phone, with an [`Offer`] | the dispatcher can send it elsewhere | [`Onward`], or as to any request |
 //!
@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// What identifies a request of a dispatcher.
-pub struct Origin {
+pub struct RequestOrigin {
     pub via: String,
     /// Differs from request to request.
     pub number: u64,
@@ -147,7 +147,7 @@ const LOCATION: &str = "Vedette-Location";
 const BUSY: &str = "user-busy";
 const UNANSWERED: &str = "no-answer";
 
-impl Origin {
+impl RequestOrigin {
     pub fn ping(&self, dispatcher: SocketAddr, manager: SocketAddr, listeners: &UdpListeners) -> Bytes {
         let (from, to) = (format!("sip:dispatcher@{dispatcher}"), format!("sip:ping@{manager}"));
         let mut ping = self.request(
@@ -445,15 +445,15 @@ fn with_parts<T>(request: &Message, sign: impl FnOnce(&[&[u8]]) -> T) -> T {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Limits;
+    use crate::MessageLimits;
 
     fn parse(bytes: Bytes) -> Message {
-        Message::parse(bytes, &Limits::default()).unwrap()
+        Message::parse(bytes, &MessageLimits::default()).unwrap()
     }
 
     #[test]
     fn a_dispatcher_reads_each_decision_as_the_manager_wrote_it() {
-        let origin = Origin { via: "SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bK1".into(), number: 1 };
+        let origin = RequestOrigin { via: "SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bK1".into(), number: 1 };
         let question =
             parse(origin.call_question("sip:100@lab.test", "sip:alice@lab.test", "c", Method::Invite, &[]));
         let target = |number| format!("sip:{number}@lab.test");
@@ -490,7 +490,7 @@ mod tests {
 
     #[test]
     fn only_a_ping_reports_listeners_and_its_contacts_are_the_present_ones() {
-        let origin = Origin { via: "SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bK1".into(), number: 1 };
+        let origin = RequestOrigin { via: "SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bK1".into(), number: 1 };
         let [inner, present, absent] =
             ["10.0.0.1:7000", "192.0.2.1:5060", "[2001:db8::1]:5060"].map(|text| text.parse().unwrap());
         let listeners = UdpListeners { present: vec![present], absent: vec![absent] };

@@ -70,11 +70,11 @@ impl Addressing {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::Limits;
+    use crate::wire::MessageLimits;
 
     fn subscribe(head: &str) -> Message {
         let text = format!("SUBSCRIBE sip:a SIP/2.0\r\nCall-ID: c@lab\r\n{head}\r\n\r\n");
-        Message::parse(text.into(), &Limits::default()).unwrap()
+        Message::parse(text.into(), &MessageLimits::default()).unwrap()
     }
 
     fn routes(values: &[&str]) -> Vec<String> {

@@ -13,7 +13,7 @@ use crate::fault::NotSip;
 use crate::line_ends::{ContentLength, LineEnds};
 use crate::message::Message;
 use crate::partial_head::PartialHead;
-use crate::wire::{self, Head, Limits, Scanned};
+use crate::wire::{self, Head, MessageLimits, Scanned};
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Frame {
@@ -31,7 +31,7 @@ pub struct Framed {
 /// Buffers the next message: at most the size limit of a message, plus one `push`.
 pub struct StreamFramer {
     buffer: BytesMut,
-    limits: Limits,
+    limits: MessageLimits,
     /// The end of the head is not before this offset.
     searched: usize,
     /// The minimum length of the next message, from its Content-Length.
@@ -51,8 +51,8 @@ enum State {
 }
 
 impl StreamFramer {
-    pub fn new(limits: Limits) -> StreamFramer {
-        let limits = Limits { message: limits.message.min(wire::LONGEST), ..limits };
+    pub fn new(limits: MessageLimits) -> StreamFramer {
+        let limits = MessageLimits { message: limits.message.min(wire::LONGEST), ..limits };
         let (searched, awaited, advanced) = (0, 0, false);
         let (buffer, head, state) = (BytesMut::new(), PartialHead::default(), State::Open);
         StreamFramer { buffer, limits, searched, awaited, advanced, head, state }
@@ -184,7 +184,7 @@ impl StreamFramer {
 
 impl Framed {
     /// Reads it as [`Message::parse`] does, by the limits of the framer or by these.
-    pub fn parse(self, limits: &Limits) -> Result<Message, NotSip> {
+    pub fn parse(self, limits: &MessageLimits) -> Result<Message, NotSip> {
         match self.head {
             Some(head) => Ok(Message::of(Scanned { bytes: self.bytes, head })),
             None => wire::scan(self.bytes, limits).map(Message::of),
@@ -223,7 +223,7 @@ mod tests {
     use super::*;
     use crate::fault::Fault;
 
-    const LIMITS: Limits = Limits { message: 200, start_line: 100, headers: 16, header: 100 };
+    const LIMITS: MessageLimits = MessageLimits { message: 200, start_line: 100, headers: 16, header: 100 };
 
     fn frames(chunks: &[&[u8]]) -> Vec<Result<Frame, NotSip>> {
         let mut framer = StreamFramer::new(LIMITS);
@@ -298,7 +298,7 @@ mod tests {
 
     #[test]
     fn no_limit_allows_messages_beyond_32_bit_offsets() {
-        let mut framer = StreamFramer::new(Limits { message: usize::MAX, ..LIMITS });
+        let mut framer = StreamFramer::new(MessageLimits { message: usize::MAX, ..LIMITS });
         let head = format!("PUBLISH sip:a SIP/2.0\r\nContent-Length: {}\r\n\r\n", wire::LONGEST);
 
         framer.push(head.as_bytes());

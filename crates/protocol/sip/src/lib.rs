@@ -35,7 +35,7 @@ pub mod uri;
 mod wire;
 mod write;
 
-pub use check::Checked;
+pub use check::CheckedHeaders;
 pub use control::{ASKED_METHOD, LEADS, OwnRequests, Signed};
 pub use dialog::{Addressing, DialogId, route_set};
 pub use edit::Edit;
@@ -54,5 +54,5 @@ pub use status::reason;
 pub use time::Instant;
 pub use transport::Transport;
 pub use uri::{BadUri, Scheme, Uri, unescape};
-pub use wire::Limits;
+pub use wire::MessageLimits;
 pub use write::{RequestWriter, ResponseWriter};

@@ -17,7 +17,7 @@ use crate::header::{CSeq, Contacts, Event, Name, NameAddr, Params, SubscriptionS
 use crate::header_lines::Line;
 use crate::lex;
 use crate::method::Method;
-use crate::wire::{self, Limits, Scanned, StartLine};
+use crate::wire::{self, MessageLimits, Scanned, StartLine};
 
 #[derive(Clone)]
 pub struct Message(Arc<Scanned>);
@@ -25,7 +25,7 @@ pub struct Message(Arc<Scanned>);
 impl Message {
     /// Parses one datagram or exactly one framed message. Checks structure and limits only; an error that leaves the
     /// message recognisable is stored for `check`.
-    pub fn parse(bytes: Bytes, limits: &Limits) -> Result<Message, NotSip> {
+    pub fn parse(bytes: Bytes, limits: &MessageLimits) -> Result<Message, NotSip> {
         wire::scan(bytes, limits).map(Message::of)
     }
 
@@ -235,7 +235,7 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Message {
-        Message::parse(Bytes::copy_from_slice(text.as_bytes()), &Limits::default()).unwrap()
+        Message::parse(Bytes::copy_from_slice(text.as_bytes()), &MessageLimits::default()).unwrap()
     }
 
     #[test]
@@ -282,7 +282,7 @@ mod tests {
     fn bytes_that_are_not_utf_8_are_returned_as_bytes() {
         let bytes =
             Bytes::from_static(b"OPTIONS sip:a SIP/2.0\r\nX-Name: M\xfcller\r\nSubject: \xfc\r\n\r\n");
-        let request = Message::parse(bytes, &Limits::default()).unwrap();
+        let request = Message::parse(bytes, &MessageLimits::default()).unwrap();
 
         assert_eq!(request.extension("x-name"), Some(&b"M\xfcller"[..]));
         assert_eq!(request.text(Name::Subject), None);

@@ -6,7 +6,7 @@
 use memchr::memchr_iter;
 
 use crate::lex;
-use crate::wire::Limits;
+use crate::wire::MessageLimits;
 
 #[derive(Default)]
 pub(crate) struct PartialHead {
@@ -21,7 +21,7 @@ pub(crate) struct PartialHead {
 
 impl PartialHead {
     /// Returns whether the head exceeds its limits. `head` is that of the last call with more bytes appended.
-    pub fn exceeds(&mut self, head: &[u8], limits: &Limits) -> bool {
+    pub fn exceeds(&mut self, head: &[u8], limits: &MessageLimits) -> bool {
         let seen = std::mem::replace(&mut self.seen, head.len());
         for end in memchr_iter(b'\n', &head[seen..]) {
             let end = seen + end;
@@ -45,7 +45,7 @@ impl PartialHead {
     }
 }
 
-fn longest(line: usize, limits: &Limits) -> usize {
+fn longest(line: usize, limits: &MessageLimits) -> usize {
     if line == 1 { limits.start_line } else { limits.header }
 }
 
@@ -53,7 +53,7 @@ fn longest(line: usize, limits: &Limits) -> usize {
 mod tests {
     use super::*;
 
-    const LIMITS: Limits = Limits { message: 1_000, start_line: 20, headers: 3, header: 10 };
+    const LIMITS: MessageLimits = MessageLimits { message: 1_000, start_line: 20, headers: 3, header: 10 };
 
     /// How many bytes of it come, one by one, before it is too much.
     fn exceeded_at(head: &str) -> Option<usize> {

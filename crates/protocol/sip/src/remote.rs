@@ -93,7 +93,7 @@ impl fmt::Display for SubscriberTag {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Limits;
+    use crate::MessageLimits;
 
     #[test]
     fn only_a_route_that_a_manager_signed_names_a_server() {
@@ -121,7 +121,7 @@ mod tests {
     }
 
     fn request(line: &str) -> Message {
-        Message::parse(format!("NOTIFY sip:a@b SIP/2.0\r\n{line}\r\n\r\n").into(), &Limits::default())
+        Message::parse(format!("NOTIFY sip:a@b SIP/2.0\r\n{line}\r\n\r\n").into(), &MessageLimits::default())
             .unwrap()
     }
 }

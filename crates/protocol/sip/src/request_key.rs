@@ -1,7 +1,7 @@
 //! A key that is equal for all copies of a request, on any path, and different for other requests. From it every node
 //! derives whether a request is traced, and its trace id.
 
-use crate::{Checked, Message, Name, Secret};
+use crate::{CheckedHeaders, Message, Name, Secret};
 
 /// Computes the keys of one cluster. Phones do not know its id, so they cannot construct two requests with the same key.
 #[derive(Clone, Debug)]
@@ -16,7 +16,7 @@ impl RequestKeys {
     }
 
     /// Returns the key of a request. Via is not included, because a copy may arrive through another dispatcher.
-    pub fn key(&self, request: &Message, checked: Option<&Checked<'_>>) -> RequestKey {
+    pub fn key(&self, request: &Message, checked: Option<&CheckedHeaders<'_>>) -> RequestKey {
         let number = checked.map_or(0, |checked| checked.cseq.number).to_be_bytes();
         let from_tag = checked.and_then(|checked| checked.from.tag()).unwrap_or_default();
         let body = request.body();

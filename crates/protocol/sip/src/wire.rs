@@ -21,7 +21,7 @@ use crate::method::Method;
 /// The size limits of a message. Beyond `message` bytes it is cut and answered with 413; beyond the others it is
 /// parsed up to the limit and answered with 400 (414 for the start line).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
+pub struct MessageLimits {
     pub message: usize,
     pub start_line: usize,
     /// Header lines, after unfolding.
@@ -30,9 +30,9 @@ pub struct Limits {
     pub header: usize,
 }
 
-impl Default for Limits {
-    fn default() -> Limits {
-        Limits { message: 65_535, start_line: 8 * 1024, headers: 128, header: 8 * 1024 }
+impl Default for MessageLimits {
+    fn default() -> MessageLimits {
+        MessageLimits { message: 65_535, start_line: 8 * 1024, headers: 128, header: 8 * 1024 }
     }
 }
 
@@ -63,7 +63,7 @@ pub(crate) enum StartLine {
 /// The largest message for offsets of 32 bits, with room for the growth by unfolding.
 pub(crate) const LONGEST: usize = 1 << 30;
 
-pub(crate) fn scan(bytes: Bytes, limits: &Limits) -> Result<Scanned, NotSip> {
+pub(crate) fn scan(bytes: Bytes, limits: &MessageLimits) -> Result<Scanned, NotSip> {
     let line_ends = bytes.iter().take_while(|byte| matches!(byte, b'\r' | b'\n')).count();
     if line_ends == bytes.len() {
         return Err(NotSip::Empty);
@@ -93,7 +93,7 @@ pub(crate) fn scan(bytes: Bytes, limits: &Limits) -> Result<Scanned, NotSip> {
 impl Head {
     /// Scans bytes that begin with a start line and may continue after the head. Returns `None` if a header is folded
     /// or lines end with a bare LF, so that they need `unfold` first.
-    pub fn read(bytes: &[u8], limits: &Limits) -> Result<Option<Head>, NotSip> {
+    pub fn read(bytes: &[u8], limits: &MessageLimits) -> Result<Option<Head>, NotSip> {
         let mut reader = Reader { bytes, limits, at: 0, fault: None, ignored: 0 };
         let is_lf = |bytes: &[u8]| LineEnds::of(bytes) == Some(LineEnds::Lf);
         let Some(line) = reader.next_line() else {
@@ -120,7 +120,7 @@ impl Head {
     }
 
     /// Scans the head that `unfold` has returned.
-    fn read_unfolded(bytes: &[u8], limits: &Limits, is_terminated: bool) -> Result<Head, NotSip> {
+    fn read_unfolded(bytes: &[u8], limits: &MessageLimits, is_terminated: bool) -> Result<Head, NotSip> {
         let fault = if is_terminated { None } else { Some(NOT_TERMINATED) };
         let mut reader = Reader { bytes, limits, at: 0, fault, ignored: 0 };
         let line = reader.next_line().ok_or(NotSip::NoStartLine)?;
@@ -138,7 +138,7 @@ impl Head {
     }
 
     /// Returns the end of the message. Bytes after its Content-Length do not belong to it (RFC 3261 §18.3).
-    fn body_end(&mut self, bytes: &[u8], limits: &Limits) -> usize {
+    fn body_end(&mut self, bytes: &[u8], limits: &MessageLimits) -> usize {
         let fault = match self.content_length(bytes) {
             ContentLength::Absent => return bytes.len(),
             ContentLength::Bytes(length) if length <= bytes.len() - self.body_at => {
@@ -161,7 +161,7 @@ const NOT_TERMINATED: Fault = Fault::bad("Head Not Terminated");
 /// take as long as its work.
 struct Reader<'a> {
     bytes: &'a [u8],
-    limits: &'a Limits,
+    limits: &'a MessageLimits,
     /// The position of the next line.
     at: usize,
     fault: Option<Fault>,
@@ -317,7 +317,7 @@ mod tests {
     use super::*;
 
     fn scanned(text: &str) -> Scanned {
-        scan(Bytes::copy_from_slice(text.as_bytes()), &Limits::default()).unwrap()
+        scan(Bytes::copy_from_slice(text.as_bytes()), &MessageLimits::default()).unwrap()
     }
 
     fn values(scanned: &Scanned) -> Vec<&str> {
@@ -329,7 +329,7 @@ mod tests {
     fn a_plain_message_is_not_copied() {
         let bytes = Bytes::from_static(b"\r\n\r\nOPTIONS sip:a SIP/2.0\r\nTo: x\r\n\r\nbody");
 
-        let scanned = scan(bytes.clone(), &Limits::default()).unwrap();
+        let scanned = scan(bytes.clone(), &MessageLimits::default()).unwrap();
 
         assert_eq!(scanned.bytes.as_ptr(), bytes[4..].as_ptr());
         assert_eq!(&scanned.bytes[scanned.head.body_at..], b"body");
@@ -359,7 +359,7 @@ mod tests {
         let text = format!("OPTIONS sip:a SIP/2.0\r\n{misnamed}To: x\r\n\r\nbody");
 
         let ignored = scanned(&text);
-        let limits = Limits { headers: 3, ..Limits::default() };
+        let limits = MessageLimits { headers: 3, ..MessageLimits::default() };
         let too_many = scan(text.clone().into(), &limits).unwrap();
 
         assert_eq!((values(&ignored), ignored.head.fault), (vec!["x"], None));
@@ -394,7 +394,7 @@ mod tests {
     #[test]
     fn other_protocols_are_not_sip() {
         for text in ["GET / HTTP/1.1\r\n\r\n", "hello\r\n\r\n", "OPTIONS sip:a SIP/2.0", "\0\0\0\0"] {
-            let refused = scan(Bytes::copy_from_slice(text.as_bytes()), &Limits::default()).err();
+            let refused = scan(Bytes::copy_from_slice(text.as_bytes()), &MessageLimits::default()).err();
             assert_eq!(refused, Some(NotSip::NoStartLine), "{text:?}");
         }
     }

@@ -187,7 +187,7 @@ fn copy_lines(bytes: &mut Vec<u8>, request: &Message, name: Name) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::Limits;
+    use crate::wire::MessageLimits;
 
     const SUBSCRIBE: &str = "SUBSCRIBE sip:bob@lab.test SIP/2.0\r\n\
         v: SIP/2.0/UDP 192.0.2.1;branch=z9hG4bK1;rport\r\n\
@@ -197,7 +197,7 @@ mod tests {
         i: 1@lab\r\nCSeq:   7 SUBSCRIBE\r\nContent-Length: 0\r\n\r\n";
 
     fn parse(bytes: impl Into<Bytes>) -> Message {
-        Message::parse(bytes.into(), &Limits::default()).unwrap()
+        Message::parse(bytes.into(), &MessageLimits::default()).unwrap()
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::ops::Range;
 use roxmltree::{Error, Node};
 
 use crate::name::Name;
-use crate::refusal::{DOCUMENT_BYTES, Refusal, quotable};
+use crate::refusal::{DOCUMENT_BYTES, XcapRefusal, quotable};
 use crate::text::escape;
 
 /// Nested elements, the root included.
@@ -35,28 +35,28 @@ pub struct Attribute<'t> {
 }
 
 /// Checks the size and the encoding of a document or a part of one.
-pub fn to_text(bytes: &[u8]) -> Result<&str, Refusal> {
+pub fn to_text(bytes: &[u8]) -> Result<&str, XcapRefusal> {
     if bytes.len() > DOCUMENT_BYTES {
-        return Err(Refusal::TooLarge);
+        return Err(XcapRefusal::TooLarge);
     }
     // With a zero it is UTF-16.
-    std::str::from_utf8(bytes).ok().filter(|text| !text.contains('\0')).ok_or(Refusal::NotUtf8)
+    std::str::from_utf8(bytes).ok().filter(|text| !text.contains('\0')).ok_or(XcapRefusal::NotUtf8)
 }
 
 impl<'a> Document<'a> {
-    pub fn parse(text: &'a str) -> Result<Document<'a>, Refusal> {
+    pub fn parse(text: &'a str) -> Result<Document<'a>, XcapRefusal> {
         if text.len() > DOCUMENT_BYTES {
-            return Err(Refusal::TooLarge);
+            return Err(XcapRefusal::TooLarge);
         }
         let is_utf8 =
             |label: &str| ["UTF-8", "UTF8", "US-ASCII"].iter().any(|one| one.eq_ignore_ascii_case(label));
         if !declared_encoding(text).is_none_or(is_utf8) {
-            return Err(Refusal::NotUtf8);
+            return Err(XcapRefusal::NotUtf8);
         }
         Self::parse_within(text, DEPTH)
     }
 
-    fn parse_within(text: &'a str, depth: usize) -> Result<Document<'a>, Refusal> {
+    fn parse_within(text: &'a str, depth: usize) -> Result<Document<'a>, XcapRefusal> {
         // A value has no <, so a part has one tag at most.
         let tags = || text.split('<').map(attributes);
         let is_crowded = tags().any(|mut tag| tag.nth(ATTRIBUTES).is_some());
@@ -64,13 +64,13 @@ impl<'a> Document<'a> {
             tags().flatten().filter_map(|(name, _)| name.strip_prefix("xmlns:")).collect();
         if is_crowded || prefixes.len() > PREFIXES {
             let limits = format!("{ATTRIBUTES} attributes, and a document {PREFIXES} namespace prefixes");
-            return Err(Refusal::Constraint(format!("an element may have {limits}; remove some")));
+            return Err(XcapRefusal::Constraint(format!("an element may have {limits}; remove some")));
         }
         let document = roxmltree::Document::parse(text).map_err(|error| match error {
             Error::DtdDetected => {
-                Refusal::Constraint("a document type declaration is not allowed; remove it".to_owned())
+                XcapRefusal::Constraint("a document type declaration is not allowed; remove it".to_owned())
             }
-            error => Refusal::NotWellFormed(quotable(&error.to_string())),
+            error => XcapRefusal::NotWellFormed(quotable(&error.to_string())),
         })?;
         check(document.root_element(), depth)?;
         Ok(Document(document))
@@ -83,18 +83,18 @@ impl<'a> Document<'a> {
 
     /// Parses a text that must be one element and nothing else. Its names can have the prefixes declared around the children of
     /// `parent`. Returns its namespace and local name.
-    pub fn parse_fragment(text: &str, parent: Element) -> Result<(String, String), Refusal> {
+    pub fn parse_fragment(text: &str, parent: Element) -> Result<(String, String), XcapRefusal> {
         let start = format!("<x{}>", parent.declarations());
         let place = start.len()..start.len() + text.len();
         let text = format!("{start}{text}</x>");
         let document = Document::parse_within(&text, DEPTH + 1).map_err(|refusal| match refusal {
-            Refusal::NotWellFormed(reason) => Refusal::NotFragment(reason),
+            XcapRefusal::NotWellFormed(reason) => XcapRefusal::NotFragment(reason),
             refusal => refusal,
         })?;
         let mut elements = document.root().children().flat_map(Element::children);
         // An element in exactly this place closes all that it opens.
         let element = elements.find(|element| element.range() == place);
-        let element = element.ok_or_else(|| Refusal::NotFragment("there is text around it".to_owned()))?;
+        let element = element.ok_or_else(|| XcapRefusal::NotFragment("there is text around it".to_owned()))?;
         Ok((element.namespace().to_owned(), element.local_name().to_owned()))
     }
 }
@@ -187,10 +187,10 @@ impl<'t> Element<'t> {
 }
 
 /// Checks the depth and the names of an element and its descendants.
-fn check(element: Node, depth: usize) -> Result<(), Refusal> {
+fn check(element: Node, depth: usize) -> Result<(), XcapRefusal> {
     if depth == 0 {
         let reason = format!("elements may be nested {DEPTH} deep; move the inner ones up");
-        return Err(Refusal::Constraint(reason));
+        return Err(XcapRefusal::Constraint(reason));
     }
     let tag = &element.document().input_text()[element.range().start + 1..];
     let is_bad = |(name, value): (&str, &str)| {
@@ -198,7 +198,7 @@ fn check(element: Node, depth: usize) -> Result<(), Refusal> {
     };
     if tag.starts_with(':') || attributes(tag).any(is_bad) {
         let name = quotable(element.tag_name().name());
-        return Err(Refusal::NotWellFormed(format!("a bad name or declaration in the tag {name}")));
+        return Err(XcapRefusal::NotWellFormed(format!("a bad name or declaration in the tag {name}")));
     }
     element.children().filter(Node::is_element).try_for_each(|child| check(child, depth - 1))
 }
@@ -229,7 +229,7 @@ fn declared_encoding(text: &str) -> Option<&str> {
 mod tests {
     use super::*;
 
-    fn refusal(document: &str) -> Refusal {
+    fn refusal(document: &str) -> XcapRefusal {
         Document::parse(document).err().unwrap_or_else(|| panic!("{document} is accepted"))
     }
 
@@ -252,10 +252,10 @@ mod tests {
             "<a xmlns:xmlns='urn:a'/>",
             "<a><b c='>' xmlns:b = \"\"/></a>",
         ] {
-            assert!(matches!(refusal(document), Refusal::NotWellFormed(_)), "{document}");
+            assert!(matches!(refusal(document), XcapRefusal::NotWellFormed(_)), "{document}");
         }
-        assert!(matches!(refusal("<!DOCTYPE a><a/>"), Refusal::Constraint(_)));
-        assert_eq!(refusal("<?xml version='1.0' encoding='ISO-8859-1'?><a/>"), Refusal::NotUtf8);
+        assert!(matches!(refusal("<!DOCTYPE a><a/>"), XcapRefusal::Constraint(_)));
+        assert_eq!(refusal("<?xml version='1.0' encoding='ISO-8859-1'?><a/>"), XcapRefusal::NotUtf8);
     }
 
     #[test]
@@ -289,7 +289,7 @@ mod tests {
             (&long, DOCUMENT_BYTES),
         ] {
             assert!(Document::parse(&document(limit)).is_ok(), "{limit}");
-            assert!(matches!(refusal(&document(limit + 1)), Refusal::Constraint(_) | Refusal::TooLarge));
+            assert!(matches!(refusal(&document(limit + 1)), XcapRefusal::Constraint(_) | XcapRefusal::TooLarge));
         }
     }
 
@@ -304,7 +304,7 @@ mod tests {
         for text in
             ["", "c", "<c/><c/>", "<c/> ", "<!-- --><c/>", "<d:c/>", "</x><x>", "<c/></x><x><c/>", "<c>"]
         {
-            assert!(matches!(parse(text), Err(Refusal::NotFragment(_))), "{text}");
+            assert!(matches!(parse(text), Err(XcapRefusal::NotFragment(_))), "{text}");
         }
     }
 }

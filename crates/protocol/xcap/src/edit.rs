@@ -7,10 +7,10 @@ use std::ops::Range;
 
 use crate::document::{Document, Element, to_text};
 use crate::name::Name;
-use crate::refusal::{Refusal, quotable};
+use crate::refusal::{XcapRefusal, quotable};
 use crate::schema;
 use crate::selector::{NodeSelector, Selection, Step, Terminal, unquote};
-use crate::target::Target;
+use crate::target::XcapTarget;
 use crate::usage::Usage;
 
 const ELEMENT: &str = "application/xcap-el+xml";
@@ -40,12 +40,12 @@ struct Place {
 }
 
 /// Returns the node that `target` selects in the stored document.
-pub fn read(document: &[u8], target: &Target) -> Result<Found, Refusal> {
+pub fn read(document: &[u8], target: &XcapTarget) -> Result<Found, XcapRefusal> {
     let Some(selector) = &target.node else {
         return Ok(Found { content_type: target.usage.content_type(), body: document.to_owned() });
     };
     let (_, document) = parse_stored(document)?;
-    let not_selected = || Refusal::NotSelected(quotable(&selector.to_string()));
+    let not_selected = || XcapRefusal::NotSelected(quotable(&selector.to_string()));
     let element = selector.element(&document).ok_or_else(not_selected)?;
     let (content_type, body) = match &selector.terminal {
         Terminal::Element => (ELEMENT, element.source().to_owned()),
@@ -60,10 +60,10 @@ pub fn read(document: &[u8], target: &Target) -> Result<Found, Refusal> {
 /// Puts `body` where `target` says. `document` is the stored one, if there is one.
 pub fn write(
     document: Option<&[u8]>,
-    target: &Target,
+    target: &XcapTarget,
     content_type: &str,
     body: &[u8],
-) -> Result<Written, Refusal> {
+) -> Result<Written, XcapRefusal> {
     check_writable(target)?;
     let expected = match target.node.as_ref().map(|selector| &selector.terminal) {
         None => target.usage.content_type(),
@@ -72,14 +72,14 @@ pub fn write(
     };
     let media_type = content_type.split(';').next().unwrap_or_default().trim();
     if !media_type.eq_ignore_ascii_case(expected) {
-        return Err(Refusal::ContentType { given: quotable(content_type), expected });
+        return Err(XcapRefusal::ContentType { given: quotable(content_type), expected });
     }
     let body = to_text(body)?;
     let Some(selector) = &target.node else {
         schema::check_target(&Document::parse(body)?, target)?;
         return Ok(Written { document: body.as_bytes().to_owned(), is_new: document.is_none() });
     };
-    let (text, document) = parse_stored(document.ok_or(Refusal::NoParent { ancestor: None })?)?;
+    let (text, document) = parse_stored(document.ok_or(XcapRefusal::NoParent { ancestor: None })?)?;
     let (text, is_new) = match &selector.terminal {
         Terminal::Attribute(name) => put_attribute(text, &document, selector, name, body)?,
         _ => put_element(text, &document, selector, body)?,
@@ -89,43 +89,43 @@ pub fn write(
 }
 
 /// Removes the node that `target` selects, and nothing around it. Returns `None` if the whole document is removed.
-pub fn remove(document: &[u8], target: &Target) -> Result<Option<Vec<u8>>, Refusal> {
+pub fn remove(document: &[u8], target: &XcapTarget) -> Result<Option<Vec<u8>>, XcapRefusal> {
     check_writable(target)?;
     let Some(selector) = &target.node else { return Ok(None) };
     let (text, document) = parse_stored(document)?;
     let path = || quotable(&selector.to_string());
-    let element = selector.element(&document).ok_or_else(|| Refusal::NotSelected(path()))?;
+    let element = selector.element(&document).ok_or_else(|| XcapRefusal::NotSelected(path()))?;
     let range = match &selector.terminal {
         Terminal::Attribute(name) => {
-            let attribute = element.attribute(name).ok_or_else(|| Refusal::NotSelected(path()))?;
+            let attribute = element.attribute(name).ok_or_else(|| XcapRefusal::NotSelected(path()))?;
             // The white space before it belongs to it.
             text[..attribute.range.start].trim_end().len()..attribute.range.end
         }
         _ if element.is_root() => {
             let fault = "a document has a root element; DELETE the document".to_owned();
-            return Err(Refusal::NotValid { path: path(), fault });
+            return Err(XcapRefusal::NotValid { path: path(), fault });
         }
         _ => element.range(),
     };
     let text = [&text[..range.start], &text[range.end..]].concat();
     let document = Document::parse(&text)?;
     if selector.terminal == Terminal::Element && selector.element(&document).is_some() {
-        return Err(Refusal::CannotDelete(path()));
+        return Err(XcapRefusal::CannotDelete(path()));
     }
     schema::check_target(&document, target)?;
     Ok(Some(text.into_bytes()))
 }
 
-fn parse_stored(document: &[u8]) -> Result<(&str, Document<'_>), Refusal> {
+fn parse_stored(document: &[u8]) -> Result<(&str, Document<'_>), XcapRefusal> {
     let parsed = to_text(document).and_then(|text| Ok((text, Document::parse(text)?)));
-    parsed.map_err(|refusal| Refusal::Damaged(refusal.to_string()))
+    parsed.map_err(|refusal| XcapRefusal::Damaged(refusal.to_string()))
 }
 
-fn check_writable(target: &Target) -> Result<(), Refusal> {
+fn check_writable(target: &XcapTarget) -> Result<(), XcapRefusal> {
     let is_namespaces = target.node.as_ref().is_some_and(|node| node.terminal == Terminal::Namespaces);
     match target.usage {
-        Usage::Capabilities => Err(Refusal::ReadOnly("the document of xcap-caps")),
-        _ if is_namespaces => Err(Refusal::ReadOnly("a set of namespaces")),
+        Usage::Capabilities => Err(XcapRefusal::ReadOnly("the document of xcap-caps")),
+        _ if is_namespaces => Err(XcapRefusal::ReadOnly("a set of namespaces")),
         _ => Ok(()),
     }
 }
@@ -136,7 +136,7 @@ fn put_element(
     document: &Document,
     selector: &NodeSelector,
     body: &str,
-) -> Result<(String, bool), Refusal> {
+) -> Result<(String, bool), XcapRefusal> {
     // Some clients end the body with a line feed.
     let body = body.trim();
     let (parent, step) = selector.parent(document)?;
@@ -145,7 +145,7 @@ fn put_element(
         Selection::One(element) => (Place::at(element.range()), false),
         Selection::Nothing => (place_new(parent, step, &name)?, true),
         Selection::Several => {
-            return Err(Refusal::CannotInsert(
+            return Err(XcapRefusal::CannotInsert(
                 "several elements match it; add a position or the value of an attribute",
             ));
         }
@@ -154,7 +154,7 @@ fn put_element(
     let changed = Document::parse(&text)?;
     match selector.element(&changed) {
         Some(element) if element.range() == place => Ok((text, is_new)),
-        _ => Err(Refusal::CannotInsert("its last step does not describe the element; make both the same")),
+        _ => Err(XcapRefusal::CannotInsert("its last step does not describe the element; make both the same")),
     }
 }
 
@@ -163,9 +163,9 @@ fn place_new(
     parent: Element,
     step: &Step,
     (namespace, local_name): &(String, String),
-) -> Result<Place, Refusal> {
+) -> Result<Place, XcapRefusal> {
     if parent.parent().is_none() {
-        return Err(Refusal::CannotInsert("a document has one root element; begin with its name"));
+        return Err(XcapRefusal::CannotInsert("a document has one root element; begin with its name"));
     }
     let same_name = |child: &Element| {
         child.namespace() == namespace.as_str() && child.local_name() == local_name.as_str()
@@ -177,7 +177,7 @@ fn place_new(
         Some(position) => {
             let previous = position.checked_sub(2).and_then(|index| step.named(parent).nth(index));
             let missing = "there are fewer elements before this position; choose a lower one";
-            Some(previous.ok_or(Refusal::CannotInsert(missing))?.range().end)
+            Some(previous.ok_or(XcapRefusal::CannotInsert(missing))?.range().end)
         }
     };
     match neighbour {
@@ -218,7 +218,7 @@ fn put_attribute(
     selector: &NodeSelector,
     name: &Name,
     body: &str,
-) -> Result<(String, bool), Refusal> {
+) -> Result<(String, bool), XcapRefusal> {
     let value = quote(body.trim())?;
     let element = selector.owner(document)?;
     let (place, body) = match element.attribute(name) {
@@ -230,7 +230,7 @@ fn put_attribute(
             let prefix = match name.namespaces.iter().find(|namespace| !namespace.is_empty()) {
                 None => String::new(),
                 Some(namespace) => {
-                    let prefix = element.prefix_of(namespace).ok_or(Refusal::CannotInsert(
+                    let prefix = element.prefix_of(namespace).ok_or(XcapRefusal::CannotInsert(
                         "the element has no prefix for the namespace of the attribute; declare one",
                     ))?;
                     format!("{prefix}:")
@@ -243,23 +243,23 @@ fn put_attribute(
     let is_new = place.is_empty();
     let (text, _) = Place::at(place).fill(text, &body);
     let changed = Document::parse(&text).map_err(|refusal| match refusal {
-        Refusal::NotWellFormed(_) => Refusal::NotAttributeValue,
+        XcapRefusal::NotWellFormed(_) => XcapRefusal::NotAttributeValue,
         refusal => refusal,
     })?;
     let selected = selector.element(&changed).and_then(|element| element.attribute(name));
     match selected {
         Some(attribute) if attribute.quoted == value => Ok((text, is_new)),
-        _ => Err(Refusal::CannotInsert(
+        _ => Err(XcapRefusal::CannotInsert(
             "it selects the element by the old value; select it by its position, or replace the element",
         )),
     }
 }
 
 /// Returns the value of an attribute in quotes. The standard demands them in the body, and some clients omit them.
-fn quote(body: &str) -> Result<String, Refusal> {
+fn quote(body: &str) -> Result<String, XcapRefusal> {
     match unquote(body) {
         Some(_) => Ok(body.to_owned()),
-        None if body.contains('"') || body.starts_with('\'') => Err(Refusal::NotAttributeValue),
+        None if body.contains('"') || body.starts_with('\'') => Err(XcapRefusal::NotAttributeValue),
         None => Ok(format!("\"{body}\"")),
     }
 }

@@ -1,7 +1,7 @@
 //! XCAP (RFC 4825) without I/O: phones read and change documents on the server, or single elements and attributes of them.
 //!
-//! `Target::parse` reads a request URI. `read`, `write` and `remove` are GET, PUT and DELETE: they get the stored document and
-//! return the answer or the next document, or a `Refusal` with its HTTP status. The caller authenticates the user, stores the
+//! `XcapTarget::parse` reads a request URI. `read`, `write` and `remove` are GET, PUT and DELETE: they get the stored document and
+//! return the answer or the next document, or a `XcapRefusal` with its HTTP status. The caller authenticates the user, stores the
 //! document and gives it an entity-tag. `Stored` keeps the name of a document with it. `check` is the check of PUT for documents
 //! that come by other ways. `services_of` reads the lists to which a user can subscribe (RFC 4826), and `members_of` those to
 //! which rules refer. `without_users` removes users who have left.
@@ -22,10 +22,10 @@ mod usage;
 pub use edit::{Found, Written, read, remove, write};
 pub use erasure::without_users;
 pub use refusal::DOCUMENT_BYTES;
-pub use refusal::Refusal;
+pub use refusal::XcapRefusal;
 pub use schema::check;
 pub use selector::NodeSelector;
-pub use services::{Entry, Service, members_of, services_of};
+pub use services::{ServiceEntry, ListService, members_of, services_of};
 pub use stored::Stored;
-pub use target::{Target, Tree};
+pub use target::{XcapTarget, Tree};
 pub use usage::{Usage, capabilities};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::refusal::{Refusal, quotable};
+use crate::refusal::{XcapRefusal, quotable};
 
 /// A name with its namespaces; one of them must fit. No namespace is an empty one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,20 +18,20 @@ impl Name {
         default: &[&str],
         bindings: &BTreeMap<String, String>,
         step: &str,
-    ) -> Result<Name, Refusal> {
+    ) -> Result<Name, XcapRefusal> {
         let (prefix, local) = match text.split_once(':') {
             Some((prefix, local)) => (Some(prefix), local),
             None => (None, text),
         };
         if !is_name(local) || !prefix.is_none_or(is_name) {
-            return Err(Refusal::UnknownStep(quotable(step)));
+            return Err(XcapRefusal::UnknownStep(quotable(step)));
         }
         let namespaces = match prefix {
             None => default.iter().map(|&namespace| namespace.to_owned()).collect(),
             Some("xml") => vec!["http://www.w3.org/XML/1998/namespace".to_owned()],
             Some(prefix) => {
                 let namespace = bindings.get(prefix).cloned();
-                vec![namespace.ok_or_else(|| Refusal::UndeclaredPrefix(quotable(prefix)))?]
+                vec![namespace.ok_or_else(|| XcapRefusal::UndeclaredPrefix(quotable(prefix)))?]
             }
         };
         Ok(Name { namespaces, local: local.to_owned() })

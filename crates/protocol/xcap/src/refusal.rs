@@ -7,7 +7,7 @@ pub const DOCUMENT_BYTES: usize = 2 << 20;
 
 /// A refused request. Its text names the value, the reason and the remedy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum XcapRefusal {
     #[error("{0:?} is not the path of a document; write USAGE/users/USER/index or USAGE/global/index")]
     UnknownPath(String),
     #[error("the application usage {0:?} is not supported; GET xcap-caps/global/index for those that are")]
@@ -58,52 +58,52 @@ pub enum Refusal {
     Constraint(String),
 }
 
-impl Refusal {
+impl XcapRefusal {
     /// The HTTP status.
     pub fn status(&self) -> u16 {
         match self {
-            Refusal::UndeclaredPrefix(_) => 400,
-            Refusal::UnknownPath(_)
-            | Refusal::UnknownUsage(_)
-            | Refusal::UnknownStep(_)
-            | Refusal::NotSelected(_)
-            | Refusal::NoDocument(_) => 404,
-            Refusal::ReadOnly(_) => 405,
-            Refusal::EntityTagMismatch => 412,
-            Refusal::TooLarge => 413,
-            Refusal::UriTooLong(_) => 414,
-            Refusal::ContentType { .. } => 415,
-            Refusal::Damaged(_) => 500,
+            XcapRefusal::UndeclaredPrefix(_) => 400,
+            XcapRefusal::UnknownPath(_)
+            | XcapRefusal::UnknownUsage(_)
+            | XcapRefusal::UnknownStep(_)
+            | XcapRefusal::NotSelected(_)
+            | XcapRefusal::NoDocument(_) => 404,
+            XcapRefusal::ReadOnly(_) => 405,
+            XcapRefusal::EntityTagMismatch => 412,
+            XcapRefusal::TooLarge => 413,
+            XcapRefusal::UriTooLong(_) => 414,
+            XcapRefusal::ContentType { .. } => 415,
+            XcapRefusal::Damaged(_) => 500,
             _ => 409,
         }
     }
 
     /// The header Allow of a 405.
     pub fn allow(&self) -> Option<&'static str> {
-        matches!(self, Refusal::ReadOnly(_)).then_some("GET")
+        matches!(self, XcapRefusal::ReadOnly(_)).then_some("GET")
     }
 
     /// The conflict report of a 409, in the type application/xcap-error+xml.
     pub fn body(&self) -> Option<String> {
         let mut content = String::new();
         let condition = match self {
-            Refusal::NotWellFormed(_) => "not-well-formed",
-            Refusal::NotFragment(_) => "not-xml-frag",
-            Refusal::NotAttributeValue => "not-xml-att-value",
-            Refusal::NotUtf8 => "not-utf-8",
-            Refusal::NoParent { ancestor } => {
+            XcapRefusal::NotWellFormed(_) => "not-well-formed",
+            XcapRefusal::NotFragment(_) => "not-xml-frag",
+            XcapRefusal::NotAttributeValue => "not-xml-att-value",
+            XcapRefusal::NotUtf8 => "not-utf-8",
+            XcapRefusal::NoParent { ancestor } => {
                 let ancestor = ancestor.as_deref().map(escape);
                 content.extend(ancestor.map(|uri| format!("<ancestor>{uri}</ancestor>")));
                 "no-parent"
             }
-            Refusal::CannotInsert(_) => "cannot-insert",
-            Refusal::CannotDelete(_) => "cannot-delete",
-            Refusal::NotValid { .. } => "schema-validation-error",
-            Refusal::NotUnique { path, .. } => {
+            XcapRefusal::CannotInsert(_) => "cannot-insert",
+            XcapRefusal::CannotDelete(_) => "cannot-delete",
+            XcapRefusal::NotValid { .. } => "schema-validation-error",
+            XcapRefusal::NotUnique { path, .. } => {
                 content = format!("<exists field=\"{}\"/>", escape(&crate::text::encode(path)));
                 "uniqueness-failure"
             }
-            Refusal::Constraint(_) => "constraint-failure",
+            XcapRefusal::Constraint(_) => "constraint-failure",
             _ => return None,
         };
         let phrase = escape(&self.to_string());

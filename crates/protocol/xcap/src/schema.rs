@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use crate::document::{Document, Element, to_text};
-use crate::refusal::{Refusal, quotable};
-use crate::target::{Target, decoded};
+use crate::refusal::{XcapRefusal, quotable};
+use crate::target::{XcapTarget, decoded};
 use crate::usage::{COMMON_POLICY, OMA_COMMON_POLICY, PIDF, PRES_RULES, RESOURCE_LISTS, RLS_SERVICES, Usage};
 
 /// What a schema demands of the elements with these names.
@@ -119,16 +119,16 @@ struct Check<'a> {
 }
 
 /// Checks a whole document of the user with these addresses.
-pub fn check(document: &[u8], usage: Usage, users: &[&str]) -> Result<(), Refusal> {
+pub fn check(document: &[u8], usage: Usage, users: &[&str]) -> Result<(), XcapRefusal> {
     check_parsed(&Document::parse(to_text(document)?)?, usage, users)
 }
 
 /// Checks the document that `target` would have.
-pub fn check_target(document: &Document, target: &Target) -> Result<(), Refusal> {
+pub fn check_target(document: &Document, target: &XcapTarget) -> Result<(), XcapRefusal> {
     check_parsed(document, target.usage, target.user().as_slice())
 }
 
-fn check_parsed(document: &Document, usage: Usage, users: &[&str]) -> Result<(), Refusal> {
+fn check_parsed(document: &Document, usage: Usage, users: &[&str]) -> Result<(), XcapRefusal> {
     let (known, name): (&[&str], _) = match usage {
         Usage::PresRules => (&[COMMON_POLICY, PRES_RULES], "ruleset"),
         Usage::ResourceLists => (&[RESOURCE_LISTS], "resource-lists"),
@@ -149,7 +149,7 @@ fn check_parsed(document: &Document, usage: Usage, users: &[&str]) -> Result<(),
 }
 
 impl Check<'_> {
-    fn element(&self, element: Element) -> Result<(), Refusal> {
+    fn element(&self, element: Element) -> Result<(), XcapRefusal> {
         let rule = RULES.iter().find(|rule| rule.names.contains(&element.local_name())).unwrap_or(&ANY);
         if let Some(missing) = rule.required.iter().find(|name| element.value(name).is_none()) {
             return Err(self.not_valid(element, format!("the attribute {missing} is missing; add it")));
@@ -182,7 +182,7 @@ impl Check<'_> {
                 && !values.insert((name, value))
             {
                 let path = format!("{}/@{unique}", self.path(child));
-                return Err(Refusal::NotUnique { path, value: quotable(value) });
+                return Err(XcapRefusal::NotUnique { path, value: quotable(value) });
             }
             self.element(child)?;
         }
@@ -190,11 +190,11 @@ impl Check<'_> {
     }
 
     /// Checks the form of references, not whether they lead anywhere (RFC 4826 sections 3.4.5 and 4.4.5).
-    fn reference(&self, element: Element) -> Result<(), Refusal> {
+    fn reference(&self, element: Element) -> Result<(), XcapRefusal> {
         let is_absolute =
             |uri: &str| ["http://", "https://"].iter().any(|start| decoded(uri).starts_with(start));
         let is_own_list = |uri: &str| {
-            let list = Target::of_reference(uri).filter(|list| list.node.is_some());
+            let list = XcapTarget::of_reference(uri).filter(|list| list.node.is_some());
             list.is_some_and(|list| self.users.is_empty() || self.users.iter().any(|user| list.is_of(user)))
         };
         let anchors = || {
@@ -219,11 +219,11 @@ impl Check<'_> {
             }
             _ => return Ok(()),
         };
-        Err(Refusal::Constraint(format!("{}: {fault}", self.path(element))))
+        Err(XcapRefusal::Constraint(format!("{}: {fault}", self.path(element))))
     }
 
-    fn not_valid(&self, element: Element, fault: String) -> Refusal {
-        Refusal::NotValid { path: self.path(element), fault }
+    fn not_valid(&self, element: Element, fault: String) -> XcapRefusal {
+        XcapRefusal::NotValid { path: self.path(element), fault }
     }
 
     /// Returns a selector of the element that needs no prefixes, as `resource-lists/list[2]`.

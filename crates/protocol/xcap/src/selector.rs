@@ -6,7 +6,7 @@ use percent_encoding::percent_decode_str;
 
 use crate::document::{Document, Element};
 use crate::name::Name;
-use crate::refusal::{Refusal, quotable};
+use crate::refusal::{XcapRefusal, quotable};
 use crate::text::encode;
 use crate::usage::Usage;
 
@@ -48,13 +48,13 @@ pub enum Selection<'t> {
 }
 
 impl NodeSelector {
-    pub(crate) fn parse(path: &str, query: Option<&str>, usage: Usage) -> Result<NodeSelector, Refusal> {
-        let unknown = |step: &str| Refusal::UnknownStep(quotable(step));
+    pub(crate) fn parse(path: &str, query: Option<&str>, usage: Usage) -> Result<NodeSelector, XcapRefusal> {
+        let unknown = |step: &str| XcapRefusal::UnknownStep(quotable(step));
         // The whole selector is decoded first, because clients escape slashes in quotes or do not.
         let text = percent_decode_str(path).decode_utf8().map_err(|_| unknown(path))?;
         let mut steps: Vec<&str> = split(&text).take(STEPS + 1).collect();
         if steps.len() > STEPS {
-            return Err(Refusal::UriTooLong("the node selector"));
+            return Err(XcapRefusal::UriTooLong("the node selector"));
         }
         let bindings = bindings(query.unwrap_or_default());
         let terminal = match steps.last() {
@@ -84,8 +84,8 @@ impl NodeSelector {
     }
 
     /// Returns the parent of the selected element, and the last step.
-    pub(crate) fn parent<'t>(&self, document: &'t Document) -> Result<(Element<'t>, &Step), Refusal> {
-        let (last, steps) = self.steps.split_last().ok_or(Refusal::NoParent { ancestor: None })?;
+    pub(crate) fn parent<'t>(&self, document: &'t Document) -> Result<(Element<'t>, &Step), XcapRefusal> {
+        let (last, steps) = self.steps.split_last().ok_or(XcapRefusal::NoParent { ancestor: None })?;
         match walk(steps, document) {
             Ok(parent) => Ok((parent, last)),
             Err(found) => Err(self.no_parent(found)),
@@ -93,12 +93,12 @@ impl NodeSelector {
     }
 
     /// Returns the element to which the selected attribute belongs.
-    pub(crate) fn owner<'t>(&self, document: &'t Document) -> Result<Element<'t>, Refusal> {
+    pub(crate) fn owner<'t>(&self, document: &'t Document) -> Result<Element<'t>, XcapRefusal> {
         walk(&self.steps, document).map_err(|found| self.no_parent(found))
     }
 
     /// `found`: how many steps select an element.
-    fn no_parent(&self, found: usize) -> Refusal {
+    fn no_parent(&self, found: usize) -> XcapRefusal {
         let steps = &self.steps[..found];
         // A slash within a step is in quotes.
         let path: Vec<_> = steps.iter().map(|step| encode(&step.text).replace('/', "%2F")).collect();
@@ -107,7 +107,7 @@ impl NodeSelector {
             uri.push('?');
             uri.push_str(query);
         }
-        Refusal::NoParent { ancestor: Some(uri).filter(|uri| !uri.is_empty()) }
+        XcapRefusal::NoParent { ancestor: Some(uri).filter(|uri| !uri.is_empty()) }
     }
 }
 
@@ -137,8 +137,8 @@ fn walk<'t>(steps: &[Step], document: &'t Document) -> Result<Element<'t>, usize
 }
 
 impl Step {
-    fn parse(text: &str, default: &[&str], bindings: &BTreeMap<String, String>) -> Result<Step, Refusal> {
-        let unknown = || Refusal::UnknownStep(quotable(text));
+    fn parse(text: &str, default: &[&str], bindings: &BTreeMap<String, String>) -> Result<Step, XcapRefusal> {
+        let unknown = || XcapRefusal::UnknownStep(quotable(text));
         let (name, mut predicates) = text.split_at(text.find('[').unwrap_or(text.len()));
         let name = match name {
             "*" => None,
@@ -274,7 +274,7 @@ mod tests {
     const LISTS: &str = "<a xmlns='urn:ietf:params:xml:ns:pidf' xmlns:x='urn:x'><b n='1'/><c n='1' x:n='9'/>\
         <b n='2' m='a/&quot;b&quot;'/><b n='R&amp;D'/><x:b n='2'/></a>";
 
-    fn parse(path: &str, query: &str) -> Result<NodeSelector, Refusal> {
+    fn parse(path: &str, query: &str) -> Result<NodeSelector, XcapRefusal> {
         NodeSelector::parse(path, Some(query).filter(|query| !query.is_empty()), Usage::PidfManipulation)
     }
 
@@ -347,7 +347,7 @@ mod tests {
         ] {
             let refusal = parse(path, "xmlns(a=urn:a)").unwrap_err();
 
-            assert!(matches!(refusal, Refusal::UnknownStep(_)), "{path}: {refusal}");
+            assert!(matches!(refusal, XcapRefusal::UnknownStep(_)), "{path}: {refusal}");
             assert_eq!(refusal.status(), 404);
         }
     }
@@ -357,7 +357,7 @@ mod tests {
         for query in ["", "xmlns(b=urn:b)", "other(a=urn:a)", "xmlns(a", "a=b&c=d", "((((", "xmlns(^"] {
             let refusal = parse("a:b", query).unwrap_err();
 
-            assert_eq!((refusal.status(), refusal), (400, Refusal::UndeclaredPrefix("a".into())), "{query}");
+            assert_eq!((refusal.status(), refusal), (400, XcapRefusal::UndeclaredPrefix("a".into())), "{query}");
         }
     }
 

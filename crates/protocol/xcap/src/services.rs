@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::document::{Document, Element, to_text};
-use crate::refusal::Refusal;
+use crate::refusal::XcapRefusal;
 use crate::selector::Terminal;
 use crate::stored::Stored;
-use crate::target::{Target, decoded};
+use crate::target::{XcapTarget, decoded};
 use crate::usage::{RESOURCE_LISTS, RLS_SERVICES};
 
 /// The elements that are read for all lists together: a hundred services could refer to the same long list.
@@ -17,15 +17,15 @@ const MAX_SEARCHED_BYTES: usize = 1 << 27;
 
 /// A list with the URI to which watchers subscribe.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Service {
+pub struct ListService {
     pub uri: String,
     /// The addresses in the list, each once, in the order of the documents. References to other users, to other servers or to
     /// nothing are skipped.
-    pub entries: Vec<Entry>,
+    pub entries: Vec<ServiceEntry>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct ServiceEntry {
     pub uri: String,
     /// The display name, or empty.
     pub name: String,
@@ -36,7 +36,7 @@ pub fn services_of(
     users: &[&str],
     rls_services: &[u8],
     resource_lists: &[u8],
-) -> Result<Vec<Service>, Refusal> {
+) -> Result<Vec<ListService>, XcapRefusal> {
     let is = |element: &Element, name| element.namespace() == RLS_SERVICES && element.local_name() == name;
     let document = Document::parse(to_text(rls_services)?)?;
     let lists = Lists::parse(resource_lists)?;
@@ -49,7 +49,7 @@ pub fn services_of(
 }
 
 /// Returns the URIs in the list of each anchor; none if that list does not exist.
-pub fn members_of(anchors: &[&str], resource_lists: &[u8]) -> Result<Vec<Vec<String>>, Refusal> {
+pub fn members_of(anchors: &[&str], resource_lists: &[u8]) -> Result<Vec<Vec<String>>, XcapRefusal> {
     let lists = Lists::parse(resource_lists)?;
     let mut reader = Reader::new(&lists, anchors);
     let members = |anchor: &&str| {
@@ -66,7 +66,7 @@ struct Lists<'t> {
 }
 
 impl<'t> Lists<'t> {
-    fn parse(stored: &'t [u8]) -> Result<Lists<'t>, Refusal> {
+    fn parse(stored: &'t [u8]) -> Result<Lists<'t>, XcapRefusal> {
         let document = (!stored.is_empty()).then(|| Document::parse(to_text(stored)?)).transpose()?;
         Ok(Lists { stored: Stored::parse(stored), document })
     }
@@ -84,15 +84,15 @@ struct Reader<'t> {
 impl<'t> Reader<'t> {
     /// `checked`: references that name the user by one of its addresses, because others were refused when they were stored.
     fn new(lists: &'t Lists<'t>, checked: impl IntoIterator<Item = impl AsRef<str>>) -> Reader<'t> {
-        let targets = checked.into_iter().filter_map(|uri| Target::of_reference(uri.as_ref()));
+        let targets = checked.into_iter().filter_map(|uri| XcapTarget::of_reference(uri.as_ref()));
         let users = targets.filter_map(|target| target.user().map(str::to_owned)).collect();
         Reader { lists, users, references: BTreeMap::new(), elements: 0 }
     }
 
     /// Reads a service or a list.
-    fn service(&mut self, element: Element<'t>) -> Result<Service, Refusal> {
+    fn service(&mut self, element: Element<'t>) -> Result<ListService, XcapRefusal> {
         let uri = |element: Element| decoded(element.value("uri").unwrap_or_default().trim()).into_owned();
-        let mut service = Service { uri: uri(element), ..Service::default() };
+        let mut service = ListService { uri: uri(element), ..ListService::default() };
         let mut addresses = BTreeSet::new();
         // The places to which references lead. Each is read once, because lists can refer to each other.
         let mut visited = BTreeSet::new();
@@ -103,7 +103,7 @@ impl<'t> Reader<'t> {
             if self.elements > MAX_ELEMENTS {
                 let fault =
                     format!("the lists have more than {MAX_ELEMENTS} entries together; refer to fewer");
-                return Err(Refusal::Constraint(fault));
+                return Err(XcapRefusal::Constraint(fault));
             }
             if ![RLS_SERVICES, RESOURCE_LISTS].contains(&element.namespace()) {
                 continue;
@@ -118,7 +118,7 @@ impl<'t> Reader<'t> {
                     // The schema has the name first.
                     let name = element.children().next().filter(|child| child.local_name() == "display-name");
                     let entry =
-                        Entry { uri: uri(element), name: name.map(Element::text).unwrap_or_default() };
+                        ServiceEntry { uri: uri(element), name: name.map(Element::text).unwrap_or_default() };
                     // A long entry counts as several, so that the limit bounds the memory too.
                     self.elements += (entry.uri.len() + entry.name.len()) / 128;
                     if !entry.uri.is_empty() && addresses.insert(entry.uri.clone()) {
@@ -139,13 +139,13 @@ impl<'t> Reader<'t> {
     }
 
     /// `name`: the expected element. The host is not compared, because a server has several names.
-    fn resolve(&mut self, uri: &str, name: &str) -> Result<Option<Element<'t>>, Refusal> {
+    fn resolve(&mut self, uri: &str, name: &str) -> Result<Option<Element<'t>>, XcapRefusal> {
         if !self.references.contains_key(uri) {
             let count = self.references.len();
             if count * self.lists.stored.document.len() > MAX_SEARCHED_BYTES {
                 let fault =
                     format!("lists of this size can have {count} references; write the entries themselves");
-                return Err(Refusal::Constraint(fault));
+                return Err(XcapRefusal::Constraint(fault));
             }
             self.references.insert(uri.to_owned(), self.find(uri));
         }
@@ -154,7 +154,7 @@ impl<'t> Reader<'t> {
     }
 
     fn find(&self, uri: &str) -> Option<Element<'t>> {
-        let target = Target::of_reference(uri)?;
+        let target = XcapTarget::of_reference(uri)?;
         let is_own =
             self.lists.stored.existing(&target).is_ok() && self.users.iter().any(|user| target.is_of(user));
         let selector = target.node.filter(|node| is_own && node.terminal == Terminal::Element)?;
@@ -182,14 +182,14 @@ mod tests {
             .unwrap()
     }
 
-    fn named(uri: &str, name: &str) -> Entry {
-        Entry { uri: uri.into(), name: name.into() }
+    fn named(uri: &str, name: &str) -> ServiceEntry {
+        ServiceEntry { uri: uri.into(), name: name.into() }
     }
 
     #[track_caller]
     fn read_as(user: &str, services: &str, lists: &str) -> Vec<Vec<String>> {
         let services = services_of(&[user], rls(services).as_bytes(), lists.as_bytes()).unwrap();
-        let uris = |entries: Vec<Entry>| entries.into_iter().map(|entry| entry.uri).collect();
+        let uris = |entries: Vec<ServiceEntry>| entries.into_iter().map(|entry| entry.uri).collect();
         services.into_iter().map(|service| uris(service.entries)).collect()
     }
 
@@ -212,11 +212,11 @@ mod tests {
         assert_eq!(
             read,
             [
-                Service {
+                ListService {
                     uri: "sip:mybuddies@example.com".into(),
                     entries: vec![named("sip:ann@example.com", "Ann")],
                 },
-                Service {
+                ListService {
                     uri: "sip:marketing@example.com".into(),
                     entries: vec![named("sip:joe@example.com", ""), named("sip:sudhir@example.com", "")],
                 },

@@ -6,8 +6,8 @@
 
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode, utf8_percent_encode};
 
-use crate::refusal::{Refusal, quotable};
-use crate::target::Target;
+use crate::refusal::{XcapRefusal, quotable};
+use crate::target::XcapTarget;
 
 const START: &str = "<?xcap-name ";
 const END: &str = "?>";
@@ -39,15 +39,15 @@ impl<'a> Stored<'a> {
     }
 
     /// Returns the document for a GET or DELETE.
-    pub fn existing(&self, target: &Target) -> Result<&'a [u8], Refusal> {
+    pub fn existing(&self, target: &XcapTarget) -> Result<&'a [u8], XcapRefusal> {
         let document = self.replaced_by(target).ok().flatten();
-        document.ok_or_else(|| Refusal::NoDocument(quotable(&target.document)))
+        document.ok_or_else(|| XcapRefusal::NoDocument(quotable(&target.document)))
     }
 
     /// Returns the document that a PUT changes. Refuses a second document.
-    pub fn replaced_by(&self, target: &Target) -> Result<Option<&'a [u8]>, Refusal> {
+    pub fn replaced_by(&self, target: &XcapTarget) -> Result<Option<&'a [u8]>, XcapRefusal> {
         match &self.name {
-            Some(name) if *name != target.document => Err(Refusal::Constraint(format!(
+            Some(name) if *name != target.document => Err(XcapRefusal::Constraint(format!(
                 "{:?} would be a second document of this usage; use the name {:?}, or DELETE that document first",
                 quotable(&target.document),
                 quotable(name)
@@ -80,7 +80,7 @@ mod tests {
         assert_eq!(Stored::parse(&removed).replaced_by(&target("any")), Ok(None));
     }
 
-    fn target(name: &str) -> Target {
-        Target::parse(&format!("resource-lists/users/a/{name}"), None).unwrap()
+    fn target(name: &str) -> XcapTarget {
+        XcapTarget::parse(&format!("resource-lists/users/a/{name}"), None).unwrap()
     }
 }

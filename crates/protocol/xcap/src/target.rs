@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use percent_encoding::percent_decode_str;
 
-use crate::refusal::{Refusal, quotable};
+use crate::refusal::{XcapRefusal, quotable};
 use crate::selector::NodeSelector;
 use crate::usage::Usage;
 
@@ -13,7 +13,7 @@ const URI_BYTES: usize = 65_536;
 
 /// What a request URI names: a document, or a node in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Target {
+pub struct XcapTarget {
     pub usage: Usage,
     pub tree: Tree,
     /// The name of the document, `index` for most clients.
@@ -29,13 +29,13 @@ pub enum Tree {
     User(String),
 }
 
-impl Target {
+impl XcapTarget {
     /// Parses the path below the XCAP root and the query, both still percent-encoded.
-    pub fn parse(path_below_root: &str, query: Option<&str>) -> Result<Target, Refusal> {
+    pub fn parse(path_below_root: &str, query: Option<&str>) -> Result<XcapTarget, XcapRefusal> {
         if path_below_root.len().max(query.map_or(0, str::len)) > URI_BYTES {
-            return Err(Refusal::UriTooLong("the URI"));
+            return Err(XcapRefusal::UriTooLong("the URI"));
         }
-        let unknown = || Refusal::UnknownPath(quotable(path_below_root));
+        let unknown = || XcapRefusal::UnknownPath(quotable(path_below_root));
         // Old encoders escape the tilde.
         let path = path_below_root.replace("%7E", "~").replace("%7e", "~");
         let (document, node) = match path.split_once("/~~/") {
@@ -47,7 +47,7 @@ impl Target {
         let segments = segments.ok_or_else(unknown)?;
         let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
         let usage = segments.first().copied().unwrap_or_default();
-        let usage = Usage::of(usage).ok_or_else(|| Refusal::UnknownUsage(quotable(usage)))?;
+        let usage = Usage::of(usage).ok_or_else(|| XcapRefusal::UnknownUsage(quotable(usage)))?;
         let (tree, document) = match segments[..] {
             // There is one document of capabilities (section 12.7).
             [_, "global", document] if usage != Usage::Capabilities || document == "index" => {
@@ -59,11 +59,11 @@ impl Target {
             _ => return Err(unknown()),
         };
         let node = node.map(|node| NodeSelector::parse(node, query, usage)).transpose()?;
-        Ok(Target { usage, tree, document: document.to_owned(), node })
+        Ok(XcapTarget { usage, tree, document: document.to_owned(), node })
     }
 
     /// Parses the URI in a document that refers to a list or an entry: absolute, or relative to the XCAP root.
-    pub(crate) fn of_reference(uri: &str) -> Option<Target> {
+    pub(crate) fn of_reference(uri: &str) -> Option<XcapTarget> {
         let uri = decoded(uri);
         let uri = uri.as_ref();
         let (path, query) = uri.split_once('?').map_or((uri, None), |(path, query)| (path, Some(query)));
@@ -71,7 +71,7 @@ impl Target {
             true => path,
             false => &path[path.find("/resource-lists/")?..],
         };
-        let target = Target::parse(below_root, query).ok()?;
+        let target = XcapTarget::parse(below_root, query).ok()?;
         (target.usage == Usage::ResourceLists).then_some(target)
     }
 
@@ -132,9 +132,9 @@ mod tests {
             ("rls-services/global/index", Usage::RlsServices, Tree::Global, "index"),
             ("pidf-manipulation/users/alice/index", Usage::PidfManipulation, user("alice"), "index"),
         ] {
-            let expected = Target { usage, tree, document: document.to_owned(), node: None };
+            let expected = XcapTarget { usage, tree, document: document.to_owned(), node: None };
 
-            assert_eq!(Target::parse(path, None).unwrap(), expected, "{path}");
+            assert_eq!(XcapTarget::parse(path, None).unwrap(), expected, "{path}");
         }
     }
 
@@ -156,21 +156,21 @@ mod tests {
             "xcap-caps/users/a/index",
             "xcap-caps/global/other",
         ] {
-            assert_eq!(Target::parse(path, None).unwrap_err().status(), 404, "{path}");
+            assert_eq!(XcapTarget::parse(path, None).unwrap_err().status(), 404, "{path}");
         }
     }
 
     #[test]
     fn an_old_encoder_may_escape_the_separator() {
-        let plain = Target::parse("resource-lists/users/a/index/~~/resource-lists", None);
+        let plain = XcapTarget::parse("resource-lists/users/a/index/~~/resource-lists", None);
 
         assert!(plain.as_ref().unwrap().node.is_some());
-        assert_eq!(Target::parse("resource-lists/users/a/index/%7E%7e/resource-lists", None), plain);
+        assert_eq!(XcapTarget::parse("resource-lists/users/a/index/%7E%7e/resource-lists", None), plain);
     }
 
     #[test]
     fn a_user_is_known_with_and_without_scheme_and_domain() {
-        let target = |user: &str| Target::parse(&format!("pres-rules/users/{user}/index"), None).unwrap();
+        let target = |user: &str| XcapTarget::parse(&format!("pres-rules/users/{user}/index"), None).unwrap();
 
         for (one, other, is_same) in [
             ("sip:alice@x.test", "sip:alice@X.test", true),
@@ -188,8 +188,8 @@ mod tests {
     fn long_uris_are_refused_before_they_are_parsed() {
         let path = format!("resource-lists/users/a/index/~~{}", "/a".repeat(1_000_000));
 
-        assert_eq!(Target::parse(&path, None).unwrap_err().status(), 414);
-        assert_eq!(Target::parse(&path[..60_000], None).unwrap_err().status(), 414);
-        assert_eq!(Target::parse("xcap-caps/global/index", Some(&path)).unwrap_err().status(), 414);
+        assert_eq!(XcapTarget::parse(&path, None).unwrap_err().status(), 414);
+        assert_eq!(XcapTarget::parse(&path[..60_000], None).unwrap_err().status(), 414);
+        assert_eq!(XcapTarget::parse("xcap-caps/global/index", Some(&path)).unwrap_err().status(), 414);
     }
 }

@@ -14,7 +14,7 @@ use tokio::sync::{broadcast, mpsc, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
 
-use crate::backend::{AccountChange, Backend, Failure, unix_millis};
+use crate::backend::{AccountChange, Backend, BillingFailure, unix_millis};
 use crate::breaker::{Breaker, Permit};
 use crate::cache::{Answers, Found};
 use crate::config::{Fallback, Rules};
@@ -317,25 +317,25 @@ impl CallGuard {
                 }
                 Ok(_) => {}
                 // The account may be blocked now, so its cached answers must not be used.
-                Err(Failure::Unclear(_)) => return state.cache.forget(&request.account),
+                Err(BillingFailure::Unclear(_)) => return state.cache.forget(&request.account),
                 Err(_) => return,
             }
         }
     }
 
-    async fn call(&self, request: &AuthorisationRequest, until: Instant) -> Result<CheckedResponse, Failure> {
+    async fn call(&self, request: &AuthorisationRequest, until: Instant) -> Result<CheckedResponse, BillingFailure> {
         let Authoriser { backend, rules, .. } = &*self.authoriser;
         let began = Instant::now();
         let called = match timeout_at(until, backend.authorise(request, rules.deadline)).await {
             Ok(Ok(response)) => CheckedResponse::check(response, request, backend.digests())
-                .map_err(|bad| Failure::Bad(format!("the answer of billing is invalid: {bad}"))),
+                .map_err(|bad| BillingFailure::Bad(format!("the answer of billing is invalid: {bad}"))),
             Ok(Err(failure)) => Err(failure),
-            Err(_) => Err(Failure::Unanswered(format!(
+            Err(_) => Err(BillingFailure::Unanswered(format!(
                 "no answer within {} ms (`auth.deadline_ms`)",
                 rules.deadline.as_millis()
             ))),
         };
-        metrics::call(began.elapsed(), called.as_ref().err().map(Failure::label));
+        metrics::call(began.elapsed(), called.as_ref().err().map(BillingFailure::label));
         called
     }
 }
@@ -402,19 +402,19 @@ impl State {
         &mut self,
         permit: Permit,
         account: &PresentityKey,
-        called: &Result<CheckedResponse, Failure>,
+        called: &Result<CheckedResponse, BillingFailure>,
         now: sip::Instant,
     ) {
         match called {
             // Data of one account that cannot be interpreted do not count as a failure.
-            Ok(_) | Err(Failure::Unclear(_)) => self.breaker.answered(permit),
-            Err(Failure::Bad(_)) => {
+            Ok(_) | Err(BillingFailure::Unclear(_)) => self.breaker.answered(permit),
+            Err(BillingFailure::Bad(_)) => {
                 let known = Some(account).filter(|account| self.cache.has_granted(account));
                 self.breaker.answered_badly(permit, known, now);
             }
-            Err(Failure::Unanswered(_)) => self.breaker.unanswered(permit, now),
+            Err(BillingFailure::Unanswered(_)) => self.breaker.unanswered(permit, now),
         }
-        if let Err(Failure::Bad(reason) | Failure::Unclear(reason)) = called
+        if let Err(BillingFailure::Bad(reason) | BillingFailure::Unclear(reason)) = called
             && now >= self.next_warning
         {
             self.next_warning = now + WARNING_INTERVAL;
@@ -422,7 +422,7 @@ impl State {
         }
         let is_down = self.breaker.is_down(now);
         self.report_health(account, called, is_down);
-        if !matches!(called, Err(Failure::Unanswered(_))) {
+        if !matches!(called, Err(BillingFailure::Unanswered(_))) {
             (self.tried_at, self.is_unreached) = (Some(now), false);
         }
         if std::mem::replace(&mut self.is_down, is_down) == is_down {
@@ -440,12 +440,12 @@ impl State {
     fn report_health(
         &mut self,
         account: &PresentityKey,
-        called: &Result<CheckedResponse, Failure>,
+        called: &Result<CheckedResponse, BillingFailure>,
         is_down: bool,
     ) {
         match (called, &mut self.badly_answered) {
-            (Ok(_) | Err(Failure::Unclear(_)), accounts) => *accounts = Some(BTreeSet::new()),
-            (Err(Failure::Bad(_)), Some(accounts)) if accounts.len() < BADLY_ANSWERED => {
+            (Ok(_) | Err(BillingFailure::Unclear(_)), accounts) => *accounts = Some(BTreeSet::new()),
+            (Err(BillingFailure::Bad(_)), Some(accounts)) if accounts.len() < BADLY_ANSWERED => {
                 accounts.insert(account.clone());
             }
             _ => {}
@@ -453,11 +453,11 @@ impl State {
         let are_few = self.badly_answered.as_ref().is_some_and(|accounts| accounts.len() < BADLY_ANSWERED);
         match called {
             Ok(_) => self.health.succeeded(unix_millis(), []),
-            Err(Failure::Unclear(reason)) if !is_down => {
+            Err(BillingFailure::Unclear(reason)) if !is_down => {
                 self.health.succeeded(unix_millis(), [reason.clone()])
             }
             // A bad answer about a few accounts is no failure of billing, and no new success.
-            Err(Failure::Bad(reason)) if are_few && !is_down && !self.health.is_failing() => {
+            Err(BillingFailure::Bad(reason)) if are_few && !is_down && !self.health.is_failing() => {
                 self.health.succeeded(self.health.last_success, [reason.clone()])
             }
             Err(failure) => self.health.failed(unix_millis(), failure.to_string()),

@@ -13,7 +13,7 @@ use crate::backend::http_json;
 use crate::breaker::BreakerRules;
 use crate::request::Method;
 
-pub struct Config {
+pub struct AdapterConfig {
     pub listen: SocketAddr,
     /// Accepts connections of managers.
     pub internal_tls: InternalTls,
@@ -32,7 +32,7 @@ pub enum AccountSource {
     /// A server of `vedette.v1.Auth`.
     Billing { url: String, files: ExternalTlsFiles },
     /// An HTTP server that returns JSON.
-    Http { config: Box<http_json::Config>, files: ExternalTlsFiles, life: Duration },
+    Http { config: Box<http_json::HttpBillingConfig>, files: ExternalTlsFiles, life: Duration },
 }
 
 /// The limits of calls to the back end, and the fallback: the keys of `[auth]` besides the address and the source of the accounts.

@@ -30,5 +30,5 @@ pub use accounts::{Accounts, BadAccount};
 pub use backend::accounts_file::domains_in;
 pub use backend::http_json;
 pub use breaker::BreakerRules;
-pub use config::{AccountSource, Config, Fallback, Rules, WhenDown};
-pub use service::{AuthAdapter, StartError};
+pub use config::{AccountSource, AdapterConfig, Fallback, Rules, WhenDown};
+pub use service::{AuthAdapter, AdapterStartError};

@@ -100,16 +100,16 @@ pub(crate) fn lagged() {
 }
 
 /// Counts a manager that receives changes, until it is dropped.
-pub(crate) struct Follower;
+pub(crate) struct OpenStream;
 
-impl Follower {
-    pub fn new() -> Follower {
+impl OpenStream {
+    pub fn new() -> OpenStream {
         gauge!(FOLLOWERS).increment(1);
-        Follower
+        OpenStream
     }
 }
 
-impl Drop for Follower {
+impl Drop for OpenStream {
     fn drop(&mut self) {
         gauge!(FOLLOWERS).decrement(1);
     }

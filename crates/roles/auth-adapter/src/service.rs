@@ -26,7 +26,7 @@ use crate::backend::accounts_file::{AccountsFile, LoadError};
 use crate::backend::billing::Billing;
 use crate::backend::http_json::HttpJson;
 use crate::backend::{AccountPieces, Backend, BadBackend};
-use crate::config::{AccountSource, Config, Rules};
+use crate::config::{AccountSource, AdapterConfig, Rules};
 use crate::metrics;
 
 /// The longest request, in bytes.
@@ -51,7 +51,7 @@ pub struct AuthAdapter {
 
 /// Why the role does not start.
 #[derive(Debug, thiserror::Error)]
-pub enum StartError {
+pub enum AdapterStartError {
     #[error("cannot listen for authorisation requests (gRPC) on {address}: {error}")]
     Bind { address: SocketAddr, error: std::io::Error },
     #[error(transparent)]
@@ -61,7 +61,7 @@ pub enum StartError {
 }
 
 impl AuthAdapter {
-    pub async fn bind(config: Config) -> Result<AuthAdapter, StartError> {
+    pub async fn bind(config: AdapterConfig) -> Result<AuthAdapter, AdapterStartError> {
         let backend = backend(config.source, &config.rules, config.domains)?;
         let bound = async {
             let listener = TcpListener::bind(config.listen).await?;
@@ -77,11 +77,11 @@ impl AuthAdapter {
                 waiting,
             })
         };
-        bound.await.map_err(|error| StartError::Bind { address: config.listen, error })
+        bound.await.map_err(|error| AdapterStartError::Bind { address: config.listen, error })
     }
 
     /// Reads and checks the settings and files as at a start, without opening a port.
-    pub fn check(config: Config) -> Result<(), StartError> {
+    pub fn check(config: AdapterConfig) -> Result<(), AdapterStartError> {
         backend(config.source, &config.rules, config.domains).map(drop)
     }
 
@@ -132,7 +132,7 @@ fn backend(
     source: AccountSource,
     rules: &Rules,
     served: Vec<String>,
-) -> Result<Arc<dyn Backend>, StartError> {
+) -> Result<Arc<dyn Backend>, AdapterStartError> {
     Ok(match source {
         AccountSource::Fixed { accounts, life } => Arc::new(AccountsFile::fixed(accounts, life)),
         AccountSource::File { path, life } => Arc::new(AccountsFile::open(path, life, served)?),
@@ -188,7 +188,7 @@ impl Auth for Service {
         _: Request<InvalidateAccountsRequest>,
     ) -> Result<Response<Self::InvalidateAccountsStream>, Status> {
         let changes = BroadcastStream::new(self.authoriser.changes());
-        let follower = metrics::Follower::new();
+        let follower = metrics::OpenStream::new();
         let changes = changes.map(move |change| {
             let _counted = &follower;
             change.unwrap_or_else(|_lagged| {

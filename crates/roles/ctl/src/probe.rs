@@ -14,7 +14,7 @@ use std::{fmt, io};
 use bytes::Bytes;
 use serde::Serialize;
 use sip::digest::{self, Algorithm, Credentials};
-use sip::{Frame, Limits, Message, Name, RequestWriter, ResponseWriter, StreamFramer, Uri};
+use sip::{Frame, MessageLimits, Message, Name, RequestWriter, ResponseWriter, StreamFramer, Uri};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket, lookup_host};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -340,7 +340,7 @@ impl Phone {
         let (wire, me) = if target.over_tcp {
             let stream = TcpStream::connect(server).await?;
             let me = stream.local_addr()?;
-            (Wire::Tcp(stream, Box::new(StreamFramer::new(Limits::default()))), me)
+            (Wire::Tcp(stream, Box::new(StreamFramer::new(MessageLimits::default()))), me)
         } else {
             let socket = UdpSocket::bind((own_address(server)?, 0)).await?;
             let me = socket.local_addr()?;
@@ -468,14 +468,14 @@ impl Wire {
                 Wire::Udp(socket) => {
                     let (length, source) = socket.recv_from(&mut buffer).await.map_err(failed)?;
                     if let Ok(message) =
-                        Message::parse(Bytes::copy_from_slice(&buffer[..length]), &Limits::default())
+                        Message::parse(Bytes::copy_from_slice(&buffer[..length]), &MessageLimits::default())
                     {
                         return Ok((message, source));
                     }
                 }
                 Wire::Tcp(stream, framer) => match framer.next() {
                     Some(Ok(Frame::Message(framed))) => {
-                        if let Ok(message) = framed.parse(&Limits::default()) {
+                        if let Ok(message) = framed.parse(&MessageLimits::default()) {
                             return Ok((message, server));
                         }
                     }
@@ -513,7 +513,7 @@ mod tests {
             let mut buffer = vec![0; LARGEST];
             while let Ok((length, phone)) = socket.recv_from(&mut buffer).await {
                 let message =
-                    Message::parse(Bytes::copy_from_slice(&buffer[..length]), &Limits::default()).unwrap();
+                    Message::parse(Bytes::copy_from_slice(&buffer[..length]), &MessageLimits::default()).unwrap();
                 if !message.is_request() {
                     continue;
                 }
@@ -572,7 +572,7 @@ mod tests {
             let headers = "Via: SIP/2.0/UDP a.test\r\nFrom: <sip:a@a.test>;tag=1\r\nTo: <sip:a@a.test>;tag=2\r\n\
                            Call-ID: 1\r\nCSeq: 1 SUBSCRIBE\r\n";
             let bytes = Bytes::from(format!("SIP/2.0 {line}\r\n{headers}\r\n"));
-            accepted("SUBSCRIBE", &Message::parse(bytes, &Limits::default()).unwrap())
+            accepted("SUBSCRIBE", &Message::parse(bytes, &MessageLimits::default()).unwrap())
         };
 
         assert_eq!(refusal("200 OK"), Ok(()));

@@ -16,7 +16,7 @@ use crate::cluster::Cluster;
 use crate::origins::Origins;
 
 #[derive(Clone, Debug)]
-pub struct Config {
+pub struct DispatcherConfig {
     /// The listeners for phones and the upstream.
     pub listeners: Vec<Listener>,
     /// The host in the routes of phones, in place of the advertised addresses.
@@ -26,7 +26,7 @@ pub struct Config {
     /// The listener for managers and other dispatchers. Its address is in the inner Via and Record-Route, and identifies this dispatcher.
     pub inner: Endpoint,
     /// The members of the cluster; [`crate::directory`] updates them.
-    pub managers: watch::Receiver<Vec<Manager>>,
+    pub managers: watch::Receiver<Vec<ManagerAddress>>,
     /// Other data from the directory.
     pub cluster: Arc<Cluster>,
     /// TLS between dispatchers and managers.
@@ -35,9 +35,9 @@ pub struct Config {
     /// it.
     pub domains: Vec<String>,
     /// Receives the requests that are not for the managers.
-    pub upstream: Option<Upstream>,
+    pub upstream: Option<UpstreamConfig>,
     /// The upstreams that take its place for the phones of some domains, which are in lower case.
-    pub domain_upstreams: Vec<(Vec<String>, Upstream)>,
+    pub domain_upstreams: Vec<(Vec<String>, UpstreamConfig)>,
     /// Opens TLS to the PBXs at which managers subscribe; `None` if no CA is trusted.
     pub pbx_tls: Option<Arc<tls::ExternalTls>>,
     /// The TLS with each other presence service, in the order of `proxy.peer_domains`.
@@ -54,9 +54,9 @@ pub struct Config {
     pub descriptors: Option<usize>,
     /// Receives the spans of traced requests.
     pub traces: traces::Traces,
-    pub proxy: proxy::Settings,
-    pub limits: Limits,
-    pub timings: Timings,
+    pub proxy: proxy::ProxySettings,
+    pub limits: SocketLimits,
+    pub timings: SocketTimings,
 }
 
 /// A listener for phones, with its protocol.
@@ -75,14 +75,14 @@ pub struct Endpoint {
 
 /// A manager. All dispatchers rank managers by `name`, whatever their order in the list.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Manager {
+pub struct ManagerAddress {
     pub name: String,
     pub sip: SocketAddr,
 }
 
 /// The SIP service for calls, messages and other domains.
 #[derive(Clone, Debug)]
-pub struct Upstream {
+pub struct UpstreamConfig {
     pub destination: Destination,
     /// The CA of its servers. Without it TLS is not used.
     pub tls: Option<Arc<tls::ExternalTls>>,
@@ -90,13 +90,13 @@ pub struct Upstream {
     pub name_servers: Vec<SocketAddr>,
 }
 
-/// The limits of the sockets; [`proxy::Limits`] has the others. Each comment says what happens at the limit.
+/// The limits of the sockets; [`proxy::ProxyLimits`] has the others. Each comment says what happens at the limit.
 #[derive(Clone, Copy, Debug)]
-pub struct Limits {
+pub struct SocketLimits {
     /// Limits of a phone's message. If it is larger, it is answered 413 (or 400 for the other limits) and its connection closed; a
     /// WebSocket is closed only above twice the size, without an answer. Leave room below `inner_message` for the headers that the
     /// proxy adds (1 KiB, 3 headers), because a manager closes the connection after a message that is too large.
-    pub message: sip::Limits,
+    pub message: sip::MessageLimits,
     /// Bytes waiting for a manager's connection. At the limit the request goes to the next manager.
     pub link_queue: usize,
     /// Bytes waiting for a manager on a connection that the manager opened, or for another dispatcher. At the limit messages are dropped.
@@ -134,9 +134,9 @@ pub struct Limits {
     pub message_wait: Duration,
 }
 
-/// The timings of the sockets; [`proxy::Timings`] has the others.
+/// The timings of the sockets; [`proxy::ProxyTimings`] has the others.
 #[derive(Clone, Copy, Debug)]
-pub struct Timings {
+pub struct SocketTimings {
     /// Interval of pings to each manager.
     pub ping: Duration,
     /// A manager's connection is reopened after this time without an answer to a ping.
@@ -154,15 +154,15 @@ pub struct Timings {
     pub last_answers: Duration,
 }
 
-impl Config {
+impl DispatcherConfig {
     /// A dispatcher with the default limits, without upstream and trusted peers.
     pub fn new(
         listeners: impl IntoIterator<Item = SocketAddr>,
         inner: SocketAddr,
-        managers: watch::Receiver<Vec<Manager>>,
+        managers: watch::Receiver<Vec<ManagerAddress>>,
         secret: Secret,
-    ) -> Config {
-        Config {
+    ) -> DispatcherConfig {
+        DispatcherConfig {
             listeners: listeners.into_iter().map(Listener::from).collect(),
             public_name: None,
             phone_tls: None,
@@ -181,9 +181,9 @@ impl Config {
             secret,
             descriptors: None,
             traces: traces::Traces::default(),
-            proxy: proxy::Settings::default(),
-            limits: Limits::default(),
-            timings: Timings::default(),
+            proxy: proxy::ProxySettings::default(),
+            limits: SocketLimits::default(),
+            timings: SocketTimings::default(),
         }
     }
 }
@@ -200,10 +200,10 @@ impl From<SocketAddr> for Endpoint {
     }
 }
 
-impl Default for Limits {
-    fn default() -> Limits {
-        Limits {
-            message: sip::Limits { message: 60 << 10, headers: 120, ..sip::Limits::default() },
+impl Default for SocketLimits {
+    fn default() -> SocketLimits {
+        SocketLimits {
+            message: sip::MessageLimits { message: 60 << 10, headers: 120, ..sip::MessageLimits::default() },
             link_queue: 4 << 20,
             inner_queue: 1 << 20,
             connection_queue: 256 << 10,
@@ -224,9 +224,9 @@ impl Default for Limits {
     }
 }
 
-impl Default for Timings {
-    fn default() -> Timings {
-        Timings {
+impl Default for SocketTimings {
+    fn default() -> SocketTimings {
+        SocketTimings {
             ping: Duration::from_millis(250),
             link_silence: Duration::from_secs(5),
             reconnect: (Duration::from_millis(50), Duration::from_secs(2)),

@@ -18,7 +18,7 @@ use tonic::transport::Endpoint;
 use tracing::{debug, info, warn};
 
 use crate::cluster::{Cluster, Replaced};
-use crate::config::Manager;
+use crate::config::ManagerAddress;
 use crate::metrics::{DIRECTORY_LOST, DIRECTORY_VERSION};
 
 pub(crate) mod domains;
@@ -33,12 +33,12 @@ use locate::{ListedManager, Locator};
 
 /// The managers as they change, and other data of their cluster.
 pub struct Followed {
-    pub managers: watch::Receiver<Vec<Manager>>,
+    pub managers: watch::Receiver<Vec<ManagerAddress>>,
     pub cluster: Arc<Cluster>,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Timings {
+pub struct TopologyTimings {
     /// Time for a manager to send the directory.
     pub answer: Duration,
     /// Time without a change after which the next manager is asked.
@@ -67,7 +67,7 @@ const LARGEST: usize = 256 << 10;
 /// dropped.
 pub fn follow_cluster(
     addresses: &[String],
-    timings: Timings,
+    timings: TopologyTimings,
     internal_tls: tls::InternalTls,
 ) -> Result<Followed, AddressError> {
     check(addresses)?;
@@ -76,7 +76,7 @@ pub fn follow_cluster(
     let cluster = Arc::new(Cluster::default());
     let locator = Locator::new(listed, found.clone(), cluster.clone());
     let wait = timings.retry.0;
-    let follower = Follower {
+    let follower = TopologyWatcher {
         configured: addresses.to_vec(),
         known: KnownDirectory::default(),
         listed: list,
@@ -107,20 +107,20 @@ pub fn check(addresses: &[String]) -> Result<(), AddressError> {
     }
 }
 
-struct Follower {
+struct TopologyWatcher {
     configured: Vec<String>,
     known: KnownDirectory,
     listed: watch::Sender<Vec<ListedManager>>,
     cluster: Arc<Cluster>,
-    timings: Timings,
+    timings: TopologyTimings,
     internal_tls: tls::InternalTls,
     wait: Duration,
     foreign_clusters: ForeignClusters,
 }
 
-impl Default for Timings {
-    fn default() -> Timings {
-        Timings {
+impl Default for TopologyTimings {
+    fn default() -> TopologyTimings {
+        TopologyTimings {
             answer: Duration::from_secs(2),
             silence: Duration::from_secs(30),
             successor: Duration::from_secs(30),
@@ -129,7 +129,7 @@ impl Default for Timings {
     }
 }
 
-impl Follower {
+impl TopologyWatcher {
     async fn run(mut self) {
         for turn in 0_usize.. {
             let address = self.address(turn);

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::info;
 
-use crate::config::{Config, Endpoint};
+use crate::config::{DispatcherConfig, Endpoint};
 use crate::health::Health;
 use crate::hop_links::{HopLink, HopLinks};
 use crate::inbound_links::InboundLinks;
@@ -26,15 +26,15 @@ use crate::members::Members;
 use crate::metrics::Metrics;
 use crate::outbox::Outbox;
 use crate::receiver::Receiver;
-use crate::status::Status;
+use crate::status::DispatcherStatus;
 use crate::tasks::phone::PhoneListener;
 use crate::tasks::{hop_link, manager_link, outbound};
 use crate::tracer::Tracer;
 use crate::transport::connections::Connections;
 use crate::transport::descriptors::Descriptors;
 use crate::transport::outbound_connections::{ConnectRequest, OutboundConnections};
-use crate::transport::{self, BindError};
-use crate::upstream::Upstream;
+use crate::transport::{self, DispatcherStartError};
+use crate::upstream::UpstreamLink;
 use crate::virtual_addresses;
 
 /// A dispatcher with bound sockets; [`Dispatcher::serve_until`] runs it.
@@ -50,7 +50,7 @@ pub struct Dispatcher {
 
 impl Dispatcher {
     /// Binds all configured addresses. Nothing is read or sent yet.
-    pub async fn bind(mut config: Config) -> Result<Dispatcher, BindError> {
+    pub async fn bind(mut config: DispatcherConfig) -> Result<Dispatcher, DispatcherStartError> {
         Dispatcher::check(&config)?;
         let mut phone_listeners = Vec::new();
         let mut ports = Vec::new();
@@ -63,7 +63,7 @@ impl Dispatcher {
                     transport::pair(address, &config.limits).map(|(tcp, udp)| (tcp, Some(udp)))?
                 }
                 secure if secure.over_tls() && config.phone_tls.is_none() => {
-                    return Err(BindError::NoCertificate(address));
+                    return Err(DispatcherStartError::NoCertificate(address));
                 }
                 _ => (transport::listener(address)?, None),
             };
@@ -71,7 +71,7 @@ impl Dispatcher {
             listeners.push(bound);
             let known_as = known_as(&listener.endpoint, bound);
             if advertised.iter().any(|(address, _)| *address == known_as) {
-                return Err(BindError::AdvertisedTwice(known_as));
+                return Err(DispatcherStartError::AdvertisedTwice(known_as));
             }
             advertised.push((known_as, listener.protocol));
             phone_listeners.push(PhoneListener { listener: socket, position });
@@ -132,13 +132,13 @@ impl Dispatcher {
     }
 
     /// Checks a configuration without binding its addresses.
-    pub fn check(config: &Config) -> Result<(), BindError> {
+    pub fn check(config: &DispatcherConfig) -> Result<(), DispatcherStartError> {
         if config.listeners.is_empty() {
-            return Err(BindError::NoListener);
+            return Err(DispatcherStartError::NoListener);
         }
         let mut all = config.listeners.iter().map(|listener| &listener.endpoint).chain([&config.inner]);
         match all.find(|endpoint| endpoint.advertise.unwrap_or(endpoint.bind).ip().is_unspecified()) {
-            Some(endpoint) => Err(BindError::NoAdvertise(endpoint.bind)),
+            Some(endpoint) => Err(DispatcherStartError::NoAdvertise(endpoint.bind)),
             None => Ok(()),
         }
     }
@@ -159,8 +159,8 @@ impl Dispatcher {
     }
 
     /// Returns the status for probes.
-    pub fn status(&self) -> Status {
-        Status(self.receiver.clone())
+    pub fn status(&self) -> DispatcherStatus {
+        DispatcherStatus(self.receiver.clone())
     }
 
     /// Runs until `shutdown`; then accepts no new requests, waits for pending ones for `Timings::last_answers`, and closes all
@@ -244,8 +244,8 @@ impl Dispatcher {
     }
 }
 
-fn bound(socket: &TcpListener, endpoint: &Endpoint) -> Result<SocketAddr, BindError> {
-    socket.local_addr().map_err(|error| BindError::Io { address: endpoint.bind, error })
+fn bound(socket: &TcpListener, endpoint: &Endpoint) -> Result<SocketAddr, DispatcherStartError> {
+    socket.local_addr().map_err(|error| DispatcherStartError::Io { address: endpoint.bind, error })
 }
 
 /// Returns the advertised address; an advertised port of 0 means the bound port.
@@ -258,17 +258,17 @@ fn known_as(endpoint: &Endpoint, bound: SocketAddr) -> SocketAddr {
 }
 
 /// Returns the default upstream, if there is one, and then the others.
-fn upstreams(config: &Config, local: &LocalAddresses) -> Result<Vec<Upstream>, BindError> {
+fn upstreams(config: &DispatcherConfig, local: &LocalAddresses) -> Result<Vec<UpstreamLink>, DispatcherStartError> {
     let others =
         config.domain_upstreams.iter().zip(1..).map(|((_, upstream), number)| (upstream, Some(number)));
     let wanted = config.upstream.iter().map(|upstream| (upstream, None)).chain(others);
     let upstreams = wanted.map(|(wanted, number)| {
         if wanted.destination.over_tls() && wanted.tls.is_none() {
-            return Err(BindError::UpstreamTrust);
+            return Err(DispatcherStartError::UpstreamTrust);
         }
-        let upstream = Upstream::new(wanted, number, &config.limits)?;
+        let upstream = UpstreamLink::new(wanted, number, &config.limits)?;
         match upstream.unfaced(local) {
-            Some(address) => Err(BindError::UpstreamFamily(address)),
+            Some(address) => Err(DispatcherStartError::UpstreamFamily(address)),
             None => Ok(upstream),
         }
     });

@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::{BufMut, Bytes};
 use metrics::counter;
-use sip::{Limits, Message, Method, Transport};
+use sip::{MessageLimits, Message, Method, Transport};
 use tokio::net::{UdpSocket, lookup_host};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout};
@@ -52,8 +52,8 @@ const RESOLVE_EVERY: Duration = Duration::from_secs(30);
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The size of the first chunk header, which is "HEP3" and the length, and of every other one.
 const HEADER: usize = 6;
-const LIMITS: Limits =
-    Limits { message: usize::MAX, start_line: usize::MAX, headers: 256, header: usize::MAX };
+const LIMITS: MessageLimits =
+    MessageLimits { message: usize::MAX, start_line: usize::MAX, headers: 256, header: usize::MAX };
 
 impl Hep {
     pub fn new(settings: HepSettings) -> Hep {

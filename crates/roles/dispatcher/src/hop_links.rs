@@ -12,11 +12,11 @@ use parking_lot::Mutex;
 use proxy::Unsent;
 use tokio::sync::mpsc;
 
-use crate::config::Limits;
+use crate::config::SocketLimits;
 use crate::outbox::Outbox;
 
 pub struct HopLinks {
-    limits: Limits,
+    limits: SocketLimits,
     /// `None` for a dispatcher that has just accepted no connection.
     pub open: Mutex<BTreeMap<SocketAddr, Option<Arc<Outbox>>>>,
     wanted: mpsc::UnboundedSender<HopLink>,
@@ -30,7 +30,7 @@ pub struct HopLink {
 
 impl HopLinks {
     /// The caller must run each [`HopLink`] from the receiver.
-    pub fn new(limits: Limits) -> (HopLinks, mpsc::UnboundedReceiver<HopLink>) {
+    pub fn new(limits: SocketLimits) -> (HopLinks, mpsc::UnboundedReceiver<HopLink>) {
         let (wanted, links) = mpsc::unbounded_channel();
         (HopLinks { limits, open: Mutex::default(), wanted }, links)
     }

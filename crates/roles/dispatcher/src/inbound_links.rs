@@ -66,7 +66,7 @@ impl Drop for InboundLink<'_> {
 
 #[cfg(test)]
 mod tests {
-    use sip::Limits;
+    use sip::MessageLimits;
 
     use super::*;
 
@@ -137,6 +137,6 @@ mod tests {
             "NOTIFY sip:a@192.0.2.9 SIP/2.0\r\nVia: SIP/2.0/TCP {manager};branch=z9hG4bK1\r\nFrom: <sip:b@b>;tag=m\r\n\
              To: <sip:a@a>;tag=a\r\nCall-ID: 1\r\nCSeq: 1 NOTIFY\r\nContent-Length: 0\r\n\r\n"
         );
-        Message::parse(text.into_bytes().into(), &Limits::default()).unwrap()
+        Message::parse(text.into_bytes().into(), &MessageLimits::default()).unwrap()
     }
 }

@@ -25,8 +25,8 @@ pub mod transport;
 pub mod upstream;
 mod virtual_addresses;
 
-pub use config::{Config, Endpoint, Limits, Listener, Manager, Timings, Upstream};
+pub use config::{DispatcherConfig, Endpoint, SocketLimits, Listener, ManagerAddress, SocketTimings, UpstreamConfig};
 pub use dispatcher::Dispatcher;
 pub use proxy::local_addresses::ListenerProtocol;
-pub use status::Status;
-pub use transport::BindError;
+pub use status::DispatcherStatus;
+pub use transport::DispatcherStartError;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use proxy::managers::ManagerId;
 
-use crate::config::Manager;
+use crate::config::ManagerAddress;
 use crate::link::Link;
 
 pub struct Members {
@@ -37,7 +37,7 @@ impl Members {
     }
 
     /// Returns the members for this list. Managers keep their links; `queue` is the byte limit for those of new ones.
-    pub fn changed_to(&self, managers: &[Manager], queue: usize) -> MemberChange {
+    pub fn changed_to(&self, managers: &[ManagerAddress], queue: usize) -> MemberChange {
         let mut members: Vec<Member> = Vec::with_capacity(managers.len());
         let mut joined = Vec::new();
         let mut next = self.next;
@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn the_number_of_members_is_limited() {
         let crowd: Vec<_> = (0..100)
-            .map(|n| Manager { name: format!("m{n}"), sip: "127.0.0.1:1".parse().unwrap() })
+            .map(|n| ManagerAddress { name: format!("m{n}"), sip: "127.0.0.1:1".parse().unwrap() })
             .collect();
 
         let change = Members::none().changed_to(&crowd, 1_000);
@@ -130,7 +130,7 @@ mod tests {
     }
 
     fn changed(members: &Members, managers: &[(&str, u16)]) -> MemberChange {
-        let manager = |(name, port): &(&str, u16)| Manager { name: (*name).into(), sip: address(*port) };
+        let manager = |(name, port): &(&str, u16)| ManagerAddress { name: (*name).into(), sip: address(*port) };
         members.changed_to(&managers.iter().map(manager).collect::<Vec<_>>(), 1_000)
     }
 

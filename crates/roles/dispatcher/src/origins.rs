@@ -5,11 +5,11 @@
 
 /// Empty: all pages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Origins(Vec<Origin>);
+pub struct Origins(Vec<WebOrigin>);
 
 /// For example `https://phone.example.net`, with the port unless it is the default of the scheme.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Origin(String);
+pub struct WebOrigin(String);
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not an origin: write it like https://phone.example.net or http://localhost:8000")]
@@ -26,10 +26,10 @@ impl Origins {
     }
 }
 
-impl Origin {
+impl WebOrigin {
     /// Parses an origin in the form that browsers send: without a path and without the default port (RFC 6454 section 6.2). Another
     /// form would never match.
-    pub fn parse(text: &str) -> Result<Origin, NoOrigin> {
+    pub fn parse(text: &str) -> Result<WebOrigin, NoOrigin> {
         let no = || NoOrigin(text.to_owned());
         let (scheme, host) = text.split_once("://").ok_or_else(no)?;
         let usual = match scheme {
@@ -44,12 +44,12 @@ impl Origin {
         if !is_scheme || !is_host || !usual.is_empty() && host.ends_with(usual) {
             return Err(no());
         }
-        Ok(Origin(text.to_owned()))
+        Ok(WebOrigin(text.to_owned()))
     }
 }
 
-impl FromIterator<Origin> for Origins {
-    fn from_iter<I: IntoIterator<Item = Origin>>(origins: I) -> Origins {
+impl FromIterator<WebOrigin> for Origins {
+    fn from_iter<I: IntoIterator<Item = WebOrigin>>(origins: I) -> Origins {
         Origins(origins.into_iter().collect())
     }
 }
@@ -60,7 +60,7 @@ mod tests {
 
     #[test]
     fn an_empty_list_admits_all_pages_and_a_list_only_its_own_and_other_programs() {
-        let listed: Origins = [Origin::parse("https://phone.example.net").unwrap()].into_iter().collect();
+        let listed: Origins = [WebOrigin::parse("https://phone.example.net").unwrap()].into_iter().collect();
 
         assert!(Origins::default().admits(Some(b"https://evil.example")));
         assert!(listed.admits(Some(b"https://Phone.example.net")) && listed.admits(None));
@@ -77,7 +77,7 @@ mod tests {
             "capacitor://localhost",
             "https://[::1]:8443",
         ] {
-            assert!(Origin::parse(good).is_ok(), "{good}");
+            assert!(WebOrigin::parse(good).is_ok(), "{good}");
         }
         for bad in [
             "phone.example.net",
@@ -87,7 +87,7 @@ mod tests {
             "*",
             "https://a b",
         ] {
-            assert!(Origin::parse(bad).is_err(), "{bad}");
+            assert!(WebOrigin::parse(bad).is_err(), "{bad}");
         }
     }
 }

@@ -15,11 +15,11 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use proxy::local_addresses::{Flow, LocalAddresses};
 use proxy::managers::{ManagerId, Pong};
-use proxy::{DropReason, Proxy, Queue, Target};
+use proxy::{DropReason, Proxy, Queue, ServerAddress};
 use sip::{Frame, Framed, Instant, Message, Transport};
 use tracing::{debug, info, trace};
 
-use crate::config::{Config, Manager};
+use crate::config::{DispatcherConfig, ManagerAddress};
 use crate::health::Health;
 use crate::hop_links::HopLinks;
 use crate::inbound_links::InboundLinks;
@@ -34,14 +34,14 @@ use crate::transport::descriptors::Descriptors;
 use crate::transport::outbound_connections::OutboundConnections;
 use crate::transport::udp::UdpPort;
 use crate::transport::{stream, stun};
-use crate::upstream::Upstream;
+use crate::upstream::UpstreamLink;
 use crate::upstream::port_check::PortCheck;
 
 pub struct Receiver {
     /// Locked for one message at a time, so messages are sent in the order of their arrival.
     pub proxy: Mutex<Proxy>,
     pub local: Arc<LocalAddresses>,
-    pub config: Config,
+    pub config: DispatcherConfig,
     pub metrics: Metrics,
     pub tracer: Tracer,
     pub connections: Connections,
@@ -54,7 +54,7 @@ pub struct Receiver {
     pub inbound_links: InboundLinks,
     pub hop_links: HopLinks,
     /// In the order of their positions in the proxy.
-    pub upstreams: Vec<Upstream>,
+    pub upstreams: Vec<UpstreamLink>,
     pub port_checks: Mutex<BTreeMap<SocketAddr, PortCheck>>,
     pub(crate) hep: Option<crate::hep::Hep>,
     /// Set when the dispatcher drains; it still serves.
@@ -195,7 +195,7 @@ impl Receiver {
     }
 
     /// Replaces the members. Returns the new links, which the caller must run.
-    pub fn set_members(&self, managers: &[Manager]) -> Vec<Arc<Link>> {
+    pub fn set_members(&self, managers: &[ManagerAddress]) -> Vec<Arc<Link>> {
         let change = self.members.load().changed_to(managers, self.config.limits.link_queue);
         let members = Arc::new(change.members);
         self.members.store(members.clone());
@@ -241,7 +241,7 @@ impl Receiver {
     }
 
     /// A connection that this dispatcher opened has ended. `unsent`: its messages, if it could not be opened.
-    pub fn connection_ended(&self, target: Target, number: u64, unsent: Option<Vec<Bytes>>) {
+    pub fn connection_ended(&self, target: ServerAddress, number: u64, unsent: Option<Vec<Bytes>>) {
         // Otherwise a newer one has replaced it and has the requests.
         if self.outbound_connections.ended(target, number) {
             self.with_proxy(|proxy, now, sender| {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use crate::receiver::Receiver;
 
 #[derive(Clone)]
-pub struct Status(pub(crate) Arc<Receiver>);
+pub struct DispatcherStatus(pub(crate) Arc<Receiver>);
 
-impl Status {
+impl DispatcherStatus {
     /// Returns why the dispatcher should get no requests, if so. After the first directory it is ready even without managers: its
     /// phones are then answered 503 with Retry-After, which is better than no response.
     pub fn ready(&self) -> Result<(), String> {

@@ -21,7 +21,7 @@ use crate::metrics::UpstreamMetrics;
 pub mod dns;
 pub mod port_check;
 
-pub struct Upstream {
+pub struct UpstreamLink {
     pub metrics: UpstreamMetrics,
     /// In `dispatcher.upstreams`, from 1; `None` for the default upstream.
     number: Option<usize>,
@@ -38,17 +38,17 @@ const LIFE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(
 /// Pause after an incomplete DNS answer.
 const AGAIN: Duration = Duration::from_secs(2);
 
-impl Upstream {
+impl UpstreamLink {
     pub fn new(
-        config: &config::Upstream,
+        config: &config::UpstreamConfig,
         number: Option<usize>,
-        limits: &config::Limits,
-    ) -> Result<Upstream, NoDns> {
+        limits: &config::SocketLimits,
+    ) -> Result<UpstreamLink, NoDns> {
         let dns = match config.destination.is_literal() {
             true => None,
             false => Some(Dns::new(&config.name_servers, limits)?),
         };
-        Ok(Upstream {
+        Ok(UpstreamLink {
             metrics: UpstreamMetrics::registered(number),
             number,
             destination: config.destination.clone(),

@@ -115,7 +115,7 @@ mod tests {
     use tokio_util::sync::CancellationToken;
 
     use super::*;
-    use crate::{Config, Dispatcher, ListenerProtocol};
+    use crate::{DispatcherConfig, Dispatcher, ListenerProtocol};
 
     /// Set while the test runs in a network namespace of its own.
     const INSIDE: &str = "TEST_IN_OWN_NETWORK";
@@ -189,7 +189,7 @@ mod tests {
         assert!(!may_be_virtual(&public));
         std::fs::write("/proc/sys/net/ipv4/ip_nonlocal_bind", "1").unwrap();
         let (_sender, managers) = tokio::sync::watch::channel(Vec::new());
-        let mut config = Config::new([public], inner, managers, Secret::new("lab"));
+        let mut config = DispatcherConfig::new([public], inner, managers, Secret::new("lab"));
         config.timings.drain = Duration::ZERO;
         let drain = CancellationToken::new();
         let dispatcher = Dispatcher::bind(config).await.unwrap();

@@ -13,7 +13,7 @@ use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use sip::{Frame, Limits, Message, NotSip, StreamFramer, Transport};
+use sip::{Frame, MessageLimits, Message, NotSip, StreamFramer, Transport};
 use socket2::SockRef;
 
 use crate::phones::Flow;
@@ -64,7 +64,7 @@ impl Sockets {
         epoll.add(&timer, EpollEvent::new(EpollFlags::EPOLLIN, TIMER))?;
         let signals = SignalFd::with_flags(&interrupts(), SfdFlags::SFD_CLOEXEC)?;
         epoll.add(&signals, EpollEvent::new(EpollFlags::EPOLLIN, SIGNALS))?;
-        let buffer = vec![0; Limits::default().message];
+        let buffer = vec![0; MessageLimits::default().message];
         let mut sockets = Sockets {
             sockets: Vec::new(),
             flows: Vec::new(),
@@ -179,7 +179,7 @@ impl Sockets {
                         if !is_keep_alive {
                             let flow =
                                 Flow { socket: index, transport: Transport::Udp, local: *local, remote };
-                            take(Message::parse(Bytes::copy_from_slice(datagram), &Limits::default()), flow);
+                            take(Message::parse(Bytes::copy_from_slice(datagram), &MessageLimits::default()), flow);
                         }
                     }
                 }
@@ -205,7 +205,7 @@ impl Sockets {
         self.register(&stream)?;
         let local = stream.local_addr()?;
         let flow = Flow { socket: self.sockets.len(), transport: Transport::Tcp, local, remote };
-        let (framer, unsent) = (StreamFramer::new(Limits::default()), BytesMut::new());
+        let (framer, unsent) = (StreamFramer::new(MessageLimits::default()), BytesMut::new());
         self.sockets.push(Socket::Tcp(Box::new(Connection { stream, flow, framer, unsent })));
         Ok(local)
     }
@@ -243,7 +243,7 @@ impl Connection {
         while let Some(frame) = self.framer.next() {
             match frame {
                 Ok(Frame::KeepAlive) => {}
-                Ok(Frame::Message(framed)) => take(framed.parse(&Limits::default()), self.flow),
+                Ok(Frame::Message(framed)) => take(framed.parse(&MessageLimits::default()), self.flow),
                 Err(error) => bail!("{} does not send SIP ({error}); check --target", self.flow.remote),
             }
         }

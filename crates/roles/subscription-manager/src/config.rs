@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use cluster::NodeConfig;
 use presence_agent::Tenants;
-use presence_agent::config::{AgentLimits, Settings};
+use presence_agent::config::{AgentLimits, AgentSettings};
 use sip::Secret;
 
 #[derive(Clone, Debug)]
-pub struct Config {
+pub struct ManagerConfig {
     /// Its name, data folder and advertised addresses, and the founders of the cluster.
     pub node: NodeConfig,
     /// The address for connections of dispatchers. Internal: loopback or a closed network.
@@ -22,12 +22,12 @@ pub struct Config {
     pub peers: Vec<PeerServer>,
     pub secret: Secret,
     pub auth: Auth,
-    pub agent: Settings,
+    pub agent: AgentSettings,
     pub agent_limits: AgentLimits,
     pub limits: LinkLimits,
     pub room: RoomLimits,
     /// What the permanent record of presence changes keeps; with 0 days there is none.
-    pub record: history::Limits,
+    pub record: history::HistoryLimits,
     /// Receives the spans of traced requests.
     pub traces: traces::Traces,
     /// Other systems that get the states of presentities.

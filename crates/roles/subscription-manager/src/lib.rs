@@ -22,7 +22,7 @@ mod testing;
 mod wall_clock;
 mod wire;
 
-pub use config::{Auth, Config, PeerServer};
+pub use config::{Auth, ManagerConfig, PeerServer};
 pub use groups::restore::GroupConverter;
 pub use groups::roster_link::roster_slot;
-pub use manager::{BindError, Manager};
+pub use manager::{ManagerStartError, Manager};

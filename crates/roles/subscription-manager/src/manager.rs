@@ -21,13 +21,13 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tracing::{error, info, warn};
 
-use crate::config::{Auth, Config};
+use crate::config::{Auth, ManagerConfig};
 use crate::groups::api_link::{Api, ApiLink};
 use crate::groups::driver::{Driver, Neighbours};
 use crate::health::backups::BackupHealth;
 use crate::health::shortage;
 use crate::history::gaps::GapFiller;
-use crate::history::reader::RecordReader;
+use crate::history::reader::HistoryReader;
 use crate::links::billing::AuthLink;
 use crate::links::dispatchers::{LIMITS, Links};
 use crate::links::integrations::Integrations;
@@ -38,7 +38,7 @@ use crate::services::ManagerServices;
 
 /// A manager whose ports are bound and whose data folder is locked.
 pub struct Manager {
-    config: Config,
+    config: ManagerConfig,
     startup: Startup,
     auth: Option<AuthLink>,
     api: ApiLink,
@@ -58,7 +58,7 @@ const RECORD_SHARE: u64 = 4;
 const BACKLOG: u32 = 1_024;
 
 #[derive(Debug, thiserror::Error)]
-pub enum BindError {
+pub enum ManagerStartError {
     #[error("cannot listen on {address}: {error}")]
     Listen { address: SocketAddr, error: std::io::Error },
     #[error(transparent)]
@@ -68,8 +68,8 @@ pub enum BindError {
 }
 
 impl Manager {
-    pub async fn bind(config: Config) -> Result<Manager, BindError> {
-        let listen = |address| move |error| BindError::Listen { address, error };
+    pub async fn bind(config: ManagerConfig) -> Result<Manager, ManagerStartError> {
+        let listen = |address| move |error| ManagerStartError::Listen { address, error };
         let sip = bind(config.sip).map_err(listen(config.sip))?;
         let grpc = TcpListener::bind(config.grpc).await.map_err(listen(config.grpc))?;
         let auth = match &config.auth {
@@ -79,7 +79,7 @@ impl Manager {
             }
             Auth::Directory => None,
             Auth::Adapters(urls) => Some(
-                AuthLink::new(urls, config.limits, &config.node.internal_tls).map_err(BindError::Config)?,
+                AuthLink::new(urls, config.limits, &config.node.internal_tls).map_err(ManagerStartError::Config)?,
             ),
         };
         let startup = Startup::open(config.node.clone()).await?;
@@ -100,7 +100,7 @@ impl Manager {
     }
 
     /// Checks the configuration without binding ports or opening files.
-    pub fn check(config: &Config) -> anyhow::Result<()> {
+    pub fn check(config: &ManagerConfig) -> anyhow::Result<()> {
         config.node.check().context("`manager.members`")?;
         match &config.auth {
             Auth::Open | Auth::Directory => Ok(()),
@@ -193,7 +193,7 @@ impl Manager {
 
 /// A manager that is a member of a cluster and serves.
 struct ActiveManager {
-    config: Config,
+    config: ManagerConfig,
     auth: Option<AuthLink>,
     api: ApiLink,
     services: ManagerServices,
@@ -217,7 +217,7 @@ impl ActiveManager {
         let integrations = Integrations::new(self.config.connectors.clone(), self.config.pbxs.clone());
         let (collected, work) = watch::channel(Vec::new());
         let (adopted, is_adopted) = watch::channel(false);
-        let record = recorder.clone().map(|recorder| RecordReader::new(recorder, is_adopted));
+        let record = recorder.clone().map(|recorder| HistoryReader::new(recorder, is_adopted));
         let backup_health = BackupHealth::open(&self.config.node.data, self.node.clocks());
         let ((rosters, roster), boards) = (watch::channel(None), Boards::new(self.config.limits.boards));
         self.services.open(&self.node, record.clone(), backup_health.clone());
@@ -384,9 +384,9 @@ impl ActiveManager {
         outcome
     }
 
-    fn agent_config(&self, group: &Group) -> presence_agent::Config {
+    fn agent_config(&self, group: &Group) -> presence_agent::AgentConfig {
         let (config, directory) = (&self.config, self.node.directory().borrow().clone());
-        presence_agent::Config {
+        presence_agent::AgentConfig {
             cluster: directory.cluster,
             level: directory.level,
             initial_slots: self.demux.slots(),
@@ -431,7 +431,7 @@ impl ActiveManager {
     }
 }
 
-fn new_demux(config: &Config, node: &Node) -> Demux {
+fn new_demux(config: &ManagerConfig, node: &Node) -> Demux {
     let limits = RouterLimits {
         passed_requests: config.limits.passed_requests,
         sip: LIMITS,

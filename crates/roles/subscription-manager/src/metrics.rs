@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use metric_list::metric_list;
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
 use placement::GroupId;
-use presence_agent::api::Counts;
+use presence_agent::api::AgentCounts;
 use presence_agent::{Disposition, LogEntry, Ticket};
 use proto::v1::VitalsSample;
 use sip::Method;
@@ -152,7 +152,7 @@ const MAX_COMMIT_TIME: Duration = Duration::from_secs(5);
 const MAX_FIRST_VIA: usize = 176;
 
 /// Selects the value of a gauge.
-type Counted = fn(&Counts) -> usize;
+type Counted = fn(&AgentCounts) -> usize;
 
 /// The gauges of a group. Several managers may share a process (`vedette up`) and its gauges: values that every
 /// replica has are set, those of one manager are added.
@@ -291,7 +291,7 @@ impl Gauges {
         }
     }
 
-    pub fn show(&mut self, counts: &Counts, followers: usize) {
+    pub fn show(&mut self, counts: &AgentCounts, followers: usize) {
         for (gauge, count) in &self.replicated {
             gauge.set(count(counts) as f64);
         }
@@ -351,7 +351,7 @@ mod tests {
             let line = format!("{name}{{group=\"1\"}} ");
             text.lines().find_map(|each| each.strip_prefix(&line)).map(str::to_owned)
         };
-        let counts = |owned| Counts { subscriptions: 5, owned, ..Counts::default() };
+        let counts = |owned| AgentCounts { subscriptions: 5, owned, ..AgentCounts::default() };
 
         metrics::with_local_recorder(&recorder, || {
             let mut managers = [2, 3].map(|owned| (Gauges::registered(GroupId(1)), owned));

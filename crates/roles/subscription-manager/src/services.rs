@@ -39,11 +39,11 @@ use self::pbxs::PbxsService;
 use self::people::PeopleService;
 use self::presence::PresenceService;
 use self::readers::ReadersService;
-use crate::config::Config;
+use crate::config::ManagerConfig;
 use crate::groups::api_link::{ApiLink, OnceJoined};
 use crate::health::backups::BackupHealth;
 use crate::health::vitals::Vitals;
-use crate::history::reader::RecordReader;
+use crate::history::reader::HistoryReader;
 
 /// The imports of people at one manager at a time.
 const IMPORTS: usize = 2;
@@ -60,7 +60,7 @@ pub struct ManagerServices {
 }
 
 impl ManagerServices {
-    pub fn new(config: &Config, link: &ApiLink) -> ManagerServices {
+    pub fn new(config: &ManagerConfig, link: &ApiLink) -> ManagerServices {
         let issuers = config.connectors.issuers();
         let history = HistoryService {
             link: link.clone(),
@@ -117,7 +117,7 @@ impl ManagerServices {
     }
 
     /// Gives the services what exists only at a member of a cluster.
-    pub fn open(&self, node: &Node, history: Option<RecordReader>, backup_health: BackupHealth) {
+    pub fn open(&self, node: &Node, history: Option<HistoryReader>, backup_health: BackupHealth) {
         self.history.reader.set(history);
         self.admin.controls.set(ClusterControls {
             upgrade: node.upgrade(),

@@ -150,7 +150,7 @@ pub struct Messages {
 
 impl Default for History {
     fn default() -> History {
-        History { keep_days: history::Limits::default().keep_days }
+        History { keep_days: history::HistoryLimits::default().keep_days }
     }
 }
 

@@ -30,13 +30,13 @@ async fn start(config: Option<&PathBuf>) -> anyhow::Result<Option<LocalApi>> {
     }
     let token = format!("{:032x}", rand::random::<u128>());
     let operator = web::Token { secret: TokenSecret::Plain(token.clone()), rights: Rights::Everything };
-    let api = Web::bind(web::Config {
+    let api = Web::bind(web::ApiConfig {
         managers,
         internal_tls: settings.tls.internal_tls()?,
         tokens: vec![operator],
         open_reads: Some(false),
         domains: settings.domains,
-        ..web::Config::default()
+        ..web::ApiConfig::default()
     });
     let api = api.await?;
     let address = api.address();

@@ -12,7 +12,7 @@ use subscription_manager::Manager;
 use tokio::task::{JoinError, JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
-use web::health::{Metrics, Ready};
+use web::health::{RenderMetrics, Ready};
 
 use crate::config::{RoleArgs, Settings};
 use crate::kubernetes::Kubernetes;
@@ -135,7 +135,7 @@ pub async fn http(args: RoleArgs) -> anyhow::Result<()> {
         .context("`http.listen` is missing: set it to the address of the API, such as 127.0.0.1:8080")?;
     cluster::check_releases(&settings.http.managers, &settings.internal_tls).await?;
     let ready = shutdown::ready_until(&shutdown, without_warning(|| Ok(())));
-    let config = web::Config { ready, metrics, draining: shutdown.clone(), ..settings.web_config(listen)? };
+    let config = web::ApiConfig { ready, metrics, draining: shutdown.clone(), ..settings.web_config(listen)? };
     let web = web::Web::bind(config).await?;
     info!(%listen, "The HTTP and gRPC API is serving");
     web.serve(shutdown::after_drain(&shutdown, settings.http.drain_time())).await;
@@ -191,7 +191,7 @@ async fn own_address(upstream: &str, listeners: &[Listener]) -> Option<SocketAdd
     addresses.find(|address| listeners.iter().any(|listener| leads_to(address, listener)))
 }
 
-fn start(args: &RoleArgs) -> anyhow::Result<(Settings, Metrics, CancellationToken)> {
+fn start(args: &RoleArgs) -> anyhow::Result<(Settings, RenderMetrics, CancellationToken)> {
     let mut settings = args.load()?;
     let metrics = telemetry::start(LOG, &mut settings)?;
     info!(version = build_info::VERSION, commit = build_info::COMMIT, "Starting");
@@ -218,19 +218,19 @@ async fn serve_http(
     settings: &Settings,
     api: Api,
     ready: Ready,
-    metrics: Metrics,
+    metrics: RenderMetrics,
     signal: &CancellationToken,
     stop: &CancellationToken,
 ) -> anyhow::Result<JoinHandle<()>> {
     let Some(listen) = settings.http.listen else { return Ok(tokio::spawn(async {})) };
     let (ready, stop) = (shutdown::ready_until(signal, ready), stop.clone());
     if settings.http.managers.is_empty() {
-        let server = web::server::Server::bind(listen).await?;
+        let server = web::server::HttpServer::bind(listen).await?;
         let router = web::health::router(ready, metrics, &[], stop.clone());
         return Ok(tokio::spawn(async move { server.serve(router, stop).await }));
     }
     let (needs_manager, draining) = (api == Api::Needed, signal.clone());
-    let config = web::Config { ready, metrics, needs_manager, draining, ..settings.web_config(listen)? };
+    let config = web::ApiConfig { ready, metrics, needs_manager, draining, ..settings.web_config(listen)? };
     let web = web::Web::bind(config).await?;
     Ok(tokio::spawn(web.serve(stop)))
 }

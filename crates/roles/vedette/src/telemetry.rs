@@ -11,7 +11,7 @@ use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use tokio::time::MissedTickBehavior;
 use tracing::{error, warn};
 use tracing_subscriber::EnvFilter;
-use web::health::Metrics;
+use web::health::RenderMetrics;
 
 use crate::config::{LogFormat, Settings};
 use crate::metrics;
@@ -37,7 +37,7 @@ static IS_JSON: OnceLock<bool> = OnceLock::new();
 
 /// Starts logs, traces and metrics. `VEDETTE_LOG` overrides `log.level`, and that overrides `default`; all have the syntax of tracing's
 /// EnvFilter.
-pub fn start(default: &str, settings: &mut Settings) -> anyhow::Result<Metrics> {
+pub fn start(default: &str, settings: &mut Settings) -> anyhow::Result<RenderMetrics> {
     let variable = std::env::var("VEDETTE_LOG").ok().filter(|chosen| !chosen.trim().is_empty());
     let (chosen, key) = match (&variable, &settings.log.level) {
         (Some(chosen), _) => (chosen.as_str(), "VEDETTE_LOG"),

@@ -104,13 +104,13 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let dispatcher = Dispatcher::bind(config).await?;
     let ready = shutdown::ready_until(&shutdown, roles::cluster_ready(&dispatcher));
     let draining = shutdown.clone();
-    let config = web::Config { ready: ready.clone(), metrics, draining, ..settings.web_config(http)? };
+    let config = web::ApiConfig { ready: ready.clone(), metrics, draining, ..settings.web_config(http)? };
     let web = Web::bind(config).await?;
     // By default a drain is useless here, because no other process takes over.
     let drain_time = Duration::from_secs(settings.http.drain_seconds.unwrap_or(0));
     let drained = shutdown::after_drain(&shutdown, drain_time);
     if let Some(source) = accounts {
-        let config = auth_adapter::Config {
+        let config = auth_adapter::AdapterConfig {
             domains: settings.domains.clone(),
             ..settings.auth_config_with(inner.auth, source)
         };

@@ -18,7 +18,7 @@ use crate::server::{self, health};
 /// The settings of the role. A field without `skip` is a key of `[http]`; `"*"` stands for the keys of another struct.
 #[derive(Clone, Deserialize)]
 #[serde(default)]
-pub struct Config {
+pub struct ApiConfig {
     #[serde(skip)]
     pub listen: SocketAddr,
     /// The gRPC addresses of managers, `host:port`. One address of any of them is enough: managers return those of
@@ -62,7 +62,7 @@ pub struct Config {
     #[serde(skip)]
     pub needs_manager: bool,
     #[serde(skip)]
-    pub metrics: health::Metrics,
+    pub metrics: health::RenderMetrics,
     /// Cancelled when the process begins to drain. Each HTTP/1.1 connection then ends with its next response.
     #[serde(skip)]
     pub draining: CancellationToken,
@@ -92,9 +92,9 @@ struct CallStateKeys {
 }
 
 /// An API on a free loopback port, without managers and tokens.
-impl Default for Config {
-    fn default() -> Config {
-        Config {
+impl Default for ApiConfig {
+    fn default() -> ApiConfig {
+        ApiConfig {
             listen: (Ipv4Addr::LOCALHOST, 0).into(),
             managers: Vec::new(),
             internal_tls: tls::InternalTls::plain(),
@@ -118,7 +118,7 @@ impl Default for Config {
 }
 
 /// Prints no token.
-impl fmt::Debug for Config {
+impl fmt::Debug for ApiConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Config").finish_non_exhaustive()
     }
@@ -145,7 +145,7 @@ impl Default for CallState {
 
 /// Why the role does not start, in one line.
 #[derive(Debug, thiserror::Error)]
-pub enum BindError {
+pub enum ApiStartError {
     #[error(transparent)]
     Listen(#[from] server::BindError),
     #[error(
@@ -162,10 +162,10 @@ pub enum BindError {
 
 impl Rates {
     /// Refuses a rate that allows no request.
-    pub fn check(&self) -> Result<(), BindError> {
+    pub fn check(&self) -> Result<(), ApiStartError> {
         let is_valid = [self.reads, self.writes, self.failures]
             .iter()
             .all(|rate| rate.per_second.is_finite() && rate.per_second >= 1e-6 && rate.burst >= 1);
-        is_valid.then_some(()).ok_or(BindError::BadRate)
+        is_valid.then_some(()).ok_or(ApiStartError::BadRate)
     }
 }

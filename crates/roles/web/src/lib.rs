@@ -55,14 +55,14 @@ use crate::managers::{Managers, writes};
 pub use crate::server::base_path::{BadBasePath, BasePath};
 pub use crate::server::cors::{BadCorsOrigin, CorsOrigin};
 pub use crate::server::health;
-use crate::server::{Server, cors, proxies};
+use crate::server::{HttpServer, cors, proxies};
 use crate::service::Service;
 
 /// The role, with an open port, before it serves.
 pub struct Web {
     /// Without the tokens.
-    config: Config,
-    server: Server,
+    config: ApiConfig,
+    server: HttpServer,
     managers: Arc<Managers>,
     access: Access,
     sessions: pages::Sessions,
@@ -70,19 +70,19 @@ pub struct Web {
 
 impl Web {
     /// Checks the settings without opening a port.
-    pub fn check(config: Config) -> Result<(), BindError> {
+    pub fn check(config: ApiConfig) -> Result<(), ApiStartError> {
         Managers::new(&config.managers, &config.internal_tls)?;
         Tokens::new(config.tokens)?;
         config.rates.check()
     }
 
     /// Opens the port. Connections to managers are opened by the first request, so managers may start later.
-    pub async fn bind(mut config: Config) -> Result<Web, BindError> {
+    pub async fn bind(mut config: ApiConfig) -> Result<Web, ApiStartError> {
         let managers = Arc::new(Managers::new(&config.managers, &config.internal_tls)?);
         let sessions = pages::Sessions::new(&config.tokens);
         let tokens = Tokens::new(std::mem::take(&mut config.tokens))?;
         config.rates.check()?;
-        let server = Server::bind(config.listen).await?;
+        let server = HttpServer::bind(config.listen).await?;
         let open_reads = match config.open_reads {
             Some(true) => OpenReads::All,
             None if server.address().ip().is_loopback() => OpenReads::Local,

@@ -16,7 +16,7 @@ use tonic::{Code, Status};
 use tracing::{Level, debug, enabled, info};
 
 use crate::error::{ApiError, Why};
-use crate::server::Peer;
+use crate::server::ClientAddress;
 
 /// By client, path or gRPC method, and status.
 static LOGGED: LogLimit<(Option<IpAddr>, &'static str, String)> = LogLimit::new();
@@ -32,7 +32,7 @@ impl Route {
 /// Logs the errors of HTTP. Labels the errors that are no [`ApiError`]: those of XCAP, of pages, and of the libraries.
 pub async fn record(request: Request, next: Next) -> Response {
     let method = request.method().clone();
-    let client = Peer::of(request.extensions()).ok();
+    let client = ClientAddress::of(request.extensions()).ok();
     let mut response = next.run(request).await;
     let status = response.status();
     let has_labels = response.headers().contains_key(REQUEST_ID);

@@ -6,7 +6,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clients::caller::Access;
 use crate::clients::throttle::Throttle;
-use crate::config::{Config, HttpLimits};
+use crate::config::{ApiConfig, HttpLimits};
 use crate::features::audit::AuditApi;
 use crate::features::cluster::ClusterApi;
 use crate::features::connectors::ConnectorApi;
@@ -52,7 +52,7 @@ impl Service {
     pub fn new(
         managers: Arc<Managers>,
         access: Access,
-        config: &Config,
+        config: &ApiConfig,
         closing: CancellationToken,
     ) -> Service {
         let readers = Arc::new(Readers::new(managers.clone()));

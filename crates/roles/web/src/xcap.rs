@@ -13,12 +13,12 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
-use facts::{Fact, Owner};
+use facts::{Fact, DocumentSubject};
 use futures_util::StreamExt;
 use placement::PresentityKey;
 use proto::{Precondition, UnmetCondition, v1};
 use sha2::{Digest, Sha256};
-use xcap::{Refusal, Stored, Target, Tree, Usage};
+use xcap::{XcapRefusal, Stored, XcapTarget, Tree, Usage};
 
 use crate::clients::caller::{Caller, Door};
 use crate::clients::throttle::RequestKind;
@@ -37,7 +37,7 @@ pub fn router(service: Arc<Service>) -> Router {
 
 /// Why a request is not served.
 enum Failure {
-    Refused(Refusal),
+    Refused(XcapRefusal),
     Api(ApiError),
     /// The values of WWW-Authenticate.
     Unauthorized(Vec<String>),
@@ -49,12 +49,12 @@ async fn handle(Shared(service): Shared<Arc<Service>>, request: Request) -> Resp
     let mut body = Some(body);
     let answer = async {
         let path = uri.path().strip_prefix(ROOT).unwrap_or_default();
-        let target = Target::parse(path, uri.query())?;
+        let target = XcapTarget::parse(path, uri.query())?;
         let is_read = matches!(method, Method::GET | Method::HEAD);
         let (fact, user) = match (&target.tree, Fact::of_usage(target.usage)) {
             (Tree::User(user), Some(fact)) => (fact, user),
-            (_, Some(_)) => return Err(Refusal::UnknownPath(path.to_owned()).into()),
-            (_, None) if !is_read => return Err(Refusal::ReadOnly("the document of xcap-caps").into()),
+            (_, Some(_)) => return Err(XcapRefusal::UnknownPath(path.to_owned()).into()),
+            (_, None) if !is_read => return Err(XcapRefusal::ReadOnly("the document of xcap-caps").into()),
             (_, None) => {
                 let capabilities = xcap::capabilities();
                 let revision = sip::hex(&Sha256::digest(&capabilities)[..8]);
@@ -69,10 +69,10 @@ async fn handle(Shared(service): Shared<Arc<Service>>, request: Request) -> Resp
             _ if is_read => request.read().await,
             Method::PUT => {
                 let body = axum::body::to_bytes(body.take().unwrap_or_default(), xcap::DOCUMENT_BYTES).await;
-                request.change(Some(&body.map_err(|_| Refusal::TooLarge)?)).await
+                request.change(Some(&body.map_err(|_| XcapRefusal::TooLarge)?)).await
             }
             Method::DELETE => request.change(None).await,
-            _ => Err(Failure::Refused(Refusal::ReadOnly("a document with this method"))),
+            _ => Err(Failure::Refused(XcapRefusal::ReadOnly("a document with this method"))),
         }
     };
     let response = answer.await.unwrap_or_else(IntoResponse::into_response);
@@ -118,7 +118,7 @@ struct Exchange<'r> {
     caller: &'r Caller,
     owner: &'r PresentityKey,
     fact: Fact,
-    target: &'r Target,
+    target: &'r XcapTarget,
     headers: &'r HeaderMap,
 }
 
@@ -141,7 +141,7 @@ impl Exchange<'_> {
             _ => None,
         };
         let user = self.service.readers.resolve(RequestKind::Write, self.owner).await?;
-        let owner = &Owner { key: &user.main, addresses: &user.addresses };
+        let owner = &DocumentSubject { key: &user.main, addresses: &user.addresses };
         if self.fact == Fact::RlsServices && body.is_some() {
             self.check_new_services(body, owner).await?;
         }
@@ -167,7 +167,7 @@ impl Exchange<'_> {
     }
 
     /// Returns the next document, which is empty if it is removed, and the status of the response.
-    fn changed(&self, present: &v1::Document, body: Option<&[u8]>) -> Result<(Vec<u8>, StatusCode), Refusal> {
+    fn changed(&self, present: &v1::Document, body: Option<&[u8]>) -> Result<(Vec<u8>, StatusCode), XcapRefusal> {
         let stored = Stored::parse(&present.document);
         let document = if body.is_some() {
             stored.replaced_by(self.target)?
@@ -176,7 +176,7 @@ impl Exchange<'_> {
         };
         // All nodes have the revision of their document. So `If-None-Match: *` allows a new document, but never a new element.
         let revision = document.map(|_| &present.position);
-        Precondition::read(self.headers).check(revision).map_err(|_| Refusal::EntityTagMismatch)?;
+        Precondition::read(self.headers).check(revision).map_err(|_| XcapRefusal::EntityTagMismatch)?;
         let Some(body) = body else {
             return Ok((xcap::remove(stored.document, self.target)?.unwrap_or_default(), StatusCode::OK));
         };
@@ -191,10 +191,10 @@ impl Exchange<'_> {
 
     /// Makes the checks of the managers, so that the client gets their refusal as a conflict report, and checks the lists that
     /// follow from the document.
-    fn check(&self, document: &Bytes, lists: Option<&Lists>, owner: &Owner<'_>) -> Result<(), Refusal> {
+    fn check(&self, document: &Bytes, lists: Option<&Lists>, owner: &DocumentSubject<'_>) -> Result<(), XcapRefusal> {
         let check = |fact: Fact, document| {
             let checked = fact.check(document, owner);
-            checked.map(drop).map_err(|bad| Refusal::Constraint(bad.to_string()))
+            checked.map(drop).map_err(|bad| XcapRefusal::Constraint(bad.to_string()))
         };
         check(self.fact, document.clone())?;
         let Some(mut lists) = lists.cloned() else { return Ok(()) };
@@ -204,7 +204,7 @@ impl Exchange<'_> {
 
     /// Refuses a new service at the address of another user or of a list for everybody (RFC 4826 section 4.4.5). OMA clients use
     /// their own address with a parameter.
-    async fn check_new_services(&self, body: Option<&[u8]>, owner: &Owner<'_>) -> Result<(), Failure> {
+    async fn check_new_services(&self, body: Option<&[u8]>, owner: &DocumentSubject<'_>) -> Result<(), Failure> {
         let present = self.service.documents.get(self.caller, self.owner, self.fact).await?;
         let [old, new] = [&present.document[..], &self.changed(&present, body)?.0]
             .map(|services| facts::lists::service_addresses(services, owner));
@@ -213,7 +213,7 @@ impl Exchange<'_> {
             let is_list = !self.service.documents.stored(address, Fact::List).await?.document.is_empty();
             if is_list || user.is_account && user.main != *owner.key {
                 let path = "rls-services/service/@uri".to_owned();
-                return Err(Refusal::NotUnique { path, value: address.uri() }.into());
+                return Err(XcapRefusal::NotUnique { path, value: address.uri() }.into());
             }
         }
         Ok(())
@@ -224,9 +224,9 @@ impl Exchange<'_> {
 async fn finish_own_lists(
     service: Arc<Service>,
     caller: Caller,
-    user: readers::Owner,
+    user: readers::AddressUser,
 ) -> Result<(), Failure> {
-    let owner = Owner { key: &user.main, addresses: &user.addresses };
+    let owner = DocumentSubject { key: &user.main, addresses: &user.addresses };
     for _ in 0..OWN_LISTS_ATTEMPTS {
         match update_own_lists(&service, &caller, &owner).await {
             Err(Failure::Api(error))
@@ -241,7 +241,7 @@ async fn finish_own_lists(
 }
 
 /// Stores the lists that the user can subscribe to, which follow from both of its documents about lists.
-async fn update_own_lists(service: &Service, caller: &Caller, user: &Owner<'_>) -> Result<(), Failure> {
+async fn update_own_lists(service: &Service, caller: &Caller, user: &DocumentSubject<'_>) -> Result<(), Failure> {
     // The update may be repeated for a minute, which the admission of the request does not cover.
     let caller = &service.gate.identify_again(caller).await?;
     let owner = user.key;
@@ -275,13 +275,13 @@ async fn lists(service: &Service, caller: &Caller, owner: &PresentityKey) -> Res
 fn respond(
     document: &[u8],
     revision: String,
-    target: &Target,
+    target: &XcapTarget,
     headers: &HeaderMap,
 ) -> Result<Response, Failure> {
     let found = xcap::read(document, target)?;
     let response = match Precondition::read(headers).check(Some(&revision)) {
         Ok(()) => ([(header::CONTENT_TYPE, found.content_type)], found.body).into_response(),
-        Err(UnmetCondition::IfMatch) => return Err(Refusal::EntityTagMismatch.into()),
+        Err(UnmetCondition::IfMatch) => return Err(XcapRefusal::EntityTagMismatch.into()),
         Err(UnmetCondition::IfNoneMatch) => StatusCode::NOT_MODIFIED.into_response(),
     };
     Ok((etag(Some(revision)), response).into_response())
@@ -323,8 +323,8 @@ impl IntoResponse for Failure {
     }
 }
 
-impl From<Refusal> for Failure {
-    fn from(refusal: Refusal) -> Failure {
+impl From<XcapRefusal> for Failure {
+    fn from(refusal: XcapRefusal) -> Failure {
         Failure::Refused(refusal)
     }
 }

@@ -3,7 +3,7 @@
 //! Each request names its sender and accepts gzip; bodies are returned decompressed.
 //!
 //! The caller opens the connections, so it decides on TLS and on the addresses that may be reached. Redirects are returned, not
-//! followed. A [`Proxy`] is used only where a setting names it, never because of a variable such as HTTP_PROXY.
+//! followed. A [`HttpProxy`] is used only where a setting names it, never because of a variable such as HTTP_PROXY.
 //!
 //! No type here is generic and the futures are boxed, so that hyper's client is compiled once for all callers.
 
@@ -24,12 +24,12 @@ use hyper::header::{ACCEPT_ENCODING, HeaderValue, USER_AGENT};
 pub use hyper::{HeaderMap, Method, StatusCode, Uri, header, http};
 use hyper_util::client::legacy;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use tls::{Connector, Stream};
+use tls::{StreamConnector, Stream};
 use tokio::time::{Instant, timeout_at};
 use tower_service::Service;
 
 use crate::coding::Decoder;
-pub use crate::proxy::{BadProxy, Proxy};
+pub use crate::proxy::{BadProxy, HttpProxy};
 pub use crate::validators::Validators;
 
 /// RFC 9110 section 10.1.5. Web firewalls refuse requests without it.
@@ -102,13 +102,13 @@ struct Deadlines {
 }
 
 impl HttpClient {
-    pub fn new(connector: Connector) -> HttpClient {
+    pub fn new(connector: StreamConnector) -> HttpClient {
         let connect = move |uri| connector.clone().connect(uri).err_into().boxed();
         HttpClient::connecting_by(connect, ConnectionLimits::default())
     }
 
     /// As [`Self::new`], with each connection through `proxy`.
-    pub fn through(proxy: Proxy, connector: Connector) -> HttpClient {
+    pub fn through(proxy: HttpProxy, connector: StreamConnector) -> HttpClient {
         let connect = move |uri| {
             let (proxy, connector) = (proxy.clone(), connector.clone());
             async move { Ok(proxy.connect(&connector, &uri).await?) }.boxed()

@@ -8,7 +8,7 @@ use std::{fmt, io};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::{StatusCode, Uri};
 use percent_encoding::percent_decode_str;
-use tls::{Connector, Stream};
+use tls::{StreamConnector, Stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use url::Url;
@@ -20,7 +20,7 @@ const MAX_HEAD: usize = 16 * 1024;
 
 /// Its errors contain neither its address nor its password, because tenants read them.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Proxy {
+pub struct HttpProxy {
     /// `host:port`
     address: String,
     /// The value of Proxy-Authorization.
@@ -40,9 +40,9 @@ pub enum BadProxy {
     Scheme(String),
 }
 
-impl Proxy {
+impl HttpProxy {
     /// Parses `http://user:password@host:port`, of which only the host is required.
-    pub fn parse(text: &str) -> Result<Proxy, BadProxy> {
+    pub fn parse(text: &str) -> Result<HttpProxy, BadProxy> {
         let (text, has_scheme) = (text.trim(), text.contains("://"));
         let url = Url::parse(&if has_scheme { text.to_owned() } else { format!("http://{text}") });
         let url = url.map_err(|_| BadProxy::Url)?;
@@ -53,19 +53,19 @@ impl Proxy {
         let host = url.host_str().filter(|_| is_bare).ok_or(BadProxy::Url)?;
         let user = format!("{}:{}", url.username(), url.password().unwrap_or_default());
         let encoded = || BASE64_STANDARD.encode(percent_decode_str(&user).collect::<Vec<_>>());
-        Ok(Proxy {
+        Ok(HttpProxy {
             address: format!("{host}:{}", url.port().unwrap_or(80)),
             credentials: (user != ":").then(|| format!("Basic {}", encoded())),
         })
     }
 
     /// Opens a connection to the server of `uri`, whose name the proxy looks up. The caller limits the duration.
-    pub async fn connect(&self, connector: &Connector, uri: &Uri) -> io::Result<Stream> {
+    pub async fn connect(&self, connector: &StreamConnector, uri: &Uri) -> io::Result<Stream> {
         self.connect_at(uri.host().unwrap_or_default(), connector, uri).await
     }
 
     /// As [`Self::connect`], to `host` instead of the host of `uri`. The certificate must still be valid for the host of `uri`.
-    pub async fn connect_at(&self, host: &str, connector: &Connector, uri: &Uri) -> io::Result<Stream> {
+    pub async fn connect_at(&self, host: &str, connector: &StreamConnector, uri: &Uri) -> io::Result<Stream> {
         let target = match host.parse::<Ipv6Addr>() {
             Ok(address) => format!("[{address}]:{}", crate::port_of(uri)),
             Err(_) => format!("{host}:{}", crate::port_of(uri)),
@@ -113,7 +113,7 @@ async fn read_status(socket: &mut TcpStream) -> io::Result<StatusCode> {
     Err(not_http())
 }
 
-impl fmt::Debug for Proxy {
+impl fmt::Debug for HttpProxy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Proxy {{ {} }}", self.address)
     }
@@ -136,7 +136,7 @@ mod tests {
             ("http://ann:p%40ss@proxy.test:80", "proxy.test:80", Some("Basic YW5uOnBAc3M=")),
             ("ann:p@ss@proxy.test:8080", "proxy.test:8080", Some("Basic YW5uOnBAc3M=")),
         ] {
-            let proxy = Proxy::parse(text).unwrap();
+            let proxy = HttpProxy::parse(text).unwrap();
 
             assert_eq!((&*proxy.address, proxy.credentials.as_deref()), (address, credentials), "{text}");
         }
@@ -151,7 +151,7 @@ mod tests {
             ("http://proxy.test/wpad.dat", "write http://HOST:PORT"),
             ("", "write http://HOST:PORT"),
         ] {
-            let refusal = Proxy::parse(text).unwrap_err().to_string();
+            let refusal = HttpProxy::parse(text).unwrap_err().to_string();
 
             assert!(refusal.contains(expected) && !refusal.contains("hunter2"), "{refusal}");
         }
@@ -189,7 +189,7 @@ mod tests {
     /// Asks a proxy that sends `answer` and closes the connection. Returns the result and the request.
     async fn tunnel(answer: &str) -> (io::Result<Stream>, String) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let proxy = Proxy::parse(&format!("ann:pw@{}", listener.local_addr().unwrap())).unwrap();
+        let proxy = HttpProxy::parse(&format!("ann:pw@{}", listener.local_addr().unwrap())).unwrap();
         let (connector, uri) = (InternalTls::plain().connector(), Uri::from_static("http://lab.test:81"));
         tokio::join!(proxy.connect_at("::1", &connector, &uri), async {
             let (mut socket, mut request) = (listener.accept().await.unwrap().0, Vec::new());

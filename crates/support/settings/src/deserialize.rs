@@ -17,8 +17,8 @@ use serde::de::value::StringDeserializer;
 use serde::de::{DeserializeSeed, Deserializer, Error, IntoDeserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, forward_to_deserialize_any};
 
-use crate::problem::{Origin, Problem, REST, Step, quotable};
-use crate::value::{Kind, Table, Value, unquoted};
+use crate::problem::{ValueOrigin, Problem, REST, Step, quotable};
+use crate::value::{ValueSyntax, Table, Value, unquoted};
 
 const BYTES: &str = "_bytes";
 const UNITS: [(&str, TimeUnit); 4] = [
@@ -51,26 +51,26 @@ impl<'de> Deserializer<'de> for Value {
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Problem> {
         let Value { kind, origin } = self;
         let kind = match kind {
-            Kind::Unquoted(text) => unquoted::guess(&text, &origin),
+            ValueSyntax::Unquoted(text) => unquoted::guess(&text, &origin),
             kind => kind,
         };
         let read = match kind {
-            Kind::Text(text) | Kind::Unquoted(text) => visitor.visit_string(text),
-            Kind::Integer(number) => visitor.visit_i64(number),
-            Kind::Float(number) => visitor.visit_f64(number),
-            Kind::Boolean(boolean) => visitor.visit_bool(boolean),
-            Kind::DateTime => Err(Problem::new("a date or a time stands here: put it in quotes")),
-            Kind::Null => visitor.visit_unit(),
-            Kind::List(values) => visitor.visit_seq(Values::of(values)),
-            Kind::Table(entries) => visitor.visit_map(Entries::of(entries)),
+            ValueSyntax::Text(text) | ValueSyntax::Unquoted(text) => visitor.visit_string(text),
+            ValueSyntax::Integer(number) => visitor.visit_i64(number),
+            ValueSyntax::Float(number) => visitor.visit_f64(number),
+            ValueSyntax::Boolean(boolean) => visitor.visit_bool(boolean),
+            ValueSyntax::DateTime => Err(Problem::new("a date or a time stands here: put it in quotes")),
+            ValueSyntax::Null => visitor.visit_unit(),
+            ValueSyntax::List(values) => visitor.visit_seq(Values::of(values)),
+            ValueSyntax::Table(entries) => visitor.visit_map(Entries::of(entries)),
         };
         read.map_err(|problem| problem.at(&origin))
     }
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Problem> {
         let text = match &self.kind {
-            Kind::Text(text) | Kind::Unquoted(text) => unquoted::text(text),
-            Kind::Integer(number) => number.to_string(),
+            ValueSyntax::Text(text) | ValueSyntax::Unquoted(text) => unquoted::text(text),
+            ValueSyntax::Integer(number) => number.to_string(),
             _ => return self.deserialize_any(visitor),
         };
         match text.to_ascii_lowercase().as_str() {
@@ -82,14 +82,14 @@ impl<'de> Deserializer<'de> for Value {
 
     fn deserialize_i64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Problem> {
         let read = match &self.kind {
-            Kind::Unquoted(text) if has_zeros(text) && matches!(self.origin, Origin::Line(_)) => {
+            ValueSyntax::Unquoted(text) if has_zeros(text) && matches!(self.origin, ValueOrigin::Line(_)) => {
                 Err(invalid(
                     text,
                     "in octal for some programs that read YAML, and not for others: write it without the 0",
                 ))
             }
-            Kind::Text(text) | Kind::Unquoted(text) => whole_number(&unquoted::text(text)),
-            Kind::Float(number) => match whole(*number) {
+            ValueSyntax::Text(text) | ValueSyntax::Unquoted(text) => whole_number(&unquoted::text(text)),
+            ValueSyntax::Float(number) => match whole(*number) {
                 Some(number) => Ok(number),
                 None => return self.deserialize_any(visitor),
             },
@@ -100,7 +100,7 @@ impl<'de> Deserializer<'de> for Value {
 
     fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Problem> {
         let text = match &self.kind {
-            Kind::Text(text) | Kind::Unquoted(text) => unquoted::text(text),
+            ValueSyntax::Text(text) | ValueSyntax::Unquoted(text) => unquoted::text(text),
             _ => return self.deserialize_any(visitor),
         };
         let number = text.parse::<f64>().ok().filter(|number| number.is_finite());
@@ -110,8 +110,8 @@ impl<'de> Deserializer<'de> for Value {
 
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Problem> {
         let text = match &self.kind {
-            Kind::Text(text) => text.clone(),
-            Kind::Unquoted(text) => unquoted::text(text),
+            ValueSyntax::Text(text) => text.clone(),
+            ValueSyntax::Unquoted(text) => unquoted::text(text),
             _ => return self.deserialize_any(visitor),
         };
         let read = visitor.visit_string(text.clone());
@@ -120,7 +120,7 @@ impl<'de> Deserializer<'de> for Value {
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Problem> {
         match self.kind {
-            Kind::Null => visitor.visit_none(),
+            ValueSyntax::Null => visitor.visit_none(),
             _ => visitor.visit_some(self),
         }
     }
@@ -158,7 +158,7 @@ impl<'de> Deserializer<'de> for Value {
         let mut entries = self.into_table()?;
         if fields.contains(&REST) {
             let is_other = |key: &String, _: &mut Value| key == REST || !fields.contains(&key.as_str());
-            let rest = Kind::Table(entries.extract_if(.., is_other).collect());
+            let rest = ValueSyntax::Table(entries.extract_if(.., is_other).collect());
             entries.insert(REST.to_owned(), Value::new(rest, &origin));
         }
         for (key, value) in entries.iter_mut().filter(|(key, _)| fields.contains(&key.as_str())) {
@@ -172,7 +172,7 @@ impl<'de> Deserializer<'de> for Value {
         }
         // `Entries` skips null values, so serde does not check their keys.
         let unset =
-            entries.iter().find(|(key, value)| value.kind == Kind::Null && !fields.contains(&key.as_str()));
+            entries.iter().find(|(key, value)| value.kind == ValueSyntax::Null && !fields.contains(&key.as_str()));
         if let Some((key, value)) = unset {
             let problem = Problem::unknown_field(key, fields);
             return Err(problem.at(&value.origin).under(Step::Unknown(key.clone())));
@@ -188,7 +188,7 @@ impl<'de> Deserializer<'de> for Value {
         visitor: V,
     ) -> Result<V::Value, Problem> {
         let text = match &self.kind {
-            Kind::Text(text) | Kind::Unquoted(text) => unquoted::text(text),
+            ValueSyntax::Text(text) | ValueSyntax::Unquoted(text) => unquoted::text(text),
             other => {
                 let reason = format!("{} stands where a word is needed", other.name());
                 return Err(Problem::new(reason).at(&self.origin));
@@ -265,7 +265,7 @@ impl<'de> MapAccess<'de> for Entries {
     type Error = Problem;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Problem> {
-        let Some((key, value)) = self.rest.find(|(_, value)| value.kind != Kind::Null) else {
+        let Some((key, value)) = self.rest.find(|(_, value)| value.kind != ValueSyntax::Null) else {
             return Ok(None);
         };
         let name: StringDeserializer<Problem> = key.clone().into_deserializer();
@@ -310,14 +310,14 @@ fn has_zeros(text: &str) -> bool {
 
 /// Replaces a text with units by the number that `read` returns. A whole number stays, and is read as any other number.
 fn convert_units(value: &mut Value, read: impl Fn(&str) -> Result<u64, BadInput>) -> Result<(), Problem> {
-    let (Kind::Text(text) | Kind::Unquoted(text)) = &value.kind else { return Ok(()) };
+    let (ValueSyntax::Text(text) | ValueSyntax::Unquoted(text)) = &value.kind else { return Ok(()) };
     let text = unquoted::text(text);
     if whole_number(&text).is_err() {
         let number = read(&text).map_err(|bad| {
             let shown = quotable(&text).map_or("the text here".to_owned(), |text| format!("{text:?}"));
             Problem::new(format!("{shown} {}: {}", bad.reason, bad.remedy)).at(&value.origin)
         })?;
-        value.kind = Kind::Unquoted(number.to_string());
+        value.kind = ValueSyntax::Unquoted(number.to_string());
     }
     Ok(())
 }

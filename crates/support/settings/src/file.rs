@@ -5,8 +5,8 @@
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Error};
 
-use crate::problem::{Origin, Problem, typing};
-use crate::value::{Kind, Table, Value};
+use crate::problem::{ValueOrigin, Problem, typing};
+use crate::value::{ValueSyntax, Table, Value};
 use crate::yaml::yaml;
 
 /// Parses a settings file in TOML, YAML or JSON. The ending of `name` decides only where the text is ambiguous.
@@ -36,7 +36,7 @@ fn looks_like_toml(text: &str) -> Option<bool> {
 pub fn toml(text: &str) -> Result<Value, Problem> {
     let lines = Lines::of(text);
     let table = DeTable::parse(text).map_err(|error| malformed(text, &lines, &error))?;
-    Ok(Value::new(Kind::Table(entries(table.into_inner(), &lines)?), &Origin::Line(1)))
+    Ok(Value::new(ValueSyntax::Table(entries(table.into_inner(), &lines)?), &ValueOrigin::Line(1)))
 }
 
 /// The byte offsets at which the lines of a text begin.
@@ -65,25 +65,25 @@ fn entries(table: DeTable<'_>, lines: &Lines) -> Result<Table, Problem> {
 
 fn value(value: DeValue<'_>, line: usize, lines: &Lines) -> Result<Value, Problem> {
     let kind = match value {
-        DeValue::String(text) => Kind::Text(text.into_owned()),
+        DeValue::String(text) => ValueSyntax::Text(text.into_owned()),
         DeValue::Integer(integer) => {
             let number = i64::from_str_radix(integer.as_str(), integer.radix());
             let large = |_| Problem::new("a number here is too large: write a smaller one").on_line(line);
-            Kind::Integer(number.map_err(large)?)
+            ValueSyntax::Integer(number.map_err(large)?)
         }
-        DeValue::Float(float) => Kind::Float(float.as_str().parse().unwrap_or(f64::NAN)),
-        DeValue::Boolean(boolean) => Kind::Boolean(boolean),
-        DeValue::Datetime(_) => Kind::DateTime,
+        DeValue::Float(float) => ValueSyntax::Float(float.as_str().parse().unwrap_or(f64::NAN)),
+        DeValue::Boolean(boolean) => ValueSyntax::Boolean(boolean),
+        DeValue::Datetime(_) => ValueSyntax::DateTime,
         DeValue::Array(array) => {
             let item = |item: Spanned<DeValue<'_>>| {
                 let line = lines.line(item.span().start);
                 self::value(item.into_inner(), line, lines)
             };
-            Kind::List(array.into_iter().map(item).collect::<Result<_, _>>()?)
+            ValueSyntax::List(array.into_iter().map(item).collect::<Result<_, _>>()?)
         }
-        DeValue::Table(table) => Kind::Table(entries(table, lines)?),
+        DeValue::Table(table) => ValueSyntax::Table(entries(table, lines)?),
     };
-    Ok(Value::new(kind, &Origin::Line(line)))
+    Ok(Value::new(kind, &ValueOrigin::Line(line)))
 }
 
 fn malformed(text: &str, lines: &Lines, error: &Error) -> Problem {

@@ -9,7 +9,7 @@ use serde::de::{Error, Expected, Unexpected};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// `None` if the problem concerns the whole file.
-    pub origin: Option<Origin>,
+    pub origin: Option<ValueOrigin>,
     /// The path to the value, the innermost step first.
     steps: Vec<Step>,
     reason: Reason,
@@ -51,9 +51,9 @@ impl Problem {
     pub fn in_file(&self, file: &str) -> String {
         let key = self.key();
         match &self.origin {
-            Some(Origin::Named(name)) => format!("{name}: {self}"),
-            Some(Origin::Line(line)) if key.is_empty() => format!("{file}:{line}: {self}"),
-            Some(Origin::Line(line)) => format!("{file}:{line}: {key}: {self}"),
+            Some(ValueOrigin::Named(name)) => format!("{name}: {self}"),
+            Some(ValueOrigin::Line(line)) if key.is_empty() => format!("{file}:{line}: {self}"),
+            Some(ValueOrigin::Line(line)) => format!("{file}:{line}: {key}: {self}"),
             None => format!("{file}: {self}"),
         }
     }
@@ -77,17 +77,17 @@ impl Problem {
 
     pub fn line(&self) -> Option<usize> {
         match self.origin {
-            Some(Origin::Line(line)) => Some(line),
+            Some(ValueOrigin::Line(line)) => Some(line),
             _ => None,
         }
     }
 
     pub fn on_line(self, line: usize) -> Problem {
-        self.at(&Origin::Line(line))
+        self.at(&ValueOrigin::Line(line))
     }
 
     /// Sets the origin unless an inner value has set it.
-    pub fn at(self, origin: &Origin) -> Problem {
+    pub fn at(self, origin: &ValueOrigin) -> Problem {
         Problem { origin: self.origin.or_else(|| Some(origin.clone())), ..self }
     }
 
@@ -214,7 +214,7 @@ fn needed(expected: &dyn Expected) -> String {
 
 /// Where a value stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Origin {
+pub enum ValueOrigin {
     /// Line of the file, from 1.
     Line(usize),
     /// Name of the variable, or the flag with its key.

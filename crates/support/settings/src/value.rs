@@ -5,18 +5,18 @@ pub mod unquoted;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::problem::{Origin, Problem, Step};
+use crate::problem::{ValueOrigin, Problem, Step};
 
 /// A value and where it stands.
 #[derive(Clone, PartialEq)]
 pub struct Value {
-    pub kind: Kind,
-    pub origin: Origin,
+    pub kind: ValueSyntax,
+    pub origin: ValueOrigin,
 }
 
 /// The syntax in which a value was written.
 #[derive(Clone, PartialEq)]
-pub enum Kind {
+pub enum ValueSyntax {
     /// In quotes.
     Text(String),
     /// Without quotes, in a variable, a flag or YAML: the setting decides what it is.
@@ -37,36 +37,36 @@ pub type Table = BTreeMap<String, Value>;
 /// An empty table.
 impl Default for Value {
     fn default() -> Value {
-        Value::new(Kind::Table(Table::new()), &Origin::Line(1))
+        Value::new(ValueSyntax::Table(Table::new()), &ValueOrigin::Line(1))
     }
 }
 
 impl Value {
-    pub fn new(kind: Kind, origin: &Origin) -> Value {
+    pub fn new(kind: ValueSyntax, origin: &ValueOrigin) -> Value {
         Value { kind, origin: origin.clone() }
     }
 
     /// Returns tables nested by `keys` around the text of the variable or flag `name`.
     pub fn nested(keys: &[&str], text: &str, name: &str) -> Value {
-        let origin = Origin::Named(name.into());
-        let innermost = Value::new(Kind::Unquoted(text.to_owned()), &origin);
+        let origin = ValueOrigin::Named(name.into());
+        let innermost = Value::new(ValueSyntax::Unquoted(text.to_owned()), &origin);
         keys.iter().rev().fold(innermost, |value, key| {
-            Value::new(Kind::Table(Table::from([((*key).to_owned(), value)])), &origin)
+            Value::new(ValueSyntax::Table(Table::from([((*key).to_owned(), value)])), &origin)
         })
     }
 
     /// Merges `over` into this value: tables are merged by key, other values are replaced.
     pub fn merge(&mut self, over: Value) {
-        let under = std::mem::replace(&mut self.kind, Kind::Table(Table::new()));
+        let under = std::mem::replace(&mut self.kind, ValueSyntax::Table(Table::new()));
         self.kind = match (unquoted::table(under, &self.origin), unquoted::table(over.kind, &over.origin)) {
-            (Kind::Table(mut entries), Kind::Table(others)) => {
+            (ValueSyntax::Table(mut entries), ValueSyntax::Table(others)) => {
                 for (key, other) in others {
                     match entries.get_mut(&key) {
                         Some(entry) => entry.merge(other),
                         None => drop(entries.insert(key, other)),
                     }
                 }
-                Kind::Table(entries)
+                ValueSyntax::Table(entries)
             }
             (_, kind) => {
                 self.origin = over.origin;
@@ -78,7 +78,7 @@ impl Value {
     /// Returns the value of a key of this table; `None` if it is null.
     pub fn get(&self, key: &str) -> Option<&Value> {
         match &self.kind {
-            Kind::Table(entries) => entries.get(key).filter(|value| value.kind != Kind::Null),
+            ValueSyntax::Table(entries) => entries.get(key).filter(|value| value.kind != ValueSyntax::Null),
             _ => None,
         }
     }
@@ -92,11 +92,11 @@ impl Value {
     fn remove_at(&mut self, steps: &[&Step]) -> bool {
         let Some((step, rest)) = steps.split_first() else { return false };
         match (&mut self.kind, step) {
-            (Kind::Table(entries), Step::Key(key) | Step::Unknown(key)) => {
+            (ValueSyntax::Table(entries), Step::Key(key) | Step::Unknown(key)) => {
                 let is_removed = entries.get_mut(key).is_some_and(|inner| inner.remove_at(rest));
                 is_removed || entries.remove(key).is_some()
             }
-            (Kind::List(values), Step::Item(place)) if *place < values.len() => {
+            (ValueSyntax::List(values), Step::Item(place)) if *place < values.len() => {
                 if !values[*place].remove_at(rest) {
                     values.remove(*place);
                 }
@@ -109,7 +109,7 @@ impl Value {
     /// Returns the entries of a table.
     pub fn into_table(self) -> Result<Table, Problem> {
         match unquoted::table(self.kind, &self.origin) {
-            Kind::Table(entries) => Ok(entries),
+            ValueSyntax::Table(entries) => Ok(entries),
             other => Err(Problem::new(format!(
                 "{} stands where a table is needed: write {{key = value}}",
                 other.name()
@@ -121,23 +121,23 @@ impl Value {
     /// Returns the values of a list. A single value is a list of one; a text is split at its commas.
     pub fn into_list(self) -> Vec<Value> {
         match self.kind {
-            Kind::List(values) => values,
-            Kind::Text(text) | Kind::Unquoted(text) => unquoted::list(&text, &self.origin),
+            ValueSyntax::List(values) => values,
+            ValueSyntax::Text(text) | ValueSyntax::Unquoted(text) => unquoted::list(&text, &self.origin),
             single => vec![Value { kind: single, ..self }],
         }
     }
 }
 
-impl Kind {
+impl ValueSyntax {
     pub(crate) fn name(&self) -> &'static str {
         match self {
-            Kind::Text(_) | Kind::Unquoted(_) => "a text",
-            Kind::Integer(_) | Kind::Float(_) => "a number",
-            Kind::Boolean(_) => "true or false",
-            Kind::DateTime => "a date or a time",
-            Kind::Null => "nothing",
-            Kind::List(_) => "a list",
-            Kind::Table(_) => "a table",
+            ValueSyntax::Text(_) | ValueSyntax::Unquoted(_) => "a text",
+            ValueSyntax::Integer(_) | ValueSyntax::Float(_) => "a number",
+            ValueSyntax::Boolean(_) => "true or false",
+            ValueSyntax::DateTime => "a date or a time",
+            ValueSyntax::Null => "nothing",
+            ValueSyntax::List(_) => "a list",
+            ValueSyntax::Table(_) => "a table",
         }
     }
 }

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, Span, StrInput, Tag};
 
-use crate::problem::{Origin, Problem, typing};
-use crate::value::{Kind, Table, Value};
+use crate::problem::{ValueOrigin, Problem, typing};
+use crate::value::{ValueSyntax, Table, Value};
 
 /// Parses a file in YAML or JSON.
 pub fn yaml(text: &str) -> Result<Value, Problem> {
@@ -41,12 +41,12 @@ impl<'a> Reader<'a> {
                 event => {
                     let value = self.value(event, line, MAX_DEPTH)?;
                     match value.kind {
-                        Kind::Null => {}
-                        Kind::Table(_) if found.is_some() => {
+                        ValueSyntax::Null => {}
+                        ValueSyntax::Table(_) if found.is_some() => {
                             let reason = "a second document begins before this line: put all settings into one, without ---";
                             return Err(Problem::new(reason).on_line(line));
                         }
-                        Kind::Table(_) => found = Some(value),
+                        ValueSyntax::Table(_) => found = Some(value),
                         _ => {
                             let reason = "no settings stand here: write each as `key: value`, with a space after the colon";
                             return Err(Problem::new(reason).on_line(line));
@@ -80,7 +80,7 @@ impl<'a> Reader<'a> {
             Event::Alias(anchor) => (self.copy(anchor, line)?, 0),
             _ => return Err(Problem::new("a value is missing here").on_line(line)),
         };
-        let value = Value::new(kind, &Origin::Line(line));
+        let value = Value::new(kind, &ValueOrigin::Line(line));
         if anchor != 0 {
             let size = size(&value);
             self.anchors.insert(anchor, (value.clone(), size));
@@ -88,17 +88,17 @@ impl<'a> Reader<'a> {
         Ok(value)
     }
 
-    fn list(&mut self, depth: usize) -> Result<Kind, Problem> {
+    fn list(&mut self, depth: usize) -> Result<ValueSyntax, Problem> {
         let mut values = Vec::new();
         loop {
             match self.next()? {
-                (Event::SequenceEnd, _) => return Ok(Kind::List(values)),
+                (Event::SequenceEnd, _) => return Ok(ValueSyntax::List(values)),
                 (event, line) => values.push(self.value(event, line, depth)?),
             }
         }
     }
 
-    fn table(&mut self, depth: usize) -> Result<Kind, Problem> {
+    fn table(&mut self, depth: usize) -> Result<ValueSyntax, Problem> {
         let (mut entries, mut merged) = (Table::new(), Vec::new());
         loop {
             let (event, line) = self.next()?;
@@ -106,7 +106,7 @@ impl<'a> Reader<'a> {
                 break;
             }
             let key = match self.value(event, line, depth)?.kind {
-                Kind::Text(key) | Kind::Unquoted(key) => key,
+                ValueSyntax::Text(key) | ValueSyntax::Unquoted(key) => key,
                 _ => {
                     let reason = self.typing(line).unwrap_or("a name is needed before the colon here");
                     return Err(Problem::new(reason).on_line(line));
@@ -118,7 +118,7 @@ impl<'a> Reader<'a> {
                 merged.extend(tables(value)?);
             } else if let Some(first) = entries.insert(key.clone(), value) {
                 let first = match first.origin {
-                    Origin::Line(first) if first != line => format!(", first on line {first}"),
+                    ValueOrigin::Line(first) if first != line => format!(", first on line {first}"),
                     _ => String::new(),
                 };
                 let reason = format!("`{key}` is defined twice{first}: keep one");
@@ -129,7 +129,7 @@ impl<'a> Reader<'a> {
         for (key, value) in merged.into_iter().flatten() {
             entries.entry(key).or_insert(value);
         }
-        Ok(Kind::Table(entries))
+        Ok(ValueSyntax::Table(entries))
     }
 
     fn typing(&self, line: usize) -> Option<&'static str> {
@@ -137,7 +137,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns a copy of the value that an alias refers to.
-    fn copy(&mut self, anchor: usize, line: usize) -> Result<Kind, Problem> {
+    fn copy(&mut self, anchor: usize, line: usize) -> Result<ValueSyntax, Problem> {
         let Some((value, size)) = self.anchors.get(&anchor) else {
             return Err(Problem::new("an alias here stands within what it repeats").on_line(line));
         };
@@ -149,9 +149,9 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Kind, Problem> {
+fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<ValueSyntax, Problem> {
     match tag {
-        Some(tag) if tag.is_yaml_core_schema() && tag.suffix == "str" => return Ok(Kind::Text(text.into())),
+        Some(tag) if tag.is_yaml_core_schema() && tag.suffix == "str" => return Ok(ValueSyntax::Text(text.into())),
         Some(tag)
             if !(tag.is_yaml_core_schema() && ["int", "float", "bool", "null"].contains(&&*tag.suffix)) =>
         {
@@ -160,16 +160,16 @@ fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Kind, Pro
         _ => {}
     }
     Ok(match style {
-        ScalarStyle::Plain if ["", "~", "null", "Null", "NULL"].contains(&text) => Kind::Null,
+        ScalarStyle::Plain if ["", "~", "null", "Null", "NULL"].contains(&text) => ValueSyntax::Null,
         ScalarStyle::Plain => {
             match typing(text).filter(|_| text.starts_with(['“', '”', '„', '‘', '’', '«', '»'])) {
                 Some(reason) => return Err(Problem::new(reason)),
-                None => Kind::Unquoted(text.into()),
+                None => ValueSyntax::Unquoted(text.into()),
             }
         }
         // A block (`|`, `>`) ends with a line end unless it is written `|-`; no setting contains one.
-        ScalarStyle::Literal | ScalarStyle::Folded => Kind::Text(text.trim_end_matches('\n').into()),
-        ScalarStyle::SingleQuoted | ScalarStyle::DoubleQuoted => Kind::Text(text.into()),
+        ScalarStyle::Literal | ScalarStyle::Folded => ValueSyntax::Text(text.trim_end_matches('\n').into()),
+        ScalarStyle::SingleQuoted | ScalarStyle::DoubleQuoted => ValueSyntax::Text(text.into()),
     })
 }
 
@@ -177,20 +177,20 @@ fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Kind, Pro
 fn tables(value: Value) -> Result<Vec<Table>, Problem> {
     let origin = value.origin.clone();
     let table = |value: Value| match value.kind {
-        Kind::Table(entries) => Ok(entries),
+        ValueSyntax::Table(entries) => Ok(entries),
         _ => Err(Problem::new("`<<` takes a table, or a list of tables").at(&origin)),
     };
     match value.kind {
-        Kind::List(values) => values.into_iter().map(table).collect(),
+        ValueSyntax::List(values) => values.into_iter().map(table).collect(),
         _ => Ok(vec![table(value)?]),
     }
 }
 
 fn size(value: &Value) -> usize {
     let inner = match &value.kind {
-        Kind::Text(text) | Kind::Unquoted(text) => text.len(),
-        Kind::List(values) => values.iter().map(size).sum(),
-        Kind::Table(entries) => entries.iter().map(|(key, value)| key.len() + size(value)).sum(),
+        ValueSyntax::Text(text) | ValueSyntax::Unquoted(text) => text.len(),
+        ValueSyntax::List(values) => values.iter().map(size).sum(),
+        ValueSyntax::Table(entries) => entries.iter().map(|(key, value)| key.len() + size(value)).sum(),
         _ => 0,
     };
     size_of::<Value>() + inner

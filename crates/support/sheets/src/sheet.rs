@@ -13,7 +13,7 @@
 //! A cell with several addresses has commas, semicolons, spaces or line ends between them. One without a domain is in
 //! that of the user.
 
-use settings::{Kind, Origin, Problem, Table, Value};
+use settings::{ValueSyntax, ValueOrigin, Problem, Table, Value};
 
 use crate::cell::{self, address, damage, flag, list, number, plain, without_decimals};
 use crate::columns::{Columns, KEYS, NO_NAMES};
@@ -79,17 +79,17 @@ impl Sheet {
             }
             let mut account =
                 row.account(columns, served).map_err(|reason| Problem::new(reason).on_line(row.line))?;
-            let origin = Origin::Line(row.line);
+            let origin = ValueOrigin::Line(row.line);
             for field in HolderField::ALL {
                 match columns.holder.read(&row, field) {
                     Ok(None) => {}
                     Ok(Some(text)) => {
-                        drop(account.insert(field.key().to_owned(), Value::new(Kind::Text(text), &origin)))
+                        drop(account.insert(field.key().to_owned(), Value::new(ValueSyntax::Text(text), &origin)))
                     }
                     Err(reason) => passed_over.push(format!("line {} ({reason})", row.line)),
                 }
             }
-            accounts.push(Value::new(Kind::Table(account), &origin));
+            accounts.push(Value::new(ValueSyntax::Table(account), &origin));
         }
         let known = [&KEYS[..], &HolderField::ALL.map(HolderField::key)].concat();
         let with_hint = |name: &String| match settings::closest(name, &known).filter(|_| !columns.is_export) {
@@ -126,8 +126,8 @@ impl Row {
         let user =
             &cell::user(self.text(columns.user, "user")?).map_err(|reason| format!("`user` {reason}"))?;
         let uri = address(user, self.domain(user, columns, served)?)?;
-        let origin = Origin::Line(self.line);
-        let value = |text: &str| Value::new(Kind::Text(text.to_owned()), &origin);
+        let origin = ValueOrigin::Line(self.line);
+        let value = |text: &str| Value::new(ValueSyntax::Text(text.to_owned()), &origin);
         let (mut account, mut is_blocked) = (Table::from([("uri".to_owned(), value(&uri))]), false);
         for &(at, key) in &columns.others {
             let (text, in_column) = (self.text(at, key)?, |reason| format!("`{key}` {reason}"));
@@ -138,14 +138,14 @@ impl Row {
             }
             let content = if LISTS.contains(&key) {
                 let uris = list(text).map_err(in_column)?;
-                Value::new(Kind::List(uris.into_iter().map(value).collect()), &origin)
+                Value::new(ValueSyntax::List(uris.into_iter().map(value).collect()), &origin)
             } else if FLAGS.contains(&key) {
                 let is_yes = flag(text).map_err(in_column)?;
                 if key != "publishes_for_domain" {
                     is_blocked |= is_yes != (key == "enabled");
                     continue;
                 }
-                Value::new(Kind::Boolean(is_yes), &origin)
+                Value::new(ValueSyntax::Boolean(is_yes), &origin)
             } else if key == "login" {
                 value(number(text).map_err(in_column)?)
             } else {
@@ -153,7 +153,7 @@ impl Row {
             };
             account.insert(key.to_owned(), content);
         }
-        account.insert("blocked".to_owned(), Value::new(Kind::Boolean(is_blocked), &origin));
+        account.insert("blocked".to_owned(), Value::new(ValueSyntax::Boolean(is_blocked), &origin));
         Ok(account)
     }
 

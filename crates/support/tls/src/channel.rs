@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::Connector;
+use crate::StreamConnector;
 
 /// The connection is replaced after this many consecutive calls without an answer, over at least [`SILENCE`].
 const UNANSWERED: u32 = 5;
@@ -22,7 +22,7 @@ const SILENCE: Duration = Duration::from_secs(4);
 /// A stream ends when [`Self::given_up`] returns.
 pub struct GrpcChannel {
     endpoint: Endpoint,
-    connector: Connector,
+    connector: StreamConnector,
     state: Mutex<State>,
     /// The number of connections that were replaced.
     given_up: watch::Sender<u64>,
@@ -42,7 +42,7 @@ pub struct Call<'a> {
 
 impl GrpcChannel {
     /// Connects with the first call.
-    pub fn new(endpoint: Endpoint, connector: Connector) -> GrpcChannel {
+    pub fn new(endpoint: Endpoint, connector: StreamConnector) -> GrpcChannel {
         let channel = endpoint.connect_with_connector_lazy(connector.clone());
         let state = Mutex::new(State { channel, unanswered: 0, since: Instant::now() });
         GrpcChannel { endpoint, connector, state, given_up: watch::Sender::new(0) }

@@ -19,11 +19,11 @@ use crate::{ExternalTls, InternalTls, Protocol, Stream};
 
 /// Opens connections to the host and port of a URI.
 #[derive(Clone)]
-pub struct Connector {
+pub struct StreamConnector {
     to: To,
-    /// See [`Connector::with_keep_alive`].
+    /// See [`StreamConnector::with_keep_alive`].
     silence: Option<Duration>,
-    /// See [`Connector::at`].
+    /// See [`StreamConnector::at`].
     address: Option<SocketAddr>,
 }
 
@@ -37,29 +37,29 @@ enum To {
 
 impl InternalTls {
     /// Returns a connector for gRPC. The `Endpoint` has the scheme http, with TLS too.
-    pub fn connector(&self) -> Connector {
-        Connector { to: To::Roles(self.clone()), silence: None, address: None }
+    pub fn connector(&self) -> StreamConnector {
+        StreamConnector { to: To::Roles(self.clone()), silence: None, address: None }
     }
 }
 
 impl ExternalTls {
     /// Returns a connector for an `Endpoint` of tonic or an HTTP client. The scheme of the URI decides between TLS
     /// (https) and plain TCP (http).
-    pub fn connector(self: &Arc<Self>, protocol: Protocol) -> Connector {
-        Connector { to: To::Others(self.clone(), protocol), silence: None, address: None }
+    pub fn connector(self: &Arc<Self>, protocol: Protocol) -> StreamConnector {
+        StreamConnector { to: To::Others(self.clone(), protocol), silence: None, address: None }
     }
 }
 
-impl Connector {
+impl StreamConnector {
     /// Closes connections, idle ones too, whose peer has not answered TCP for `silence` (at least 3 s). HTTP/2 pings cannot
     /// do that: gRPC servers close connections with more than one ping in five minutes.
-    pub fn with_keep_alive(self, silence: Duration) -> Connector {
-        Connector { silence: Some(silence), ..self }
+    pub fn with_keep_alive(self, silence: Duration) -> StreamConnector {
+        StreamConnector { silence: Some(silence), ..self }
     }
 
     /// Connects to `address` instead of the URI's host. The certificate must still be valid for the host.
-    pub fn at(self, address: SocketAddr) -> Connector {
-        Connector { address: Some(address), ..self }
+    pub fn at(self, address: SocketAddr) -> StreamConnector {
+        StreamConnector { address: Some(address), ..self }
     }
 
     /// Opens a connection and closes it, to check that the server is reachable and trusted.
@@ -110,7 +110,7 @@ impl Connector {
     }
 }
 
-impl Service<Uri> for Connector {
+impl Service<Uri> for StreamConnector {
     type Response = TokioIo<Stream>;
     type Error = io::Error;
     type Future = BoxFuture<'static, io::Result<TokioIo<Stream>>>;

@@ -46,7 +46,7 @@ mod tests;
 pub use accept::Incoming;
 pub use advertised::Advertised;
 pub use channel::GrpcChannel;
-pub use connect::{Connector, grpc_endpoint};
+pub use connect::{StreamConnector, grpc_endpoint};
 pub use external::{ExternalTls, ExternalTlsFiles};
 pub use identity::provider;
 pub use internal::{InternalTls, InternalTlsFiles};

@@ -2,7 +2,7 @@
 
 use tonic::transport::Endpoint;
 
-pub struct Destination {
+pub struct CollectorUrl {
     pub(crate) url: String,
     pub(crate) endpoint: Endpoint,
 }
@@ -20,15 +20,15 @@ pub enum BadCollector {
 /// Returns the value of a variable; an empty text if it is not set.
 type Variables<'a> = &'a dyn Fn(&str) -> String;
 
-impl Destination {
+impl CollectorUrl {
     /// `url`: http://HOST:4317, or https://.
-    pub fn of_setting(url: &str) -> Result<Destination, BadCollector> {
-        let has_port = |destination: &Destination| destination.endpoint.uri().port().is_some();
-        Destination::of(url).filter(has_port).ok_or_else(|| BadCollector::Url(url.to_owned()))
+    pub fn of_setting(url: &str) -> Result<CollectorUrl, BadCollector> {
+        let has_port = |destination: &CollectorUrl| destination.endpoint.uri().port().is_some();
+        CollectorUrl::of(url).filter(has_port).ok_or_else(|| BadCollector::Url(url.to_owned()))
     }
 
     /// Returns `None` if the variables name no collector, or turn traces off.
-    pub fn of_variables(variable: Variables<'_>) -> Option<Result<Destination, BadCollector>> {
+    pub fn of_variables(variable: Variables<'_>) -> Option<Result<CollectorUrl, BadCollector>> {
         let is = |value: &str, word| value.trim().eq_ignore_ascii_case(word);
         let exporters = variable("OTEL_TRACES_EXPORTER");
         let is_otlp = exporters.split(',').any(|exporter| is(exporter, "otlp")) || is(&exporters, "");
@@ -46,11 +46,11 @@ impl Destination {
             Some((_, insecure)) if is(&insecure, "true") => format!("http://{target}"),
             _ => format!("https://{target}"),
         };
-        Some(Destination::of(&url).ok_or(BadCollector::Url(target)))
+        Some(CollectorUrl::of(&url).ok_or(BadCollector::Url(target)))
     }
 
-    fn of(url: &str) -> Option<Destination> {
-        tls::grpc_endpoint(url).map(|endpoint| Destination { url: url.to_owned(), endpoint })
+    fn of(url: &str) -> Option<CollectorUrl> {
+        tls::grpc_endpoint(url).map(|endpoint| CollectorUrl { url: url.to_owned(), endpoint })
     }
 }
 
@@ -71,10 +71,10 @@ mod tests {
     #[test]
     fn a_collector_is_named_by_a_url_with_its_port() {
         for url in ["http://collector:4317", "https://[::1]:4317/"] {
-            assert!(Destination::of_setting(url).is_ok(), "{url}");
+            assert!(CollectorUrl::of_setting(url).is_ok(), "{url}");
         }
         for url in ["collector:4317", "http://collector", "", "grpc://collector:4317", "http://"] {
-            assert!(Destination::of_setting(url).err().unwrap().to_string().contains("write it as"), "{url}");
+            assert!(CollectorUrl::of_setting(url).err().unwrap().to_string().contains("write it as"), "{url}");
         }
     }
 
@@ -100,7 +100,7 @@ mod tests {
                 value.unwrap_or_default().to_owned()
             };
 
-            let found = Destination::of_variables(&variable);
+            let found = CollectorUrl::of_variables(&variable);
 
             let url = found.map(|found| found.map_or("refused".to_owned(), |found| found.url));
             assert_eq!(url.as_deref(), expected, "{variables}");

@@ -16,7 +16,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Status};
 use tracing::{info, warn};
 
-use crate::destination::{BadCollector, Destination, option};
+use crate::destination::{BadCollector, CollectorUrl, option};
 use crate::{AttributeValue, Source, attribute, metrics, retry};
 
 /// The longest time a span waits for others of its batch.
@@ -41,7 +41,7 @@ pub struct Exporter {
 }
 
 impl Exporter {
-    pub fn new(Destination { url, endpoint }: Destination) -> Result<Exporter, BadCollector> {
+    pub fn new(CollectorUrl { url, endpoint }: CollectorUrl) -> Result<Exporter, BadCollector> {
         let variable = |name: &str| std::env::var(name).unwrap_or_default();
         let endpoint = endpoint.connect_timeout(CALL_TIMEOUT);
         let ca = option(&variable, "CERTIFICATE").map(|(_, file)| file.into());

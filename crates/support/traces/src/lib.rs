@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-pub use destination::{BadCollector, Destination};
+pub use destination::{BadCollector, CollectorUrl};
 use exporter::{Exporter, Item};
 pub use open_requests::OpenRequests;
 pub use proto::otlp::SpanKind;
@@ -97,7 +97,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Collector {
     /// Connects with the first batch.
-    pub fn at(destination: Destination, ratio: f64, limits: TraceLimits) -> Result<Collector, BadCollector> {
+    pub fn at(destination: CollectorUrl, ratio: f64, limits: TraceLimits) -> Result<Collector, BadCollector> {
         let exporter = Exporter::new(destination)?;
         let (items, queued) = mpsc::channel(limits.spans.max(1));
         tokio::spawn(exporter.run(queued));

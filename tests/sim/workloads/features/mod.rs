@@ -8,7 +8,7 @@ use facts::Fact;
 use placement::PresentityKey;
 use presence::status::Status;
 use presence_agent::api::SourceState;
-use presence_agent::auth::Decision;
+use presence_agent::auth::BillingDecision;
 
 use crate::invariants::{Register, Value};
 use crate::names::{Address, DOMAIN, Marker, USERS, User};
@@ -53,11 +53,11 @@ impl World {
             }
             93..98 => {
                 let decision = self.pick(&[
-                    Decision::Allow,
-                    Decision::Allow,
-                    Decision::Allow,
-                    Decision::Pending,
-                    Decision::Deny,
+                    BillingDecision::Allow,
+                    BillingDecision::Allow,
+                    BillingDecision::Allow,
+                    BillingDecision::Pending,
+                    BillingDecision::Deny,
                 ]);
                 self.change_account(Address::Main(user).key(), decision);
             }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use presence_agent::driver::Input;
-use presence_agent::jobs::{self, JobInput, Remote};
+use presence_agent::jobs::{self, JobInput, RemoteService};
 use sip::Transport;
 use sip::digest::ClientAccount;
 use sip::remote::RemoteServer;
@@ -48,7 +48,7 @@ impl World {
         let server = RemoteServer { transport: Transport::Udp, address: PBX, host: HOST.into() };
         let account = Some(ClientAccount { username: "lamps".into(), password: "secret".into() });
         let remote =
-            Remote { servers: vec![server], from: format!("sip:lamps@{HOST}"), account, per_second: 100 };
+            RemoteService { servers: vec![server], from: format!("sip:lamps@{HOST}"), account, per_second: 100 };
         let pbx = jobs::Pbx {
             domain: DOMAIN.into(),
             host: HOST.into(),

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use placement::PresentityKey;
-use presence_agent::auth::Decision;
+use presence_agent::auth::BillingDecision;
 use proxy::local_addresses::Flow;
 use sip::{Message, ResponseWriter, Transport};
 
@@ -58,7 +58,7 @@ impl World {
                 Script::watcher(presentity.as_str(), number, has_lists),
             );
             // With rules, the presentity itself approves the watchers that wait.
-            let undecided = if has_rules { Decision::Allow } else { Decision::Pending };
+            let undecided = if has_rules { BillingDecision::Allow } else { BillingDecision::Pending };
             self.plan_account(&format!("watcher{number}@{DOMAIN}"), undecided);
         }
         self.plan_phone_faults();
@@ -93,14 +93,14 @@ impl World {
         self.perform_phone(number);
     }
 
-    fn plan_account(&mut self, account: &str, undecided: Decision) {
-        let first = if self.rng.percent(15) { undecided } else { Decision::Allow };
+    fn plan_account(&mut self, account: &str, undecided: BillingDecision) {
+        let first = if self.rng.percent(15) { undecided } else { BillingDecision::Allow };
         self.billing.decisions.insert(account.into(), Timeline::new(first));
         for _ in 0..self.rng.between(0, 3) {
             let decision = match self.rng.between(0, 9) {
-                0..5 => Decision::Allow,
+                0..5 => BillingDecision::Allow,
                 5..7 => undecided,
-                _ => Decision::Deny,
+                _ => BillingDecision::Deny,
             };
             let account = PresentityKey::restored(account);
             let time = self.any_time_of_faults();

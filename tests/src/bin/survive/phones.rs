@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::Context;
 use bytes::Bytes;
 use sip::transaction::{ClientOutput, ClientTransactions};
-use sip::{Instant, Limits, Message, Method, ResponseWriter};
+use sip::{Instant, MessageLimits, Message, Method, ResponseWriter};
 
 use crate::publisher::Publisher;
 use crate::registrant::Registrant;
@@ -253,7 +253,7 @@ impl Phones {
 
     fn receive(&mut self, bytes: Bytes) {
         let now = self.now();
-        let Ok(message) = Message::parse(bytes, &Limits::default()) else {
+        let Ok(message) = Message::parse(bytes, &MessageLimits::default()) else {
             self.tally.not_sip += 1;
             return;
         };

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use bytes::Bytes;
-use sip::{Frame, Limits, Message, Name, StreamFramer};
+use sip::{Frame, MessageLimits, Message, Name, StreamFramer};
 
 use crate::cluster::Number;
 use crate::request::{Identity, Via, retry_after};
@@ -65,7 +65,7 @@ impl Connection {
         stream.set_read_timeout(Some(TIMER_F))?;
         stream.set_nodelay(true)?;
         let me = stream.local_addr()?;
-        Ok(Connection { stream, framer: StreamFramer::new(Limits::default()), me, sent: 0 })
+        Ok(Connection { stream, framer: StreamFramer::new(MessageLimits::default()), me, sent: 0 })
     }
 
     /// Returns the new entity-tag, or the status of the refusal.
@@ -100,7 +100,7 @@ impl Connection {
             identity.next("PUBLISH", &publication.uri, &via).header(Name::SipIfMatch, &publication.tag);
         self.stream.write_all(&request.finish())?;
         loop {
-            let message = Message::parse(self.read()?, &Limits::default())?;
+            let message = Message::parse(self.read()?, &MessageLimits::default())?;
             let ours = message.via().is_ok_and(|top| top.branch == Some(&via.branch));
             if ours && message.status().is_some_and(|status| status >= 200) {
                 return Ok(message);

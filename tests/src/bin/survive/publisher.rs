@@ -114,7 +114,7 @@ mod tests {
     }
 
     fn parse(bytes: Bytes) -> Message {
-        Message::parse(bytes, &sip::Limits::default()).unwrap()
+        Message::parse(bytes, &sip::MessageLimits::default()).unwrap()
     }
 
     fn answer(line: &str) -> Message {

@@ -67,9 +67,9 @@ mod tests {
         let mut ask = |contacts: &str| {
             let via =
                 Via { transport: "UDP", me: "127.0.0.1:5062".parse().unwrap(), branch: "z9hG4bK1".into() };
-            let request = Message::parse(phone.request(&via), &sip::Limits::default()).unwrap();
+            let request = Message::parse(phone.request(&via), &sip::MessageLimits::default()).unwrap();
             let answer = format!("SIP/2.0 200 OK\r\n{contacts}\r\n");
-            let answer = Message::parse(answer.into(), &sip::Limits::default()).unwrap();
+            let answer = Message::parse(answer.into(), &sip::MessageLimits::default()).unwrap();
             phone.answered(Some(&answer), Instant(0), &mut tally);
             (request.text(Name::Contact).map(str::to_owned), tally.lost_bindings)
         };

@@ -1,7 +1,7 @@
 //! A watching phone: one dialog for the whole run, and the newest state received in it (RFC 6665).
 
 use bytes::Bytes;
-use sip::header::State;
+use sip::header::Substate;
 use sip::{Addressing, Instant, Message, Name};
 
 use crate::publisher::state_in;
@@ -131,7 +131,7 @@ impl Watcher {
             _ => self.last = Some(Last { cseq: cseq.number, branch: branch.to_owned() }),
         }
         let state = notify.subscription_state().ok().flatten();
-        self.lost |= state.is_none_or(|state| state.state == State::Terminated);
+        self.lost |= state.is_none_or(|state| state.state == Substate::Terminated);
         Notified::Accepted
     }
 
@@ -164,7 +164,7 @@ mod tests {
     }
 
     fn parse(text: String) -> Message {
-        Message::parse(text.into(), &sip::Limits::default()).unwrap()
+        Message::parse(text.into(), &sip::MessageLimits::default()).unwrap()
     }
 
     #[test]

@@ -3,16 +3,16 @@
 use bytes::Bytes;
 use proto::v1::{Pass, Person};
 
-use super::Roster;
+use super::Catalogue;
 
-impl Roster {
+impl Catalogue {
     /// Returns the first end of a credential after `time`.
     pub fn next_end(&self, time: u64) -> Option<u64> {
         self.ends.range((time.saturating_add(1), Bytes::new())..).next().map(|((ends, _), ())| *ends)
     }
 
     /// Returns the roster without the credentials that had ended at `time`.
-    pub fn without_ended(&self, time: u64) -> Roster {
+    pub fn without_ended(&self, time: u64) -> Catalogue {
         let mut rest = self.clone();
         for ((_, key), ()) in self.ends.into_iter().take_while(|((ends, _), ())| *ends <= time) {
             rest.remove_pass(key);

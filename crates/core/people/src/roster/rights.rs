@@ -4,7 +4,7 @@
 use proto::v1::RosterChange;
 use proto::v1::roster_change::Kind;
 
-use super::Roster;
+use super::Catalogue;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RightsVersion {
@@ -14,7 +14,7 @@ pub struct RightsVersion {
     pub rules_version: u64,
 }
 
-impl Roster {
+impl Catalogue {
     pub fn rights(&self) -> RightsVersion {
         self.rights
     }

@@ -7,7 +7,7 @@ use placement::PresentityKey;
 use proto::v1::{self, Person};
 
 use crate::domain_of;
-use crate::roster::{Encoded, Roster};
+use crate::roster::{Encoded, Catalogue};
 use crate::words::{Words, fold};
 
 /// The user in the address of a tenant's list, and the begin of that of a department's.
@@ -59,7 +59,7 @@ struct SortKey<'a> {
     is_hidden: bool,
 }
 
-impl Roster {
+impl Catalogue {
     /// Returns people by domain, department and name.
     pub fn find<'a>(&'a self, query: PeopleQuery<'a>) -> impl Iterator<Item = Found<'a>> {
         let words = self.words(query.search);

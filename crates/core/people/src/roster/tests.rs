@@ -60,15 +60,15 @@ fn an_invitation_is_used_once_and_replaces_the_earlier_one() {
 #[test]
 fn the_oldest_session_gives_way_and_a_new_password_ends_all() {
     let mut roster = company().roster;
-    let with_password = |roster: &Roster, hash: &str| {
+    let with_password = |roster: &Catalogue, hash: &str| {
         Kind::SetPerson(Person { password_hash: hash.into(), ..roster.person("bob@lab.test").unwrap() })
     };
     let first = with_password(&roster, "one");
     apply(&mut roster, first).unwrap();
     let bob = roster.person("bob@lab.test").unwrap();
-    (0..=Roster::MAX_SESSIONS as u8)
+    (0..=Catalogue::MAX_SESSIONS as u8)
         .for_each(|key| drop(apply(&mut roster, Kind::AddPass(pass(PassKind::Session, key, &bob))).unwrap()));
-    assert_eq!((roster.passes(0).count(), roster.pass(&[0], 0)), (Roster::MAX_SESSIONS, None));
+    assert_eq!((roster.passes(0).count(), roster.pass(&[0], 0)), (Catalogue::MAX_SESSIONS, None));
 
     let second = with_password(&roster, "two");
     apply(&mut roster, second).unwrap();
@@ -107,7 +107,7 @@ fn people_are_found_by_their_present_mail_addresses() {
 
 #[test]
 fn no_token_and_no_right_to_watch_passes_to_a_later_tenant() {
-    let mut roster = Roster::default();
+    let mut roster = Catalogue::default();
     let texts = |texts: &[&str]| texts.iter().map(ToString::to_string).collect();
     let tenant =
         |name: &str, domains, revision| Tenant { name: name.into(), domains, revision, ..Tenant::default() };
@@ -144,7 +144,7 @@ fn a_snapshot_restores_the_same_roster() {
     )
     .unwrap();
 
-    let mut restored = Roster::default();
+    let mut restored = Catalogue::default();
     roster.clone().into_parts().for_each(|part| restored.restore(part).unwrap());
 
     assert_eq!(
@@ -152,10 +152,10 @@ fn a_snapshot_restores_the_same_roster() {
         (1_203, 1, 1)
     );
     assert!(restored.into_parts().eq(roster.into_parts()));
-    assert_eq!(Roster::default().into_parts().count(), 0);
+    assert_eq!(Catalogue::default().into_parts().count(), 0);
 }
 
-fn apply(roster: &mut Roster, kind: Kind) -> Result<RosterNews, RosterRefusal> {
+fn apply(roster: &mut Catalogue, kind: Kind) -> Result<RosterNews, RosterRefusal> {
     roster.apply(vec![change(kind)], 0)
 }
 

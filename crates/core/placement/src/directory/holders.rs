@@ -1,16 +1,16 @@
 //! Which members hold each group.
 //!
-//! Every member holds every group until the cluster has more members than [`Directory::copies`]. From then on each group has [`Holders`]. A
+//! Every member holds every group until the cluster has more members than [`Topology::copies`]. From then on each group has [`GroupReplicas`]. A
 //! change of them is a move: the leader of the group changes its Raft members, and then settles the move, after which the former holders
 //! remove their copies. Standbys hold every group.
 
 use std::collections::BTreeSet;
 
-use super::{ChangeRefused, Directory, SPLIT_LEVEL};
+use super::{ChangeRefused, Topology, SPLIT_LEVEL};
 use crate::{GroupId, NodeId};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Holders {
+pub struct GroupReplicas {
     /// The members that vote once the move has settled. The first one should lead.
     pub voters: Vec<NodeId>,
     /// The members that keep their copies until then.
@@ -19,7 +19,7 @@ pub struct Holders {
     pub moving_since: u64,
 }
 
-impl Holders {
+impl GroupReplicas {
     pub fn is_moving(&self) -> bool {
         self.moving_since > 0
     }
@@ -29,14 +29,14 @@ impl Holders {
     }
 }
 
-impl Directory {
+impl Topology {
     /// Returns whether some group is not held by every member.
     pub fn is_placed(&self) -> bool {
         !self.holders.is_empty()
     }
 
     /// Returns `None` if every member holds the group. The new group of a split has the holders of its parent.
-    pub fn holders_of(&self, group: GroupId) -> Option<&Holders> {
+    pub fn holders_of(&self, group: GroupId) -> Option<&GroupReplicas> {
         let split = self.splitting.as_ref().filter(|split| split.child == group);
         self.holders.get(&split.map_or(group, |split| split.parent))
     }
@@ -52,7 +52,7 @@ impl Directory {
     }
 
     pub fn is_moving(&self, group: GroupId) -> bool {
-        self.holders_of(group).is_some_and(Holders::is_moving)
+        self.holders_of(group).is_some_and(GroupReplicas::is_moving)
     }
 
     /// Returns whether the group has too few copies without that of this member: the member holds it, and no former holder stands in.
@@ -79,7 +79,7 @@ impl Directory {
     /// Gives each group the present members as its holders, if these and `joining` more exceed the copies.
     pub(super) fn pin_groups(&mut self, joining: usize) {
         if self.copies > 0 && !self.is_placed() && self.staying().len() + joining > self.copies {
-            let holders = Holders { voters: self.active().collect(), ..Holders::default() };
+            let holders = GroupReplicas { voters: self.active().collect(), ..GroupReplicas::default() };
             self.holders = self.slots.groups().into_iter().map(|group| (group, holders.clone())).collect();
         }
     }

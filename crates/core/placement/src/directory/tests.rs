@@ -5,7 +5,7 @@ fn a_cluster_is_bootstrapped_once() {
     let mut directory = bootstrapped(&[(1, "a"), (2, "b")]);
     let before = directory.clone();
 
-    let again = DirectoryChange::Bootstrapped {
+    let again = TopologyChange::Bootstrapped {
         cluster: ClusterId(8),
         slots: SlotTable::round_robin(4),
         members: BTreeMap::from([(NodeId(9), member("z"))]),
@@ -19,18 +19,18 @@ fn a_cluster_is_bootstrapped_once() {
 #[test]
 fn a_bootstrap_without_members_or_with_a_duplicate_name_is_refused() {
     for members in [vec![], vec![(1, "a"), (2, "a")]] {
-        let mut directory = Directory::default();
+        let mut directory = Topology::default();
 
         assert_eq!(directory.apply(10, bootstrap(&members)), Err(ChangeRefused::InvalidBootstrap));
-        assert_eq!(directory, Directory::default());
+        assert_eq!(directory, Topology::default());
     }
 }
 
 #[test]
 fn changes_before_the_bootstrap_are_refused() {
-    let mut directory = Directory::default();
+    let mut directory = Topology::default();
 
-    let up = DirectoryChange::NodeUp { node: NodeId(1), member: member("a") };
+    let up = TopologyChange::NodeUp { node: NodeId(1), member: member("a") };
 
     assert_eq!(directory.apply(3, up), Err(ChangeRefused::NotBootstrapped));
 }
@@ -40,7 +40,7 @@ fn a_restarted_node_updates_its_addresses() {
     let mut directory = bootstrapped(&[(1, "a"), (2, "b")]);
     let moved = Member { grpc: "elsewhere:1".into(), incarnation: 2, ..member("b") };
 
-    directory.apply(12, DirectoryChange::NodeUp { node: NodeId(2), member: moved.clone() }).unwrap();
+    directory.apply(12, TopologyChange::NodeUp { node: NodeId(2), member: moved.clone() }).unwrap();
 
     assert_eq!((directory.version, directory.members_version), (12, 10));
     assert_eq!(directory.members[&NodeId(2)], moved);
@@ -49,7 +49,7 @@ fn a_restarted_node_updates_its_addresses() {
 #[test]
 fn a_repeated_start_changes_nothing() {
     let mut directory = bootstrapped(&[(1, "a")]);
-    let up = DirectoryChange::NodeUp { node: NodeId(1), member: Member { incarnation: 2, ..member("a") } };
+    let up = TopologyChange::NodeUp { node: NodeId(1), member: Member { incarnation: 2, ..member("a") } };
     directory.apply(12, up.clone()).unwrap();
 
     directory.apply(13, up).unwrap();
@@ -60,7 +60,7 @@ fn a_repeated_start_changes_nothing() {
 #[test]
 fn an_older_start_is_refused() {
     let mut directory = bootstrapped(&[(1, "a")]);
-    let up = |incarnation| DirectoryChange::NodeUp {
+    let up = |incarnation| TopologyChange::NodeUp {
         node: NodeId(1),
         member: Member { incarnation, ..member("a") },
     };
@@ -82,7 +82,7 @@ fn a_replaced_id_is_never_used_again() {
     assert_eq!(directory.members.keys().copied().collect::<Vec<_>>(), [NodeId(1), NodeId(5)]);
     assert_eq!(directory.gone, BTreeMap::from([(NodeId(2), 12)]));
     assert_eq!(directory.apply(13, replace(12, 5, 2, "b")), Err(ChangeRefused::UsedId(NodeId(2))));
-    let up = DirectoryChange::NodeUp { node: NodeId(2), member: member("b") };
+    let up = TopologyChange::NodeUp { node: NodeId(2), member: member("b") };
     assert_eq!(directory.apply(14, up), Err(ChangeRefused::NoMember(NodeId(2))));
 }
 
@@ -103,7 +103,7 @@ fn a_name_stays_with_one_member() {
     assert_eq!(directory.apply(12, replace(10, 2, 5, "a")), Err(ChangeRefused::UsedName("a".into())));
     assert_eq!(directory.apply(13, replace(10, 9, 5, "c")), Err(ChangeRefused::NoMember(NodeId(9))));
     let added =
-        DirectoryChange::MemberAdded { seen: MembersVersion(10), node: NodeId(5), member: member("b") };
+        TopologyChange::MemberAdded { seen: MembersVersion(10), node: NodeId(5), member: member("b") };
     assert_eq!(directory.apply(14, added), Err(ChangeRefused::UsedName("b".into())));
     assert!(directory.gone.is_empty() && directory.version == 10);
 }
@@ -112,9 +112,9 @@ fn a_name_stays_with_one_member() {
 fn the_last_member_cannot_be_removed() {
     let mut directory = bootstrapped(&[(1, "a")]);
     let added =
-        DirectoryChange::MemberAdded { seen: MembersVersion(10), node: NodeId(2), member: member("b") };
+        TopologyChange::MemberAdded { seen: MembersVersion(10), node: NodeId(2), member: member("b") };
     let removed =
-        |seen, node| DirectoryChange::MemberRemoved { seen: MembersVersion(seen), node: NodeId(node) };
+        |seen, node| TopologyChange::MemberRemoved { seen: MembersVersion(seen), node: NodeId(node) };
 
     directory.apply(11, added).unwrap();
     directory.apply(12, removed(11, 1)).unwrap();
@@ -128,8 +128,8 @@ fn the_last_member_cannot_be_removed() {
 fn a_member_is_withdrawn_before_its_removal_and_a_removed_name_needs_permission_to_join() {
     for (withdrawal, is_barred) in [(Withdrawal::Leaving, false), (Withdrawal::Removed, true)] {
         let mut directory = raised(&[(1, "a"), (2, "b")]);
-        let removed = |seen| DirectoryChange::MemberRemoved { seen: MembersVersion(seen), node: NodeId(2) };
-        let added = |seen, node| DirectoryChange::MemberAdded {
+        let removed = |seen| TopologyChange::MemberRemoved { seen: MembersVersion(seen), node: NodeId(2) };
+        let added = |seen, node| TopologyChange::MemberAdded {
             seen: MembersVersion(seen),
             node: NodeId(node),
             member: member("b"),
@@ -145,7 +145,7 @@ fn a_member_is_withdrawn_before_its_removal_and_a_removed_name_needs_permission_
         let refused = Err(ChangeRefused::Barred("b".into()));
         assert_eq!(directory.apply(16, added(15, 6)), if is_barred { refused } else { Ok(()) });
         if is_barred {
-            directory.apply(17, DirectoryChange::NameAllowed { name: "b".into() }).unwrap();
+            directory.apply(17, TopologyChange::NameAllowed { name: "b".into() }).unwrap();
             assert_eq!(directory.apply(18, added(15, 6)), Ok(()));
         }
     }
@@ -171,7 +171,7 @@ fn a_restart_ends_draining_but_not_leaving() {
     directory.apply(13, withdrawn(12, 2, Some(Withdrawal::Removed))).unwrap();
     let up = |node, name, incarnation, grpc: &str| {
         let member = Member { incarnation, grpc: grpc.into(), ..member(name) };
-        DirectoryChange::NodeUp { node: NodeId(node), member }
+        TopologyChange::NodeUp { node: NodeId(node), member }
     };
 
     directory.apply(14, up(1, "a", 1, "moved:1")).unwrap();
@@ -185,9 +185,9 @@ fn a_restart_ends_draining_but_not_leaving() {
 #[test]
 fn a_raised_level_is_refused_if_the_directory_changed_since() {
     let mut directory = bootstrapped(&[(1, "a"), (2, "b")]);
-    let raised = |version, level| DirectoryChange::LevelRaised { version, level };
+    let raised = |version, level| TopologyChange::LevelRaised { version, level };
     let restarted =
-        DirectoryChange::NodeUp { node: NodeId(2), member: Member { incarnation: 2, ..member("b") } };
+        TopologyChange::NodeUp { node: NodeId(2), member: Member { incarnation: 2, ..member("b") } };
 
     directory.apply(11, restarted).unwrap();
     assert_eq!(directory.apply(12, raised(10, 2)), Err(ChangeRefused::Overtaken));
@@ -205,11 +205,11 @@ fn a_raised_level_is_refused_if_the_directory_changed_since() {
 fn restarts_of_both_releases_do_not_change_the_level() {
     let mut directory = bootstrapped(&[(1, "a"), (2, "b"), (3, "c")]);
     let mut position = 10;
-    let mut start = |directory: &mut Directory, node, name, incarnation| {
+    let mut start = |directory: &mut Topology, node, name, incarnation| {
         position += 1;
         // A build of level 1 writes its own level, later builds that of the cluster.
         let member = Member { incarnation, level: directory.level, ..member(name) };
-        directory.apply(position, DirectoryChange::NodeUp { node: NodeId(node), member }).unwrap();
+        directory.apply(position, TopologyChange::NodeUp { node: NodeId(node), member }).unwrap();
     };
 
     for (node, name, incarnation) in
@@ -218,7 +218,7 @@ fn restarts_of_both_releases_do_not_change_the_level() {
         start(&mut directory, node, name, incarnation);
         assert_eq!(directory.level, 1);
     }
-    directory.apply(20, DirectoryChange::LevelRaised { version: 16, level: 2 }).unwrap();
+    directory.apply(20, TopologyChange::LevelRaised { version: 16, level: 2 }).unwrap();
 
     assert_eq!(directory.level, 2);
 }
@@ -226,7 +226,7 @@ fn restarts_of_both_releases_do_not_change_the_level() {
 #[test]
 fn the_level_rises_to_the_lowest_of_all_records_and_never_decreases() {
     let mut directory = bootstrapped(&[(1, "a"), (2, "b")]);
-    let up = |node, name, incarnation, level| DirectoryChange::NodeUp {
+    let up = |node, name, incarnation, level| TopologyChange::NodeUp {
         node: NodeId(node),
         member: Member { incarnation, level, ..member(name) },
     };
@@ -258,7 +258,7 @@ fn members_of_a_second_site_are_standbys_and_a_third_site_is_refused() {
             MembersVersion(directory.members_version),
             Member { site: site.into(), ..member(&node.to_string()) },
         );
-        directory.apply(20 + node, DirectoryChange::MemberAdded { seen, node: NodeId(node), member })
+        directory.apply(20 + node, TopologyChange::MemberAdded { seen, node: NodeId(node), member })
     };
 
     let joined = [join(2, "far"), join(3, ""), join(4, "far"), join(5, "fra")];
@@ -276,17 +276,17 @@ fn slots_move_when_a_split_ends_and_no_member_joins_before() {
     let mut directory = splittable();
     let split = halve(&directory, 1);
     let seen = MembersVersion(directory.members_version);
-    let joins = DirectoryChange::MemberAdded { seen, node: NodeId(4), member: member("d") };
+    let joins = TopologyChange::MemberAdded { seen, node: NodeId(4), member: member("d") };
 
-    directory.apply(20, DirectoryChange::SplitBegun(split.clone())).unwrap();
+    directory.apply(20, TopologyChange::SplitBegun(split.clone())).unwrap();
 
     assert_eq!((directory.version, directory.slots.groups().len()), (20, 1));
-    for refused in [joins.clone(), DirectoryChange::SplitBegun(split.clone())] {
+    for refused in [joins.clone(), TopologyChange::SplitBegun(split.clone())] {
         assert_eq!(directory.apply(21, refused), Err(ChangeRefused::Splitting(GroupId(1))));
     }
-    directory.apply(22, DirectoryChange::SplitEnded(split.child)).unwrap();
+    directory.apply(22, TopologyChange::SplitEnded(split.child)).unwrap();
     assert_eq!(directory.slots.slots_of(split.child).collect::<Vec<_>>(), split.slots);
-    for repeated in [DirectoryChange::SplitBegun(split.clone()), DirectoryChange::SplitEnded(split.child)] {
+    for repeated in [TopologyChange::SplitBegun(split.clone()), TopologyChange::SplitEnded(split.child)] {
         assert_eq!(directory.apply(23, repeated), Err(ChangeRefused::OutdatedSplit));
     }
     assert_eq!(directory.apply(24, joins), Ok(()));
@@ -304,9 +304,9 @@ fn a_split_needs_its_level_and_room_for_a_group() {
 #[test]
 fn the_slots_of_a_group_that_a_member_lacks_are_with_its_parent_there() {
     let mut directory = splittable();
-    directory.apply(20, DirectoryChange::SplitBegun(halve(&directory, 1))).unwrap();
-    directory.apply(21, DirectoryChange::SplitEnded(GroupId(2))).unwrap();
-    directory.apply(22, DirectoryChange::SplitBegun(halve(&directory, 2))).unwrap();
+    directory.apply(20, TopologyChange::SplitBegun(halve(&directory, 1))).unwrap();
+    directory.apply(21, TopologyChange::SplitEnded(GroupId(2))).unwrap();
+    directory.apply(22, TopologyChange::SplitBegun(halve(&directory, 2))).unwrap();
     let sizes = |has: &[u32]| {
         let known = directory.clone().with_states(|group| has.contains(&group.0));
         (
@@ -320,39 +320,39 @@ fn the_slots_of_a_group_that_a_member_lacks_are_with_its_parent_there() {
     assert_eq!(sizes(&[2, 3]), ([512, 256, 256], 512));
 }
 
-fn splittable() -> Directory {
-    Directory { level: SPLIT_LEVEL, ..bootstrapped(&[(1, "a"), (2, "b"), (3, "c")]) }
+fn splittable() -> Topology {
+    Topology { level: SPLIT_LEVEL, ..bootstrapped(&[(1, "a"), (2, "b"), (3, "c")]) }
 }
 
-fn halve(directory: &Directory, group: u32) -> Split {
+fn halve(directory: &Topology, group: u32) -> Split {
     directory.slots.halve(GroupId(group), Slot::new(0).unwrap()).unwrap()
 }
 
-fn bootstrapped(members: &[(u64, &str)]) -> Directory {
-    let mut directory = Directory::default();
+fn bootstrapped(members: &[(u64, &str)]) -> Topology {
+    let mut directory = Topology::default();
     directory.apply(10, bootstrap(members)).unwrap();
     directory
 }
 
 /// At the level at which members can be withdrawn.
-fn raised(members: &[(u64, &str)]) -> Directory {
+fn raised(members: &[(u64, &str)]) -> Topology {
     let mut directory = bootstrapped(members);
-    directory.apply(11, DirectoryChange::LevelRaised { version: 10, level: MEMBER_CHANGE_LEVEL }).unwrap();
+    directory.apply(11, TopologyChange::LevelRaised { version: 10, level: MEMBER_CHANGE_LEVEL }).unwrap();
     directory
 }
 
-fn withdrawn(seen: u64, node: u64, withdrawal: Option<Withdrawal>) -> DirectoryChange {
-    DirectoryChange::MemberWithdrawn { seen: MembersVersion(seen), node: NodeId(node), withdrawal }
+fn withdrawn(seen: u64, node: u64, withdrawal: Option<Withdrawal>) -> TopologyChange {
+    TopologyChange::MemberWithdrawn { seen: MembersVersion(seen), node: NodeId(node), withdrawal }
 }
 
-fn bootstrap(members: &[(u64, &str)]) -> DirectoryChange {
+fn bootstrap(members: &[(u64, &str)]) -> TopologyChange {
     let members = members.iter().map(|(id, name)| (NodeId(*id), member(name))).collect();
-    DirectoryChange::Bootstrapped { cluster: ClusterId(7), slots: SlotTable::round_robin(1), members }
+    TopologyChange::Bootstrapped { cluster: ClusterId(7), slots: SlotTable::round_robin(1), members }
 }
 
-fn replace(seen: u64, old: u64, new: u64, name: &str) -> DirectoryChange {
+fn replace(seen: u64, old: u64, new: u64, name: &str) -> TopologyChange {
     let (old, new) = (NodeId(old), NodeId(new));
-    DirectoryChange::MemberReplaced { seen: MembersVersion(seen), old, new, member: member(name) }
+    TopologyChange::MemberReplaced { seen: MembersVersion(seen), old, new, member: member(name) }
 }
 
 fn member(name: &str) -> Member {

@@ -1,10 +1,10 @@
 use super::*;
-use crate::directory::{DirectoryChange, MAX_GROUPS, Member, MembersVersion, Withdrawal};
+use crate::directory::{TopologyChange, MAX_GROUPS, Member, MembersVersion, Withdrawal};
 use crate::{ClusterId, SlotTable};
 
 /// A cluster that performs each step at once.
 struct Cluster {
-    directory: Directory,
+    directory: Topology,
     silent: BTreeSet<NodeId>,
     away: BTreeSet<NodeId>,
     zones: u64,
@@ -14,11 +14,11 @@ impl Cluster {
     /// With 0 zones the members name none.
     fn found(members: u64, groups: u32, zones: u64) -> Cluster {
         let mut cluster =
-            Cluster { directory: Directory::default(), silent: [].into(), away: [].into(), zones };
+            Cluster { directory: Topology::default(), silent: [].into(), away: [].into(), zones };
         let members = (1..=members).map(|node| (NodeId(node), cluster.member(node))).collect();
         let slots = SlotTable::round_robin(groups);
-        cluster.apply(DirectoryChange::Bootstrapped { cluster: ClusterId(1), slots, members });
-        cluster.apply(DirectoryChange::CopiesSet(3));
+        cluster.apply(TopologyChange::Bootstrapped { cluster: ClusterId(1), slots, members });
+        cluster.apply(TopologyChange::CopiesSet(3));
         cluster
     }
 
@@ -27,7 +27,7 @@ impl Cluster {
         Member { name: format!("m{node}"), level: 3, zone, ..Member::default() }
     }
 
-    fn apply(&mut self, change: DirectoryChange) {
+    fn apply(&mut self, change: TopologyChange) {
         self.directory.apply(self.directory.version + 1, change).unwrap();
     }
 
@@ -42,7 +42,7 @@ impl Cluster {
 
     fn admit(&mut self, members: u64) {
         for node in self.directory.members.len() as u64 + 1..=members {
-            self.apply(DirectoryChange::MemberAdded {
+            self.apply(TopologyChange::MemberAdded {
                 seen: self.seen(),
                 node: NodeId(node),
                 member: self.member(node),
@@ -66,18 +66,18 @@ impl Cluster {
             match self.next_step() {
                 None => return moves,
                 Some(Step::Split(split)) => {
-                    self.apply(DirectoryChange::SplitBegun(split.clone()));
-                    self.apply(DirectoryChange::SplitEnded(split.child));
+                    self.apply(TopologyChange::SplitBegun(split.clone()));
+                    self.apply(TopologyChange::SplitEnded(split.child));
                 }
                 Some(Step::Place(group, voters)) => {
-                    self.apply(DirectoryChange::GroupPlaced {
+                    self.apply(TopologyChange::GroupPlaced {
                         version: self.directory.version,
                         group,
                         voters,
                     });
                     if self.directory.is_moving(group) {
                         moves += 1;
-                        self.apply(DirectoryChange::MoveSettled {
+                        self.apply(TopologyChange::MoveSettled {
                             group,
                             moving_since: self.directory.version,
                         });
@@ -158,7 +158,7 @@ fn each_group_has_a_copy_in_each_of_three_zones() {
         cluster.grow_to(members);
 
         let zones =
-            |holders: &Holders| BTreeSet::from_iter(holders.voters.iter().map(|node| node.0 % 3)).len();
+            |holders: &GroupReplicas| BTreeSet::from_iter(holders.voters.iter().map(|node| node.0 % 3)).len();
         assert!(cluster.directory.holders.values().all(|holders| zones(holders) == 3), "{members}");
         assert_eq!(cluster.directory.slots.groups().len(), 7);
     }
@@ -171,7 +171,7 @@ fn members_that_leave_give_their_groups_away() {
 
     for node in (4..=9).map(NodeId) {
         let withdrawal = Some(Withdrawal::Leaving);
-        cluster.apply(DirectoryChange::MemberWithdrawn { seen: cluster.seen(), node, withdrawal });
+        cluster.apply(TopologyChange::MemberWithdrawn { seen: cluster.seen(), node, withdrawal });
     }
 
     assert!(cluster.run() <= 6, "each group moves once");
@@ -183,13 +183,13 @@ fn a_growth_that_is_taken_back_splits_nothing_until_the_next_one() {
     let mut cluster = Cluster::found(3, 1, 0);
     cluster.admit(4);
     let (node, withdrawal) = (NodeId(4), Some(Withdrawal::Leaving));
-    cluster.apply(DirectoryChange::MemberWithdrawn { seen: cluster.seen(), node, withdrawal });
-    cluster.apply(DirectoryChange::MemberRemoved { seen: cluster.seen(), node });
+    cluster.apply(TopologyChange::MemberWithdrawn { seen: cluster.seen(), node, withdrawal });
+    cluster.apply(TopologyChange::MemberRemoved { seen: cluster.seen(), node });
 
     assert_eq!(cluster.next_step(), None);
 
     let member = cluster.member(5);
-    cluster.apply(DirectoryChange::MemberAdded { seen: cluster.seen(), node: NodeId(5), member });
+    cluster.apply(TopologyChange::MemberAdded { seen: cluster.seen(), node: NodeId(5), member });
     cluster.run();
     assert!(cluster.slots_at(5) > 500);
 }
@@ -232,7 +232,7 @@ fn a_move_delays_the_next_one_unless_it_waits_for_a_silent_member() {
     let Some(Step::Place(group, voters)) = cluster.next_step() else { panic!("no move") };
     let taker = *voters.iter().find(|node| node.0 > 4).unwrap();
 
-    cluster.apply(DirectoryChange::GroupPlaced { version: cluster.directory.version, group, voters });
+    cluster.apply(TopologyChange::GroupPlaced { version: cluster.directory.version, group, voters });
     assert_eq!(cluster.next_step(), None);
 
     cluster.silent.insert(taker);
@@ -244,7 +244,7 @@ fn more_copies_are_added_to_every_group() {
     let mut cluster = Cluster::found(3, 1, 0);
     cluster.grow_to(7);
 
-    cluster.apply(DirectoryChange::CopiesSet(5));
+    cluster.apply(TopologyChange::CopiesSet(5));
     cluster.run();
 
     assert!(cluster.has_copies(5));

@@ -3,7 +3,7 @@
 use placement::{PresentityKey, Slot};
 use presence::time::Timestamp;
 use presence_agent::shard::{DialogFields, SharedValues};
-use presence_agent::{Config, Now};
+use presence_agent::{AgentConfig, Now};
 use proto::v1;
 use sip::{FlowToken, Instant, Secret, Transport};
 
@@ -53,6 +53,6 @@ pub const SHARED: SharedValues<'static> = SharedValues {
     tenant: "",
 };
 
-pub fn config() -> Config {
-    Config::for_tests(SECRET)
+pub fn config() -> AgentConfig {
+    AgentConfig::for_tests(SECRET)
 }

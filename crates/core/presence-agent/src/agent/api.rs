@@ -10,7 +10,7 @@ use proto::v1;
 use super::splits::MOVED;
 use super::{Agent, context};
 use crate::api::{
-    ApiReply, ApiRequest, ApiTicket, BoardReader, Cause, Counts, PresentityState, WatcherState,
+    ApiReply, ApiRequest, ApiTicket, BoardReader, Cause, AgentCounts, PresentityState, WatcherState,
 };
 use crate::auth::AuthorisationRequest;
 use crate::context::pending::AfterAdmission;
@@ -168,9 +168,9 @@ impl Agent {
         self.shard.owners()
     }
 
-    pub fn counts(&self) -> Counts {
+    pub fn counts(&self) -> AgentCounts {
         let (owned, dirty) = self.notifier.counts();
-        Counts {
+        AgentCounts {
             presentities: self.shard.presentity_count(),
             publications: self.shard.publication_count(),
             sources: self.shard.source_count(),

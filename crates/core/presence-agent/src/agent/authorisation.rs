@@ -2,10 +2,10 @@
 
 use super::{Agent, context, server};
 use crate::api::{ApiReply, Cause};
-use crate::auth::{Authorisation, AuthorisationRequest, Decision, Invalidated, peers};
+use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision, Invalidated, peers};
 use crate::billing::Answered;
 use crate::context::pending::AuthorisationPurpose;
-use crate::context::{Output, TraceStep};
+use crate::context::{AgentOutput, TraceStep};
 use crate::features::addresses;
 use crate::operations::{boards, log_in, reads, writes};
 use crate::values::{Now, Ticket};
@@ -18,11 +18,11 @@ impl Agent {
         self.addresses.handle_invalidated(cx, invalidated);
         self.notifier.handle_invalidated(cx, invalidated);
         self.jobs.handle_invalidated(cx, invalidated);
-        cx.outbox.push(Output::Invalidated(invalidated.clone()));
+        cx.outbox.push(AgentOutput::Invalidated(invalidated.clone()));
         self.finish_input(now);
     }
 
-    /// Handles the answer to an [`Output::Authorise`].
+    /// Handles the answer to an [`AgentOutput::Authorise`].
     pub fn handle_authorisation(&mut self, ticket: Ticket, authorisation: Authorisation, now: Now) {
         let cx = &mut context!(self, now);
         if let Some(answered) =
@@ -81,7 +81,7 @@ impl Agent {
                 boards::answer_admit(cx, ticket, &reader, then, question, authorisation)
             }
             AuthorisationPurpose::Explain { ticket, .. }
-                if authorisation.decision == Decision::Unavailable =>
+                if authorisation.decision == BillingDecision::Unavailable =>
             {
                 cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Billing));
             }
@@ -113,9 +113,9 @@ impl Agent {
         let (_, domain) =
             question.subject.presentity.rsplit_once('@').filter(|_| answer.unknown_presentity)?;
         let is_outsider = answer.account(question).rsplit_once('@').is_none_or(|(_, own)| own != domain);
-        let is_granted = !matches!(answer.decision, Decision::Deny | Decision::Unavailable);
+        let is_granted = !matches!(answer.decision, BillingDecision::Deny | BillingDecision::Unavailable);
         (is_granted && is_outsider && self.jobs.has_pbx(domain)).then(|| Authorisation {
-            decision: Decision::Deny,
+            decision: BillingDecision::Deny,
             status: 403,
             ..answer.clone()
         })

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use facts::Fact;
-use people::Roster;
+use people::Catalogue;
 use sip::Instant;
 
 use super::driver::Input;
@@ -82,7 +82,7 @@ impl Agent {
     }
 
     /// Applies the documents and the rights of a catalogue that has replaced `before`.
-    pub(super) fn follow_catalogue(&mut self, before: &Roster, now: Now) {
+    pub(super) fn follow_catalogue(&mut self, before: &Catalogue, now: Now) {
         let cx = &mut context!(self, now);
         let catalogue = &cx.env.served.roster;
         if catalogue.rights() == before.rights() {

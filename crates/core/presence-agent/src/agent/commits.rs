@@ -9,7 +9,7 @@ use proto::v1::command::Kind;
 use super::{Agent, context, server};
 use crate::api::{ApiReply, Cause};
 use crate::context::pending::Waiting;
-use crate::context::{Output, TraceStep};
+use crate::context::{AgentOutput, TraceStep};
 use crate::features::{moved_phones, name_migration};
 use crate::maintenance;
 use crate::mutants::{Mutant, broken};
@@ -188,11 +188,11 @@ impl Agent {
                 }
             }
             Effect::Diverged { index, slot, nodes } => {
-                self.outbox.push(Output::Diverged { index, slot, nodes })
+                self.outbox.push(AgentOutput::Diverged { index, slot, nodes })
             }
-            Effect::Recorded(key, entry) => self.outbox.push(Output::Recorded(key, entry)),
+            Effect::Recorded(key, entry) => self.outbox.push(AgentOutput::Recorded(key, entry)),
             Effect::DocumentChanged(key, Fact::HistoryDeleted) => {
-                self.outbox.push(Output::HistoryDeleted(key, self.shard.position()))
+                self.outbox.push(AgentOutput::HistoryDeleted(key, self.shard.position()))
             }
             _ if !self.status.booted => {}
             Effect::PhoneMoved(phone) => moved_phones::publish(&mut self.outbox, *phone),
@@ -203,7 +203,7 @@ impl Agent {
                 self.jobs.handle_effect(cx, &effect);
                 if let Effect::PresentityChanged(key) = effect {
                     self.maintenance.recent.add(key.clone());
-                    self.outbox.push(Output::Changed(key));
+                    self.outbox.push(AgentOutput::Changed(key));
                 }
             }
         }

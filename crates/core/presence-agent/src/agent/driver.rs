@@ -10,11 +10,11 @@ use sip::Message;
 
 use super::other_groups::call_of;
 use crate::api::{ApiRequest, ApiTicket};
-use crate::auth::{Authorisation, AuthorisationRequest, Invalidated, Priority};
+use crate::auth::{Authorisation, AuthorisationRequest, Invalidated, AuthorisationPriority};
 use crate::exchange::{FromRouter, RoutedAnswer, ToRouter};
 use crate::features::quotas;
-use crate::jobs::{JobInput, Remote};
-use crate::{Agent, LinkId, Now, Output, Ticket};
+use crate::jobs::{JobInput, RemoteService};
+use crate::{Agent, LinkId, Now, AgentOutput, Ticket};
 
 /// What an agent receives, besides its log and the time.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ pub enum Input {
     Api(ApiTicket, ApiRequest),
     Job(JobInput),
     /// How to reach the peer with this name.
-    Peer(String, Remote),
+    Peer(String, RemoteService),
     Router(FromRouter),
 }
 
@@ -49,7 +49,7 @@ pub trait Shell {
         ticket: Ticket,
         question: AuthorisationRequest,
         source: String,
-        priority: Priority,
+        priority: AuthorisationPriority,
     ) -> Option<Authorisation>;
 
     /// Returns whether another group has no majority that this manager reaches.
@@ -58,7 +58,7 @@ pub trait Shell {
     }
 
     /// Performs any other output.
-    fn perform(&mut self, agent: &mut Agent, output: Output);
+    fn perform(&mut self, agent: &mut Agent, output: AgentOutput);
 
     /// Passes a message to the router. The agent of the only group has none.
     fn route(&mut self, message: ToRouter) {
@@ -100,22 +100,22 @@ impl Agent {
             .release(&self.env, &self.progress, &mut self.outbox, |group| shell.is_lost(group));
         while let Some(output) = self.poll_output() {
             match output {
-                Output::Propose { ticket, command } => self.submit(shell, ticket, command),
-                Output::ProposeCounted { ticket, account, mut command } => {
+                AgentOutput::Propose { ticket, command } => self.submit(shell, ticket, command),
+                AgentOutput::ProposeCounted { ticket, account, mut command } => {
                     let scope = quotas::scope(&self.env.config, &self.shard);
                     command.counted_elsewhere = shell.subscriptions_elsewhere(scope, account);
                     let command = v1::Command { kind: Some(Kind::Subscribe(*command)) };
                     self.submit(shell, ticket, command.encode_to_vec().into());
                 }
-                Output::Authorise { ticket, question, source, priority } => {
+                AgentOutput::Authorise { ticket, question, source, priority } => {
                     if let Some(authorisation) = shell.authorise(ticket, question, source, priority) {
                         self.handle_authorisation(ticket, authorisation, shell.now(self.applied()));
                     }
                 }
-                Output::Route(message) => shell.route(message),
-                Output::Reply { ticket, reply } => match call_of(ticket) {
+                AgentOutput::Route(message) => shell.route(message),
+                AgentOutput::Reply { ticket, reply } => match call_of(ticket) {
                     Some(call) => shell.route(ToRouter::Answer(call, Ok(RoutedAnswer::Api(Box::new(reply))))),
-                    None => shell.perform(self, Output::Reply { ticket, reply }),
+                    None => shell.perform(self, AgentOutput::Reply { ticket, reply }),
                 },
                 output => shell.perform(self, output),
             }

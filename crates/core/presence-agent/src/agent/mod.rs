@@ -6,8 +6,8 @@
 //! gets the present time as [`Now`]. After an input, or a batch of inputs, call [`Agent::drive`], which performs the outputs in their
 //! order. Then call [`Agent::handle_timeout`] no later than [`Agent::poll_timeout`].
 //!
-//! A request passes through three inputs: the request, the answer to [`Output::Authorise`], and the log entry with the command of
-//! [`Output::Propose`]. A command that does not reach the log is reported with [`Agent::handle_failed`] if it certainly was not
+//! A request passes through three inputs: the request, the answer to [`AgentOutput::Authorise`], and the log entry with the command of
+//! [`AgentOutput::Propose`]. A command that does not reach the log is reported with [`Agent::handle_failed`] if it certainly was not
 //! committed, else with [`Agent::handle_lost`]. Each ticket is answered once.
 //!
 //! Replicated state is in [`Shard`] and changes only by log entries. Everything else in the agent (transactions,
@@ -33,8 +33,8 @@ use placement::{PresentityKey, SlotTable};
 use sip::Message;
 
 use crate::billing::Billing;
-use crate::config::Config;
-use crate::context::{Keys, Outbox, Output, ReplicaStatus};
+use crate::config::AgentConfig;
+use crate::context::{Keys, Outbox, AgentOutput, ReplicaStatus};
 use crate::environment::Environment;
 use crate::features::addresses::Addresses;
 use crate::features::calls::Calls;
@@ -120,7 +120,7 @@ macro_rules! server {
 use server;
 
 impl Agent {
-    pub fn new(config: Config, now: Now) -> Agent {
+    pub fn new(config: AgentConfig, now: Now) -> Agent {
         let env = Environment::new(config);
         let config = &env.config;
         let mut agent = Agent {
@@ -152,7 +152,7 @@ impl Agent {
         agent
     }
 
-    pub fn poll_output(&mut self) -> Option<Output> {
+    pub fn poll_output(&mut self) -> Option<AgentOutput> {
         self.outbox.poll_output()
     }
 
@@ -197,7 +197,7 @@ impl Agent {
     }
 
     /// Takes the addresses of a peer.
-    pub(crate) fn handle_peer(&mut self, name: &str, remote: &crate::jobs::Remote, now: Now) {
+    pub(crate) fn handle_peer(&mut self, name: &str, remote: &crate::jobs::RemoteService, now: Now) {
         self.notifier.peers_mut().set_remote(name, remote, now.monotonic);
     }
 
@@ -206,7 +206,7 @@ impl Agent {
         self.jobs.calendars_health()
     }
 
-    /// Handles the result of an [`Output::Job`].
+    /// Handles the result of an [`AgentOutput::Job`].
     pub(crate) fn handle_job(&mut self, input: JobInput, now: Now) {
         self.jobs.handle_input(&mut context!(self, now), input);
         self.finish_input(now);
@@ -292,7 +292,7 @@ impl Agent {
             && self.catalogue.replies.is_empty()
     }
 
-    /// Returns whether this agent has stopped; see [`Output::Stop`].
+    /// Returns whether this agent has stopped; see [`AgentOutput::Stop`].
     pub fn is_stopped(&self) -> bool {
         self.status.stopped
     }
@@ -335,7 +335,7 @@ impl Agent {
 
     fn stop(&mut self, why: String) {
         self.status.stopped = true;
-        self.outbox.push(Output::Stop(why));
+        self.outbox.push(AgentOutput::Stop(why));
     }
 
     /// Returns a copy-on-write snapshot of the state as of the last entry applied.

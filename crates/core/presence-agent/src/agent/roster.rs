@@ -1,17 +1,17 @@
 //! The roster at an agent: what a new roster means for subscriptions.
 
-use people::{Roster, RosterNews};
+use people::{Catalogue, RosterNews};
 
 use super::{Agent, context};
 use crate::api::RosterState;
 use crate::auth::Invalidated;
-use crate::context::Output;
+use crate::context::AgentOutput;
 use crate::exchange::{FeedUpdate, ToRouter};
 use crate::shard::Capability;
 use crate::values::Now;
 
 impl Agent {
-    pub(super) fn handle_catalogue(&mut self, roster: Roster, news: &RosterNews, now: Now) {
+    pub(super) fn handle_catalogue(&mut self, roster: Catalogue, news: &RosterNews, now: Now) {
         self.adopt_roster(roster, news, now);
         if !self.status.booted {
             self.begin_to_notify(now);
@@ -31,14 +31,14 @@ impl Agent {
         let news = news.unwrap_or(RosterNews { concerns_all, ..RosterNews::default() });
         self.outbox.publish(|| FeedUpdate::Catalogue(Box::new(roster.clone()), news.clone()));
         self.adopt_roster(roster, &news, now);
-        self.outbox.push(Output::Roster(Box::new(RosterState {
+        self.outbox.push(AgentOutput::Roster(Box::new(RosterState {
             served: self.env.served.clone(),
             is_audited,
             is_supplied,
         })));
     }
 
-    fn adopt_roster(&mut self, roster: Roster, news: &RosterNews, now: Now) {
+    fn adopt_roster(&mut self, roster: Catalogue, news: &RosterNews, now: Now) {
         self.status.has_roster = true;
         let has_same_records = std::ptr::eq(roster.tenants(), self.env.served.roster.tenants());
         let before = self.env.served.roster.clone();

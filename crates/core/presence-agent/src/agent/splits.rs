@@ -9,7 +9,7 @@ use sip::Instant;
 use super::{Agent, context};
 use crate::api::{ApiReply, ApiRequest};
 use crate::auth::AuthorisationRequest;
-use crate::context::Output;
+use crate::context::AgentOutput;
 use crate::context::pending::{AfterAdmission, AuthorisationPurpose};
 use crate::driver::Input;
 use crate::exchange::ToRouter;
@@ -106,7 +106,7 @@ impl Agent {
         }
         let slots = self.env.slots.with_moved(self.shard.moved());
         self.status.split_at = Some(now.monotonic);
-        self.outbox.push(Output::SlotsMoved(slots.clone()));
+        self.outbox.push(AgentOutput::SlotsMoved(slots.clone()));
         self.notifier.disown_moved(&self.shard);
         self.set_slots(&slots, now);
     }

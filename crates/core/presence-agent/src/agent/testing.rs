@@ -5,14 +5,14 @@ use placement::PresentityKey;
 use presence::status::Status;
 use presence::time::Timestamp;
 use proto::v1::command::Kind;
-use sip::{Instant, Limits, Message};
+use sip::{Instant, MessageLimits, Message};
 
 use super::{Agent, context};
 use crate::api::{ApiReply, ApiRequest, ApiTicket, LiveSource, SetSource, SourceState, Write};
-use crate::auth::{Authorisation, AuthorisationRequest, Priority};
-use crate::config::{Config, Settings};
+use crate::auth::{Authorisation, AuthorisationRequest, AuthorisationPriority};
+use crate::config::{AgentConfig, AgentSettings};
 use crate::context::pending::Waiting;
-use crate::context::{Context, Output};
+use crate::context::{Context, AgentOutput};
 use crate::driver::Shell;
 use crate::exchange::{FromRouter, ToRouter};
 use crate::operations::reads;
@@ -35,7 +35,7 @@ pub struct Manager {
 
 impl Manager {
     /// Starts a manager, with the state of another one if given.
-    pub fn start(config: Config, state: Option<&Manager>) -> Manager {
+    pub fn start(config: AgentConfig, state: Option<&Manager>) -> Manager {
         let mut agent = Agent::new(config, now());
         let index = state.map_or(0, |state| state.index);
         if let Some(state) = state {
@@ -72,7 +72,7 @@ impl Manager {
              {kind}Content-Length: {}\r\n\r\n{body}",
             body.len()
         );
-        let message = Message::parse(text.into(), &Limits::default()).unwrap();
+        let message = Message::parse(text.into(), &MessageLimits::default()).unwrap();
         self.agent.handle_request(LinkId(1), message, now());
         self.perform();
         self.response[8..11].parse().unwrap()
@@ -183,7 +183,7 @@ impl Shell for Lab<'_> {
         _: Ticket,
         question: AuthorisationRequest,
         _: String,
-        _: Priority,
+        _: AuthorisationPriority,
     ) -> Option<Authorisation> {
         self.questions.push(question);
         Some(Authorisation::allowed())
@@ -193,12 +193,12 @@ impl Shell for Lab<'_> {
         self.routed.push(message);
     }
 
-    fn perform(&mut self, _: &mut Agent, output: Output) {
+    fn perform(&mut self, _: &mut Agent, output: AgentOutput) {
         let text = |bytes: Bytes| String::from_utf8(bytes.to_vec()).unwrap();
         match output {
-            Output::Respond { bytes, .. } => *self.response = text(bytes),
-            Output::Send { bytes, .. } => *self.sent = text(bytes),
-            Output::Reply { reply, .. } => *self.replied = Some(reply),
+            AgentOutput::Respond { bytes, .. } => *self.response = text(bytes),
+            AgentOutput::Send { bytes, .. } => *self.sent = text(bytes),
+            AgentOutput::Reply { reply, .. } => *self.replied = Some(reply),
             _ => {}
         }
     }
@@ -215,14 +215,14 @@ pub fn agent() -> Agent {
 
 pub fn started(open: bool) -> Agent {
     let mut agent = Agent::new(config(open), now());
-    let Some(Output::Propose { ticket, command }) = agent.poll_output() else { panic!("no Boot") };
+    let Some(AgentOutput::Propose { ticket, command }) = agent.poll_output() else { panic!("no Boot") };
     agent.handle_entry(LogEntry { commands: vec![(Some(ticket), command)], ..LogEntry::new(1, 1) }, now());
-    assert!(matches!(agent.poll_output(), Some(Output::Roster(_))));
+    assert!(matches!(agent.poll_output(), Some(AgentOutput::Roster(_))));
     agent
 }
 
 /// `open`: requests need no authentication.
-pub fn config(open: bool) -> Config {
-    let settings = Settings { trust_asserted_identity: true, ..Settings::for_tests() };
-    Config { open, settings, ..Config::for_tests("a secret of sixteen") }
+pub fn config(open: bool) -> AgentConfig {
+    let settings = AgentSettings { trust_asserted_identity: true, ..AgentSettings::for_tests() };
+    AgentConfig { open, settings, ..AgentConfig::for_tests("a secret of sixteen") }
 }

@@ -3,10 +3,10 @@
 use sip::Instant;
 
 use super::{Agent, context};
-use crate::context::Output;
+use crate::context::AgentOutput;
 use crate::features::calls::dial;
 use crate::shard::Bound;
-use crate::values::{Leading, Now};
+use crate::values::{LeaderView, Now};
 
 impl Agent {
     pub fn poll_timeout(&self) -> Instant {
@@ -23,7 +23,7 @@ impl Agent {
 
     /// Runs the timers that are due. `leading` is given if this node leads the group: it then expires records and
     /// reassigns the subscriptions of silent managers.
-    pub fn handle_timeout(&mut self, now: Now, leading: Option<Leading<'_>>) {
+    pub fn handle_timeout(&mut self, now: Now, leading: Option<LeaderView<'_>>) {
         self.responder.transactions.handle_timeout(now.monotonic);
         let cx = &mut context!(self, now);
         self.notifier.handle_timeout(cx);
@@ -39,13 +39,13 @@ impl Agent {
     }
 
     /// Does the periodic work of all parts, ten times a second.
-    fn tick(&mut self, now: Now, leading: Option<Leading<'_>>) {
+    fn tick(&mut self, now: Now, leading: Option<LeaderView<'_>>) {
         self.status.is_cut_off = self.maintenance.note_lease(now);
         if self.gate.forget_old(now.monotonic) {
             self.outbox.note_full(Bound::Documents);
         }
         for (key, fact) in self.gate.take_unreadable() {
-            self.outbox.push(Output::Unreadable(key, fact));
+            self.outbox.push(AgentOutput::Unreadable(key, fact));
         }
         self.tick_catalogue(leading.is_some(), now);
         let cx = &mut context!(self, now);

@@ -4,7 +4,7 @@
 //! then, and the manager plans again.
 
 use people::BadChangeKind::{ConditionUnmet, Conflict, Missing};
-use people::{BadChange, Editor, Roster};
+use people::{BadChange, Editor, Catalogue};
 use placement::PresentityKey;
 use proto::UnmetCondition;
 use proto::v1::PersonFields;
@@ -40,7 +40,7 @@ impl PersonEdit<'_> {
     }
 
     /// The editor itself refuses an alias of another person, and a person who is being erased.
-    fn check_existence(&self, roster: &Roster, address: &PresentityKey) -> Result<(), BadChange> {
+    fn check_existence(&self, roster: &Catalogue, address: &PresentityKey) -> Result<(), BadChange> {
         match roster.person(address.as_str()) {
             None if !self.is_new => Err(Missing.because(
                 format!("the directory has no person with the address {address}"),
@@ -58,7 +58,7 @@ impl PersonEdit<'_> {
 }
 
 /// Compares the condition of a write with the revision of the person who has an address.
-pub fn check_condition(write: &Write, roster: &Roster, address: &PresentityKey) -> Result<(), BadChange> {
+pub fn check_condition(write: &Write, roster: &Catalogue, address: &PresentityKey) -> Result<(), BadChange> {
     let revision = roster.person(address.as_str()).map(|person| person.revision);
     let refusal =
         |unmet: UnmetCondition| ConditionUnmet.because(unmet.reason(address), UnmetCondition::REMEDY);

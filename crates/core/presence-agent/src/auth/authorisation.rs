@@ -23,7 +23,7 @@ pub struct AuthorisationRequest {
 
 /// Whether an [`AuthorisationRequest`] may wait for its turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Priority {
+pub enum AuthorisationPriority {
     /// A client waits for its response.
     Request,
     /// The agent checks its state. It limits the number of these questions, and sets no time for their answers.
@@ -74,7 +74,7 @@ pub struct Digest {
 
 #[derive(Clone, Default, PartialEq)]
 pub struct Authorisation {
-    pub decision: Decision,
+    pub decision: BillingDecision,
     /// Of a denial: the status and reason phrase of the response. The reason may be empty.
     pub status: u16,
     pub reason: String,
@@ -143,7 +143,7 @@ impl LoginFailure {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Decision {
+pub enum BillingDecision {
     Allow,
     /// Allowed if the digest matches the HA1.
     Verify,
@@ -227,7 +227,7 @@ impl fmt::Debug for Digest {
 
 impl Authorisation {
     pub fn allowed() -> Authorisation {
-        Authorisation { decision: Decision::Allow, ..Authorisation::unavailable() }
+        Authorisation { decision: BillingDecision::Allow, ..Authorisation::unavailable() }
     }
 
     pub fn unavailable() -> Authorisation {
@@ -247,8 +247,8 @@ impl Authorisation {
 
     /// Returns whether billing knows the account. `is_open`: the server has no accounts.
     pub(crate) fn names_account(&self, is_open: bool) -> bool {
-        let has_answer = !is_open && self.decision != Decision::Unavailable;
-        has_answer && !self.is_unknown && (self.decision != Decision::Deny || self.has_secret())
+        let has_answer = !is_open && self.decision != BillingDecision::Unavailable;
+        has_answer && !self.is_unknown && (self.decision != BillingDecision::Deny || self.has_secret())
     }
 
     /// Returns whether there is an HA1 to check a digest against.
@@ -293,15 +293,15 @@ pub(crate) fn evaluate(
         403 | 404 if !is_proven => Refusal::Denied { status: 403, reason: String::new() },
         status => Refusal::Denied { status, reason: authorisation.reason.clone() },
     };
-    let must_match = authorisation.has_secret() || authorisation.decision == Decision::Verify;
+    let must_match = authorisation.has_secret() || authorisation.decision == BillingDecision::Verify;
     if question.proof.is_digest() && must_match && !matches() {
         return Err(Refusal::WrongCredentials);
     }
     match authorisation.decision {
-        Decision::Allow | Decision::Verify => Ok(()),
-        Decision::Pending if question.subject.method == "SUBSCRIBE" => Ok(()),
-        Decision::Pending | Decision::Deny => Err(denied()),
-        Decision::Unavailable => Err(Refusal::Unavailable),
+        BillingDecision::Allow | BillingDecision::Verify => Ok(()),
+        BillingDecision::Pending if question.subject.method == "SUBSCRIBE" => Ok(()),
+        BillingDecision::Pending | BillingDecision::Deny => Err(denied()),
+        BillingDecision::Unavailable => Err(Refusal::Unavailable),
     }
 }
 
@@ -319,7 +319,7 @@ mod tests {
     }
 
     /// Returns the result for a SUBSCRIBE if the digest was made with the secret "right".
-    fn outcome(proof: Proof, decision: Decision, secret: &str) -> Result<(), Refusal> {
+    fn outcome(proof: Proof, decision: BillingDecision, secret: &str) -> Result<(), Refusal> {
         let authorisation =
             Authorisation { decision, ha1_sha256: secret.to_owned(), ..Authorisation::allowed() };
         evaluate(&question("SUBSCRIBE", proof), &authorisation, || secret == "right")
@@ -327,32 +327,32 @@ mod tests {
 
     #[test]
     fn a_digest_must_match_the_ha1_whatever_billing_decided() {
-        for decision in [Decision::Allow, Decision::Verify, Decision::Pending, Decision::Deny] {
+        for decision in [BillingDecision::Allow, BillingDecision::Verify, BillingDecision::Pending, BillingDecision::Deny] {
             assert_eq!(outcome(digest(), decision, "other"), Err(Refusal::WrongCredentials), "{decision:?}");
         }
-        assert_eq!(outcome(digest(), Decision::Verify, "right"), Ok(()));
-        assert_eq!(outcome(digest(), Decision::Allow, "right"), Ok(()));
-        assert_eq!(outcome(digest(), Decision::Pending, "right"), Ok(()));
+        assert_eq!(outcome(digest(), BillingDecision::Verify, "right"), Ok(()));
+        assert_eq!(outcome(digest(), BillingDecision::Allow, "right"), Ok(()));
+        assert_eq!(outcome(digest(), BillingDecision::Pending, "right"), Ok(()));
     }
 
     #[test]
     fn without_an_ha1_billing_has_checked_the_digest_unless_the_decision_is_verify() {
-        assert_eq!(outcome(digest(), Decision::Allow, ""), Ok(()));
-        assert_eq!(outcome(digest(), Decision::Pending, ""), Ok(()));
-        assert_eq!(outcome(digest(), Decision::Verify, ""), Err(Refusal::WrongCredentials));
+        assert_eq!(outcome(digest(), BillingDecision::Allow, ""), Ok(()));
+        assert_eq!(outcome(digest(), BillingDecision::Pending, ""), Ok(()));
+        assert_eq!(outcome(digest(), BillingDecision::Verify, ""), Err(Refusal::WrongCredentials));
     }
 
     #[test]
     fn without_a_digest_there_is_nothing_to_match() {
         for proof in [Proof::Dialog, Proof::Asserted("sip:bob@lab.test".into())] {
-            assert_eq!(outcome(proof.clone(), Decision::Verify, ""), Ok(()));
-            assert_eq!(outcome(proof, Decision::Allow, "other"), Ok(()));
+            assert_eq!(outcome(proof.clone(), BillingDecision::Verify, ""), Ok(()));
+            assert_eq!(outcome(proof, BillingDecision::Allow, "other"), Ok(()));
         }
     }
 
     #[test]
     fn only_a_subscribe_can_wait_for_approval() {
-        let authorisation = Authorisation { decision: Decision::Pending, ..Authorisation::allowed() };
+        let authorisation = Authorisation { decision: BillingDecision::Pending, ..Authorisation::allowed() };
 
         let publish = evaluate(&question("PUBLISH", digest()), &authorisation, || true);
 
@@ -364,7 +364,7 @@ mod tests {
         let denied = |status, proof, secret: &str| {
             let (reason, ha1_md5) = ("No Such Account".to_owned(), secret.to_owned());
             let denied = Authorisation {
-                decision: Decision::Deny,
+                decision: BillingDecision::Deny,
                 status,
                 reason,
                 ha1_md5,
@@ -389,7 +389,7 @@ mod tests {
     #[test]
     fn a_digest_rejected_by_billing_is_not_challenged_again() {
         let authorisation =
-            Authorisation { decision: Decision::Deny, status: 401, ..Authorisation::allowed() };
+            Authorisation { decision: BillingDecision::Deny, status: 401, ..Authorisation::allowed() };
 
         assert_eq!(
             evaluate(&question("PUBLISH", digest()), &authorisation, || true),

@@ -11,7 +11,7 @@ use std::time::Duration;
 use limits::Cache;
 use sip::{Instant, Secret};
 
-use crate::auth::{Authorisation, AuthorisationRequest, Decision, Digest, Proof, Subject};
+use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision, Digest, Proof, Subject};
 
 /// There is an answer for each watcher of each presentity, so keys are fingerprints, and answers are dropped when they expire.
 #[derive(Debug)]
@@ -74,7 +74,7 @@ impl AuthorisationCache {
                 [Some(Basis::Account), Some(Basis::Secret(digest))]
             }
             Proof::Digest(digest) => {
-                let is_proven = matches!(authorisation.decision, Decision::Allow | Decision::Pending);
+                let is_proven = matches!(authorisation.decision, BillingDecision::Allow | BillingDecision::Pending);
                 [is_proven.then_some(Basis::Account), Some(Basis::Digest(digest))]
             }
         };
@@ -150,7 +150,7 @@ mod tests {
         Proof::Digest(Box::new(Digest { response: response.into(), ..Digest::default() }))
     }
 
-    fn authorisation(decision: Decision, ha1: &str) -> Authorisation {
+    fn authorisation(decision: BillingDecision, ha1: &str) -> Authorisation {
         let cache = Duration::from_secs(60);
         Authorisation { decision, ha1_md5: ha1.into(), cache, ..Authorisation::allowed() }
     }
@@ -173,7 +173,7 @@ mod tests {
 
         cache.put(
             &from("102@lab.test"),
-            &Authorisation { owns_watcher: true, ..authorisation(Decision::Verify, "aa") },
+            &Authorisation { owns_watcher: true, ..authorisation(BillingDecision::Verify, "aa") },
             Instant(0),
         );
 
@@ -184,25 +184,25 @@ mod tests {
 
     #[test]
     fn an_answer_with_an_ha1_is_valid_for_every_digest_and_in_a_dialog() {
-        assert_eq!(found_after(&authorisation(Decision::Verify, "aa")), [true, true, true]);
-        assert_eq!(found_after(&authorisation(Decision::Deny, "aa")), [true, true, true]);
+        assert_eq!(found_after(&authorisation(BillingDecision::Verify, "aa")), [true, true, true]);
+        assert_eq!(found_after(&authorisation(BillingDecision::Deny, "aa")), [true, true, true]);
     }
 
     #[test]
     fn an_answer_to_a_digest_checked_by_billing_is_valid_for_that_digest_only() {
-        assert_eq!(found_after(&authorisation(Decision::Allow, "")), [false, true, true]);
-        assert_eq!(found_after(&authorisation(Decision::Pending, "")), [false, true, true]);
+        assert_eq!(found_after(&authorisation(BillingDecision::Allow, "")), [false, true, true]);
+        assert_eq!(found_after(&authorisation(BillingDecision::Pending, "")), [false, true, true]);
     }
 
     #[test]
     fn a_digest_refused_by_billing_does_not_deny_other_proofs_of_the_account() {
-        assert_eq!(found_after(&authorisation(Decision::Deny, "")), [false, true, false]);
+        assert_eq!(found_after(&authorisation(BillingDecision::Deny, "")), [false, true, false]);
     }
 
     #[test]
     fn an_answer_is_valid_for_its_cache_time_and_its_account_only() {
         let mut cache = cache_of_ten();
-        cache.put(&bob(Proof::Dialog), &authorisation(Decision::Allow, ""), Instant(0));
+        cache.put(&bob(Proof::Dialog), &authorisation(BillingDecision::Allow, ""), Instant(0));
 
         assert!(cache.get(&bob(Proof::Asserted("x".into())), Instant(59_999)).is_some());
         assert!(cache.get(&bob(Proof::Dialog), Instant(60_000)).is_none());
@@ -212,8 +212,8 @@ mod tests {
     #[test]
     fn expired_answers_leave_the_memory() {
         let (mut cache, carol) = (cache_of_ten(), asks("carol@lab.test", Proof::Dialog));
-        cache.put(&bob(digest("1")), &authorisation(Decision::Verify, "aa"), Instant(0));
-        cache.put(&carol, &authorisation(Decision::Allow, ""), Instant(1));
+        cache.put(&bob(digest("1")), &authorisation(BillingDecision::Verify, "aa"), Instant(0));
+        cache.put(&carol, &authorisation(BillingDecision::Allow, ""), Instant(1));
 
         let has_overflowed = cache.forget_old(Instant(60_000));
 
@@ -224,7 +224,7 @@ mod tests {
     #[test]
     fn shortening_never_extends_the_validity() {
         let mut cache = cache_of_ten();
-        cache.put(&bob(Proof::Dialog), &authorisation(Decision::Allow, ""), Instant(0));
+        cache.put(&bob(Proof::Dialog), &authorisation(BillingDecision::Allow, ""), Instant(0));
 
         cache.shorten(Duration::from_secs(90), Instant(0));
         assert!(cache.get(&bob(Proof::Dialog), Instant(59_999)).is_some());
@@ -237,7 +237,7 @@ mod tests {
     fn forgetting_an_account_removes_all_of_its_answers_and_no_others() {
         let mut cache = cache_of_ten();
         for account in ["bo@lab.test", "bob@lab.test", "bob@lab.test2"] {
-            cache.put(&asks(account, digest("1")), &authorisation(Decision::Verify, "aa"), Instant(0));
+            cache.put(&asks(account, digest("1")), &authorisation(BillingDecision::Verify, "aa"), Instant(0));
         }
 
         cache.forget("bob@lab.test");
@@ -252,7 +252,7 @@ mod tests {
         let mut cache = cache_of_ten();
         for n in 0..100 {
             let question = asks(&format!("u{n}@lab.test"), Proof::Dialog);
-            cache.put(&question, &authorisation(Decision::Allow, ""), Instant(0));
+            cache.put(&question, &authorisation(BillingDecision::Allow, ""), Instant(0));
         }
 
         assert!(cache.answers.len() <= 10);

@@ -18,7 +18,7 @@ use sip::{Message, Name, Scheme};
 use crate::api;
 use crate::auth::authorisation::evaluate;
 use crate::auth::{Authorisation, AuthorisationRequest, Digest, Proof};
-use crate::config::Config;
+use crate::config::AgentConfig;
 use crate::requests::intent::ClientRequest;
 use crate::requests::responses::Refusal;
 use crate::values::Now;
@@ -47,7 +47,7 @@ impl Authenticator {
     /// Seconds that an answer of billing may take, rounded up.
     const COUNTED_LONGER: u64 = 2;
 
-    pub fn new(config: &Config) -> Authenticator {
+    pub fn new(config: &AgentConfig) -> Authenticator {
         let nonces =
             Nonces::new(config.secret.derive("nonce"), Duration::from_secs(config.limits.nonce_seconds));
         Authenticator {
@@ -266,7 +266,7 @@ pub(crate) fn realm<'a>(
 #[cfg(test)]
 mod tests {
     use presence::time::Timestamp;
-    use sip::{Instant, Limits, Secret};
+    use sip::{Instant, MessageLimits, Secret};
 
     use super::*;
 
@@ -294,7 +294,7 @@ mod tests {
              From: <sip:bob@lab.test>;tag=a\r\nTo: <sip:bob@lab.test>\r\nCall-ID: c\r\nCSeq: 1 PUBLISH\r\n\
              {lines}Content-Length: 0\r\n\r\n"
         );
-        Message::parse(text.into(), &Limits::default()).unwrap()
+        Message::parse(text.into(), &MessageLimits::default()).unwrap()
     }
 
     fn request(nonce: &str, algorithm: &str) -> ClientRequest {
@@ -333,7 +333,7 @@ mod tests {
             let dispatcher = "Via: SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bK2\r\n";
             let text = String::from_utf8(with("").bytes().to_vec()).unwrap();
             let text = text.replacen("Via: SIP/2.0/UDP", &format!("{dispatcher}Via: SIP/2.0/{via}"), 1);
-            Message::parse(text.into(), &Limits::default()).unwrap()
+            Message::parse(text.into(), &MessageLimits::default()).unwrap()
         };
 
         for via in ["WS", "wss"] {

@@ -7,7 +7,7 @@ pub(crate) mod peers;
 pub(crate) mod roster;
 
 pub use authorisation::{
-    Authorisation, AuthorisationRequest, Decision, Digest, Invalidated, LoginFailure, LoginRefused, Priority,
+    Authorisation, AuthorisationRequest, BillingDecision, Digest, Invalidated, LoginFailure, LoginRefused, AuthorisationPriority,
     Proof, Subject,
 };
 pub(crate) use cache::AuthorisationCache;

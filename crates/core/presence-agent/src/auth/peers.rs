@@ -5,13 +5,13 @@
 
 use placement::PresentityKey;
 
-use super::{Authorisation, AuthorisationRequest, Decision};
-use crate::config::Config;
+use super::{Authorisation, AuthorisationRequest, BillingDecision};
+use crate::config::AgentConfig;
 use crate::environment::Environment;
 
 /// Returns the question to ask instead, if the watcher is a user of a peer.
 pub(crate) fn question_for_billing(
-    config: &Config,
+    config: &AgentConfig,
     question: &AuthorisationRequest,
 ) -> Option<AuthorisationRequest> {
     is_of_peer(config, question)
@@ -30,10 +30,10 @@ pub(crate) fn answer(
     // The presentity of a list is its watcher, so a peer's user gets no list.
     let is_served = env.serves(PresentityKey::restored(&question.subject.presentity).domain());
     let decision = match billing.decision {
-        _ if !is_served => Decision::Deny,
-        Decision::Unavailable => Decision::Unavailable,
-        _ if billing.approves_watchers => Decision::Pending,
-        _ => Decision::Allow,
+        _ if !is_served => BillingDecision::Deny,
+        BillingDecision::Unavailable => BillingDecision::Unavailable,
+        _ if billing.approves_watchers => BillingDecision::Pending,
+        _ => BillingDecision::Allow,
     };
     Some(Authorisation {
         decision,
@@ -44,7 +44,7 @@ pub(crate) fn answer(
     })
 }
 
-fn is_of_peer(config: &Config, question: &AuthorisationRequest) -> bool {
+fn is_of_peer(config: &AgentConfig, question: &AuthorisationRequest) -> bool {
     let domain = || question.subject.account.rsplit_once('@').map_or("", |(_, domain)| domain);
     !config.peers.is_empty()
         && question.subject.method == "SUBSCRIBE"

@@ -3,12 +3,12 @@
 //! Where the roster has the accounts, its answers are those of an accounts file: an account may watch everybody, and acts only for
 //! itself unless it is a PBX. The tenants and the rules then decide.
 
-use people::Roster;
+use people::Catalogue;
 use placement::PresentityKey;
 use proto::v1::Person;
 
-use super::{Authorisation, AuthorisationRequest, Decision, Proof, Subject};
-use crate::config::Config;
+use super::{Authorisation, AuthorisationRequest, BillingDecision, Proof, Subject};
+use crate::config::AgentConfig;
 use crate::environment::Environment;
 
 /// Returns the answer if billing is not asked.
@@ -33,13 +33,13 @@ pub(crate) fn is_removed(env: &Environment, user: &PresentityKey) -> bool {
 }
 
 /// A person without an account for phones can still be watched, and can watch on pages.
-fn sender(roster: &Roster, question: &AuthorisationRequest) -> Option<Person> {
+fn sender(roster: &Catalogue, question: &AuthorisationRequest) -> Option<Person> {
     roster
         .present(&question.subject.account)
         .filter(|person| person.account.is_some() || !question.proof.is_digest())
 }
 
-fn of_account(roster: &Roster, question: &AuthorisationRequest, person: &Person) -> Authorisation {
+fn of_account(roster: &Catalogue, question: &AuthorisationRequest, person: &Person) -> Authorisation {
     let (Subject { presentity: requested, .. }, account) =
         (&question.subject, person.account.clone().unwrap_or_default());
     let [ha1_md5, ha1_sha256, ha1_sha512_256] = match &question.proof {
@@ -56,9 +56,9 @@ fn of_account(roster: &Roster, question: &AuthorisationRequest, person: &Person)
     };
     Authorisation {
         decision: match &question.proof {
-            _ if account.is_blocked => Decision::Deny,
-            Proof::Digest(_) => Decision::Verify,
-            _ => Decision::Allow,
+            _ if account.is_blocked => BillingDecision::Deny,
+            Proof::Digest(_) => BillingDecision::Verify,
+            _ => BillingDecision::Allow,
         },
         status: 403,
         reason: if account.is_blocked { "Account Blocked".to_owned() } else { String::new() },
@@ -76,10 +76,10 @@ fn of_account(roster: &Roster, question: &AuthorisationRequest, person: &Person)
 }
 
 /// The HA1s match no password, so that the response is that to a wrong password.
-fn unknown(config: &Config, roster: &Roster, subject: &Subject) -> Authorisation {
+fn unknown(config: &AgentConfig, roster: &Catalogue, subject: &Subject) -> Authorisation {
     let ha1 = sip::hex(&config.secret.sign(&[b"unknown account"]));
     Authorisation {
-        decision: Decision::Deny,
+        decision: BillingDecision::Deny,
         status: 403,
         reason: "Unknown Account".to_owned(),
         ha1_md5: ha1[..32].to_owned(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use sip::digits::push_hex;
 
-use crate::config::Config;
+use crate::config::AgentConfig;
 
 #[derive(Debug)]
 pub(crate) struct Branches {
@@ -16,7 +16,7 @@ pub(crate) struct Branches {
 }
 
 impl Branches {
-    pub fn new(config: &Config) -> Branches {
+    pub fn new(config: &AgentConfig) -> Branches {
         Branches {
             before: format!("z9hG4bK{}-", config.group),
             count: 0,

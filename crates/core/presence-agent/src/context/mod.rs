@@ -20,7 +20,7 @@ use proto::v1::command::Kind;
 use sip::Secret;
 
 use self::branches::Branches;
-pub use self::output::{MetricEvent, Output};
+pub use self::output::{MetricEvent, AgentOutput};
 use self::pending::{AuthorisationPurpose, Pending, Waiting};
 use self::routing::Routing;
 pub(crate) use self::status::ReplicaStatus;
@@ -28,7 +28,7 @@ use self::tracing::Tracing;
 pub use self::tracing::{TraceStep, Traced};
 use crate::api::{ApiReply, ApiTicket};
 use crate::auth::AuthorisationRequest;
-use crate::config::Config;
+use crate::config::AgentConfig;
 use crate::environment::Environment;
 use crate::gate::Gate;
 use crate::requests::dialog_tags::DialogTags;
@@ -41,7 +41,7 @@ pub(crate) struct Context<'a> {
     pub now: Now,
     pub env: &'a Environment,
     /// That of `env`.
-    pub config: &'a Config,
+    pub config: &'a AgentConfig,
     pub shard: &'a Shard,
     pub status: &'a ReplicaStatus,
     /// Requests do not wait for a newer catalogue any longer.
@@ -65,7 +65,7 @@ pub(crate) struct Outbox {
     pub pending: Pending,
     pub routing: Routing,
     pub tracing: Tracing,
-    outputs: VecDeque<Output>,
+    outputs: VecDeque<AgentOutput>,
     /// The agent answers these from its cache or passes them to billing, before the input ends.
     questions: VecDeque<(AuthorisationPurpose, AuthorisationRequest)>,
     branches: Branches,
@@ -75,7 +75,7 @@ pub(crate) struct Outbox {
 }
 
 impl Keys {
-    pub fn new(config: &Config) -> Keys {
+    pub fn new(config: &AgentConfig) -> Keys {
         Keys {
             tags: DialogTags::new(&config.secret, config.cluster),
             flow: config.secret.derive("flow"),
@@ -98,12 +98,12 @@ impl Outbox {
         }
     }
 
-    pub fn push(&mut self, output: Output) {
+    pub fn push(&mut self, output: AgentOutput) {
         self.outputs.push_back(output);
     }
 
     pub fn count(&mut self, event: MetricEvent) {
-        self.push(Output::Metric(event));
+        self.push(AgentOutput::Metric(event));
     }
 
     /// Counts that a limit was reached.
@@ -122,7 +122,7 @@ impl Outbox {
     }
 
     pub fn reply(&mut self, ticket: ApiTicket, reply: ApiReply) {
-        self.push(Output::Reply { ticket, reply });
+        self.push(AgentOutput::Reply { ticket, reply });
     }
 
     /// Proposes a command. `waiting` gets the result.
@@ -130,7 +130,7 @@ impl Outbox {
         let ticket = self.pending.add(waiting);
         let command = with_history(command, self.history_seconds);
         let command = v1::Command { kind: Some(command) }.encode_to_vec().into();
-        self.push(Output::Propose { ticket, command });
+        self.push(AgentOutput::Propose { ticket, command });
     }
 
     /// Proposes the change of a source or a document that a client asked for. From level 3 the change is refused in the log after
@@ -173,7 +173,7 @@ impl Outbox {
         std::mem::take(&mut self.is_tick_due)
     }
 
-    pub fn poll_output(&mut self) -> Option<Output> {
+    pub fn poll_output(&mut self) -> Option<AgentOutput> {
         self.outputs.pop_front()
     }
 

@@ -9,7 +9,7 @@ use placement::{NodeId, PresentityKey, SlotTable};
 use presence::position::Position;
 
 use crate::api::{ApiReply, ApiTicket, RosterState};
-use crate::auth::{AuthorisationRequest, Invalidated, LoginRefused, Priority};
+use crate::auth::{AuthorisationRequest, Invalidated, LoginRefused, AuthorisationPriority};
 use crate::context::Traced;
 use crate::exchange::ToRouter;
 use crate::shard::{Bound, HistoryEntry};
@@ -18,7 +18,7 @@ use crate::values::jobs::{JobOutput, RemoteHealth};
 use crate::values::{LinkId, Ticket};
 
 #[derive(Debug)]
-pub enum Output {
+pub enum AgentOutput {
     /// Sends the response to a request.
     Respond {
         link: LinkId,
@@ -36,7 +36,7 @@ pub enum Output {
         ticket: Ticket,
         question: AuthorisationRequest,
         source: String,
-        priority: Priority,
+        priority: AuthorisationPriority,
     },
     Propose {
         ticket: Ticket,

@@ -12,7 +12,7 @@ use proto::v1::command::Kind;
 use sip::Instant;
 
 use crate::api::{ApiTicket, BoardReader, LogIn, ProgramCredentials, SetSource};
-use crate::auth::{AuthorisationRequest, Priority};
+use crate::auth::{AuthorisationRequest, AuthorisationPriority};
 use crate::exchange::CallNumber;
 use crate::requests::intent::{ClientRequest, Intent};
 use crate::shard::SubscriptionId;
@@ -247,11 +247,11 @@ impl Pending {
 }
 
 impl AuthorisationPurpose {
-    pub fn priority(&self) -> Priority {
+    pub fn priority(&self) -> AuthorisationPriority {
         use AuthorisationPurpose::{Address, Forwards, ListEntry, PbxName, Recheck};
         match self {
-            Address(_) | Forwards | ListEntry(_) | PbxName(_) | Recheck { .. } => Priority::Background,
-            _ => Priority::Request,
+            Address(_) | Forwards | ListEntry(_) | PbxName(_) | Recheck { .. } => AuthorisationPriority::Background,
+            _ => AuthorisationPriority::Request,
         }
     }
 
@@ -293,7 +293,7 @@ impl Waiting {
 
 #[cfg(test)]
 mod tests {
-    use sip::{Limits, Message};
+    use sip::{MessageLimits, Message};
 
     use super::*;
     use crate::requests::register::RegisterRequest;
@@ -313,7 +313,7 @@ mod tests {
 
     fn commit(branch: u32) -> Waiting {
         let text = format!("REGISTER sip:x SIP/2.0\r\nVia: SIP/2.0/UDP h;branch=z9hG4bK{branch}\r\n\r\n");
-        let request = Message::parse(text.into(), &Limits::default()).unwrap();
+        let request = Message::parse(text.into(), &MessageLimits::default()).unwrap();
         let client = ClientRequest::of(request);
         let register = RegisterRequest {
             aor: PresentityKey::restored("a@x"),

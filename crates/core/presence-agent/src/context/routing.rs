@@ -4,7 +4,7 @@ use placement::GroupId;
 use proto::v1;
 
 use super::pending::Waiting;
-use super::{Outbox, Output};
+use super::{Outbox, AgentOutput};
 use crate::exchange::{CallNumber, CallResult, FeedUpdate, RoutedCall, RoutedRequest, ToRouter};
 
 #[derive(Debug, Default)]
@@ -40,7 +40,7 @@ impl Outbox {
             return;
         }
         match self.outputs.back_mut() {
-            Some(Output::Route(ToRouter::Publish(updates))) => updates.push(update()),
+            Some(AgentOutput::Route(ToRouter::Publish(updates))) => updates.push(update()),
             _ => self.route(ToRouter::Publish(vec![update()])),
         }
     }
@@ -54,10 +54,10 @@ impl Outbox {
     /// Proposes a new subscription together with the number that its account has in the other groups.
     pub fn propose_counted(&mut self, waiting: Waiting, command: v1::Subscribe, account: u64) {
         let ticket = self.pending.add(waiting);
-        self.push(Output::ProposeCounted { ticket, account, command: Box::new(command) });
+        self.push(AgentOutput::ProposeCounted { ticket, account, command: Box::new(command) });
     }
 
     pub fn route(&mut self, message: ToRouter) {
-        self.push(Output::Route(message));
+        self.push(AgentOutput::Route(message));
     }
 }

@@ -10,7 +10,7 @@ use presence::repeat::RepeatKey;
 use proto::v1::command::Kind;
 use sip::Sampling;
 
-use super::{Outbox, Output};
+use super::{Outbox, AgentOutput};
 
 /// A step of one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +63,7 @@ const WATCHERS: usize = 16;
 impl Outbox {
     pub(crate) fn trace_step(&mut self, request: RepeatKey, step: TraceStep) {
         if self.tracing.sampling.takes(&request.0) {
-            self.push(Output::Traced(Traced { request, step }));
+            self.push(AgentOutput::Traced(Traced { request, step }));
         }
     }
 

@@ -20,9 +20,9 @@ use proto::v1;
 use proto::v1::command::Kind;
 
 use crate::auth::roster::is_removed;
-use crate::auth::{Authorisation, AuthorisationRequest, Decision, Invalidated};
+use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision, Invalidated};
 use crate::context::pending::{AuthorisationPurpose, Waiting};
-use crate::context::{Context, Output};
+use crate::context::{Context, AgentOutput};
 use crate::features::calls::rules;
 use crate::features::new_repeat_key;
 use crate::shard::{Capability, Presentity};
@@ -124,12 +124,12 @@ impl Addresses {
 
     /// Handles the answer to a question of [`Self::tick`].
     pub fn handle_answer(&mut self, cx: &mut Context<'_>, address: PresentityKey, answer: &Authorisation) {
-        if answer.decision == Decision::Unavailable {
+        if answer.decision == BillingDecision::Unavailable {
             return self.verify(cx, [address]);
         }
         let is_alias = resolve(cx, &address, answer) != address;
         let is_denied =
-            answer.decision == Decision::Deny || answer.is_unknown || is_removed(cx.env, &address);
+            answer.decision == BillingDecision::Deny || answer.is_unknown || is_removed(cx.env, &address);
         if !self.reported.remove(&address) {
             return;
         }
@@ -149,7 +149,7 @@ impl Addresses {
         question: &AuthorisationRequest,
         answer: &Authorisation,
     ) {
-        if matches!(answer.decision, Decision::Deny | Decision::Unavailable) {
+        if matches!(answer.decision, BillingDecision::Deny | BillingDecision::Unavailable) {
             return;
         }
         let main = answer.account(question);
@@ -173,10 +173,10 @@ pub(crate) fn resolve(
 ) -> PresentityKey {
     let names_owner = match answer.decision {
         _ if cx.config.open => false,
-        Decision::Unavailable => false,
+        BillingDecision::Unavailable => false,
         // A denial need not name the user.
-        Decision::Deny => answer.presentity.is_some() || answer.is_unknown || answer.unknown_presentity,
-        Decision::Allow | Decision::Verify | Decision::Pending => true,
+        BillingDecision::Deny => answer.presentity.is_some() || answer.is_unknown || answer.unknown_presentity,
+        BillingDecision::Allow | BillingDecision::Verify | BillingDecision::Pending => true,
     };
     // Level 1 keeps the state under each address.
     if !names_owner || !cx.shard.level().has(Capability::StoredDocuments) {
@@ -199,7 +199,7 @@ fn copy(cx: &mut Context<'_>, address: &PresentityKey, main: &str) {
         state.has_own_documents() || state.sources.values().any(|source| source.event.is_empty())
     };
     if stored.is_none() && cx.shard.presentity(address).is_some_and(is_chosen) {
-        cx.outbox.push(Output::Hidden { address: address.clone(), main: PresentityKey::restored(main) });
+        cx.outbox.push(AgentOutput::Hidden { address: address.clone(), main: PresentityKey::restored(main) });
     }
     let document = if main == address.as_str() { "" } else { main };
     let set = v1::SetDocument {

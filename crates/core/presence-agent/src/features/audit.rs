@@ -5,7 +5,7 @@ use bytes::Bytes;
 use call_rules::CallRules;
 use facts::Fact;
 use placement::PresentityKey;
-use presence::compositor::Origin;
+use presence::compositor::SourceOrigin;
 use prost::Message as _;
 use proto::v1::{AuditEntries, AuditEntry};
 
@@ -73,7 +73,7 @@ pub(crate) fn of_status(
 /// Returns whether the user's status was chosen again in another source, so that the removal of `source` leaves it as it is.
 fn has_later_choice(cx: &Context<'_>, user: &PresentityKey, source: &str) -> bool {
     let Some(sources) = cx.shard.presentity(user).map(|state| &state.sources) else { return false };
-    let choices = sources.iter().filter(|(name, _)| Origin::of_source(name) == Origin::Person);
+    let choices = sources.iter().filter(|(name, _)| SourceOrigin::of_source(name) == SourceOrigin::Person);
     let latest = choices.max_by_key(|(_, choice)| choice.documented_at);
     sources.contains_key(source) && latest.is_some_and(|(name, _)| name != source)
 }

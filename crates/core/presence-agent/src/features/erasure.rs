@@ -23,14 +23,14 @@ use crate::shard::{Capability, Presentity, in_parts};
 
 #[derive(Debug, Default)]
 pub(crate) struct Erasure {
-    pass: Option<Pass>,
+    pass: Option<Sweep>,
     /// Commands without an outcome.
     proposed: usize,
 }
 
 /// One reading of all presentities.
 #[derive(Debug)]
-struct Pass {
+struct Sweep {
     upto: u64,
     names: BTreeSet<PresentityKey>,
     next: Option<Slot>,
@@ -93,7 +93,7 @@ impl Erasure {
     }
 
     fn step(&mut self, cx: &mut Context<'_>) {
-        let Some(mut pass) = self.pass.take().or_else(|| Pass::begin(cx)) else { return };
+        let Some(mut pass) = self.pass.take().or_else(|| Sweep::begin(cx)) else { return };
         let (shard, mut read) = (cx.shard, 0);
         while let Some(slot) = pass.next.filter(|_| read < STEP_BYTES) {
             for (key, presentity) in shard.presentities_in(slot).filter(|(key, _)| !pass.names.contains(*key))
@@ -104,12 +104,12 @@ impl Erasure {
         }
         pass.has_changed |= self.proposed > 0;
         match pass {
-            Pass { next: Some(_), .. } => {
+            Sweep { next: Some(_), .. } => {
                 self.pass = Some(pass);
                 cx.outbox.tick_now();
             }
-            Pass { has_changed: true, .. } => {}
-            Pass { upto, names, .. } => {
+            Sweep { has_changed: true, .. } => {}
+            Sweep { upto, names, .. } => {
                 let (own, others): (Vec<_>, Vec<_>) = names.into_iter().partition(|name| cx.env.holds(name));
                 let [addresses, others] =
                     [own, others].map(|names| names.iter().map(ToString::to_string).collect());
@@ -145,15 +145,15 @@ impl Erasure {
     }
 }
 
-impl Pass {
+impl Sweep {
     /// Takes the oldest erasures that this group has not done.
-    fn begin(cx: &Context<'_>) -> Option<Pass> {
+    fn begin(cx: &Context<'_>) -> Option<Sweep> {
         let (roster, mut due) = (&cx.env.served.roster, BTreeMap::<_, Vec<_>>::new());
         for (address, since) in roster.leaving().filter(|(_, since)| *since > cx.shard.erased()) {
             due.entry(since).or_default().push(address);
         }
         let (mut pass, mut bytes) =
-            (Pass { upto: 0, names: BTreeSet::new(), next: Slot::new(0), has_changed: false }, 0);
+            (Sweep { upto: 0, names: BTreeSet::new(), next: Slot::new(0), has_changed: false }, 0);
         for (since, addresses) in due {
             let people: Vec<_> =
                 addresses.into_iter().filter_map(|address| roster.person(address.as_str())).collect();

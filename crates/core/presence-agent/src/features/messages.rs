@@ -18,9 +18,9 @@ use proto::v1::command::Kind;
 use sip::transaction::{ClientOutput, ClientTransactions, Completed, TRANSACTION_LIFETIME};
 use sip::{Instant, Message, NameAddr, RequestWriter};
 
-use crate::config::Config;
+use crate::config::AgentConfig;
 use crate::context::pending::{JobCommand, Waiting};
-use crate::context::{Context, Output};
+use crate::context::{Context, AgentOutput};
 use crate::features::PhoneRoute;
 use crate::features::calls::decision;
 use crate::mutants::{Mutant, broken};
@@ -76,7 +76,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(3_600);
 const MAX_USERS_PER_STEP: usize = 64;
 
 impl Mailboxes {
-    pub fn new(config: &Config) -> Mailboxes {
+    pub fn new(config: &AgentConfig) -> Mailboxes {
         let clients = ClientTransactions::new(config.limits.client_transactions);
         Mailboxes {
             leads: false,
@@ -199,7 +199,7 @@ impl Mailboxes {
         while let Some(output) = self.clients.poll_output() {
             match output {
                 ClientOutput::Retransmit(bytes, sent) if cx.now.has_lease() => {
-                    cx.outbox.push(Output::Send { next_hop: sent.next_hop, bytes })
+                    cx.outbox.push(AgentOutput::Send { next_hop: sent.next_hop, bytes })
                 }
                 ClientOutput::TimedOut(Sent { kept: Some((_, message)), .. }) => {
                     self.end_transaction(message)
@@ -260,7 +260,7 @@ impl Mailboxes {
             let bytes = write(user, message, &binding.contact, &route, &via);
             let sent = Sent { next_hop, kept: kept.map(|position| (user.clone(), position)) };
             if self.clients.start(branch, bytes.clone(), is_reliable, sent, now.monotonic).is_ok() {
-                cx.outbox.push(Output::Send { next_hop, bytes });
+                cx.outbox.push(AgentOutput::Send { next_hop, bytes });
                 if let Some(position) = kept {
                     *self.unanswered.entry(position).or_default() += 1;
                     self.awaited_until = Some(now.monotonic + HANDOVER);

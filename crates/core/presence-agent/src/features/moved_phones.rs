@@ -97,7 +97,7 @@ mod tests {
     use super::*;
     use crate::agent::testing::{Manager, config, now};
     use crate::exchange::{FromRouter, ToRouter};
-    use crate::values::{Leading, Now};
+    use crate::values::{LeaderView, Now};
 
     #[test]
     fn a_subscription_in_another_group_follows_its_phone_once_that_group_has_a_leader() {
@@ -121,7 +121,7 @@ mod tests {
             }
 
             assert_eq!(connections_at(&mut other, 100, None), [1, 9]);
-            let leading = Leading { term: 1, silences: &[], withdrawn: &[] };
+            let leading = LeaderView { term: 1, silences: &[], withdrawn: &[] };
             assert_eq!(connections_at(&mut other, 200, Some(leading)), [expected, 9]);
         }
     }
@@ -135,7 +135,7 @@ mod tests {
         )
     }
 
-    fn connections_at(manager: &mut Manager, time: u64, leading: Option<Leading<'_>>) -> Vec<u64> {
+    fn connections_at(manager: &mut Manager, time: u64, leading: Option<LeaderView<'_>>) -> Vec<u64> {
         manager.agent.handle_timeout(Now { monotonic: Instant(time), ..now() }, leading);
         manager.perform();
         let mut connections: Vec<_> = manager.with_context(|cx| {

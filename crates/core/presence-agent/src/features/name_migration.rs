@@ -135,7 +135,7 @@ mod tests {
 
     use super::*;
     use crate::agent::testing::{Manager, config};
-    use crate::config::Config;
+    use crate::config::AgentConfig;
     use crate::exchange::{FromRouter, ToRouter};
 
     const TYPED: &str = "j\u{f6}rg@lab.test";
@@ -181,7 +181,7 @@ mod tests {
     fn group(number: u32) -> Manager {
         let initial_slots = config(true).initial_slots.with_moved([(Slot::of_text(NORMAL), GroupId(2))]);
         let mut manager =
-            Manager::start(Config { initial_slots, group: GroupId(number), ..config(true) }, None);
+            Manager::start(AgentConfig { initial_slots, group: GroupId(number), ..config(true) }, None);
         let catalogue = crate::exchange::FeedUpdate::Catalogue(Box::default(), Default::default());
         if number > 1 {
             manager.receive(FromRouter::Feed(GroupId(1), vec![catalogue]));

@@ -14,12 +14,12 @@ use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
 
-use crate::config::Config;
+use crate::config::AgentConfig;
 use crate::context::Context;
 use crate::context::pending::Waiting;
 use crate::shard::{Capability, Subscription, SubscriptionId};
 use crate::values::next_hop::NextHop;
-use crate::values::{Leading, LinkId, Silence};
+use crate::values::{LeaderView, LinkId, Silence};
 
 #[derive(Debug, Default)]
 pub(crate) struct Ownership {
@@ -125,7 +125,7 @@ impl Ownership {
         &mut self,
         cx: &mut Context<'_>,
         present: &[NodeId],
-        Leading { term, silences, .. }: Leading<'_>,
+        LeaderView { term, silences, .. }: LeaderView<'_>,
     ) {
         if !cx.shard.level().has(Capability::Rebalancing) {
             return;
@@ -191,7 +191,7 @@ impl Ownership {
 }
 
 /// Returns the id by which dispatchers rank a manager; `None` if the manager is unknown.
-pub(crate) fn rank_of(config: &Config, node: NodeId, silences: &[Silence]) -> Option<NodeId> {
+pub(crate) fn rank_of(config: &AgentConfig, node: NodeId, silences: &[Silence]) -> Option<NodeId> {
     match silences.iter().find(|of| of.node == node) {
         Some(of) => Some(of.rank),
         None => (node == config.node).then_some(config.rank),
@@ -221,7 +221,7 @@ mod tests {
                 Now { monotonic: Instant(millis), log: Timestamp(millis), lease: Instant(u64::MAX), ..now() };
             manager
                 .agent
-                .handle_timeout(now, Some(Leading { term: 1, silences: &silences, withdrawn: &[drained] }));
+                .handle_timeout(now, Some(LeaderView { term: 1, silences: &silences, withdrawn: &[drained] }));
             manager.perform();
         }
 

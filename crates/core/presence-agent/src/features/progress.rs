@@ -60,11 +60,11 @@ mod tests {
     use placement::SlotTable;
 
     use super::*;
-    use crate::config::Config;
+    use crate::config::AgentConfig;
 
     #[test]
     fn the_progress_of_a_group_counts_only_if_it_covers_all_its_known_slots() {
-        let env = Environment::new(Config {
+        let env = Environment::new(AgentConfig {
             initial_slots: SlotTable::round_robin(2),
             ..crate::agent::testing::config(true)
         });

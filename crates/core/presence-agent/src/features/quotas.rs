@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use placement::GroupId;
 
-use crate::config::Config;
+use crate::config::AgentConfig;
 use crate::context::Outbox;
 use crate::exchange::FeedUpdate;
 use crate::shard::Shard;
@@ -23,7 +23,7 @@ pub(crate) struct AccountCounts {
 
 impl AccountCounts {
     /// Counts all subscriptions of the shard. Returns the whole topic.
-    pub fn begin(&mut self, config: &Config, shard: &Shard) -> impl Iterator<Item = FeedUpdate> {
+    pub fn begin(&mut self, config: &AgentConfig, shard: &Shard) -> impl Iterator<Item = FeedUpdate> {
         self.scope = Some(scope(config, shard));
         self.counts.clear();
         for account in shard.accounts() {
@@ -35,7 +35,7 @@ impl AccountCounts {
     }
 
     /// Publishes what the last command has changed.
-    pub fn follow(&mut self, config: &Config, shard: &Shard, outbox: &mut Outbox) {
+    pub fn follow(&mut self, config: &AgentConfig, shard: &Shard, outbox: &mut Outbox) {
         if self.scope.is_none() || shard.counted().is_empty() {
             return;
         }
@@ -55,7 +55,7 @@ impl AccountCounts {
 }
 
 /// Returns a name of the groups that share quotas. Level 2 counted in each group, so there these are the parts of one such group.
-pub(crate) fn scope(config: &Config, shard: &Shard) -> GroupId {
+pub(crate) fn scope(config: &AgentConfig, shard: &Shard) -> GroupId {
     if config.settings.quotas_across_groups.unwrap_or(shard.is_strict()) {
         GroupId::SYSTEM
     } else {

@@ -9,7 +9,7 @@ use facts::Fact;
 use limits::Cache;
 use people::Served;
 use placement::PresentityKey;
-use presence::compositor::{Composed, Contribution, Origin, View};
+use presence::compositor::{Composed, Contribution, SourceOrigin, View};
 use presence::format::pidf::{Document, DocumentLimits};
 use presence::package::{self, Facts, Package, Relation};
 use presence::policy::Permissions;
@@ -19,7 +19,7 @@ use sip::Instant;
 
 use super::lamps::LampStates;
 use super::rules::Sight;
-use crate::config::Settings;
+use crate::config::AgentSettings;
 use crate::shard::Presentity;
 use crate::values::stored_call_rules;
 
@@ -58,7 +58,7 @@ const GENERATION: Duration = Duration::from_secs(15);
 
 impl Documents {
     /// `capacity`: the most presentities.
-    pub fn new(capacity: usize, settings: &Settings) -> Documents {
+    pub fn new(capacity: usize, settings: &AgentSettings) -> Documents {
         Documents {
             cache: Cache::new(capacity),
             expose_remote: settings.expose_remote,
@@ -239,19 +239,19 @@ fn compose(
 fn contributions<'a>(presentity: &'a Presentity, scopes: &'a [String]) -> Vec<(&'a str, Contribution<'a>)> {
     let published = presentity.publications.iter().zip(scopes).map(|((_, publication), scope)| {
         let (newest, document, origin) =
-            (publication.documented_at.0, &*publication.document, Origin::Device);
+            (publication.documented_at.0, &*publication.document, SourceOrigin::Device);
         (&*publication.event, Contribution { scope, newest, document, origin })
     });
     let sources = presentity.sources.iter().map(|(name, source)| {
         let event = if source.event.is_empty() { package::PRESENCE } else { &source.event };
         let (newest, document) = (source.documented_at.0, &*source.document);
-        let origin = Origin::of_source(name);
+        let origin = SourceOrigin::of_source(name);
         let origin =
-            if event == package::PRESENCE || origin == Origin::Pbx { origin } else { Origin::Observed };
+            if event == package::PRESENCE || origin == SourceOrigin::Pbx { origin } else { SourceOrigin::Observed };
         (event, Contribution { scope: name, newest, document, origin })
     });
     let permanent = presentity.documents.get(Fact::PermanentStatus).map(|stored| {
-        let (newest, document, origin) = (stored.changed_at.0, &*stored.document, Origin::Program);
+        let (newest, document, origin) = (stored.changed_at.0, &*stored.document, SourceOrigin::Program);
         (package::PRESENCE, Contribution { scope: Fact::PermanentStatus.name(), newest, document, origin })
     });
     published.chain(sources).chain(permanent).collect()
@@ -271,7 +271,7 @@ mod tests {
 
     #[test]
     fn a_document_is_shared_until_it_was_not_used_for_two_generations() {
-        let mut documents = Documents::new(8, &Settings::default());
+        let mut documents = Documents::new(8, &AgentSettings::default());
         let first = shown(&mut documents, "alice@lab.test");
         documents.forget_old(Instant(0));
         assert!(Arc::ptr_eq(&first, &shown(&mut documents, "alice@lab.test")));
@@ -285,7 +285,7 @@ mod tests {
 
     #[test]
     fn a_document_is_composed_again_when_its_presentity_changed() {
-        let mut documents = Documents::new(8, &Settings::default());
+        let mut documents = Documents::new(8, &AgentSettings::default());
         let first = shown(&mut documents, "alice@lab.test");
         documents.forget_old(Instant(0));
 
@@ -300,7 +300,7 @@ mod tests {
 
     #[test]
     fn each_package_and_view_has_its_own_document() {
-        let (mut documents, alice) = (Documents::new(8, &Settings::default()), Presentity::default());
+        let (mut documents, alice) = (Documents::new(8, &AgentSettings::default()), Presentity::default());
         let dialog = package::find("dialog").unwrap();
         let mut shown_to = |watcher, package| {
             let now = Timestamp(0);
@@ -320,17 +320,17 @@ mod tests {
     #[test]
     fn ctl_portals_and_feature_codes_are_choices_and_other_sources_reports() {
         for name in ["ctl", "portal", "Portal:web", "feature-code"] {
-            assert_eq!(Origin::of_source(name), Origin::Person, "{name}");
+            assert_eq!(SourceOrigin::of_source(name), SourceOrigin::Person, "{name}");
         }
-        assert_eq!(Origin::of_source("icalendar"), Origin::Calendar);
+        assert_eq!(SourceOrigin::of_source("icalendar"), SourceOrigin::Calendar);
         for name in ["calendar", "http:call-state", "portals", ""] {
-            assert_eq!(Origin::of_source(name), Origin::Program, "{name}");
+            assert_eq!(SourceOrigin::of_source(name), SourceOrigin::Program, "{name}");
         }
     }
 
     #[test]
     fn the_cache_is_limited_and_reports_dropped_documents_once() {
-        let mut documents = Documents::new(4, &Settings::default());
+        let mut documents = Documents::new(4, &AgentSettings::default());
         documents.forget_old(Instant(0));
         for n in 0..4 {
             shown(&mut documents, &format!("user{n}@lab.test"));

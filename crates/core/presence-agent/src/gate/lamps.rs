@@ -11,7 +11,7 @@ use presence::package::{self, Facts};
 use presence::policy::Permissions;
 use presence::status::Status;
 
-use crate::config::{LampState, Settings};
+use crate::config::{LampState, AgentSettings};
 use crate::shard::Presentity;
 use crate::values::stored_call_rules;
 
@@ -20,7 +20,7 @@ use crate::values::stored_call_rules;
 pub(super) struct LampStates(BTreeMap<String, Vec<LampState>>);
 
 impl LampStates {
-    pub fn new(settings: &Settings) -> LampStates {
+    pub fn new(settings: &AgentSettings) -> LampStates {
         let mut states = BTreeMap::new();
         for lamps in &settings.lamps {
             let domains = lamps.domains.iter().cloned().chain(lamps.domains.is_empty().then(String::new));

@@ -24,8 +24,8 @@ use presence::time::Timestamp;
 use rules::{Permit, Rules, Sight};
 use sip::Instant;
 
-use crate::auth::{Authorisation, Decision};
-use crate::config::Config;
+use crate::auth::{Authorisation, BillingDecision};
+use crate::config::AgentConfig;
 use crate::environment::Environment;
 use crate::mutants::{Mutant, broken};
 use crate::shard::{Presentity, Shard, WatcherStatus};
@@ -67,7 +67,7 @@ pub(crate) struct Reason {
 }
 
 impl Caches {
-    pub fn new(config: &Config) -> Caches {
+    pub fn new(config: &AgentConfig) -> Caches {
         let documents = Documents::new(config.limits.documents, &config.settings);
         let mut mailboxes = BTreeMap::<_, BTreeSet<_>>::new();
         for mailbox in &config.settings.mailboxes {
@@ -124,11 +124,11 @@ impl Gate<'_> {
     /// Returns what billing's answer alone grants; `None` if billing did not answer.
     pub fn billing_state(&self, billing: &Authorisation) -> Option<WatcherStatus> {
         match billing.decision {
-            Decision::Unavailable => None,
-            Decision::Deny => Some(WatcherStatus::Rejected),
+            BillingDecision::Unavailable => None,
+            BillingDecision::Deny => Some(WatcherStatus::Rejected),
             _ if self.is_other_tenant(billing) => Some(WatcherStatus::Rejected),
-            Decision::Pending => Some(WatcherStatus::Pending),
-            Decision::Allow | Decision::Verify => Some(WatcherStatus::Active),
+            BillingDecision::Pending => Some(WatcherStatus::Pending),
+            BillingDecision::Allow | BillingDecision::Verify => Some(WatcherStatus::Active),
         }
     }
 

@@ -5,7 +5,7 @@
 
 use facts::Fact;
 use placement::PresentityKey;
-use presence::compositor::{self, Contribution, Origin};
+use presence::compositor::{self, Contribution, SourceOrigin};
 use presence::document_summary::summarize;
 use presence::package;
 use presence::position::Position;
@@ -36,18 +36,18 @@ impl Gate<'_> {
             };
             for (name, source) in &presentity.sources {
                 if ["", package::PRESENCE].contains(&&*source.event) && !is_pbx_source(name) {
-                    add(&**name, source.documented_at, &*source.document, Origin::of_source(name));
+                    add(&**name, source.documented_at, &*source.document, SourceOrigin::of_source(name));
                 }
             }
             for (_, published) in
                 presentity.publications.iter().filter(|(_, one)| one.event == package::PRESENCE)
             {
                 if summarize(&published.document).status.is_some_and(|status| PUBLISHED.contains(&status)) {
-                    add("", published.documented_at, &*published.document, Origin::Device);
+                    add("", published.documented_at, &*published.document, SourceOrigin::Device);
                 }
             }
             if let Some(stored) = presentity.documents.get(Fact::PermanentStatus) {
-                add("", stored.changed_at, &*stored.document, Origin::Program);
+                add("", stored.changed_at, &*stored.document, SourceOrigin::Program);
             }
         }
         let composed = compositor::compose(&key.uri(), &contributions, true);

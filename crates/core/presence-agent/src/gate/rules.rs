@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use facts::{Fact, StoredDocument};
 use limits::Cache;
-use people::Roster;
+use people::Catalogue;
 use placement::PresentityKey;
 use presence::policy::{self, Handling, Permissions, Ruleset};
 use presence::position::Position;
@@ -114,7 +114,7 @@ impl Rules {
     pub fn permit(
         &mut self,
         shard: &Shard,
-        catalogue: &Roster,
+        catalogue: &Catalogue,
         watcher: &Watcher<'_>,
         presentity: (&PresentityKey, Option<&Presentity>),
         now: Timestamp,

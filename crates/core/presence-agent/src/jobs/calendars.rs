@@ -20,7 +20,7 @@ use proto::v1::command::Kind;
 use sip::Instant;
 
 use super::{Job, JobOutput, Next};
-use crate::context::{Context, Output};
+use crate::context::{Context, AgentOutput};
 use crate::features::{new_repeat_key, wall_time};
 use crate::shard::{Capability, MAX_PART, Presentity};
 use crate::values::jobs::{CalendarOrder, CalendarResult, CalendarVersion, CalendarsHealth};
@@ -162,7 +162,7 @@ impl Calendars {
             if std::mem::take(&mut state.is_in_unread) && !state.calendar.url.is_empty() {
                 self.reads += 1;
                 let order = Box::new(state.order(user, cx));
-                cx.outbox.push(Output::Job(JobOutput::ReadCalendar(order)));
+                cx.outbox.push(AgentOutput::Job(JobOutput::ReadCalendar(order)));
             }
         }
     }
@@ -179,7 +179,7 @@ impl User {
         }
         let parsed = stored.map(|stored| serde_json::from_slice::<UserCalendar>(&stored.document));
         if let Some(Err(_)) = parsed {
-            cx.outbox.push(Output::Unreadable(key.clone(), Fact::Calendar));
+            cx.outbox.push(AgentOutput::Unreadable(key.clone(), Fact::Calendar));
         }
         let before = std::mem::replace(&mut self.calendar, parsed.and_then(Result::ok).unwrap_or_default());
         // By gRPC a client can store any times.

@@ -25,9 +25,9 @@ use sip::remote::SubscriberTag;
 use sip::{Instant, Message, Transport};
 
 use super::JobOutput;
-use crate::auth::{Authorisation, Decision, Invalidated};
-use crate::config::Config;
-use crate::context::{Context, Output};
+use crate::auth::{Authorisation, BillingDecision, Invalidated};
+use crate::config::AgentConfig;
+use crate::context::{Context, AgentOutput};
 use crate::features::addresses;
 use crate::shard::{Bound, Capability, SubscriptionId};
 use crate::subscriber::{self, Occasion, RemoteEvent, RemoteHealth, Subscriber};
@@ -100,7 +100,7 @@ const ASK_EVERY: Duration = Duration::from_secs(600);
 const SHOW_EVERY: Duration = Duration::from_millis(500);
 
 impl PbxSources {
-    pub fn new(config: &Config) -> PbxSources {
+    pub fn new(config: &AgentConfig) -> PbxSources {
         PbxSources {
             pbxs: BTreeMap::new(),
             names: BTreeMap::new(),
@@ -269,7 +269,7 @@ impl PbxSources {
     fn set_owner(&mut self, cx: &mut Context<'_>, address: PresentityKey, answer: &Authorisation) {
         let main = addresses::resolve(cx, &address, answer);
         let Some(known) = self.names.get_mut(&address) else { return };
-        if answer.decision != Decision::Unavailable {
+        if answer.decision != BillingDecision::Unavailable {
             known.ask_at = cx.now.monotonic + ASK_EVERY;
             let is_further = |other: &&PresentityKey| {
                 main == address && **other != address && other.domain() == address.domain()
@@ -323,7 +323,7 @@ impl PbxSources {
                 self.subscriber.health(domain).filter(|health| self.shown.get(domain) != Some(health))
             {
                 self.shown.insert(domain.clone(), health.clone());
-                cx.outbox.push(Output::Job(JobOutput::PbxHealth {
+                cx.outbox.push(AgentOutput::Job(JobOutput::PbxHealth {
                     domain: domain.clone(),
                     health: health.clone(),
                 }));

@@ -19,10 +19,10 @@ use proto::v1::command::Kind;
 use sip::Instant;
 
 use super::{Job, JobOutput, Next};
-use crate::context::{Context, Output};
+use crate::context::{Context, AgentOutput};
 use crate::gate::Reader;
 use crate::shard::{Capability, Presentity};
-use crate::values::jobs::{Report, Room};
+use crate::values::jobs::{ConnectorReport, Room};
 
 #[derive(Debug, Default)]
 pub(super) struct Reports {
@@ -135,7 +135,7 @@ impl Reports {
                 }
                 connector.room.reports -= 1;
                 let report = report(key, presentity, cx);
-                cx.outbox.push(Output::Job(JobOutput::Report { connector: name.clone(), report }));
+                cx.outbox.push(AgentOutput::Job(JobOutput::Report { connector: name.clone(), report }));
             }
         }
     }
@@ -144,7 +144,7 @@ impl Reports {
         for (name, connector) in &mut self.connectors {
             let states = connector.changes.len() + connector.repeats.len();
             if std::mem::replace(&mut connector.shown_waiting, states) != states {
-                cx.outbox.push(Output::Job(JobOutput::Waiting { connector: name.clone(), states }));
+                cx.outbox.push(AgentOutput::Job(JobOutput::Waiting { connector: name.clone(), states }));
             }
         }
     }
@@ -164,7 +164,7 @@ impl Connector {
     }
 }
 
-fn report(key: PresentityKey, presentity: Option<&Presentity>, cx: &mut Context<'_>) -> Report {
+fn report(key: PresentityKey, presentity: Option<&Presentity>, cx: &mut Context<'_>) -> ConnectorReport {
     let shown = cx.gate.show(Reader::Operator, key.as_str(), package::presence());
     let presentity = presentity.filter(|presentity| presentity.position != Position::default());
     let position = presentity.map_or(cx.shard.position(), |presentity| presentity.position);
@@ -175,7 +175,7 @@ fn report(key: PresentityKey, presentity: Option<&Presentity>, cx: &mut Context<
         .and_then(|state| state.sources.iter().find(|(_, source)| source.documented_at == position));
     // Another source may outweigh the newest one.
     let origin = newest.filter(|(_, source)| summarize(&source.document).status == Some(shown.status));
-    Report {
+    ConnectorReport {
         name: cx.env.served.roster.name_of(key.as_str()),
         presentity: key,
         status: shown.status,

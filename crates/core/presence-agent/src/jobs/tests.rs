@@ -13,13 +13,13 @@ use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
 
-use super::{CalendarOrder, CalendarResult, CalendarVersion, JobInput, JobOutput, Report, Room};
+use super::{CalendarOrder, CalendarResult, CalendarVersion, JobInput, JobOutput, ConnectorReport, Room};
 use crate::agent::Agent;
 use crate::agent::testing::config;
-use crate::config::Config;
-use crate::context::Output;
+use crate::config::AgentConfig;
+use crate::context::AgentOutput;
 use crate::shard::Level;
-use crate::values::{Leading, LogEntry, Now, Ticket};
+use crate::values::{LeaderView, LogEntry, Now, Ticket};
 
 /// Monday, 2 March 2026, 09:00 UTC.
 const NINE: u64 = 1_772_442_000_000;
@@ -384,7 +384,7 @@ struct Leader {
     delayed: Option<Vec<(Ticket, Bytes)>>,
     sources_set: usize,
     reads: Vec<CalendarOrder>,
-    reports: Vec<Report>,
+    reports: Vec<ConnectorReport>,
 }
 
 impl Leader {
@@ -400,7 +400,7 @@ impl Leader {
     fn after(former: Option<&Leader>, level: Level) -> Leader {
         let (index, term, time) =
             former.map_or((0, 1, 0), |former| (former.index, former.term + 1, former.time));
-        let config = Config { level: level.number(), incarnation: term, ..config(true) };
+        let config = AgentConfig { level: level.number(), incarnation: term, ..config(true) };
         let mut agent = Agent::new(config, clocks(time, true));
         if let Some(former) = former {
             agent.restore(former.agent.snapshot().chunks().collect(), index, clocks(time, true));
@@ -432,7 +432,7 @@ impl Leader {
         while self.time < end {
             self.time += if end - self.time > 61_000 { 60_000 } else { (end - self.time).min(10) };
             self.perform();
-            let leading = self.leads.then_some(Leading { term: self.term, silences: &[], withdrawn: &[] });
+            let leading = self.leads.then_some(LeaderView { term: self.term, silences: &[], withdrawn: &[] });
             self.agent.handle_timeout(self.now(), leading);
             self.perform();
         }
@@ -441,7 +441,7 @@ impl Leader {
     fn perform(&mut self) {
         while let Some(output) = self.agent.poll_output() {
             match output {
-                Output::Propose { ticket, command } => {
+                AgentOutput::Propose { ticket, command } => {
                     let kind = v1::Command::decode(command.clone()).unwrap().kind;
                     self.sources_set += usize::from(matches!(kind, Some(Kind::SetSource(_))));
                     match &mut self.delayed {
@@ -449,8 +449,8 @@ impl Leader {
                         None => self.commit(Some(ticket), command),
                     }
                 }
-                Output::Job(JobOutput::ReadCalendar(order)) => self.reads.push(*order),
-                Output::Job(JobOutput::Report { report, .. }) => self.reports.push(report),
+                AgentOutput::Job(JobOutput::ReadCalendar(order)) => self.reads.push(*order),
+                AgentOutput::Job(JobOutput::Report { report, .. }) => self.reports.push(report),
                 _ => {}
             }
         }

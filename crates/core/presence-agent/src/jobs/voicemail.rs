@@ -18,8 +18,8 @@ use sip::transaction::{ClientOutput, ClientTransactions, Completed};
 use sip::{Instant, Message, RequestWriter};
 
 use super::{Job, Next};
-use crate::config::Config;
-use crate::context::{Context, MetricEvent, Output};
+use crate::config::AgentConfig;
+use crate::context::{Context, MetricEvent, AgentOutput};
 use crate::features::PhoneRoute;
 use crate::gate::Reader;
 use crate::shard::{Bound, Presentity, route_flow};
@@ -27,12 +27,12 @@ use crate::values::disposition::Disposition;
 
 pub(crate) struct VoicemailLamps {
     /// The users with a mailbox and a binding.
-    users: BTreeMap<PresentityKey, Owner>,
+    users: BTreeMap<PresentityKey, MailboxUser>,
     clients: ClientTransactions<Sent>,
 }
 
 #[derive(Debug, Default)]
-struct Owner {
+struct MailboxUser {
     /// The position of the mailbox at the last visit.
     position: Position,
     phones: BTreeMap<PhoneId, Lamp>,
@@ -102,13 +102,13 @@ impl Job for VoicemailLamps {
             phones.insert(phone, lamp);
         }
         let retry_at = phones.values().filter_map(|lamp| lamp.retry_at).min();
-        self.users.insert(key.clone(), Owner { position: presentity.position_of(package.name), phones });
+        self.users.insert(key.clone(), MailboxUser { position: presentity.position_of(package.name), phones });
         retry_at.map_or(Next::Nothing, |at| Next::VisitAfter(at - now.monotonic))
     }
 }
 
 impl VoicemailLamps {
-    pub fn new(config: &Config) -> VoicemailLamps {
+    pub fn new(config: &AgentConfig) -> VoicemailLamps {
         VoicemailLamps {
             users: BTreeMap::new(),
             clients: ClientTransactions::new(config.limits.client_transactions),
@@ -132,7 +132,7 @@ impl VoicemailLamps {
         while let Some(output) = self.clients.poll_output() {
             match output {
                 ClientOutput::Retransmit(bytes, sent) if cx.now.has_lease() => {
-                    cx.outbox.push(Output::Send { next_hop: sent.next_hop, bytes });
+                    cx.outbox.push(AgentOutput::Send { next_hop: sent.next_hop, bytes });
                 }
                 ClientOutput::Retransmit(..) => {}
                 ClientOutput::TimedOut(sent) => users.push(self.complete(sent, 408, cx)),
@@ -179,7 +179,7 @@ impl VoicemailLamps {
         let is_started =
             self.clients.start(branch, bytes.clone(), is_reliable, sent, cx.now.monotonic).is_ok();
         if is_started {
-            cx.outbox.push(Output::Send { next_hop, bytes });
+            cx.outbox.push(AgentOutput::Send { next_hop, bytes });
         }
         is_started
     }

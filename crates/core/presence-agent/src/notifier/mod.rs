@@ -44,7 +44,7 @@ use sip::{Instant, Message};
 pub(crate) use watchers::ListWatchers;
 
 use crate::context::pending::Waiting;
-use crate::context::{Context, MetricEvent, Output};
+use crate::context::{Context, MetricEvent, AgentOutput};
 use crate::environment::Environment;
 use crate::shard::{Dialog, Effect, NodeState, Shard, Subscription, SubscriptionId};
 
@@ -310,7 +310,7 @@ impl Notifier {
                         self.next_hop_of(cx, tag).filter(|hop| !self.deliveries.lagging().contains(hop))
                     {
                         self.allowance -= 1;
-                        cx.outbox.push(Output::Send { next_hop, bytes });
+                        cx.outbox.push(AgentOutput::Send { next_hop, bytes });
                     }
                 }
                 ClientOutput::TimedOut(tag) => self.handle_notify_result(cx, tag, 408, None),
@@ -459,7 +459,7 @@ impl Notifier {
         pause: Option<Duration>,
     ) {
         let disposition = Disposition::of(status, pause.is_some());
-        cx.outbox.push(Output::Metric(MetricEvent::NotifyDone(disposition)));
+        cx.outbox.push(AgentOutput::Metric(MetricEvent::NotifyDone(disposition)));
         let NotifyTarget::Subscription { id, epoch } = tag else { return };
         log_subscription!(
             cx.shard.subscription(id),

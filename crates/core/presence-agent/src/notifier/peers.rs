@@ -12,11 +12,11 @@ use sip::remote::SubscriberTag;
 use sip::{Instant, Message};
 
 use super::watch;
-use crate::config::Config;
-use crate::context::{Context, Output};
+use crate::config::AgentConfig;
+use crate::context::{Context, AgentOutput};
 use crate::exchange::WatchState;
 use crate::shard::{Bound, Dialog, Ended, SubscriptionId};
-use crate::subscriber::{self, Occasion, Remote, RemoteEvent, RemoteHealth, Subscriber, Topic};
+use crate::subscriber::{self, Occasion, RemoteService, RemoteEvent, RemoteHealth, Subscriber, Topic};
 use crate::values::LinkId;
 
 pub(crate) struct PeerWatches {
@@ -45,12 +45,12 @@ enum Answer {
 const MAX_WAIT: Duration = Duration::from_millis(1_500);
 
 impl PeerWatches {
-    pub fn new(config: &Config) -> PeerWatches {
+    pub fn new(config: &AgentConfig) -> PeerWatches {
         let (watches, waiting, changed, shown) = Default::default();
         PeerWatches { subscriber: Subscriber::new(config), watches, waiting, changed, shown }
     }
 
-    pub fn set_remote(&mut self, peer: &str, remote: &Remote, now: Instant) {
+    pub fn set_remote(&mut self, peer: &str, remote: &RemoteService, now: Instant) {
         self.subscriber.set_remote(peer, remote, now);
     }
 
@@ -133,7 +133,7 @@ impl PeerWatches {
             {
                 let before =
                     self.shown.insert(peer.name.clone(), health.clone()).and_then(|before| before.is_up);
-                cx.outbox.push(Output::PeerHealth {
+                cx.outbox.push(AgentOutput::PeerHealth {
                     peer: peer.name.clone(),
                     health: Box::new(health.clone()),
                     is_news: before != health.is_up,

@@ -1,7 +1,7 @@
 //! Reauthorisation of existing subscriptions after billing reported changed accounts (RFC 3856 section 6.6.2, RFC
 //! 6665 section 4.2.2). Each owner requests it for its own subscriptions; a changed decision goes into the log.
 
-use people::{Roster, RosterNews};
+use people::{Catalogue, RosterNews};
 use placement::PresentityKey;
 use presence::position::Position;
 use proto::v1;
@@ -10,7 +10,7 @@ use proto::v1::command::Kind;
 use super::Notifier;
 use crate::auth::{Authorisation, AuthorisationRequest, Invalidated};
 use crate::context::pending::{AuthorisationPurpose, Waiting};
-use crate::context::{Context, MetricEvent, Output};
+use crate::context::{Context, MetricEvent, AgentOutput};
 use crate::features::addresses;
 use crate::shard::{Capability, Ended, SubscriptionId, WatcherStatus, route_flow};
 use crate::subscription_log::log_subscription;
@@ -31,7 +31,7 @@ impl Notifier {
 
     /// Marks the subscriptions of accounts whose password in the roster was replaced or removed. A refresh needs no digest, so a phone
     /// with the former password could otherwise watch without end.
-    pub fn note_passwords(&mut self, cx: &Context<'_>, before: &Roster, news: &RosterNews) {
+    pub fn note_passwords(&mut self, cx: &Context<'_>, before: &Catalogue, news: &RosterNews) {
         let marked = &mut self.rechecks.of_former_passwords;
         marked.retain(|id| cx.shard.subscription(*id).is_some());
         for account in news.people.iter().map(PresentityKey::as_str) {
@@ -173,7 +173,7 @@ impl Notifier {
             .is_some_and(|subscription| subscription.owner == cx.config.node && subscription.ended.is_some())
         {
             if subscription.is_some_and(|subscription| subscription.ended == Some(Ended::Rejected)) {
-                cx.outbox.push(Output::Metric(MetricEvent::Rejected));
+                cx.outbox.push(AgentOutput::Metric(MetricEvent::Rejected));
             }
             // The final NOTIFY ignores a Retry-After of the watcher, because the record expires in 64 s.
             self.deliveries.clear_failures(id);
@@ -200,7 +200,7 @@ impl Notifier {
 mod tests {
     use super::*;
     use crate::agent::testing::config;
-    use crate::auth::Decision;
+    use crate::auth::BillingDecision;
     use crate::driver::Input;
     use crate::subscriber::testing::Office;
 
@@ -219,7 +219,7 @@ mod tests {
         office.wait(2_000);
         assert_eq!(office.questions.len(), BUSY + addresses::MAX_OPEN);
 
-        office.billing = |_, answer| answer.decision = Decision::Deny;
+        office.billing = |_, answer| answer.decision = BillingDecision::Deny;
         office.is_billing_slow = false;
         office.wait(2_000);
         assert!(calls.iter().all(|call| office.shown(call).contains("reason=rejected")));

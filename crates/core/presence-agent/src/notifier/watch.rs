@@ -8,7 +8,7 @@ use presence::compositor::Composed;
 use presence::format::dialog_info;
 use presence::package;
 
-use crate::auth::{Authorisation, Decision};
+use crate::auth::{Authorisation, BillingDecision};
 use crate::context::Context;
 use crate::exchange::WatchState;
 use crate::shard::{Dialog, Ended, WatcherStatus};
@@ -22,9 +22,9 @@ pub(super) fn state(
     billing: WatcherStatus,
 ) -> WatchState {
     let decision = match billing {
-        WatcherStatus::Active => Decision::Allow,
-        WatcherStatus::Pending => Decision::Pending,
-        _ => Decision::Deny,
+        WatcherStatus::Active => BillingDecision::Allow,
+        WatcherStatus::Pending => BillingDecision::Pending,
+        _ => BillingDecision::Deny,
     };
     let billing = Authorisation { decision, addresses: addresses.to_vec(), ..Authorisation::default() };
     match cx.gate.admit(dialog.watcher(), presentity, dialog.package(), &billing) {

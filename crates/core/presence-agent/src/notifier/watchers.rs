@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use placement::PresentityKey;
 use presence::compositor::{Composed, View};
-use presence::package::{Facts, Package, Watcher};
+use presence::package::{Facts, Package, ListedWatcher};
 
 use super::Notifier;
 use crate::api::{ExplainedSubscription, WatcherState};
@@ -172,7 +172,7 @@ impl Notifier {
                     && cx.gate.subscription_state(watcher, key.as_str(), package, WatcherStatus::Pending)
                         == WatcherStatus::Pending
         });
-        let watchers = found.into_iter().map(|Found { id, subscription, is_pending }| Watcher {
+        let watchers = found.into_iter().map(|Found { id, subscription, is_pending }| ListedWatcher {
             id: id.to_string(),
             uri: PresentityKey::restored(subscription.dialog.watcher()).uri(),
             is_pending,

@@ -12,8 +12,8 @@ use prost::Message as _;
 use proto::v1;
 
 use super::reads::state;
-use crate::api::{Admission, ApiReply, ApiTicket, BoardReader, Cause, Glance};
-use crate::auth::{Authorisation, AuthorisationRequest, Decision};
+use crate::api::{BoardAdmission, ApiReply, ApiTicket, BoardReader, Cause, Glance};
+use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision};
 use crate::context::Context;
 use crate::context::pending::{AfterAdmission, AuthorisationPurpose};
 use crate::features::addresses;
@@ -27,7 +27,7 @@ const COLLEAGUE: &str = "screen.invalid";
 struct View<'a> {
     /// `None` for a token.
     watcher: Option<Cow<'a, str>>,
-    watch: &'a Admission,
+    watch: &'a BoardAdmission,
     is_in_scope: bool,
 }
 
@@ -64,7 +64,7 @@ pub(crate) fn answer_admit(
     let has_watcher = matches!(reader, BoardReader::User(_));
     let billing = match answer.decision {
         _ if has_watcher => cx.gate.billing_state(answer),
-        Decision::Unavailable => None,
+        BillingDecision::Unavailable => None,
         _ if answer.approves_watchers => Some(WatcherStatus::Pending),
         _ => Some(WatcherStatus::Active),
     };
@@ -73,22 +73,22 @@ pub(crate) fn answer_admit(
     let Some(billing) = billing else {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Billing));
     };
-    let watch = Admission { main, billing, addresses };
+    let watch = BoardAdmission { main, billing, addresses };
     let reply = match then {
         AfterAdmission::Return => ApiReply::Admitted(watch),
         // The caller has resolved the address, and has chosen this group by it.
         AfterAdmission::Show => show(
             cx,
             reader,
-            &Admission { main: PresentityKey::restored(&question.subject.presentity), ..watch },
+            &BoardAdmission { main: PresentityKey::restored(&question.subject.presentity), ..watch },
         ),
     };
     cx.outbox.reply(ticket, reply);
 }
 
-pub(crate) fn glance(cx: &mut Context<'_>, reader: &BoardReader, watches: &[Admission]) -> Vec<Glance> {
+pub(crate) fn glance(cx: &mut Context<'_>, reader: &BoardReader, watches: &[BoardAdmission]) -> Vec<Glance> {
     let mut offline = None;
-    let glance = |watch: &Admission| {
+    let glance = |watch: &BoardAdmission| {
         let view = View::of(reader, watch);
         let nothing = Glance { granted: view.granted(cx), status: None, notes: Vec::new(), since: None };
         match cx.shard.presentity(&watch.main) {
@@ -105,7 +105,7 @@ pub(crate) fn glance(cx: &mut Context<'_>, reader: &BoardReader, watches: &[Admi
     watches.iter().map(glance).collect()
 }
 
-pub(crate) fn show(cx: &mut Context<'_>, reader: &BoardReader, watch: &Admission) -> ApiReply {
+pub(crate) fn show(cx: &mut Context<'_>, reader: &BoardReader, watch: &BoardAdmission) -> ApiReply {
     let view = View::of(reader, watch);
     let granted = view.granted(cx);
     let shown = (granted == WatcherStatus::Active).then(|| state(watch.main.clone(), &view.shown(cx)));
@@ -113,7 +113,7 @@ pub(crate) fn show(cx: &mut Context<'_>, reader: &BoardReader, watch: &Admission
 }
 
 impl<'a> View<'a> {
-    fn of(reader: &'a BoardReader, watch: &'a Admission) -> View<'a> {
+    fn of(reader: &'a BoardReader, watch: &'a BoardAdmission) -> View<'a> {
         let watcher = match reader {
             BoardReader::User(user) => Some(user.as_str().into()),
             BoardReader::Colleague(_) => Some(format!("{COLLEAGUE}@{}", watch.main.domain()).into()),
@@ -127,7 +127,7 @@ impl<'a> View<'a> {
     }
 
     fn granted(&self, cx: &mut Context<'_>) -> WatcherStatus {
-        let Admission { main, billing, addresses } = self.watch;
+        let BoardAdmission { main, billing, addresses } = self.watch;
         match &self.watcher {
             _ if !self.is_in_scope => WatcherStatus::Rejected,
             Some(watcher) => cx.gate.decide(watcher, addresses, main.as_str(), package::presence(), *billing),
@@ -136,7 +136,7 @@ impl<'a> View<'a> {
     }
 
     fn shown(&self, cx: &mut Context<'_>) -> Arc<Composed> {
-        let Admission { main, addresses, .. } = self.watch;
+        let BoardAdmission { main, addresses, .. } = self.watch;
         match &self.watcher {
             Some(watcher) => cx.gate.show_with(watcher, addresses, main.as_str(), package::presence()),
             None => cx.gate.show(Reader::Operator, main.as_str(), package::presence()),
@@ -144,7 +144,7 @@ impl<'a> View<'a> {
     }
 
     fn is_whole(&self, cx: &mut Context<'_>) -> bool {
-        let Admission { main, addresses, .. } = self.watch;
+        let BoardAdmission { main, addresses, .. } = self.watch;
         self.watcher
             .as_ref()
             .is_none_or(|watcher| cx.gate.shows_everything(watcher, addresses, main.as_str()))

@@ -12,8 +12,8 @@ use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
 
-use crate::api::{ApiReply, ApiTicket, Explanation, LiveSource, Owner, PresentityState};
-use crate::auth::{Authorisation, AuthorisationRequest, Decision, Subject};
+use crate::api::{ApiReply, ApiTicket, Explanation, LiveSource, AddressUser, PresentityState};
+use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision, Subject};
 use crate::context::Context;
 use crate::context::pending::{AuthorisationPurpose, Waiting};
 use crate::features::addresses;
@@ -36,10 +36,10 @@ pub(crate) fn answer_resolve(
     let main = addresses::resolve(cx, address, answer);
     let addresses =
         answer.addresses.iter().chain([address]).filter(|address| **address != main).cloned().collect();
-    let is_denied = answer.decision == Decision::Deny;
+    let is_denied = answer.decision == BillingDecision::Deny;
     let is_blocked = is_denied && !answer.is_unknown;
     let is_account = answer.names_account(cx.config.open);
-    cx.outbox.reply(ticket, ApiReply::Resolved(Owner { main, addresses, is_account, is_denied, is_blocked }));
+    cx.outbox.reply(ticket, ApiReply::Resolved(AddressUser { main, addresses, is_account, is_denied, is_blocked }));
 }
 
 /// Replies with what happens to a call of a user, given by its main address. `caller`: the URI or number that a trusted peer

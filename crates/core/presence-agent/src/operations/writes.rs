@@ -4,7 +4,7 @@ use bytes::Bytes;
 use call_rules::CallRules;
 use facts::Fact;
 use placement::PresentityKey;
-use presence::compositor::Origin;
+use presence::compositor::SourceOrigin;
 use presence::format::message_summary::MessageSummary;
 use presence::package;
 use presence::status::{PHONE, Status};
@@ -111,9 +111,9 @@ fn propose_source(cx: &mut Context<'_>, ticket: ApiTicket, change: SetSource) {
     if change.source.starts_with(PHONE) && !cx.shard.level().has(Capability::RemovablePublications) {
         return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::RemovablePublications.level()));
     }
-    let ends_choice = Origin::of_source(&change.source) == Origin::Person
+    let ends_choice = SourceOrigin::of_source(&change.source) == SourceOrigin::Person
         && change.state.as_ref().is_some_and(|state| state.status == Some(Status::Available));
-    let actor = change.write.actor.as_ref().filter(|_| Origin::of_source(&change.source) == Origin::Person);
+    let actor = change.write.actor.as_ref().filter(|_| SourceOrigin::of_source(&change.source) == SourceOrigin::Person);
     let status = change.state.as_ref().map(|state| state.status.map_or("", Status::name));
     let audit = actor.map(|actor| audit::of_status(cx, actor, &change.presentity, &change.source, status));
     let event = if mailbox.is_some() { package::MAILBOX } else { "" };
@@ -166,7 +166,7 @@ fn end_earlier_choice(
 ) {
     let mut names = cx.shard.presentity(user).into_iter().flat_map(|state| state.sources.keys());
     if available.source == SOURCE
-        || !names.any(|name| *name != available.source && Origin::of_source(name) == Origin::Person)
+        || !names.any(|name| *name != available.source && SourceOrigin::of_source(name) == SourceOrigin::Person)
     {
         return;
     }

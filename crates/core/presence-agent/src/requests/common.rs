@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use placement::{PresentityKey, Slot};
 use presence::package;
-use sip::{Checked, Message, Method, Name, Scheme, Signed, Transport, Uri, Via};
+use sip::{CheckedHeaders, Message, Method, Name, Scheme, Signed, Transport, Uri, Via};
 
 use crate::config::Expires;
 use crate::environment::Environment;
@@ -123,7 +123,7 @@ pub(crate) fn own_contact(request: &Message, presentity: &PresentityKey) -> Stri
 }
 
 /// Returns the Via of the phone's own hop: the second one, below the dispatcher's.
-pub(crate) fn phone_via<'a>(checked: &Checked<'a>) -> Via<'a> {
+pub(crate) fn phone_via<'a>(checked: &CheckedHeaders<'a>) -> Via<'a> {
     checked.via_below.unwrap_or(checked.via)
 }
 

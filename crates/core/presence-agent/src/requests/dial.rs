@@ -6,7 +6,7 @@ use presence::status::MAX_NOTE;
 use proto::v1;
 use sip::{Message, Method, Name, Uri};
 
-use crate::config::Config;
+use crate::config::AgentConfig;
 use crate::environment::Environment;
 use crate::requests::common::extensions;
 use crate::requests::feature_code::{FeatureCode, SOURCE};
@@ -45,7 +45,7 @@ impl DialRequest {
     pub fn to_self(
         request: &Message,
         sender: &PresentityKey,
-        config: &Config,
+        config: &AgentConfig,
     ) -> Result<DialRequest, Refusal> {
         DialRequest::new(request, sender.clone(), true, config)
     }
@@ -54,7 +54,7 @@ impl DialRequest {
         request: &Message,
         presentity: PresentityKey,
         is_to_sender: bool,
-        config: &Config,
+        config: &AgentConfig,
     ) -> Result<DialRequest, Refusal> {
         let code = feature_code(request, is_to_sender, &config.settings.feature_code)?;
         if code.note.as_ref().is_some_and(|note| note.len() > MAX_NOTE) {
@@ -113,7 +113,7 @@ fn text(request: &Message) -> Result<String, Refusal> {
 #[cfg(test)]
 mod tests {
     use presence::status::Status;
-    use sip::Limits;
+    use sip::MessageLimits;
 
     use super::*;
 
@@ -123,7 +123,7 @@ mod tests {
              To: <{to}>\r\nCall-ID: c\r\nCSeq: 1 {method}\r\nContent-Type: text/plain\r\nContent-Length: {}\r\n\r\n{text}",
             text.len()
         );
-        let request = Message::parse(request.into(), &Limits::default()).unwrap();
+        let request = Message::parse(request.into(), &MessageLimits::default()).unwrap();
         let is_to_sender = PresentityKey::of(to) == PresentityKey::of("sip:alice@lab.test");
         feature_code(&request, is_to_sender, "*48").map(|code| code.status)
     }

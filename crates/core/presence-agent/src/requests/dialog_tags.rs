@@ -9,7 +9,7 @@
 
 use placement::{ClusterId, Slot};
 use presence::repeat::{RepeatKey, RequestId};
-use sip::{Checked, Message, Name, RequestKeys, Secret, hex};
+use sip::{CheckedHeaders, Message, Name, RequestKeys, Secret, hex};
 
 use crate::shard::{Capability, Level};
 
@@ -33,7 +33,7 @@ impl DialogTags {
     }
 
     /// Returns the identity of a request. Repeats have the same one; a new request with the same content does not.
-    pub fn request_id(&self, request: &Message, checked: Option<&Checked<'_>>, level: Level) -> RequestId {
+    pub fn request_id(&self, request: &Message, checked: Option<&CheckedHeaders<'_>>, level: Level) -> RequestId {
         if !level.has(Capability::RequestBranches) {
             return RequestId::of_key(self.repeat_key(request, checked));
         }
@@ -47,7 +47,7 @@ impl DialogTags {
     }
 
     /// Returns the repeat key by the rules of level 1, which ignore Via.
-    fn repeat_key(&self, request: &Message, checked: Option<&Checked<'_>>) -> RepeatKey {
+    fn repeat_key(&self, request: &Message, checked: Option<&CheckedHeaders<'_>>) -> RepeatKey {
         let number = checked.map_or(0, |checked| checked.cseq.number).to_be_bytes();
         let from_tag = checked.and_then(|checked| checked.from.tag()).unwrap_or_default();
         let body = request.body();

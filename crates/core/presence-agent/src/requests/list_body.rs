@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use placement::PresentityKey;
 use presence::format::BadDocument;
-use presence::format::resource_lists::{self, CONTENT_TYPE, Entry, MAX_BYTES, MAX_ENTRIES};
+use presence::format::resource_lists::{self, CONTENT_TYPE, ResourceEntry, MAX_BYTES, MAX_ENTRIES};
 use presence::package::Package;
 use sip::{Message, Name};
 
-use crate::config::Config;
+use crate::config::AgentConfig;
 use crate::requests::responses::Refusal;
 use crate::shard::{Capability, IN_EXTENSIONS, Level, MAX_ENTRIES_AS_TEXT};
 
@@ -47,7 +47,7 @@ pub(crate) fn accepts_deflate(request: &Message) -> bool {
 pub(crate) fn read(
     request: &Message,
     watcher: &str,
-    config: &Config,
+    config: &AgentConfig,
     level: Level,
 ) -> Result<(String, Bytes), Refusal> {
     let (watcher, has_extensions) = (PresentityKey::restored(watcher), level.has(Capability::Watches));
@@ -63,7 +63,7 @@ pub(crate) fn read(
     let users =
         users.filter_map(|entry| Some((PresentityKey::of_uri_in(&entry.uri, watcher.domain())?, entry)));
     // The watcher may know a user by two spellings.
-    let is_new = |(key, entry): &(PresentityKey, Entry)| {
+    let is_new = |(key, entry): &(PresentityKey, ResourceEntry)| {
         known.insert(if has_extensions { entry.uri.clone() } else { key.to_string() })
     };
     let (keys, mut entries): (Vec<_>, Vec<_>) = users.filter(is_new).unzip();
@@ -77,7 +77,7 @@ pub(crate) fn read(
     }
     let (text, list) = match has_extensions {
         true => {
-            let deflated = |entries: &[Entry]| {
+            let deflated = |entries: &[ResourceEntry]| {
                 let document = resource_lists::write(entries);
                 (document.len() <= MAX_BYTES).then(|| resource_lists::deflate(document.as_bytes()))
             };
@@ -96,7 +96,7 @@ pub(crate) fn read(
     }
 }
 
-fn parse(request: &Message) -> Result<Vec<Entry>, BadDocument> {
+fn parse(request: &Message) -> Result<Vec<ResourceEntry>, BadDocument> {
     match request.values(Name::ContentEncoding).any(|coding| coding.eq_ignore_ascii_case(b"deflate")) {
         true => resource_lists::parse(&resource_lists::inflate(&request.body(), MAX_BYTES)?),
         false => resource_lists::parse(&request.body()),
@@ -104,7 +104,7 @@ fn parse(request: &Message) -> Result<Vec<Entry>, BadDocument> {
 }
 
 /// Returns an entry as level 2 records it: its key, or its URI if that is short and differs.
-fn as_text<'a>((key, Entry { uri, .. }): (&'a PresentityKey, &'a Entry)) -> &'a str {
+fn as_text<'a>((key, ResourceEntry { uri, .. }): (&'a PresentityKey, &'a ResourceEntry)) -> &'a str {
     let is_short =
         uri.len() <= MAX_URI_AS_TEXT && !uri.contains(|c: char| c.is_control() || " <>".contains(c));
     if is_short && *uri != key.uri() && PresentityKey::of(uri).as_ref() == Some(key) {

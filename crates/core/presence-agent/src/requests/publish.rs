@@ -10,12 +10,12 @@ use bytes::Bytes;
 use placement::PresentityKey;
 use presence::document_summary::{DocumentSummary, tuple_ids};
 use presence::format::dialog_info::{self, Previous};
-use presence::package::{self, Checked, Package};
+use presence::package::{self, CheckedBody, Package};
 use presence::time::{Lifetime, Timestamp};
 use proto::v1;
 use sip::{Message, Method, Name};
 
-use crate::config::{Config, Expires};
+use crate::config::{AgentConfig, Expires};
 use crate::environment::Environment;
 use crate::requests::common::{extensions, lifetime, served_resource};
 use crate::requests::intent::ClientRequest;
@@ -35,7 +35,7 @@ pub(crate) struct PublishRequest {
     pub expires: u32,
     /// The summary of the body, once that was checked.
     pub summary: DocumentSummary,
-    /// As in [`Checked`].
+    /// As in [`CheckedBody`].
     subject: String,
     /// The body in UTF-8, if it was sent in another encoding.
     converted: Option<Bytes>,
@@ -98,7 +98,7 @@ impl PublishRequest {
         }
         let content_type = request.text(Name::ContentType).unwrap_or_default();
         match self.package.check_body(&body, charset(content_type)) {
-            Ok(Checked { document, summary, subject }) => {
+            Ok(CheckedBody { document, summary, subject }) => {
                 (self.summary, self.subject) = (summary, subject);
                 self.converted = match document {
                     Cow::Borrowed(_) => None,
@@ -206,7 +206,7 @@ fn expires(
     request: &Message,
     package: &'static Package,
     if_match: &str,
-    config: &Config,
+    config: &AgentConfig,
 ) -> Result<u32, Refusal> {
     let min = if package.is_brief { 0 } else { config.settings.publish.min };
     let expires = match request.method() {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use placement::PresentityKey;
 use proto::v1;
 use sip::header::{Contacts, NameAddr};
-use sip::{Checked, FlowToken, Message, Name, Secret};
+use sip::{CheckedHeaders, FlowToken, Message, Name, Secret};
 
 use crate::config::Expires;
 use crate::environment::Environment;
@@ -39,7 +39,7 @@ impl RegisterRequest {
     /// Checks the steps of RFC 3261 section 10.3 before authentication. Errors of later steps are stored in `flaw`.
     pub fn parse(
         request: &Message,
-        checked: &Checked<'_>,
+        checked: &CheckedHeaders<'_>,
         env: &Environment,
     ) -> Result<RegisterRequest, Refusal> {
         RegisterRequest::with_lifetimes(request, checked, env, env.config.settings.register)
@@ -48,7 +48,7 @@ impl RegisterRequest {
     /// As [`Self::parse`], with other lifetimes than the configured ones.
     pub fn with_lifetimes(
         request: &Message,
-        checked: &Checked<'_>,
+        checked: &CheckedHeaders<'_>,
         env: &Environment,
         lifetimes: Expires,
     ) -> Result<RegisterRequest, Refusal> {
@@ -117,7 +117,7 @@ const LONGEST_CONTACT: (usize, usize) = (1024, 32);
 const LONGEST_ROUTE: usize = 512;
 
 /// Returns the action that the contacts request (RFC 3261 section 10.3 steps 6 and 7).
-fn action(request: &Message, checked: &Checked<'_>, lifetimes: Expires) -> Result<RegisterAction, Refusal> {
+fn action(request: &Message, checked: &CheckedHeaders<'_>, lifetimes: Expires) -> Result<RegisterAction, Refusal> {
     let expires = request.expires().map_err(Refusal::Fault)?;
     match &checked.contacts {
         Contacts::Star if expires == Some(0) => Ok(RegisterAction::RemoveAll),

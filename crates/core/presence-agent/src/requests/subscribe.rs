@@ -8,9 +8,9 @@ use presence::position::Position;
 use presence::repeat::RequestId;
 use proto::v1;
 use sip::header::Contacts;
-use sip::{Checked, FlowToken, Message, Name, Scheme, Secret, uri};
+use sip::{CheckedHeaders, FlowToken, Message, Name, Scheme, Secret, uri};
 
-use crate::config::Config;
+use crate::config::AgentConfig;
 use crate::environment::Environment;
 use crate::requests::common::{
     at_most, extensions, lifetime, own_contact, own_mailbox, phone_via, resource, served_resource,
@@ -108,7 +108,7 @@ impl SubscribeRequest {
     /// `known` is the dialog of the request if this node has it.
     pub fn parse(
         request: &Message,
-        checked: &Checked<'_>,
+        checked: &CheckedHeaders<'_>,
         known: Option<&Dialog>,
         id: &RequestId,
         env: &Environment,
@@ -117,7 +117,7 @@ impl SubscribeRequest {
         extensions(request, SUPPORTED)?;
         let event = request.event().map_err(Refusal::Fault)?.ok_or(Refusal::UnknownEvent)?;
         let package = package::find(event.package).ok_or(Refusal::UnknownEvent)?;
-        let Checked { from, to, .. } = checked;
+        let CheckedHeaders { from, to, .. } = checked;
         let (quoted, from_tag) = (to.tag(), from.tag().unwrap_or_default());
         // A dialog in the log needs no signature check.
         if quoted.is_some_and(|tag| known.is_none() && !tags.verify(tag, request.call_id(), from_tag)) {
@@ -244,7 +244,7 @@ impl SubscribeRequest {
         &mut self,
         request: &Message,
         watcher: &str,
-        config: &Config,
+        config: &AgentConfig,
         level: Level,
     ) -> Result<(), Refusal> {
         if self.has_list_body {
@@ -391,7 +391,7 @@ fn remote_target<'a>(contacts: &Contacts<'a>) -> Result<&'a str, Refusal> {
 
 /// Apps on the SDK of liblinphone have names of their own, but the branches of its SIP stack: the cookie, a dot and nine characters.
 /// A back-to-back user agent may keep User-Agent only.
-fn is_linphone(request: &Message, checked: &Checked<'_>) -> bool {
+fn is_linphone(request: &Message, checked: &CheckedHeaders<'_>) -> bool {
     let token = phone_via(checked).branch.and_then(|branch| branch.strip_prefix("z9hG4bK."));
     let is_named =
         |agent: &str| agent.as_bytes().windows(8).any(|word| word.eq_ignore_ascii_case(b"linphone"));

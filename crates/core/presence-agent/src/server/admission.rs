@@ -4,7 +4,7 @@ use placement::PresentityKey;
 use presence::package;
 use sip::control::Onward;
 
-use crate::auth::{Authorisation, AuthorisationRequest, Decision};
+use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision};
 use crate::context::Context;
 use crate::context::pending::AuthorisationPurpose;
 use crate::features::addresses;
@@ -101,7 +101,7 @@ impl Server<'_> {
             }
             Ok(()) => self.propose_request(cx, client, intent, account),
             Err(refusal) => {
-                if authorisation.decision == Decision::Deny && !question.proof.is_digest() {
+                if authorisation.decision == BillingDecision::Deny && !question.proof.is_digest() {
                     self.reject_dialog(cx, &intent, account);
                 }
                 self.responder.refuse_stateless(cx, client, &refusal);

@@ -20,12 +20,12 @@ pub(crate) mod senders;
 use std::time::Duration;
 
 use placement::{PresentityKey, Slot};
-use sip::header::subscription_state::State;
+use sip::header::subscription_state::Substate;
 use sip::remote::SubscriberTag;
 use sip::transaction::Received;
-use sip::{Checked, Message, Method, OwnRequests, Signed, control};
+use sip::{CheckedHeaders, Message, Method, OwnRequests, Signed, control};
 
-use crate::context::{Context, Output, TraceStep};
+use crate::context::{Context, AgentOutput, TraceStep};
 use crate::environment::Environment;
 use crate::features::addresses::Addresses;
 use crate::features::calls::decision::{Asker, Decisions, Question, Topic};
@@ -74,7 +74,7 @@ impl Server<'_> {
             Err(fault) => {
                 let bytes =
                     responses::refused(&request, &cx.keys.tags.response_tag(repeat), &Refusal::Fault(fault));
-                return cx.outbox.push(Output::Respond { link, bytes });
+                return cx.outbox.push(AgentOutput::Respond { link, bytes });
             }
         };
         // A repeat changes nothing, so no transaction is kept.
@@ -100,14 +100,14 @@ impl Server<'_> {
                     ClientRequest { link, transaction, request, id, sender, source, reliable, main_address };
                 self.start_request(cx, client, &checked);
             }
-            Received::Repeat(Some(bytes)) => cx.outbox.push(Output::Respond { link, bytes }),
+            Received::Repeat(Some(bytes)) => cx.outbox.push(AgentOutput::Respond { link, bytes }),
             Received::Repeat(None) => {}
             Received::Full if cx.outbox.pending.has_copy(repeat, cx.now.monotonic) => {}
             Received::Full => {
                 cx.outbox.note_full(Bound::ServerTransactions);
                 let bytes =
                     responses::refused(&request, &cx.keys.tags.response_tag(repeat), &Refusal::Unavailable);
-                cx.outbox.push(Output::Respond { link, bytes });
+                cx.outbox.push(AgentOutput::Respond { link, bytes });
             }
         }
     }
@@ -118,9 +118,9 @@ impl Server<'_> {
             || self.notifier.peers_mut().handle_notify(cx, request, tag);
         // The last NOTIFY follows the 200 to the SUBSCRIBE that ended its dialog.
         let is_last =
-            request.subscription_state().ok().flatten().is_some_and(|state| state.state == State::Terminated);
+            request.subscription_state().ok().flatten().is_some_and(|state| state.state == Substate::Terminated);
         let bytes = responses::plain(request, "", if is_known || is_last { 200 } else { 481 });
-        cx.outbox.push(Output::Respond { link, bytes });
+        cx.outbox.push(AgentOutput::Respond { link, bytes });
     }
 
     /// Answers a ping, or passes on the question of a dispatcher about a call.
@@ -129,7 +129,7 @@ impl Server<'_> {
         cx: &mut Context<'_>,
         link: LinkId,
         request: Message,
-        checked: &Checked<'_>,
+        checked: &CheckedHeaders<'_>,
         to_tag: String,
         main_address: Option<PresentityKey>,
     ) {
@@ -138,13 +138,13 @@ impl Server<'_> {
             // Not for phones, whose requests have a second Via.
             let leads = cx.status.leads && checked.via_below.is_none();
             let bytes = responses::answer_options(&request, &to_tag, cx.env, obstacle, leads);
-            return cx.outbox.push(Output::Respond { link, bytes });
+            return cx.outbox.push(AgentOutput::Respond { link, bytes });
         }
         let called = match called_user(&request, cx.env) {
             Ok(called) => called,
             Err(refusal) => {
                 let bytes = responses::refused(&request, &to_tag, &refusal);
-                return cx.outbox.push(Output::Respond { link, bytes });
+                return cx.outbox.push(AgentOutput::Respond { link, bytes });
             }
         };
         let topic = match request.extension(sip::ASKED_METHOD) {
@@ -171,7 +171,7 @@ impl Server<'_> {
         }
     }
 
-    fn start_request(&mut self, cx: &mut Context<'_>, client: ClientRequest, checked: &Checked<'_>) {
+    fn start_request(&mut self, cx: &mut Context<'_>, client: ClientRequest, checked: &CheckedHeaders<'_>) {
         if Signed::of(&client.request) == Some(Signed::Report) {
             return self.handle_report(cx, client, checked);
         }

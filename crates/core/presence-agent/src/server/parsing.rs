@@ -2,7 +2,7 @@
 
 use placement::PresentityKey;
 use presence::package::Package;
-use sip::{Checked, Message, Method};
+use sip::{CheckedHeaders, Message, Method};
 
 use crate::context::Context;
 use crate::features::calls::dial;
@@ -23,7 +23,7 @@ impl Server<'_> {
         &mut self,
         cx: &mut Context<'_>,
         client: &ClientRequest,
-        checked: &Checked<'_>,
+        checked: &CheckedHeaders<'_>,
     ) -> Result<Option<Intent>, Refusal> {
         let request = &client.request;
         match request.method() {
@@ -78,7 +78,7 @@ impl Server<'_> {
         &mut self,
         cx: &mut Context<'_>,
         client: &ClientRequest,
-        checked: &Checked<'_>,
+        checked: &CheckedHeaders<'_>,
     ) -> Result<SubscribeRequest, Refusal> {
         let request = &client.request;
         let known = known_dialog(cx, request, checked);
@@ -120,7 +120,7 @@ pub(super) fn check_package(cx: &Context<'_>, package: &Package) -> Result<(), R
 }
 
 /// Returns the dialog of this request, if this replica has it.
-fn known_dialog<'a>(cx: &Context<'a>, request: &Message, checked: &Checked<'_>) -> Option<&'a Dialog> {
+fn known_dialog<'a>(cx: &Context<'a>, request: &Message, checked: &CheckedHeaders<'_>) -> Option<&'a Dialog> {
     let dialog = &cx.shard.subscription_of(checked.to.tag()?)?.dialog;
     let named = (request.call_id(), checked.from.tag().unwrap_or_default());
     ((dialog.call_id(), dialog.remote_tag()) == named).then_some(dialog)

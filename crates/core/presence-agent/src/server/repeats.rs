@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use placement::{PresentityKey, Slot};
 use presence::repeat::RequestId;
-use sip::{Checked, Message, Method};
+use sip::{CheckedHeaders, Message, Method};
 
 use crate::context::Context;
 use crate::shard::Level;
 
 /// Returns the identity of a request. After the level of the group rose, repeats may arrive of requests that
 /// were answered before; they keep their identity of the first level.
-pub(super) fn identify(cx: &Context<'_>, request: &Message, checked: Option<&Checked<'_>>) -> RequestId {
+pub(super) fn identify(cx: &Context<'_>, request: &Message, checked: Option<&CheckedHeaders<'_>>) -> RequestId {
     let id = cx.keys.tags.request_id(request, checked, cx.shard.level());
     let repeats_last = Duration::from_secs(RequestId::SAME_BRANCH.0.into());
     let was_raised = cx.status.raised_at.is_some_and(|raised| cx.now.monotonic - raised < repeats_last);
@@ -36,7 +36,7 @@ pub(super) fn identify(cx: &Context<'_>, request: &Message, checked: Option<&Che
 }
 
 /// Returns the id of the last request in the same dialog or registration, if it has the same CSeq.
-fn stored_with_cseq(cx: &Context<'_>, request: &Message, checked: &Checked<'_>) -> Option<RequestId> {
+fn stored_with_cseq(cx: &Context<'_>, request: &Message, checked: &CheckedHeaders<'_>) -> Option<RequestId> {
     let asked = (request.call_id(), checked.cseq.number);
     match request.method() {
         Method::Subscribe => {

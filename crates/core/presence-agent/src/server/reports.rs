@@ -5,7 +5,7 @@ use placement::PresentityKey;
 use presence::package;
 use presence::registration::LOG_OUT;
 use presence::status::MAX_EXPIRES;
-use sip::{Checked, Message, Method, OwnRequests, Signed};
+use sip::{CheckedHeaders, Message, Method, OwnRequests, Signed};
 
 use crate::auth::AuthorisationRequest;
 use crate::config::Expires;
@@ -26,7 +26,7 @@ impl Server<'_> {
         &mut self,
         cx: &mut Context<'_>,
         client: ClientRequest,
-        checked: &Checked<'_>,
+        checked: &CheckedHeaders<'_>,
     ) {
         let parsed = parse_report(cx, &client.request, checked);
         let intent =
@@ -81,7 +81,7 @@ impl Server<'_> {
     }
 }
 
-fn parse_report(cx: &mut Context<'_>, request: &Message, checked: &Checked<'_>) -> Result<Intent, Refusal> {
+fn parse_report(cx: &mut Context<'_>, request: &Message, checked: &CheckedHeaders<'_>) -> Result<Intent, Refusal> {
     if !OwnRequests::new(&cx.config.secret).verify(request, Signed::Report) {
         return Err(Refusal::UnknownSecret);
     }

@@ -7,8 +7,8 @@ use sip::Message;
 use sip::control::Onward;
 use sip::transaction::ServerTransactions;
 
-use crate::config::Config;
-use crate::context::{Context, Output};
+use crate::config::AgentConfig;
+use crate::context::{Context, AgentOutput};
 use crate::exchange::RoutedRequest;
 use crate::requests::intent::ClientRequest;
 use crate::requests::register::RegisterRequest;
@@ -23,7 +23,7 @@ pub(crate) struct Responder {
 }
 
 impl Responder {
-    pub fn new(config: &Config) -> Responder {
+    pub fn new(config: &AgentConfig) -> Responder {
         let key = config.secret.derive("transaction");
         Responder { transactions: ServerTransactions::new(config.limits.server_transactions, key) }
     }
@@ -31,7 +31,7 @@ impl Responder {
     pub(super) fn respond(&mut self, cx: &mut Context<'_>, client: ClientRequest, bytes: Bytes) {
         self.transactions.respond(&client.transaction, &bytes, client.reliable, cx.now.monotonic);
         cx.outbox.trace_response(client.id.key, &bytes);
-        cx.outbox.push(Output::Respond { link: client.link, bytes });
+        cx.outbox.push(AgentOutput::Respond { link: client.link, bytes });
     }
 
     /// Sends a response without further headers.
@@ -88,7 +88,7 @@ impl Responder {
     pub(super) fn respond_stateless(&mut self, cx: &mut Context<'_>, client: ClientRequest, bytes: Bytes) {
         self.transactions.abandon(&client.transaction);
         cx.outbox.trace_response(client.id.key, &bytes);
-        cx.outbox.push(Output::Respond { link: client.link, bytes });
+        cx.outbox.push(AgentOutput::Respond { link: client.link, bytes });
     }
 
     pub fn refuse(&mut self, cx: &mut Context<'_>, mut client: ClientRequest, refusal: &Refusal) {

@@ -8,10 +8,10 @@ use sip::{Message, Name, OwnRequests, RateLimiter, Signed, SourceNetwork, TooOft
 
 use crate::auth::identity::{self, Authenticator, Claim};
 use crate::auth::{
-    Authorisation, AuthorisationRequest, Decision, LoginFailure, LoginRefused, Proof, Subject,
+    Authorisation, AuthorisationRequest, BillingDecision, LoginFailure, LoginRefused, Proof, Subject,
 };
-use crate::config::Config;
-use crate::context::{Context, Output};
+use crate::config::AgentConfig;
+use crate::context::{Context, AgentOutput};
 use crate::requests::intent::{ClientRequest, Intent};
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::SubscribeKind;
@@ -29,7 +29,7 @@ pub(crate) struct Senders {
 }
 
 impl Senders {
-    pub fn new(config: &Config) -> Senders {
+    pub fn new(config: &AgentConfig) -> Senders {
         let limits = &config.limits;
         Senders {
             authenticator: Authenticator::new(config),
@@ -204,11 +204,11 @@ pub(super) fn note_login(
         return;
     }
     let why = match authorisation.decision {
-        Decision::Deny if authorisation.is_unknown => LoginFailure::UnknownAccount,
-        Decision::Deny if !matches!(authorisation.status, 401 | 407) => LoginFailure::Denied,
+        BillingDecision::Deny if authorisation.is_unknown => LoginFailure::UnknownAccount,
+        BillingDecision::Deny if !matches!(authorisation.status, 401 | 407) => LoginFailure::Denied,
         _ => LoginFailure::WrongPassword,
     };
-    cx.outbox.push(Output::LoginRefused(LoginRefused {
+    cx.outbox.push(AgentOutput::LoginRefused(LoginRefused {
         account: question.subject.account.clone(),
         source: client.source.clone(),
         call_id: client.request.call_id().to_owned(),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use sip::digest::Challenge;
-use sip::header::subscription_state::State;
+use sip::header::subscription_state::Substate;
 use sip::remote::{CONNECTION, SubscriberTag};
 use sip::{Instant, Message, Name};
 
@@ -96,7 +96,7 @@ impl<K: Clone + Ord> Subscriber<K> {
         }
         let state = notify.subscription_state().ok().flatten();
         let event = match state.map(|state| state.state) {
-            Some(State::Terminated) => {
+            Some(Substate::Terminated) => {
                 let text = notify.text(Name::SubscriptionState).unwrap_or_default().to_ascii_lowercase();
                 match [Ended::Rejected, Ended::NoResource]
                     .into_iter()
@@ -114,7 +114,7 @@ impl<K: Clone + Ord> Subscriber<K> {
                 }
                 return true;
             }
-            Some(State::Pending) => RemoteEvent::Pending,
+            Some(Substate::Pending) => RemoteEvent::Pending,
             _ => RemoteEvent::Active { notify: notify.clone(), occasion },
         };
         let key = key.clone();

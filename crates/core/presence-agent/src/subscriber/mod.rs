@@ -26,11 +26,11 @@ use remote::Link;
 use sip::transaction::ClientTransactions;
 use sip::{Instant, Message, Name};
 
-use crate::config::Config;
+use crate::config::AgentConfig;
 use crate::requests::publish::charset;
 use crate::shard::Ended;
 use crate::values::LinkId;
-pub(crate) use crate::values::jobs::{Remote, RemoteHealth};
+pub(crate) use crate::values::jobs::{RemoteService, RemoteHealth};
 
 /// Keeps one subscription for each key that its user has added, and repeats it after every failure.
 ///
@@ -116,7 +116,7 @@ const EXPIRES: u32 = 300;
 const AFTER_END: Duration = Duration::from_millis(100);
 
 impl<K: Clone + Ord> Subscriber<K> {
-    pub fn new(config: &Config) -> Subscriber<K> {
+    pub fn new(config: &AgentConfig) -> Subscriber<K> {
         Subscriber {
             links: BTreeMap::new(),
             subscriptions: BTreeMap::new(),
@@ -130,7 +130,7 @@ impl<K: Clone + Ord> Subscriber<K> {
     }
 
     /// Adds a server or changes its settings. The dialogs continue if their address and the account stay.
-    pub fn set_remote(&mut self, name: &str, remote: &Remote, now: Instant) {
+    pub fn set_remote(&mut self, name: &str, remote: &RemoteService, now: Instant) {
         let link = self.links.entry(name.into()).or_default();
         let place = link.server().and_then(|used| remote.servers.iter().position(|server| server == used));
         let was_removed = std::mem::take(&mut link.is_removed);

@@ -8,7 +8,7 @@ use sip::Instant;
 use sip::remote::RemoteServer;
 
 use super::CHECK;
-use crate::values::jobs::{Remote, RemoteHealth};
+use crate::values::jobs::{RemoteService, RemoteHealth};
 
 /// Why all subscriptions at a server have ended.
 pub(super) enum Loss {
@@ -18,7 +18,7 @@ pub(super) enum Loss {
 
 #[derive(Debug, Default)]
 pub(super) struct Link {
-    pub remote: Remote,
+    pub remote: RemoteService,
     pub health: RemoteHealth,
     /// The numbers of all subscriptions, and when those without an open transaction send their next request.
     pub subscriptions: BTreeSet<u64>,
@@ -60,7 +60,7 @@ const AFTER_WRONG_ACCOUNT: [Duration; 3] =
 
 impl Link {
     /// Takes new settings. `used` is the position of the server to use.
-    pub fn set_remote(&mut self, remote: Remote, used: usize) {
+    pub fn set_remote(&mut self, remote: RemoteService, used: usize) {
         (self.remote, self.losses) = (remote, used);
     }
 

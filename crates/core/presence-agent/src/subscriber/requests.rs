@@ -12,7 +12,7 @@ use sip::{Instant, Name};
 use super::dialog::RemoteDialog;
 use super::remote::Loss;
 use super::{AFTER_END, CHECK, Purpose, RemoteEvent, Step, Subscriber, Topic, Wanted};
-use crate::context::{Context, Output};
+use crate::context::{Context, AgentOutput};
 
 /// How long requests wait for a dispatcher before their server counts as lost. The states outlast a restart, and a planned change of sites.
 const DISPATCHER_WAIT: Duration = Duration::from_secs(30);
@@ -29,7 +29,7 @@ impl<K: Clone + Ord> Subscriber<K> {
                 ClientOutput::Retransmit(bytes, number) => {
                     let dialog = self.subscriptions.get(number).and_then(|wanted| wanted.dialog.as_ref());
                     if let Some(dialog) = dialog {
-                        cx.outbox.push(Output::Send { next_hop: dialog.dispatcher, bytes });
+                        cx.outbox.push(AgentOutput::Send { next_hop: dialog.dispatcher, bytes });
                     }
                 }
                 ClientOutput::TimedOut(number) => self.handle_silence(number, now),
@@ -166,7 +166,7 @@ impl<K: Clone + Ord> Subscriber<K> {
             return self.refresh(number, now);
         }
         self.set_step(number, Step::Open { branch, challenges: challenged.map_or(0, |(_, count)| count) });
-        cx.outbox.push(Output::Send { next_hop: dispatcher, bytes });
+        cx.outbox.push(AgentOutput::Send { next_hop: dispatcher, bytes });
     }
 }
 

@@ -8,16 +8,16 @@ use placement::PresentityKey;
 use presence::time::Timestamp;
 use sip::digest::{self, Algorithm, ClientAccount};
 use sip::remote::RemoteServer;
-use sip::{FlowToken, Instant, Limits, Message, Method, Name, ResponseWriter, Transport};
+use sip::{FlowToken, Instant, MessageLimits, Message, Method, Name, ResponseWriter, Transport};
 
-use super::{Remote, RemoteHealth};
+use super::{RemoteService, RemoteHealth};
 use crate::agent::Agent;
 use crate::auth::{Authorisation, Subject};
-use crate::config::Config;
-use crate::context::Output;
+use crate::config::AgentConfig;
+use crate::context::AgentOutput;
 use crate::driver::Input;
 use crate::jobs::JobOutput;
-use crate::values::{Leading, LinkId, LogEntry, Now, Ticket};
+use crate::values::{LeaderView, LinkId, LogEntry, Now, Ticket};
 
 pub struct Office {
     pub agent: Agent,
@@ -29,7 +29,7 @@ pub struct Office {
     proposed: VecDeque<(Ticket, Bytes)>,
     /// Questions wait for billing while this is set.
     pub is_billing_slow: bool,
-    pub questions: VecDeque<Output>,
+    pub questions: VecDeque<AgentOutput>,
     /// Changes billing's answers.
     pub billing: fn(&Subject, &mut Authorisation),
     pub health: RemoteHealth,
@@ -70,7 +70,7 @@ pub struct FakeServer {
 
 pub const DISPATCHER: &str = "10.0.0.1:7000";
 
-pub fn remote(password: Option<&str>) -> Remote {
+pub fn remote(password: Option<&str>) -> RemoteService {
     let server = RemoteServer {
         transport: Transport::Udp,
         address: "192.0.2.50:5060".parse().unwrap(),
@@ -78,11 +78,11 @@ pub fn remote(password: Option<&str>) -> Remote {
     };
     let account =
         password.map(|password| ClientAccount { username: "blf".into(), password: password.into() });
-    Remote { servers: vec![server], from: "sip:blf@pbx.test".into(), account, per_second: 100 }
+    RemoteService { servers: vec![server], from: "sip:blf@pbx.test".into(), account, per_second: 100 }
 }
 
 impl Office {
-    pub fn start(config: Config) -> Office {
+    pub fn start(config: AgentConfig) -> Office {
         let (server, health, notified) = Default::default();
         let agent = Agent::new(config, clocks(0));
         let mut office = Office {
@@ -155,7 +155,7 @@ impl Office {
         let (call, address) =
             (format!("c{}", self.requests), "192.0.2.7:5060".parse::<SocketAddr>().unwrap());
         let flow = FlowToken { transport: Transport::Tcp, listener: address, remote: address, connection: 1 };
-        let token = flow.seal(&Config::for_tests(SECRET).secret.derive("flow"));
+        let token = flow.seal(&AgentConfig::for_tests(SECRET).secret.derive("flow"));
         self.receive(format!(
             "{method} sip:{user} SIP/2.0\r\nVia: SIP/2.0/TCP {DISPATCHER};branch=z9hG4bKd{call}\r\nVia: SIP/2.0/TCP {address};branch=z9hG4bK{call}\r\n\
              Record-Route: <sip:{token}@{DISPATCHER};transport=tcp;lr>\r\nFrom: <sip:{watcher}>;tag=w\r\nTo: <sip:{user}>\r\nCall-ID: {call}\r\n\
@@ -237,7 +237,7 @@ impl Office {
         while self.time < end {
             self.perform();
             self.time = self.agent.poll_timeout().0.clamp(self.time + 1, end);
-            let leading = self.term.map(|term| Leading { term, silences: &[], withdrawn: &[] });
+            let leading = self.term.map(|term| LeaderView { term, silences: &[], withdrawn: &[] });
             self.agent.handle_timeout(clocks(self.time), leading);
         }
         self.perform();
@@ -252,10 +252,10 @@ impl Office {
         let mut sent = Vec::new();
         while let Some(output) = self.next_output() {
             match output {
-                Output::Propose { ticket, command } if self.is_stalled => {
+                AgentOutput::Propose { ticket, command } if self.is_stalled => {
                     self.proposed.push_back((ticket, command))
                 }
-                Output::Propose { ticket, command } => {
+                AgentOutput::Propose { ticket, command } => {
                     self.commands += 1;
                     let entry = LogEntry {
                         term: self.term.unwrap_or(1),
@@ -264,16 +264,16 @@ impl Office {
                     };
                     self.agent.handle_entry(entry, clocks(self.time));
                 }
-                Output::Authorise { .. } if self.is_billing_slow => self.questions.push_back(output),
-                Output::Authorise { ticket, question, .. } => {
+                AgentOutput::Authorise { .. } if self.is_billing_slow => self.questions.push_back(output),
+                AgentOutput::Authorise { ticket, question, .. } => {
                     let mut answer = Authorisation::allowed();
                     (self.billing)(&question.subject, &mut answer);
                     self.agent.handle_authorisation(ticket, answer, clocks(self.time));
                 }
-                Output::Respond { bytes, .. } => self.status = parse(bytes).status().unwrap(),
-                Output::Send { bytes, .. } => sent.push(parse(bytes)),
-                Output::Job(JobOutput::PbxHealth { health, .. }) => self.health = health,
-                Output::PeerHealth { health, .. } => self.health = *health,
+                AgentOutput::Respond { bytes, .. } => self.status = parse(bytes).status().unwrap(),
+                AgentOutput::Send { bytes, .. } => sent.push(parse(bytes)),
+                AgentOutput::Job(JobOutput::PbxHealth { health, .. }) => self.health = health,
+                AgentOutput::PeerHealth { health, .. } => self.health = *health,
                 _ => {}
             }
         }
@@ -282,10 +282,10 @@ impl Office {
         self.status = status;
     }
 
-    fn next_output(&mut self) -> Option<Output> {
+    fn next_output(&mut self) -> Option<AgentOutput> {
         let released = self.proposed.pop_front_if(|_| !self.is_stalled);
         released
-            .map(|(ticket, command)| Output::Propose { ticket, command })
+            .map(|(ticket, command)| AgentOutput::Propose { ticket, command })
             .or_else(|| self.questions.pop_front_if(|_| !self.is_billing_slow))
             .or_else(|| self.agent.poll_output())
     }
@@ -347,7 +347,7 @@ fn watched(request: &Message) -> String {
 }
 
 fn parse(bytes: Bytes) -> Message {
-    Message::parse(bytes, &Limits::default()).unwrap()
+    Message::parse(bytes, &MessageLimits::default()).unwrap()
 }
 
 fn clocks(time: u64) -> Now {

@@ -23,7 +23,7 @@ pub enum JobOutput {
     /// All connectors and PBXs that this group stores itself, as groups do below level 4.
     Unmoved(Box<proto::v1::StoredSettings>),
     /// Delivers a state, but only while this node leads in the present term and has the lease.
-    Report { connector: String, report: Report },
+    Report { connector: String, report: ConnectorReport },
     /// The number of states that wait for room at a connector, for operators.
     Waiting { connector: String, states: usize },
     /// The subscriptions of this group at the PBX of a domain have changed, for operators.
@@ -103,7 +103,7 @@ pub struct CalendarsHealth {
 
 /// The state of a presentity for a connector. It has no location.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Report {
+pub struct ConnectorReport {
     pub presentity: PresentityKey,
     /// From the roster.
     pub name: Option<String>,
@@ -133,7 +133,7 @@ pub struct Pbx {
     /// The host in the URIs of its users at the PBX.
     pub host: String,
     /// `None`: all its states come from [`JobInput::PbxReported`].
-    pub remote: Option<Remote>,
+    pub remote: Option<RemoteService>,
     /// The addresses that are subscribed to without a watcher.
     pub listed: BTreeSet<PresentityKey>,
     /// The most subscriptions of one group at the PBX, and the most reported names.
@@ -142,7 +142,7 @@ pub struct Pbx {
 
 /// How to reach a PBX or another presence service.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Remote {
+pub struct RemoteService {
     /// Best first; the next is used when one is lost. Empty while no usable address is known.
     pub servers: Vec<RemoteServer>,
     /// The URI in From of the OPTIONS that test the server.

@@ -61,7 +61,7 @@ pub struct Silence {
 
 /// Available only at the leader of the group.
 #[derive(Clone, Copy, Debug)]
-pub struct Leading<'a> {
+pub struct LeaderView<'a> {
     /// The term in which this node leads.
     pub term: u64,
     /// One entry for each other manager.

@@ -113,7 +113,7 @@ fn address(text: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use sip::Limits;
+    use sip::MessageLimits;
 
     use super::*;
 
@@ -146,7 +146,7 @@ mod tests {
 
         let response = redirection(&invite, "t", &alice(), "sip:200@lab.test", DiversionReason::Busy);
 
-        let response = Message::parse(response, &Limits::default()).unwrap();
+        let response = Message::parse(response, &MessageLimits::default()).unwrap();
         let values = |name| response.values(name).map(String::from_utf8_lossy).collect::<Vec<_>>();
         assert_eq!(
             values(Name::Diversion),
@@ -181,7 +181,7 @@ mod tests {
     }
 
     fn invite(headers: &str) -> Message {
-        Message::parse(format!("INVITE sip:a@h SIP/2.0\r\n{headers}\r\n").into(), &Limits::default()).unwrap()
+        Message::parse(format!("INVITE sip:a@h SIP/2.0\r\n{headers}\r\n").into(), &MessageLimits::default()).unwrap()
     }
 
     fn alice() -> PresentityKey {

@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use sip::{FlowToken, Limits, Transport};
+use sip::{FlowToken, MessageLimits, Transport};
 
 use super::*;
 
@@ -7,7 +7,7 @@ const KEY: Key = Key(7);
 const START: Instant = Instant(1_000);
 
 fn parse(bytes: impl Into<Bytes>) -> Message {
-    Message::parse(bytes.into(), &Limits::default()).unwrap()
+    Message::parse(bytes.into(), &MessageLimits::default()).unwrap()
 }
 
 fn request(method: &str) -> Request {

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use placement::PresentityKey;
-use presence::format::dialog_info::{self, Dialog, DialogState, Direction, Identifiers, Remote};
+use presence::format::dialog_info::{self, CallDialog, DialogState, Direction, Identifiers, RemoteParty};
 use sip::{Instant, Message, Name};
 
-use super::Change;
+use super::ObservedChange;
 use super::phones::Phone;
 use crate::branch::Key;
 
@@ -249,7 +249,7 @@ impl Call {
     }
 
     /// Returns the report with this key, which is now on its way.
-    pub fn report(&mut self, key: &CallKey, report: Key, now: Instant) -> Change {
+    pub fn report(&mut self, key: &CallKey, report: Key, now: Instant) -> ObservedChange {
         (self.sent, self.retry_at) = (Some((report, self.shown)), Some(now + UNCONFIRMED));
         self.reported_until = if self.rings_now() { now + RINGING } else { self.ends_at.max(now) };
         let source =
@@ -260,13 +260,13 @@ impl Call {
             remote_tag: self.other.tag.as_deref().map(Into::into),
         };
         let Shown { state, is_held } = self.shown;
-        let dialog = Dialog {
+        let dialog = CallDialog {
             id: (&*source).into(),
             identifiers: Some(identifiers),
             direction: self.direction,
             state,
             is_held,
-            remote: Remote {
+            remote: RemoteParty {
                 identity: self.other.uri.as_deref().map(Into::into),
                 name: self.other.name.as_deref().map(Into::into),
                 target: None,
@@ -276,7 +276,7 @@ impl Call {
             if self.is_unverified { dialog_info::partial_publication } else { dialog_info::publication };
         let document = (state != DialogState::Terminated)
             .then(|| write(&self.user.uri(), std::slice::from_ref(&dialog)));
-        Change::Call { source, document, expires: self.reported_until - now }
+        ObservedChange::Call { source, document, expires: self.reported_until - now }
     }
 
     /// Handles the response of a manager that has recorded the report.

@@ -10,10 +10,10 @@ use sip::header::{Contacts, NameAddr};
 use sip::{Instant, Message, Uri, digest};
 
 use super::removals::Removals;
-use super::{Change, Report};
+use super::{ObservedChange, ObserverReport};
 use crate::branch::Key;
 use crate::local_addresses::Flow;
-use crate::settings::Limits;
+use crate::settings::ProxyLimits;
 use crate::upstream::relay;
 
 pub struct Phones {
@@ -79,7 +79,7 @@ const RETRY: Duration = Duration::from_secs(40);
 const ALL: &str = "*";
 
 impl Phones {
-    pub fn new(limits: &Limits) -> Phones {
+    pub fn new(limits: &ProxyLimits) -> Phones {
         Phones {
             max_bindings: limits.observed_phones,
             known: BTreeMap::new(),
@@ -223,7 +223,7 @@ impl Phones {
     }
 
     /// Returns the next change that managers must learn, as the report with this key.
-    pub fn poll_report(&mut self, report: Key, now: Instant) -> Option<Report> {
+    pub fn poll_report(&mut self, report: Key, now: Instant) -> Option<ObserverReport> {
         if let Some(removal) = self.removals.poll_report(report, now) {
             return Some(removal);
         }
@@ -235,7 +235,7 @@ impl Phones {
             self.schedule(&key, now);
             let user = key.user.clone();
             self.sent.insert(report, key);
-            return Some(Report { key: report, user, change });
+            return Some(ObserverReport { key: report, user, change });
         }
         None
     }
@@ -331,7 +331,7 @@ impl Phones {
         Some(binding)
     }
 
-    fn report_removal(&mut self, key: &BindingKey, change: Change, now: Instant) {
+    fn report_removal(&mut self, key: &BindingKey, change: ObservedChange, now: Instant) {
         match self.removals.len() < self.max_bindings {
             true => self.removals.add((key.user.clone(), key.contact.clone()), change, now),
             false => self.refused += 1,
@@ -359,8 +359,8 @@ impl Binding {
         self.call_id == call_id && cseq <= self.seen.saturating_add(1)
     }
 
-    fn change(&self, contact: &str, expires: Duration, is_log_out: bool) -> Change {
-        Change::Binding {
+    fn change(&self, contact: &str, expires: Duration, is_log_out: bool) -> ObservedChange {
+        ObservedChange::Binding {
             contact: contact.to_owned(),
             expires,
             call_id: self.call_id.clone(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use placement::PresentityKey;
 use sip::Instant;
 
-use super::{Change, Report};
+use super::{ObservedChange, ObserverReport};
 use crate::branch::Key;
 
 #[derive(Default)]
@@ -20,7 +20,7 @@ pub struct Removals {
 pub type Removed = (PresentityKey, String);
 
 struct Removal {
-    change: Change,
+    change: ObservedChange,
     due: Instant,
     /// The report without a response.
     sent: Option<Key>,
@@ -33,7 +33,7 @@ const UNCONFIRMED: Duration = Duration::from_secs(40);
 const MAX_AGE: Duration = Duration::from_secs(600);
 
 impl Removals {
-    pub fn add(&mut self, removed: Removed, change: Change, now: Instant) {
+    pub fn add(&mut self, removed: Removed, change: ObservedChange, now: Instant) {
         self.cancel(&removed);
         self.schedule(removed, Removal { change, due: now, sent: None, gives_up_at: now + MAX_AGE });
     }
@@ -44,12 +44,12 @@ impl Removals {
     }
 
     /// Returns the next report that is due, which gets this key.
-    pub fn poll_report(&mut self, key: Key, now: Instant) -> Option<Report> {
+    pub fn poll_report(&mut self, key: Key, now: Instant) -> Option<ObserverReport> {
         loop {
             let (_, removed) = self.due.first().filter(|(due, _)| *due <= now)?.clone();
             let removal = self.take(&removed)?;
             if now < removal.gives_up_at {
-                let report = Report { key, user: removed.0.clone(), change: removal.change.clone() };
+                let report = ObserverReport { key, user: removed.0.clone(), change: removal.change.clone() };
                 self.sent.insert(key, removed.clone());
                 self.schedule(removed, Removal { due: now + UNCONFIRMED, sent: Some(key), ..removal });
                 return Some(report);

@@ -34,7 +34,7 @@ fn find<'a>(section: &[&'a [u8]], wanted: &[&[u8]]) -> Option<&'a [u8]> {
 
 #[cfg(test)]
 mod tests {
-    use sip::{Limits, RequestWriter};
+    use sip::{MessageLimits, RequestWriter};
 
     use super::*;
 
@@ -42,7 +42,7 @@ mod tests {
         let body = lines.replace(' ', "\r\n").replace('_', " ");
         let request =
             RequestWriter::new("INVITE", "sip:b@x").body("application/sdp", body.as_bytes()).finish();
-        super::holds(&Message::parse(request, &Limits::default()).unwrap())
+        super::holds(&Message::parse(request, &MessageLimits::default()).unwrap())
     }
 
     #[test]
@@ -58,6 +58,6 @@ mod tests {
             assert_eq!(holds(offer), expected, "{offer}");
         }
         let without = RequestWriter::new("INVITE", "sip:b@x").finish();
-        assert_eq!(super::holds(&Message::parse(without, &Limits::default()).unwrap()), None);
+        assert_eq!(super::holds(&Message::parse(without, &MessageLimits::default()).unwrap()), None);
     }
 }

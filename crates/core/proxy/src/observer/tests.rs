@@ -1,6 +1,6 @@
 use std::net::SocketAddr;
 
-use sip::{Limits, Transport};
+use sip::{MessageLimits, Transport};
 
 use super::call::{ENDED, RINGING};
 use super::*;
@@ -23,7 +23,7 @@ fn phone() -> Flow {
 }
 
 fn parse(text: &str) -> Message {
-    Message::parse(text.replace('\n', "\r\n").into_bytes().into(), &Limits::default()).unwrap()
+    Message::parse(text.replace('\n', "\r\n").into_bytes().into(), &MessageLimits::default()).unwrap()
 }
 
 /// A message of a call. `from` and `to` are the tags of the parties.
@@ -54,8 +54,8 @@ impl Lab {
 
     /// Returns an observer that has seen no message.
     fn restarted() -> Lab {
-        let limits = crate::Limits { observed_calls: 3, observed_phones: 3, ..crate::Limits::default() };
-        let settings = Settings { limits, max_call_duration: 120 * MINUTE, ..Settings::default() };
+        let limits = crate::ProxyLimits { observed_calls: 3, observed_phones: 3, ..crate::ProxyLimits::default() };
+        let settings = ProxySettings { limits, max_call_duration: 120 * MINUTE, ..ProxySettings::default() };
         Lab { observer: Observer::new(&settings, 7), now: Instant(1_000) }
     }
 
@@ -91,9 +91,9 @@ impl Lab {
         let reports: Vec<_> = std::iter::from_fn(|| self.observer.poll_report()).collect();
         reports
             .into_iter()
-            .map(|Report { key, change, .. }| {
+            .map(|ObserverReport { key, change, .. }| {
                 self.observer.confirmed(key, self.now);
-                let Change::Binding { expires, .. } = change else { panic!("{change:?}") };
+                let ObservedChange::Binding { expires, .. } = change else { panic!("{change:?}") };
                 expires
             })
             .collect()
@@ -105,10 +105,10 @@ impl Lab {
 
     /// Returns the next report about a call: its source and state. Confirms it.
     fn report(&mut self) -> Option<(String, String)> {
-        let Report { key, user, change } = self.observer.poll_report()?;
+        let ObserverReport { key, user, change } = self.observer.poll_report()?;
         assert_eq!(user.uri(), ALICE);
         self.observer.confirmed(key, self.now);
-        let Change::Call { source, document, .. } = change else { panic!("{change:?}") };
+        let ObservedChange::Call { source, document, .. } = change else { panic!("{change:?}") };
         let document = document.map(|document| String::from_utf8(document.to_vec()).unwrap());
         let state = document.as_deref().map_or("ended", |document| {
             let (_, state) = document.split_once("<state>").unwrap();
@@ -130,9 +130,9 @@ impl Lab {
 
     /// Returns the document and the lifetime in the next report about a call. Confirms it.
     fn document(&mut self) -> (String, Duration) {
-        let Report { key, change, .. } = self.observer.poll_report().expect("a report");
+        let ObserverReport { key, change, .. } = self.observer.poll_report().expect("a report");
         self.observer.confirmed(key, self.now);
-        let Change::Call { document, expires, .. } = change else { panic!("{change:?}") };
+        let ObservedChange::Call { document, expires, .. } = change else { panic!("{change:?}") };
         (String::from_utf8(document.unwrap_or_default().to_vec()).unwrap(), expires)
     }
 
@@ -209,7 +209,7 @@ fn a_phone_that_holds_a_call_is_reported_when_the_other_party_has_accepted_it() 
              Content-Length: {}\r\n\r\n{body}",
             body.len()
         );
-        Message::parse(text.into_bytes().into(), &Limits::default()).unwrap()
+        Message::parse(text.into_bytes().into(), &MessageLimits::default()).unwrap()
     };
 
     for (direction, status, states) in
@@ -649,9 +649,9 @@ fn a_phone_that_removes_all_its_contacts_is_reported() {
     lab.observer.register(Key(8), &request);
     lab.observer.registered(Key(8), &answer, &phone(), true, lab.now);
 
-    let Report { key, change, .. } = lab.observer.poll_report().unwrap();
+    let ObserverReport { key, change, .. } = lab.observer.poll_report().unwrap();
     lab.observer.confirmed(key, lab.now);
-    assert!(matches!(change, Change::Binding { contact, .. } if contact == "*"));
+    assert!(matches!(change, ObservedChange::Binding { contact, .. } if contact == "*"));
     assert_eq!(lab.observer.poll_timeout(), None);
 }
 
@@ -679,7 +679,7 @@ fn a_binding_of_the_upstream_is_reported_rarely_and_its_end_at_once() {
 
     lab.pass(2 * MINUTE);
     let expired = lab.observer.poll_report().map(|report| report.change);
-    assert!(matches!(expired, Some(Change::Binding { expires: Duration::ZERO, .. })), "{expired:?}");
+    assert!(matches!(expired, Some(ObservedChange::Binding { expires: Duration::ZERO, .. })), "{expired:?}");
 }
 
 #[test]

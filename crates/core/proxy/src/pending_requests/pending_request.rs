@@ -8,7 +8,7 @@ use sip::Instant;
 use crate::branch::{self, Key};
 use crate::managers::{ManagerHealth, ManagerHealths, ManagerId, Order};
 use crate::pending_requests::Relayed;
-use crate::settings::Timings;
+use crate::settings::ProxyTimings;
 
 pub(super) struct PendingRequest {
     key: Key,
@@ -118,7 +118,7 @@ impl PendingRequest {
     }
 
     /// Returns how long to wait for a manager that accepts, after all have refused; `None` if the request is to be refused now.
-    pub fn wait(&mut self, healths: &ManagerHealths, timings: &Timings, now: Instant) -> Option<Duration> {
+    pub fn wait(&mut self, healths: &ManagerHealths, timings: &ProxyTimings, now: Instant) -> Option<Duration> {
         self.at = None;
         let since = *self.refused_since.get_or_insert(now);
         let (age, at_rest) = (now - self.arrived_at, now - since);
@@ -163,7 +163,7 @@ impl PendingRequest {
         had_copy && self.at == Some(position)
     }
 
-    pub fn gives_up_at(&self, timings: &Timings) -> Instant {
+    pub fn gives_up_at(&self, timings: &ProxyTimings) -> Instant {
         self.arrived_at + timings.give_up
     }
 

@@ -33,9 +33,9 @@ fn after_a_second_without_response_the_next_manager_gets_the_request() {
 fn a_request_in_a_local_dialog_stays_with_a_slow_or_drained_manager() {
     for health in [Live, Doubtful, Down] {
         let (mut pending, healths) = (pending(), seen([Live, Live, health]));
-        pending.admit(KEY, request(), order(), Priority::InLocalDialog, &healths, START).unwrap();
+        pending.admit(KEY, request(), order(), RequestPriority::InLocalDialog, &healths, START).unwrap();
 
-        pending.admit(KEY, request(), order(), Priority::InLocalDialog, &healths, START).unwrap();
+        pending.admit(KEY, request(), order(), RequestPriority::InLocalDialog, &healths, START).unwrap();
         pending.handle_timeout(&healths, START + SECOND);
         pending.handle_timeout(&healths, START + 2 * SECOND);
 
@@ -52,7 +52,7 @@ fn a_request_in_a_local_dialog_leaves_a_manager_that_cannot_answer_it() {
     ];
     for fail in failures {
         let (mut pending, healths) = (pending(), seen([Live, Live, Down]));
-        pending.admit(KEY, request(), order(), Priority::InLocalDialog, &healths, START).unwrap();
+        pending.admit(KEY, request(), order(), RequestPriority::InLocalDialog, &healths, START).unwrap();
 
         fail(&mut pending, &healths);
 
@@ -80,7 +80,7 @@ fn the_sender_gets_503_only_when_all_managers_refused() {
     pending.refused(KEY, ManagerId(2), &all(Live), START);
     pending.handle_timeout(&all(Live), START + HALF);
 
-    assert_eq!(pending.poll_output(), Some(Output::Refuse { request: request() }));
+    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request() }));
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn while_one_manager_has_not_responded_the_sender_gets_no_503() {
     pending.refused(KEY, ManagerId(3), &all(Live), START + SECOND + HALF);
     pending.handle_timeout(&all(Live), START + 2 * SECOND);
 
-    assert_eq!(pending.poll_output(), Some(Output::Refuse { request: request() }));
+    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request() }));
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn a_retransmission_that_crossed_its_response_never_gets_503() {
 
     assert_eq!(
         (pending.poll_output(), pending.poll_output()),
-        (Some(Output::GaveUp { request: request() }), None)
+        (Some(RequestAction::GaveUp { request: request() }), None)
     );
 }
 
@@ -154,7 +154,7 @@ fn after_three_seconds_without_a_manager_the_sender_gets_503() {
         }
     };
 
-    assert_eq!(refused, (3 * SECOND, Output::Refuse { request: request() }));
+    assert_eq!(refused, (3 * SECOND, RequestAction::Refuse { request: request() }));
     assert!(pending.is_empty());
 }
 
@@ -169,7 +169,7 @@ fn the_503_of_a_serving_manager_is_passed_on_after_half_a_second() {
     assert_eq!(pending.poll_output(), None);
     pending.handle_timeout(&alone, START + HALF);
 
-    assert_eq!(pending.poll_output(), Some(Output::Refuse { request: request() }));
+    assert_eq!(pending.poll_output(), Some(RequestAction::Refuse { request: request() }));
 }
 
 #[test]
@@ -203,12 +203,12 @@ fn after_a_503_the_request_is_sent_in_a_new_transaction() {
     let alone = seen([Down, Live, Down]);
     let branch = InnerBranch { key: KEY, listener: 0, connection: 0 };
     let request = Bytes::from(branch.text());
-    pending.admit(KEY, request.clone(), order(), Priority::New, &alone, START).unwrap();
+    pending.admit(KEY, request.clone(), order(), RequestPriority::New, &alone, START).unwrap();
     pending.refused(KEY, ManagerId(2), &all(Down), START);
     pending.serving(ManagerId(2), &alone, START + SECOND);
 
     let copies = std::iter::from_fn(|| match pending.poll_output() {
-        Some(Output::Send { request, .. }) => Some(request),
+        Some(RequestAction::Send { request, .. }) => Some(request),
         _ => None,
     });
 
@@ -223,12 +223,12 @@ fn after_a_time_out_the_request_is_sent_in_the_same_transaction() {
     let mut pending = pending();
     let alone = seen([Down, Live, Down]);
     let request = Bytes::from(InnerBranch { key: KEY, listener: 0, connection: 0 }.text());
-    pending.admit(KEY, request.clone(), order(), Priority::New, &alone, START).unwrap();
+    pending.admit(KEY, request.clone(), order(), RequestPriority::New, &alone, START).unwrap();
     sent(&mut pending);
     pending.handle_timeout(&alone, START + SECOND);
     pending.handle_timeout(&alone, START + 2 * SECOND);
 
-    let again = Output::Send { key: KEY, manager: ManagerId(2), request, retry: true };
+    let again = RequestAction::Send { key: KEY, manager: ManagerId(2), request, retry: true };
     assert_eq!(pending.poll_output(), Some(again));
 }
 
@@ -254,7 +254,7 @@ fn waiting_requests_are_sent_in_the_order_of_their_arrival() {
     pending.serving(ManagerId(1), &seen([Live, Down, Down]), START + SECOND);
 
     let keys = std::iter::from_fn(|| match pending.poll_output() {
-        Some(Output::Send { key, .. }) => Some(key.0),
+        Some(RequestAction::Send { key, .. }) => Some(key.0),
         _ => None,
     });
     assert_eq!(keys.collect::<Vec<_>>(), [5, 1, 9, 3]);
@@ -265,7 +265,7 @@ fn waiting_requests_are_sent_in_the_order_of_their_arrival() {
 #[test]
 fn a_manager_that_joined_gets_the_waiting_requests() {
     let mut pending = pending();
-    pending.admit(KEY, request(), Order::new(), Priority::New, &ManagerHealths::default(), START).unwrap();
+    pending.admit(KEY, request(), Order::new(), RequestPriority::New, &ManagerHealths::default(), START).unwrap();
     assert_eq!(pending.poll_output(), None);
 
     pending.serving(ManagerId(9), &[(ManagerId(9), Live)].into_iter().collect(), START + SECOND);
@@ -297,10 +297,10 @@ fn the_requests_of_a_manager_that_left_go_to_another() {
 fn a_request_goes_to_a_limited_number_of_managers() {
     let mut pending = pending();
     let crowd: ManagerHealths = (1..1_000).map(|n| (ManagerId(n), Live)).collect();
-    pending.admit(KEY, request(), Order::new(), Priority::New, &crowd, START).unwrap();
+    pending.admit(KEY, request(), Order::new(), RequestPriority::New, &crowd, START).unwrap();
 
     let mut asked = 0;
-    while let Some(Output::Send { manager, .. }) = pending.poll_output() {
+    while let Some(RequestAction::Send { manager, .. }) = pending.poll_output() {
         asked += 1;
         pending.refused(KEY, manager, &crowd, START);
     }
@@ -339,7 +339,7 @@ fn rounds_have_growing_pauses_and_end_when_the_sender_has_given_up() {
     }
 
     assert_eq!(sends, [0, 2, 5, 10, 19]);
-    assert_eq!(pending.poll_output(), Some(Output::GaveUp { request: request() }));
+    assert_eq!(pending.poll_output(), Some(RequestAction::GaveUp { request: request() }));
     assert!(pending.is_empty());
 }
 
@@ -412,28 +412,28 @@ fn the_last_tenth_of_the_room_is_for_requests_within_dialogs() {
     let mut attempt =
         |key, priority| pending.admit(Key(key), request(), order(), priority, &all(Live), START);
 
-    assert_eq!(attempt(100, Priority::New), Err(Full));
-    assert_eq!(attempt(101, Priority::InDialog), Ok(()));
-    assert_eq!(attempt(102, Priority::InDialog), Err(Full));
-    assert_eq!(attempt(3, Priority::New), Ok(()), "a repeat takes no room");
+    assert_eq!(attempt(100, RequestPriority::New), Err(TooManyRequests));
+    assert_eq!(attempt(101, RequestPriority::InDialog), Ok(()));
+    assert_eq!(attempt(102, RequestPriority::InDialog), Err(TooManyRequests));
+    assert_eq!(attempt(3, RequestPriority::New), Ok(()), "a repeat takes no room");
 }
 
 #[test]
 fn the_bytes_of_the_requests_are_limited_too() {
-    let mut pending = PendingRequests::new(&Limits { window_bytes: 10, ..limits() }, &Timings::default());
+    let mut pending = PendingRequests::new(&ProxyLimits { window_bytes: 10, ..limits() }, &ProxyTimings::default());
     admit(&mut pending, Key(1), &all(Live), START);
 
-    let second = pending.admit(Key(2), request(), order(), Priority::InDialog, &all(Live), START);
+    let second = pending.admit(Key(2), request(), order(), RequestPriority::InDialog, &all(Live), START);
 
-    assert_eq!(second, Err(Full));
+    assert_eq!(second, Err(TooManyRequests));
 }
 
-fn limits() -> Limits {
-    Limits { window: 10, window_bytes: 1_000, answered: 8, ..Limits::default() }
+fn limits() -> ProxyLimits {
+    ProxyLimits { window: 10, window_bytes: 1_000, answered: 8, ..ProxyLimits::default() }
 }
 
 fn pending() -> PendingRequests {
-    PendingRequests::new(&limits(), &Timings::default())
+    PendingRequests::new(&limits(), &ProxyTimings::default())
 }
 
 /// Returns a pending request that arrived at `START`.
@@ -452,7 +452,7 @@ fn order() -> Order {
 }
 
 fn admit(pending: &mut PendingRequests, key: Key, healths: &ManagerHealths, now: Instant) {
-    pending.admit(key, request(), order(), Priority::New, healths, now).unwrap();
+    pending.admit(key, request(), order(), RequestPriority::New, healths, now).unwrap();
 }
 
 /// The health of the managers 1, 2 and 3.
@@ -467,7 +467,7 @@ fn all(health: ManagerHealth) -> ManagerHealths {
 /// Returns the managers of the next outputs, up to the first output of another kind.
 fn sent(pending: &mut PendingRequests) -> Vec<ManagerId> {
     let mut managers = vec![];
-    while let Some(Output::Send { manager, .. }) = pending.outputs.front() {
+    while let Some(RequestAction::Send { manager, .. }) = pending.outputs.front() {
         managers.push(*manager);
         pending.poll_output();
     }

@@ -18,8 +18,8 @@ use crate::hop::PhoneFlow;
 use crate::incoming::{Caller, Request};
 use crate::local_addresses::Flow;
 use crate::locator::{KnownBy, Located, Locator, Lookup, Wanted};
-use crate::network::{Network, Note, Queue};
-use crate::refusal::Refusal;
+use crate::network::{Network, ProxyEvent, Queue};
+use crate::refusal::ProxyRefusal;
 use crate::upstream::routing_policy::{Route, Side};
 use crate::upstream::{branch, relay};
 
@@ -102,7 +102,7 @@ impl Proxy {
         network: &mut dyn Network,
     ) {
         if wanted.user.as_ref().is_some_and(|user| !self.speaks_for(from, user.domain())) {
-            return self.refuse(request, from, Refusal::OtherUpstream, network);
+            return self.refuse(request, from, ProxyRefusal::OtherUpstream, network);
         }
         let key = branch::key(request, from);
         if self.locator.join(key, request) {
@@ -150,7 +150,7 @@ impl Proxy {
                 let is_first = upstream.used_contact();
                 // A connection that the server has opened comes from another port.
                 if is_first && from.transport.reliable() && upstream.is(from.remote) {
-                    network.note(Note::ContactsOnConnection(at));
+                    network.note(ProxyEvent::ContactsOnConnection(at));
                 }
             }
         }
@@ -158,12 +158,12 @@ impl Proxy {
             match &located {
                 Some(located) => self.send_to_located(key, message, &from, located, now, network),
                 None if wanted.has_token() => {
-                    self.refuse_for_phone(message, &from, Refusal::NoPhone, network)
+                    self.refuse_for_phone(message, &from, ProxyRefusal::NoPhone, network)
                 }
                 None => {
                     match self.policy.route(message, Side::Upstream, &self.local, self.relay.flow_key()) {
                         Route::Managers => self.for_managers(message, &from, now, network),
-                        _ => self.refuse_for_phone(message, &from, Refusal::SentBack, network),
+                        _ => self.refuse_for_phone(message, &from, ProxyRefusal::SentBack, network),
                     }
                 }
             }
@@ -201,7 +201,7 @@ impl Proxy {
             }
         }
         let Some(message) = self.parse(edit.finish()) else {
-            return self.refuse(message, from, Refusal::TooLarge, network);
+            return self.refuse(message, from, ProxyRefusal::TooLarge, network);
         };
         let (caller, user) = (located.caller, Some(located.user.clone()));
         self.receive_for_phone(

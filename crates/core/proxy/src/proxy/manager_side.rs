@@ -10,10 +10,10 @@ use super::{Proxy, Refused};
 use crate::branch::Key;
 use crate::hop::Hops;
 use crate::managers::{ManagerHealth, ManagerHealths, ManagerId, Pong};
-use crate::network::{DropReason, Network, Note};
-use crate::pending_requests::{Output, PendingRequests};
-use crate::refusal::Refusal;
-use crate::throttle::Source;
+use crate::network::{DropReason, Network, ProxyEvent};
+use crate::pending_requests::{RequestAction, PendingRequests};
+use crate::refusal::ProxyRefusal;
+use crate::throttle::ThrottledSource;
 use crate::{forward, local_addresses};
 
 impl Proxy {
@@ -75,7 +75,7 @@ impl Proxy {
         source: IpAddr,
         now: Instant,
         network: &mut dyn Network,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ProxyRefusal> {
         if Hops::is_envelope(request) {
             self.handle_hop(request, now, network);
             return Ok(());
@@ -108,7 +108,7 @@ impl Proxy {
         }
         let back = match forward::return_path(response, &self.local) {
             Ok(back) => back,
-            Err(reason) => return network.note(Note::Dropped(reason)),
+            Err(reason) => return network.note(ProxyEvent::Dropped(reason)),
         };
         if let Some(onward) = Onward::of(response) {
             return self.send_onward(back.key, onward, now, network);
@@ -116,23 +116,23 @@ impl Proxy {
         match (status, from) {
             (503, Some(manager)) => return self.refused(response, back.key, manager, now, network),
             // The manager that refused is known only on connections that this dispatcher opened.
-            (503, None) => return network.note(Note::Dropped(DropReason::NotOurs)),
+            (503, None) => return network.note(ProxyEvent::Dropped(DropReason::NotOurs)),
             // Several managers may have processed the request; its sender gets only the first final response.
             (200.., _) if !self.pending.answered(back.key, now) => {
-                return network.note(Note::Dropped(DropReason::Late));
+                return network.note(ProxyEvent::Dropped(DropReason::Late));
             }
             _ => {}
         }
         debug_assert!(status < 200 || !self.pending.holds(back.key), "a request gets one final response");
         self.restart.record_response(response, now);
-        self.throttle.record_response(Source::of(&back.to), status, response.method(), now);
-        network.note(Note::Responded { key: back.key, status });
+        self.throttle.record_response(ThrottledSource::of(&back.to), status, response.method(), now);
+        network.note(ProxyEvent::Responded { key: back.key, status });
         match response.method() {
             Method::Register => self.registered(back.key, response, &back.to, None, now, network),
             _ => self.respond(&back.to, forward::response_for_phone(response, &self.local), network),
         }
         if status >= 200 {
-            network.note(Note::Completed(&back.to));
+            network.note(ProxyEvent::Completed(&back.to));
         }
     }
 
@@ -179,22 +179,22 @@ impl Proxy {
         let mut refused = Refused::new();
         while let Some(output) = self.pending.poll_output() {
             match output {
-                Output::Send { key, manager, request, retry } => {
+                RequestAction::Send { key, manager, request, retry } => {
                     if retry {
-                        network.note(Note::Retried);
+                        network.note(ProxyEvent::Retried);
                     }
                     if network.request_manager(manager, request).is_err() {
                         self.pending.unsent(key, manager, &managers, now);
                     }
                 }
-                Output::Refuse { request } => refused.push(request),
-                Output::GaveUp { request } => {
-                    network.note(Note::TimedOut);
+                RequestAction::Refuse { request } => refused.push(request),
+                RequestAction::GaveUp { request } => {
+                    network.note(ProxyEvent::TimedOut);
                     let back = self
                         .parse(request)
                         .and_then(|request| forward::return_path(&request, &self.local).ok());
                     if let Some(back) = back {
-                        network.note(Note::Completed(&back.to));
+                        network.note(ProxyEvent::Completed(&back.to));
                     }
                 }
             }
@@ -218,7 +218,7 @@ impl Proxy {
         let live = order.iter().find(|manager| healths.of(**manager) == ManagerHealth::Live);
         let is_sent = live.is_some_and(|manager| network.request_manager(*manager, edited).is_ok());
         if !is_sent {
-            network.note(Note::Dropped(DropReason::UnknownManager));
+            network.note(ProxyEvent::Dropped(DropReason::UnknownManager));
         }
     }
 
@@ -231,14 +231,14 @@ impl Proxy {
             return;
         }
         let Some(response) = refusal.response(&request).and_then(|bytes| self.parse(bytes)) else { return };
-        network.note(Note::Answered(refusal.status()));
+        network.note(ProxyEvent::Answered(refusal.status()));
         match forward::return_path(&response, &self.local) {
             Ok(back) => {
-                network.note(Note::Responded { key: back.key, status: refusal.status() });
+                network.note(ProxyEvent::Responded { key: back.key, status: refusal.status() });
                 self.respond(&back.to, forward::without_via(&response), network);
-                network.note(Note::Completed(&back.to));
+                network.note(ProxyEvent::Completed(&back.to));
             }
-            Err(reason) => network.note(Note::Dropped(reason)),
+            Err(reason) => network.note(ProxyEvent::Dropped(reason)),
         }
     }
 }

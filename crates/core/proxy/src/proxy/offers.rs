@@ -10,9 +10,9 @@ use crate::hop::PhoneFlow;
 use crate::incoming::Caller;
 use crate::local_addresses::Flow;
 use crate::locator::Located;
-use crate::network::{DropReason, Network, Note};
-use crate::refusal::Refusal;
-use crate::throttle::Source;
+use crate::network::{DropReason, Network, ProxyEvent};
+use crate::refusal::ProxyRefusal;
+use crate::throttle::ThrottledSource;
 use crate::upstream::branch;
 
 impl Proxy {
@@ -39,13 +39,13 @@ impl Proxy {
     /// Handles the response with which a manager takes the offer of a pending request.
     pub(super) fn send_onward(&mut self, key: Key, onward: Onward, now: Instant, network: &mut dyn Network) {
         let Some(original) = self.pending.take_original(key) else {
-            return network.note(Note::Dropped(DropReason::Late));
+            return network.note(ProxyEvent::Dropped(DropReason::Late));
         };
         let (request, from) = (&original.request, &original.from);
         self.pending.answered(key, now);
         // The phone has answered its challenge.
-        self.throttle.record_response(Source::of(from), 200, request.method(), now);
-        network.note(Note::Responded { key, status: 305 });
+        self.throttle.record_response(ThrottledSource::of(from), 200, request.method(), now);
+        network.note(ProxyEvent::Responded { key, status: 305 });
         if request.method() == Method::Subscribe {
             self.pass_subscription(request, from, now, network);
         } else {
@@ -61,7 +61,7 @@ impl Proxy {
             let located = Located { user, phone, caller: Caller::Phone };
             self.send_to_located(branch::key(request, from), request, from, &located, now, network);
         }
-        network.note(Note::Completed(from));
+        network.note(ProxyEvent::Completed(from));
     }
 
     /// Ends a cancelled call that still waits for a manager.
@@ -71,7 +71,7 @@ impl Proxy {
             return self.pending.keep_original(key, *original);
         }
         self.pending.answered(key, now);
-        self.refuse(&original.request, &original.from, Refusal::Cancelled, network);
-        network.note(Note::Completed(&original.from));
+        self.refuse(&original.request, &original.from, ProxyRefusal::Cancelled, network);
+        network.note(ProxyEvent::Completed(&original.from));
     }
 }

@@ -7,10 +7,10 @@ use super::Proxy;
 use super::undelivered::Sender;
 use crate::local_addresses::Flow;
 use crate::network::Network;
-use crate::refusal::Refusal;
+use crate::refusal::ProxyRefusal;
 
 impl Proxy {
-    /// Sets the peer whose certificate a connection has shown, by its position in [`crate::Settings::peer_domains`]; `None` when the
+    /// Sets the peer whose certificate a connection has shown, by its position in [`crate::ProxySettings::peer_domains`]; `None` when the
     /// connection has ended.
     pub fn set_peer(&mut self, connection: u64, peer: Option<usize>) {
         match peer {
@@ -39,7 +39,7 @@ impl Proxy {
         let watcher = asserted.or_else(|| request.from().ok()).and_then(|name| PresentityKey::of(name.uri));
         match watcher.filter(|watcher| domains.iter().any(|domain| domain == watcher.domain())) {
             Some(watcher) => self.request_managers(request, from, Sender::OfPeer(watcher), now, network),
-            None => self.refuse(request, from, Refusal::NotOfPeer, network),
+            None => self.refuse(request, from, ProxyRefusal::NotOfPeer, network),
         }
         true
     }

@@ -7,14 +7,14 @@ use sip::{FlowToken, Instant, Message, Method, Transport};
 
 use super::Proxy;
 use crate::branch::Key;
-use crate::deliver::{self, Delivery};
+use crate::deliver::{self, PhoneDelivery};
 use crate::forward;
 use crate::hop::{Hops, PhoneFlow};
 use crate::incoming::{Caller, Request};
 use crate::local_addresses::Flow;
-use crate::network::{DropReason, Network, Note};
+use crate::network::{DropReason, Network, ProxyEvent};
 use crate::observer::is_of_call;
-use crate::refusal::Refusal;
+use crate::refusal::ProxyRefusal;
 use crate::upstream::branch::{self, RelayBranch, Towards};
 
 impl Proxy {
@@ -28,12 +28,12 @@ impl Proxy {
     pub(super) fn handle_hop(&mut self, envelope: &Message, now: Instant, network: &mut dyn Network) {
         let opened =
             self.relay.hops.open(envelope).and_then(|(token, bytes)| Some((token, self.parse(bytes)?)));
-        let Some((token, message)) = opened else { return network.note(Note::Dropped(DropReason::NotOurs)) };
+        let Some((token, message)) = opened else { return network.note(ProxyEvent::Dropped(DropReason::NotOurs)) };
         let flow = self.local.observed_flow(&token);
         if Hops::has_ready_response(envelope) {
             return match self.local.listener(token.listener) {
                 Some(_) => network.respond(&flow, message.bytes().clone()),
-                None => network.note(Note::Dropped(DropReason::FlowGone)),
+                None => network.note(ProxyEvent::Dropped(DropReason::FlowGone)),
             };
         }
         if !message.is_request() {
@@ -67,7 +67,7 @@ impl Proxy {
     ) {
         let is_relayed = request.branch().and_then(RelayBranch::direction).is_some();
         if !(is_relayed && request.method() == Method::Options)
-            && let Some(response) = Refusal::FlowFailed.response(request).and_then(|bytes| self.parse(bytes))
+            && let Some(response) = ProxyRefusal::FlowFailed.response(request).and_then(|bytes| self.parse(bytes))
         {
             self.phone_response(&response, phone, now, network);
         }
@@ -115,9 +115,9 @@ impl Proxy {
         request: &Request,
         now: Instant,
         network: &mut dyn Network,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ProxyRefusal> {
         let Request { key, message, from, caller, .. } = request;
-        let phone = request.phone.as_ref().ok_or(Refusal::NoPhone)?;
+        let phone = request.phone.as_ref().ok_or(ProxyRefusal::NoPhone)?;
         let upstream = match caller {
             Caller::Upstream(upstream) => Some(self.upstreams.parameter(*upstream)),
             Caller::Phone => None,
@@ -127,7 +127,7 @@ impl Proxy {
         let sent = match self.other_dispatcher(phone) {
             Some(to) => network
                 .send_to_dispatcher(to, self.relay.hops.wrap(&phone.token, &bytes))
-                .map_err(|_| Refusal::FlowFailed),
+                .map_err(|_| ProxyRefusal::FlowFailed),
             None => self.deliver_here(message, &phone.token, bytes, now, network),
         };
         // If the phone is gone, so is its call.
@@ -142,8 +142,8 @@ impl Proxy {
         }
         // A phone must not get a 430 (RFC 5626 section 11.5).
         sent.map_err(|refusal| {
-            if (refusal, *caller) == (Refusal::FlowFailed, Caller::Phone) {
-                Refusal::NoPhone
+            if (refusal, *caller) == (ProxyRefusal::FlowFailed, Caller::Phone) {
+                ProxyRefusal::NoPhone
             } else {
                 refusal
             }
@@ -155,12 +155,12 @@ impl Proxy {
         &self,
         request: &Message,
         from: &Flow,
-        refusal: Refusal,
+        refusal: ProxyRefusal,
         network: &mut dyn Network,
     ) {
         match (request.method(), refusal) {
-            (Method::Options, Refusal::FlowFailed | Refusal::NoPhone | Refusal::SentBack) => {
-                network.note(Note::Dropped(DropReason::FlowGone))
+            (Method::Options, ProxyRefusal::FlowFailed | ProxyRefusal::NoPhone | ProxyRefusal::SentBack) => {
+                network.note(ProxyEvent::Dropped(DropReason::FlowGone))
             }
             _ => self.refuse(request, from, refusal, network),
         }
@@ -219,9 +219,9 @@ impl Proxy {
         bytes: Bytes,
         now: Instant,
         network: &mut dyn Network,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ProxyRefusal> {
         let to = deliver::flow_of(token, &self.local)?;
-        self.deliver(request, Delivery { to, bytes }, now, network)
+        self.deliver(request, PhoneDelivery { to, bytes }, now, network)
     }
 }
 

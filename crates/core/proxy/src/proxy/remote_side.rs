@@ -9,7 +9,7 @@ use sip::{Edit, Message, Name, Scheme};
 use super::Proxy;
 use crate::local_addresses::Flow;
 use crate::network::Network;
-use crate::refusal::Refusal;
+use crate::refusal::ProxyRefusal;
 
 /// The user in the Contact that the server gets.
 const CONTACT_USER: &str = "vedette";
@@ -21,10 +21,10 @@ impl Proxy {
         request: &Message,
         source: IpAddr,
         network: &mut dyn Network,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ProxyRefusal> {
         let (server, branch) = self.deliverer.to_remote(request, source)?;
         let RemoteServer { transport, address, .. } = server;
-        let listener = self.local.listener_for(address, transport).ok_or(Refusal::FlowFailed)?;
+        let listener = self.local.listener_for(address, transport).ok_or(ProxyRefusal::FlowFailed)?;
         let contact =
             self.local.flow_route(listener, transport, Scheme::Sip, CONTACT_USER).replace(";lr>", ">");
         let via = self.local.connection_via(listener, transport);
@@ -33,7 +33,7 @@ impl Proxy {
             .pop_via()
             .push_via(&[&via, &branch])
             .append(Name::Contact, contact);
-        network.request_remote(listener, &server, edit.finish()).map_err(|_| Refusal::FlowFailed)
+        network.request_remote(listener, &server, edit.finish()).map_err(|_| ProxyRefusal::FlowFailed)
     }
 
     /// Adds the connection to the response of a server. A server sends its NOTIFYs over the connection of each dialog's last request, so

@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use presence::registration::LOG_OUT;
-use sip::control::{CallDecision, Onward, Origin};
+use sip::control::{CallDecision, Onward, RequestOrigin};
 use sip::{Instant, Message, Method, Name};
 
 use super::{Proxy, full};
 use crate::branch::{InnerBranch, Key};
 use crate::managers::ManagerId;
 use crate::network::{Network, Queue};
-use crate::observer::{Change, Observer, Report};
-use crate::pending_requests::Priority;
+use crate::observer::{ObservedChange, Observer, ObserverReport};
+use crate::pending_requests::RequestPriority;
 
 /// Wait at least this long after the managers failed to record a report.
 const FAILED: Duration = Duration::from_secs(2);
@@ -106,16 +106,16 @@ impl Proxy {
 
     fn send_report(
         &mut self,
-        Report { key, user, change }: &Report,
+        ObserverReport { key, user, change }: &ObserverReport,
         now: Instant,
         network: &mut dyn Network,
     ) {
         let (origin, uri) = (self.origin(*key), user.uri());
         let report = match change {
-            Change::Call { source, document, expires } => {
+            ObservedChange::Call { source, document, expires } => {
                 origin.call_report(&uri, source, document.as_deref(), *expires)
             }
-            Change::Binding { contact, expires, call_id, cseq, phone, is_log_out } => {
+            ObservedChange::Binding { contact, expires, call_id, cseq, phone, is_log_out } => {
                 let report = origin
                     .binding_report(&uri, user.domain(), contact, call_id, *cseq)
                     .header("Path", self.forwarder.route_to(phone, &self.local))
@@ -130,9 +130,9 @@ impl Proxy {
         }
     }
 
-    pub(super) fn origin(&self, key: Key) -> Origin {
+    pub(super) fn origin(&self, key: Key) -> RequestOrigin {
         let branch = InnerBranch { key, listener: 0, connection: 0 }.text();
-        Origin { via: [self.local.inner_via(), &branch].concat(), number: key.0 as u64 }
+        RequestOrigin { via: [self.local.inner_via(), &branch].concat(), number: key.0 as u64 }
     }
 
     /// Signs a request of this proxy and sends it to the managers. Returns whether the request is pending.
@@ -146,7 +146,7 @@ impl Proxy {
         let Some(request) = self.parse(request) else { return false };
         let (bytes, order) = (self.own_requests.sign(&request), self.managers.order(&request));
         let admitted = self.with_pending(now, network, |pending, managers, now| {
-            pending.admit(key, bytes, order, Priority::New, managers, now)
+            pending.admit(key, bytes, order, RequestPriority::New, managers, now)
         });
         full(network, Queue::PendingRequests, admitted.is_err().into());
         admitted.is_ok()

@@ -14,16 +14,16 @@ use crate::forward::{self, route_uri};
 use crate::hop::PhoneFlow;
 use crate::incoming::Request;
 use crate::local_addresses::Flow;
-use crate::network::{DropReason, Network, Note, Queue, Target, Unsent};
+use crate::network::{DropReason, Network, ProxyEvent, Queue, ServerAddress, Unsent};
 use crate::observer::is_of_call;
 use crate::pending_requests::Relayed;
-use crate::refusal::Refusal;
-use crate::throttle::Source;
+use crate::refusal::ProxyRefusal;
+use crate::throttle::ThrottledSource;
 use crate::upstream::PROBE;
 use crate::upstream::acknowledge::acknowledgement;
 use crate::upstream::branch::{self, RelayBranch, Towards};
 use crate::upstream::failover::{Cost, FailoverOutput, NextHop, Response, ResponseAction};
-use crate::upstream::health::Received;
+use crate::upstream::health::UpstreamMessage;
 use crate::upstream::relay;
 use crate::upstream::routing_policy::{Route, Side};
 use crate::upstream::servers::ServerList;
@@ -35,7 +35,7 @@ impl Proxy {
         self.set_servers_of(0, servers);
     }
 
-    /// Sets the servers of the upstream with this position; see [`crate::Settings::domain_upstreams`].
+    /// Sets the servers of the upstream with this position; see [`crate::ProxySettings::domain_upstreams`].
     pub fn set_servers_of(&mut self, upstream: usize, servers: ServerList) {
         self.upstreams.set_servers(upstream, servers);
     }
@@ -57,7 +57,7 @@ impl Proxy {
     /// A connection that the network opened has ended. `unsent`: its messages, if it could not be opened.
     pub fn handle_connection_ended(
         &mut self,
-        target: Target,
+        target: ServerAddress,
         unsent: Option<Vec<Bytes>>,
         now: Instant,
         network: &mut dyn Network,
@@ -103,7 +103,7 @@ impl Proxy {
             false => Side::Phones,
         };
         for upstream in senders.into_iter().filter(|_| is_server) {
-            self.upstream_received(upstream, Received::Message, now, network);
+            self.upstream_received(upstream, UpstreamMessage::Message, now, network);
         }
         let route = self.policy.route(request, side, &self.local, self.relay.flow_key());
         if let Route::Phone(token) = route {
@@ -115,7 +115,7 @@ impl Proxy {
         } else if route == Route::Managers {
             return self.is_passed(request, from, now, network);
         } else if is_server {
-            self.refuse(request, from, Refusal::SentBack, network);
+            self.refuse(request, from, ProxyRefusal::SentBack, network);
         } else {
             let Some(upstream) = self.upstreams.of_request(request, &self.local) else { return false };
             self.request_upstream(upstream, request, from, now, network);
@@ -143,7 +143,7 @@ impl Proxy {
         };
         // A phone may have accounts at several upstreams, so only the user that the upstream names is a reason to refuse.
         if relay::user_of(message).is_some_and(|user| !self.speaks_for(from, user.domain())) {
-            return self.refuse(message, from, Refusal::OtherUpstream, network);
+            return self.refuse(message, from, ProxyRefusal::OtherUpstream, network);
         }
         let user = user.filter(|user| self.speaks_for(from, user.domain()));
         let route = message.values(Name::Route).next().and_then(route_uri);
@@ -196,31 +196,31 @@ impl Proxy {
             match next_hop.or(first) {
                 // If it is lost, the server repeats its response, and the phone sends it again.
                 Some(next_hop) => drop(self.send_upstream(at, key, next_hop, &relayed, network)),
-                None => network.note(Note::Dropped(DropReason::NoUpstream)),
+                None => network.note(ProxyEvent::Dropped(DropReason::NoUpstream)),
             }
             return;
         }
         if next_hop.is_none() && self.is_draining {
-            return network.note(Note::Dropped(DropReason::Draining));
+            return network.note(ProxyEvent::Dropped(DropReason::Draining));
         }
         if next_hop.is_none() && targets.is_empty() {
             // A missing TLS server is not an overload, so no 503.
             let is_sips = Scheme::of(request.request_uri()) == Scheme::Sips;
-            let refusal = if is_sips { Refusal::NoTls } else { self.unavailable() };
+            let refusal = if is_sips { ProxyRefusal::NoTls } else { self.unavailable() };
             return self.refuse(request, from, refusal, network);
         }
-        let cost = Cost { bytes: request.bytes().len(), source: (!is_trusted).then(|| Source::of(from)) };
+        let cost = Cost { bytes: request.bytes().len(), source: (!is_trusted).then(|| ThrottledSource::of(from)) };
         let admitted = upstream.failover.admit(key, relayed, cost, targets, now);
         if admitted.is_ok() && next_hop.is_none() {
             upstream.health.asked(now);
-            network.note(Note::UpstreamAsked(at));
+            network.note(ProxyEvent::UpstreamAsked(at));
         }
         let (queue, refusal) = match admitted {
             Ok(()) => return self.perform_failover(at, now, network),
             Err(NoRoom::Total) => (Queue::Relayed, self.unavailable()),
             Err(NoRoom::PerSource) => {
                 let wait = self.settings.timings.retry_after;
-                (Queue::RelayedOfSource, Refusal::Throttled("Too Many Unanswered Requests", wait))
+                (Queue::RelayedOfSource, ProxyRefusal::Throttled("Too Many Unanswered Requests", wait))
             }
         };
         full(network, queue, 1);
@@ -259,13 +259,13 @@ impl Proxy {
         if let Some(upstream) =
             probe.and_then(|probe| self.upstreams.iter().position(|upstream| upstream.is_of_probe(probe)))
         {
-            return self.upstream_received(upstream, Received::Probe, now, network);
+            return self.upstream_received(upstream, UpstreamMessage::Probe, now, network);
         }
         let Some(branch) = self.relay.branch_of(response, &self.local) else {
-            return network.note(Note::Dropped(DropReason::NotOurs));
+            return network.note(ProxyEvent::Dropped(DropReason::NotOurs));
         };
         let Some(response) = self.with_via_of_sender(response, &branch) else {
-            return network.note(Note::Dropped(DropReason::Unanswerable));
+            return network.note(ProxyEvent::Dropped(DropReason::Unanswerable));
         };
         match branch.towards {
             Towards::Upstream => self.upstream_response(&response, &branch, from, now, network),
@@ -315,9 +315,9 @@ impl Proxy {
         network: &mut dyn Network,
     ) {
         let (Some(at), Some(status)) = (self.responder(response, branch.key, from), response.status()) else {
-            return network.note(Note::Dropped(DropReason::NotOurs));
+            return network.note(ProxyEvent::Dropped(DropReason::NotOurs));
         };
-        self.upstream_received(at, Received::Message, now, network);
+        self.upstream_received(at, UpstreamMessage::Message, now, network);
         let method = response.method();
         if method != Method::Cancel {
             let is_call = method == Method::Invite;
@@ -333,7 +333,7 @@ impl Proxy {
             }
             // Busy or unanswered calls (408, 480, 486, 487) do not count as refusals.
             if !matches!(status, 408 | 480 | 486 | 487) {
-                self.throttle.record_response(Source::of(&branch.back), status, method, now);
+                self.throttle.record_response(ThrottledSource::of(&branch.back), status, method, now);
             }
         }
         if method == Method::Message && self.is_for_managers(branch.key, status, now, network)
@@ -384,7 +384,7 @@ impl Proxy {
             self.perform_failover(upstream, now, network);
             self.watch_upstream(upstream, now, network);
             if let Some(registrations) = self.upstreams[upstream].take_bypassing(now) {
-                network.note(Note::CallsBypass { upstream, registrations });
+                network.note(ProxyEvent::CallsBypass { upstream, registrations });
             }
         }
     }
@@ -394,7 +394,7 @@ impl Proxy {
         let upstream = &mut self.upstreams[at];
         if upstream.needs_absent_address(&self.local) {
             if upstream.health.suspend() {
-                network.note(Note::UpstreamUnchecked(at));
+                network.note(ProxyEvent::UpstreamUnchecked(at));
             }
             return;
         }
@@ -412,7 +412,7 @@ impl Proxy {
             upstream.health.checked(is_closed);
         }
         if upstream.health.falls_silent(now) {
-            network.note(Note::UpstreamSilent(at));
+            network.note(ProxyEvent::UpstreamSilent(at));
         }
         if let Some(since) = upstream.health.refuses_since() {
             upstream.failover.refuse_waiting(since, self.settings.timings.upstream_hold, now);
@@ -423,19 +423,19 @@ impl Proxy {
     fn upstream_received(
         &mut self,
         upstream: usize,
-        what: Received,
+        what: UpstreamMessage,
         now: Instant,
         network: &mut dyn Network,
     ) {
         if let Some(after) = self.upstreams[upstream].health.received(what, now) {
-            network.note(Note::UpstreamAnswers { upstream, after });
+            network.note(ProxyEvent::UpstreamAnswers { upstream, after });
         }
     }
 
     /// Returns the response to a request that no server accepts.
-    fn no_server(&self, at: usize) -> Refusal {
+    fn no_server(&self, at: usize) -> ProxyRefusal {
         match self.upstreams[at].health.silent_since() {
-            Some(_) => Refusal::UpstreamSilent,
+            Some(_) => ProxyRefusal::UpstreamSilent,
             None => self.unavailable(),
         }
     }
@@ -446,14 +446,14 @@ impl Proxy {
             match output {
                 FailoverOutput::Send { key, target, attempt, request } => {
                     if attempt > 0 {
-                        network.note(Note::Retried);
+                        network.note(ProxyEvent::Retried);
                     }
                     if self.send_upstream(at, key, NextHop { target, attempt }, &request, network).is_err() {
                         self.upstreams[at].failover.unsent(key, now);
                     }
                 }
                 FailoverOutput::Refuse { request } => refused.push(request),
-                FailoverOutput::GaveUp => network.note(Note::TimedOut),
+                FailoverOutput::GaveUp => network.note(ProxyEvent::TimedOut),
             }
         }
         for relayed in refused {

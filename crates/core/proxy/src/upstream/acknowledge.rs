@@ -31,7 +31,7 @@ fn in_transaction(invite: &Message, method: &str, to: &str) -> Option<Bytes> {
 
 #[cfg(test)]
 mod tests {
-    use sip::{Limits, ResponseWriter};
+    use sip::{MessageLimits, ResponseWriter};
 
     use super::*;
 
@@ -71,6 +71,6 @@ mod tests {
     }
 
     fn parse(bytes: Bytes) -> Message {
-        Message::parse(bytes, &Limits::default()).unwrap()
+        Message::parse(bytes, &MessageLimits::default()).unwrap()
     }
 }

@@ -101,7 +101,7 @@ pub fn key(request: &Message, flow: &Flow) -> Key {
 
 #[cfg(test)]
 mod tests {
-    use sip::{Limits, Transport};
+    use sip::{MessageLimits, Transport};
 
     use super::*;
     use crate::local_addresses::ListenerProtocol;
@@ -151,6 +151,6 @@ mod tests {
             "{method} sip:b@x SIP/2.0\r\nVia: SIP/2.0/TCP h;branch={branch}\r\nFrom: <sip:a@x>;tag=1\r\n\
              To: <sip:b@x>{to}\r\nCall-ID: c\r\nCSeq: 1 {method}\r\n\r\n"
         );
-        Message::parse(text.into(), &Limits::default()).unwrap()
+        Message::parse(text.into(), &MessageLimits::default()).unwrap()
     }
 }

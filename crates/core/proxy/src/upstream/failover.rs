@@ -1,7 +1,7 @@
 //! Requests to the upstream: which server has each, and when to try the next (RFC 3263 4.3).
 //!
-//! The next server is tried if one cannot be reached, answers 503, or does not respond within [`Timings::silence`]; the
-//! failed server is tried last for [`Timings::shun`]. Until the first response the request is retransmitted over UDP,
+//! The next server is tried if one cannot be reached, answers 503, or does not respond within [`ProxyTimings::silence`]; the
+//! failed server is tried last for [`ProxyTimings::shun`]. Until the first response the request is retransmitted over UDP,
 //! because its sender may use a connection. After that only its next hop is kept, for retransmissions, the CANCEL and the ACK.
 //!
 //! If no server responds, the sender gets no response either: 408 is not allowed for other methods than INVITE (RFC 4320), and an
@@ -19,12 +19,12 @@ use sip::Instant;
 use super::servers::Targets;
 use super::shares::{NoRoom, Shares};
 use crate::branch::Key;
-use crate::network::Target;
-use crate::settings::{Limits, Timings};
-use crate::throttle::Source;
+use crate::network::ServerAddress;
+use crate::settings::{ProxyLimits, ProxyTimings};
+use crate::throttle::ThrottledSource;
 
 pub struct Failover<R> {
-    timings: Timings,
+    timings: ProxyTimings,
     /// Requests with a response whose next hop is kept. Beyond that the entry that ends first is removed.
     max_taken: usize,
     entries: BTreeMap<Key, Entry<R>>,
@@ -33,7 +33,7 @@ pub struct Failover<R> {
     /// Of requests with a response.
     endings: BTreeSet<(Instant, Key)>,
     shares: Shares,
-    shunned: BTreeMap<Target, Instant>,
+    shunned: BTreeMap<ServerAddress, Instant>,
     outputs: VecDeque<FailoverOutput<R>>,
 }
 
@@ -41,7 +41,7 @@ pub struct Failover<R> {
 #[derive(Debug, PartialEq)]
 pub enum FailoverOutput<R> {
     /// Send to this server; call [`Failover::unsent`] if that fails.
-    Send { key: Key, target: Target, attempt: u8, request: R },
+    Send { key: Key, target: ServerAddress, attempt: u8, request: R },
     /// All servers failed: answer 503.
     Refuse { request: R },
     /// The request timed out without a response.
@@ -51,7 +51,7 @@ pub enum FailoverOutput<R> {
 /// The server that has a request, and its position in the list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NextHop {
-    pub target: Target,
+    pub target: ServerAddress,
     pub attempt: u8,
 }
 
@@ -111,7 +111,7 @@ enum State<R> {
 #[derive(Clone, Copy, Debug)]
 pub struct Cost {
     pub bytes: usize,
-    pub source: Option<Source>,
+    pub source: Option<ThrottledSource>,
 }
 
 /// T1 and T2 of RFC 3261 17.1.2.2.
@@ -123,7 +123,7 @@ const BETWEEN_REPEATS: Duration = Duration::from_millis(200);
 const SHUNNED: usize = 64;
 
 impl<R: Clone> Failover<R> {
-    pub fn new(limits: &Limits, timings: Timings) -> Failover<R> {
+    pub fn new(limits: &ProxyLimits, timings: ProxyTimings) -> Failover<R> {
         Failover {
             timings,
             max_taken: limits.relayed_ways,
@@ -234,14 +234,14 @@ impl<R: Clone> Failover<R> {
     }
 
     /// A server cannot be reached: its unanswered requests go to the next server, and it is tried last.
-    pub fn failed(&mut self, target: Target, now: Instant) {
+    pub fn failed(&mut self, target: ServerAddress, now: Instant) {
         self.shun(Some(target), now);
         self.lost(target, now);
     }
 
     /// The connection to a server broke: its unanswered requests go to the next server. The server may only have closed an idle
     /// connection.
-    pub fn lost(&mut self, target: Target, now: Instant) {
+    pub fn lost(&mut self, target: ServerAddress, now: Instant) {
         let concerned =
             self.entries.iter().filter(|(_, entry)| entry.is_tried() && entry.next_hop().target == target);
         for key in concerned.map(|(key, _)| *key).collect::<Vec<_>>() {
@@ -400,7 +400,7 @@ impl<R: Clone> Failover<R> {
         }
     }
 
-    fn shun(&mut self, target: Option<Target>, now: Instant) {
+    fn shun(&mut self, target: Option<ServerAddress>, now: Instant) {
         let Some(target) = target else { return };
         self.shunned.retain(|_, until| now < *until);
         if self.shunned.len() < SHUNNED {

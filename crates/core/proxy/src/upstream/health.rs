@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use sip::Instant;
 
-use crate::settings::Timings;
+use crate::settings::ProxyTimings;
 
 pub struct UpstreamHealth {
-    timings: Timings,
+    timings: ProxyTimings,
     received_at: Instant,
     /// Whether any message was received.
     was_there: bool,
@@ -39,7 +39,7 @@ pub struct UpstreamHealth {
 
 /// A message from the upstream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Received {
+pub enum UpstreamMessage {
     /// The response to OPTIONS of this proxy.
     Probe,
     Message,
@@ -49,7 +49,7 @@ pub enum Received {
 const SEVERAL: u32 = 3;
 
 impl UpstreamHealth {
-    pub fn new(timings: Timings, now: Instant) -> UpstreamHealth {
+    pub fn new(timings: ProxyTimings, now: Instant) -> UpstreamHealth {
         UpstreamHealth {
             timings,
             received_at: now,
@@ -79,13 +79,13 @@ impl UpstreamHealth {
     }
 
     /// Records a message. Returns the duration of the silence that it ended.
-    pub fn received(&mut self, what: Received, now: Instant) -> Option<Duration> {
+    pub fn received(&mut self, what: UpstreamMessage, now: Instant) -> Option<Duration> {
         match what {
-            Received::Probe => self.answers_probes = Some(true),
-            Received::Message if self.probes >= SEVERAL && self.answers_probes != Some(true) => {
+            UpstreamMessage::Probe => self.answers_probes = Some(true),
+            UpstreamMessage::Message if self.probes >= SEVERAL && self.answers_probes != Some(true) => {
                 self.answers_probes = Some(false);
             }
-            Received::Message => {}
+            UpstreamMessage::Message => {}
         }
         if let Some(asked_at) = self.asked_at.take() {
             self.took = now - asked_at;
@@ -184,24 +184,24 @@ mod tests {
     }
 
     /// Sends requests at these seconds; `answers` returns the delay of the response to a message, if it gets one.
-    fn run(requests: &[u64], answers: impl Fn(Received) -> Option<u64>, until: u64) -> Run {
-        let mut health = UpstreamHealth::new(Timings::default(), Instant(0));
-        let (mut silent_at, mut probes, mut due) = (Vec::new(), Vec::new(), Vec::<(u64, Received)>::new());
+    fn run(requests: &[u64], answers: impl Fn(UpstreamMessage) -> Option<u64>, until: u64) -> Run {
+        let mut health = UpstreamHealth::new(ProxyTimings::default(), Instant(0));
+        let (mut silent_at, mut probes, mut due) = (Vec::new(), Vec::new(), Vec::<(u64, UpstreamMessage)>::new());
         let mut waiting = 0;
         for second in 0..until {
             let now = Instant(second * 1_000);
             for (_, what) in due.extract_if(.., |(at, _)| *at == second) {
                 health.received(what, now);
-                waiting -= u32::from(what == Received::Message);
+                waiting -= u32::from(what == UpstreamMessage::Message);
             }
             if requests.contains(&second) {
                 health.asked(now);
                 waiting += 1;
-                due.extend(answers(Received::Message).map(|after| (second + after, Received::Message)));
+                due.extend(answers(UpstreamMessage::Message).map(|after| (second + after, UpstreamMessage::Message)));
             }
             if health.is_probe_due(waiting > 0, now) {
                 probes.push(second);
-                due.extend(answers(Received::Probe).map(|after| (second + after, Received::Probe)));
+                due.extend(answers(UpstreamMessage::Probe).map(|after| (second + after, UpstreamMessage::Probe)));
             }
             if health.falls_silent(now) {
                 silent_at.push(second);
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn unanswered_options_do_not_count_if_the_upstream_answers_only_requests() {
-        let answers = |what| (what == Received::Message).then_some(1);
+        let answers = |what| (what == UpstreamMessage::Message).then_some(1);
         let requests: Vec<_> = (0..600).step_by(60).collect();
 
         let run = run(&requests, answers, 600);
@@ -246,11 +246,11 @@ mod tests {
     fn a_closed_port_is_detected_after_two_seconds_but_not_for_a_restart_or_a_firewall() {
         // The upstream answers the first request after 1 s, and the second, after 60 s, never.
         let silent_after = |answers: bool, is_closed: fn(u64) -> bool| {
-            let mut health = UpstreamHealth::new(Timings::default(), Instant(0));
+            let mut health = UpstreamHealth::new(ProxyTimings::default(), Instant(0));
             (0..65_000).step_by(100).find(|now| {
                 match now {
                     0 if answers => health.asked(Instant(0)),
-                    1000 if answers => _ = health.received(Received::Message, Instant(1000)),
+                    1000 if answers => _ = health.received(UpstreamMessage::Message, Instant(1000)),
                     60_000 => health.asked(Instant(60_000)),
                     _ => {}
                 }
@@ -275,7 +275,7 @@ mod tests {
     fn the_first_message_ends_the_silence() {
         let mut dead = run(&[0], |_| None, 30).health;
 
-        assert_eq!(dead.received(Received::Probe, Instant(40_000)), Some(Duration::from_secs(32)));
-        assert_eq!(dead.received(Received::Message, Instant(40_000)), None);
+        assert_eq!(dead.received(UpstreamMessage::Probe, Instant(40_000)), Some(Duration::from_secs(32)));
+        assert_eq!(dead.received(UpstreamMessage::Message, Instant(40_000)), None);
     }
 }

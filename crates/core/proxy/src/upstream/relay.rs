@@ -23,8 +23,8 @@ use crate::hop::{Hops, PhoneFlow};
 use crate::incoming::Request;
 use crate::local_addresses::{self, LocalAddresses, MASKED_HOST};
 use crate::pending_requests::Relayed;
-use crate::refusal::Refusal;
-use crate::settings::{Path, Settings};
+use crate::refusal::ProxyRefusal;
+use crate::settings::{Path, ProxySettings};
 
 pub struct Relay {
     pub hops: Hops,
@@ -37,7 +37,7 @@ pub struct Relay {
 
 impl Relay {
     /// `inner` is the inner address of this dispatcher.
-    pub fn new(secret: &Secret, settings: &Settings, inner: SocketAddr) -> Relay {
+    pub fn new(secret: &Secret, settings: &ProxySettings, inner: SocketAddr) -> Relay {
         Relay {
             hops: Hops::new(secret, inner),
             direct: DirectRoutes::new(secret),
@@ -53,11 +53,11 @@ impl Relay {
     }
 
     /// Returns whether the request may be forwarded to the upstream. `has_tls`: a server of it can be reached over TLS.
-    pub fn check(&self, request: &Message, has_tls: bool, local: &LocalAddresses) -> Result<(), Refusal> {
+    pub fn check(&self, request: &Message, has_tls: bool, local: &LocalAddresses) -> Result<(), ProxyRefusal> {
         request.check()?;
         forward::hops_left(request)?;
         if Scheme::of(request.request_uri()) == Scheme::Sips && !has_tls {
-            return Err(Refusal::NoTls);
+            return Err(ProxyRefusal::NoTls);
         }
         // A request that was already sent to the upstream is in a loop (RFC 3261 16.3). If a phone forwards a call, the last Via of
         // this proxy points towards the phone instead.
@@ -66,7 +66,7 @@ impl Relay {
                 .is_some_and(|address| local.listener(address).is_some())
         });
         match passed.and_then(|via| via.branch).and_then(RelayBranch::direction) {
-            Some(Towards::Upstream) => Err(Refusal::Loop),
+            Some(Towards::Upstream) => Err(ProxyRefusal::Loop),
             _ => Ok(()),
         }
     }
@@ -127,7 +127,7 @@ impl Relay {
         upstream: Option<&str>,
         local: &LocalAddresses,
         forwarder: &Forwarder,
-    ) -> Result<Bytes, Refusal> {
+    ) -> Result<Bytes, ProxyRefusal> {
         let Request { key, message, from, .. } = request;
         message.check()?;
         let hops = forward::hops_left(message)?;

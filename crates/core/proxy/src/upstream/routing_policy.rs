@@ -11,7 +11,7 @@ use sip::{FlowToken, Message, Method, Name, Scheme, Secret, Uri};
 use crate::forward::route_uri;
 use crate::hop::Hops;
 use crate::local_addresses::LocalAddresses;
-use crate::settings::Settings;
+use crate::settings::ProxySettings;
 
 /// The destination of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub struct RoutingPolicy {
 }
 
 impl RoutingPolicy {
-    pub fn new(settings: &Settings) -> RoutingPolicy {
+    pub fn new(settings: &ProxySettings) -> RoutingPolicy {
         let events = ["presence", "dialog", "presence.winfo", "dialog.winfo"].map(str::to_owned);
         // The registrar knows the registrations.
         let of_registrar = (!settings.upstream_registers).then(|| "reg".to_owned());
@@ -175,7 +175,7 @@ fn recorded(request: &Message, local: &LocalAddresses, flow_key: &Secret) -> Opt
 
 #[cfg(test)]
 mod tests {
-    use sip::{Limits, Transport};
+    use sip::{MessageLimits, Transport};
 
     use super::*;
     use crate::local_addresses::ListenerProtocol;
@@ -217,7 +217,7 @@ mod tests {
     #[test]
     fn shared_lines_go_to_the_upstream_and_registration_events_to_the_registrar() {
         let route = |upstream_registers, event: &str| {
-            let policy = RoutingPolicy::new(&Settings { upstream_registers, ..Settings::default() });
+            let policy = RoutingPolicy::new(&ProxySettings { upstream_registers, ..ProxySettings::default() });
             let request = request("SUBSCRIBE sip:bob@lab.test", &format!("Event: {event}\r\n"), "");
             policy.route(&request, Side::Phones, &local(), &key())
         };
@@ -337,7 +337,7 @@ mod tests {
     fn in_dialog(line: &str, route: &str) -> Message {
         let text = request(line, route, "").bytes().to_vec();
         let text = String::from_utf8(text).unwrap().replace("To: <sip:b@x>", "To: <sip:b@x>;tag=2");
-        Message::parse(text.into(), &Limits::default()).unwrap()
+        Message::parse(text.into(), &MessageLimits::default()).unwrap()
     }
 
     fn request(line: &str, more: &str, body: &str) -> Message {
@@ -347,6 +347,6 @@ mod tests {
              Call-ID: c\r\nCSeq: 1 {method}\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
         );
-        Message::parse(text.into(), &Limits::default()).unwrap()
+        Message::parse(text.into(), &MessageLimits::default()).unwrap()
     }
 }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use sip::Transport;
 use smallvec::SmallVec;
 
-use crate::network::Target;
+use crate::network::ServerAddress;
 
 /// The servers for each transport, in the order of preference.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub struct Server {
 }
 
 /// The servers for one request, best first.
-pub type Targets = SmallVec<[Target; 4]>;
+pub type Targets = SmallVec<[ServerAddress; 4]>;
 
 impl Server {
     /// Returns a server without SRV record.
@@ -54,7 +54,7 @@ impl ServerList {
         for service in &self.services {
             for server in ordered(&service.servers, &mut dice) {
                 for address in &server.addresses {
-                    let target = Target { transport: service.transport, address: *address };
+                    let target = ServerAddress { transport: service.transport, address: *address };
                     if !targets.contains(&target) && targets.len() < ServerList::MAX_TARGETS {
                         targets.push(target);
                     }
@@ -176,7 +176,7 @@ mod tests {
     }
 
     fn names(found: &ServerList, seed: u64) -> Vec<String> {
-        let name = |target: &Target| match target.address.ip() {
+        let name = |target: &ServerAddress| match target.address.ip() {
             std::net::IpAddr::V4(ip) => char::from(ip.octets()[3]).to_string(),
             std::net::IpAddr::V6(_) => String::new(),
         };

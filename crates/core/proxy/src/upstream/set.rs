@@ -14,9 +14,9 @@ use super::Upstream;
 use super::servers::ServerList;
 use crate::forward::route_uri;
 use crate::local_addresses::LocalAddresses;
-use crate::settings::Settings;
+use crate::settings::ProxySettings;
 
-/// Indexed by position; see [`Settings::domain_upstreams`].
+/// Indexed by position; see [`ProxySettings::domain_upstreams`].
 pub struct Upstreams {
     upstreams: Vec<Upstream>,
     default: Option<usize>,
@@ -32,7 +32,7 @@ const DOMAIN: &str = "domain";
 
 impl Upstreams {
     /// `probe_key` is random.
-    pub fn new(settings: &Settings, probe_key: u64) -> Upstreams {
+    pub fn new(settings: &ProxySettings, probe_key: u64) -> Upstreams {
         let default = settings.has_upstream.then(|| (Vec::new(), settings.has_upstream_tls));
         let others = settings.domain_upstreams.iter().map(|other| (other.domains.clone(), other.has_tls));
         let upstreams: Vec<_> = default

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use super::failover::Cost;
-use crate::throttle::Source;
+use crate::throttle::ThrottledSource;
 
 pub struct Shares {
     max: Share,
     /// For one source.
     max_of_source: Share,
     taken: Share,
-    sources: BTreeMap<Source, Share>,
+    sources: BTreeMap<ThrottledSource, Share>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

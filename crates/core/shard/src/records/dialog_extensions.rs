@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use placement::Slot;
 use presence::format::dialog_info::Selector;
-use presence::format::resource_lists::{self, Entry, MAX_BYTES, MAX_ENTRIES};
+use presence::format::resource_lists::{self, ResourceEntry, MAX_BYTES, MAX_ENTRIES};
 use proto::v1;
 
 use super::presentity::own;
@@ -25,7 +25,7 @@ impl Dialog {
     }
 
     /// Returns the entries of the list that the watcher has sent.
-    pub fn requested_entries(&self) -> Vec<Entry> {
+    pub fn requested_entries(&self) -> Vec<ResourceEntry> {
         let entries = match self.shared.extensions.as_ref().filter(|_| self.entries() == IN_EXTENSIONS) {
             Some(extensions) => resource_lists::inflate(&extensions.list, MAX_BYTES)
                 .and_then(|list| resource_lists::parse(&list)),

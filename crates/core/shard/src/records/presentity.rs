@@ -8,7 +8,7 @@ use facts::Fact;
 use presence::entity_tag::EntityTag;
 use presence::package;
 use presence::position::Position;
-use presence::publication::{Change, Client, Publication, Publications, Publish, Request};
+use presence::publication::{PublicationChange, PublishingClient, Publication, Publications, Publish, Request};
 use presence::registration::{Bindings, ContactRequest, Register, RegisterRequest, Registered};
 use presence::repeat::RequestId;
 use presence::time::{Lifetime, Timestamp};
@@ -140,7 +140,7 @@ impl Presentity {
             self.position = moment.at;
             self.positions.set_all(moment.at);
         }
-        let visibly = self.changed(&event, accepted.change == Change::Document, moment) || full.is_some();
+        let visibly = self.changed(&event, accepted.change == PublicationChange::Document, moment) || full.is_some();
         let recorded = match is_recorded(&event) {
             true => self.history.note(keep, change.filter(|_| visibly), moment),
             false => None,
@@ -475,7 +475,7 @@ fn publish_request(publish: v1::Publish, expires_from: Timestamp, moment: Moment
         grace: Lifetime(grace),
         may_be_late: grace > 0 || moment.now < expires_from,
         id: RequestId::asked(&repeat_key, moment.now),
-        client: (call != 0).then_some(Client { call, cseq }),
+        client: (call != 0).then_some(PublishingClient { call, cseq }),
     }
 }
 

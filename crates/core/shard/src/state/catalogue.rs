@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use facts::Fact;
 use mutants::{Mutant, broken};
-use people::{RightsVersion, Roster, RosterNews};
+use people::{RightsVersion, Catalogue, RosterNews};
 use placement::{NodeId, PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::position::Position;
@@ -42,7 +42,7 @@ impl Shard {
     }
 
     /// Returns whether a catalogue is too old to serve this group.
-    pub fn is_ahead_of(&self, catalogue: &Roster) -> bool {
+    pub fn is_ahead_of(&self, catalogue: &Catalogue) -> bool {
         self.catalogue.rights.version > catalogue.version() && !broken(Mutant::OldCatalogueSends)
     }
 
@@ -168,7 +168,7 @@ impl Shard {
 }
 
 /// Returns the parts for a snapshot; none below level 4.
-pub(super) fn parts(roster: &Roster) -> impl Iterator<Item = v1::CataloguePart> + use<> {
+pub(super) fn parts(roster: &Catalogue) -> impl Iterator<Item = v1::CataloguePart> + use<> {
     let mut parts = Vec::new();
     let RightsVersion { version, rules_version } = roster.rights();
     if version > 0 {

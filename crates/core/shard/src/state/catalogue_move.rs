@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use facts::{Fact, StoredDocument};
 use mutants::{Mutant, broken};
-use people::{Roster, RosterNews};
+use people::{Catalogue, RosterNews};
 use placement::{PresentityKey, Slot};
 use presence::position::Position;
 use proto::v1;
@@ -34,7 +34,7 @@ impl Shard {
     /// Returns a document from the place that counts: the catalogue after the mark, otherwise this group.
     pub fn current_document<'a>(
         &'a self,
-        catalogue: &'a Roster,
+        catalogue: &'a Catalogue,
         key: &PresentityKey,
         fact: Fact,
     ) -> Option<&'a StoredDocument> {

@@ -32,7 +32,7 @@ use indexes::{Deadline, Indexes};
 pub use lists::{MAX_ENTRIES_AS_TEXT, entry_key};
 pub use name_migration::OldName;
 pub use owners::NodeState;
-use people::{Roster, RosterNews};
+use people::{Catalogue, RosterNews};
 use placement::{GroupId, NodeId, PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::package;
@@ -70,7 +70,7 @@ pub struct Shard {
     /// The group was founded at level 3 or later; see [`Shard::is_strict`].
     is_strict: bool,
     uploads: Uploads,
-    roster: Roster,
+    roster: Catalogue,
     catalogue: RecordedCatalogue,
     erased: u64,
     /// See [`Shard::expires_from`].

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use facts::Fact;
 use mutants::{Mutant, broken};
-use people::{Roster, RosterNews, RosterRefusal};
+use people::{Catalogue, RosterNews, RosterRefusal};
 use placement::{PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::repeat::RequestId;
@@ -20,7 +20,7 @@ use crate::records::{CommandRefusal, HistoryEntry, Moment, Outcome, Subscription
 
 impl Shard {
     /// Empty in all groups but one. Agents read `Config::served`.
-    pub fn roster(&self) -> &Roster {
+    pub fn roster(&self) -> &Catalogue {
         &self.roster
     }
 
@@ -72,7 +72,7 @@ impl Shard {
 
     fn apply_to_roster(
         &self,
-        roster: &mut Roster,
+        roster: &mut Catalogue,
         mut changes: Vec<v1::RosterChange>,
         now: u64,
     ) -> Result<RosterNews, RosterRefusal> {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use placement::{NodeId, PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::position::Position;
-use presence::publication::{Client, Publication};
+use presence::publication::{PublishingClient, Publication};
 use presence::registration::Binding;
 use presence::repeat::RequestId;
 use presence::time::{Lifetime, Timestamp};
@@ -32,7 +32,7 @@ const CHUNK: usize = 256 * 1024;
 pub struct ShardSnapshot {
     pub(super) header: v1::ShardHeader,
     pub(super) slots: Slots,
-    pub(super) roster: people::Roster,
+    pub(super) roster: people::Catalogue,
     /// Every subscription is written with its next epoch.
     pub(super) raises_epochs: bool,
 }
@@ -173,7 +173,7 @@ impl ShardSnapshot {
         let header = std::iter::once_with(|| encoded(Kind::Header(self.header)));
         let catalogue = super::catalogue::parts(&self.roster).map(Kind::Catalogue);
         // Listing the parts reads all people, so it waits for the thread that encodes.
-        let roster = std::iter::once(self.roster).flat_map(people::Roster::into_parts);
+        let roster = std::iter::once(self.roster).flat_map(people::Catalogue::into_parts);
         let parts = roster.map(Kind::Roster).chain(catalogue).map(encoded);
         header.chain(parts).chain(self.slots.into_states().flat_map(move |(slot, mut state)| {
             if raises_epochs {
@@ -350,7 +350,7 @@ fn publication(record: v1::PublicationRecord) -> (EntityTag, Publication) {
         documented_at: Position(record.position),
         made_by: RequestId::recorded(&record.made_by),
         changed_by: RequestId::recorded(&record.changed_by),
-        client: (record.call != 0).then_some(Client { call: record.call, cseq: record.cseq }),
+        client: (record.call != 0).then_some(PublishingClient { call: record.call, cseq: record.cseq }),
     };
     (EntityTag::from(record.etag.as_str()), publication)
 }

@@ -26,7 +26,7 @@ impl Shard {
         }
         header.births.push(v1::Birth { parent: split.parent.0, index });
         (header.checksums, header.uploads, header.moved) = Default::default();
-        ShardSnapshot { header, slots, roster: people::Roster::default(), raises_epochs: true }
+        ShardSnapshot { header, slots, roster: people::Catalogue::default(), raises_epochs: true }
     }
 
     /// Removes the state of slots that other groups have now, unless a split has removed it already.

@@ -22,11 +22,11 @@ fn at(seconds: u64) -> Instant {
 }
 
 /// A state of `user`: the `offset` is its position.
-fn away(user: &str, offset: u32) -> State {
+fn away(user: &str, offset: u32) -> ReportedState {
     state(user, Status::Away, offset)
 }
 
-fn deliveries(rules: DeliveryRules, states: &[State]) -> Deliveries {
+fn deliveries(rules: DeliveryRules, states: &[ReportedState]) -> Deliveries {
     let mut deliveries = Deliveries::new(rules);
     states.iter().for_each(|state| deliveries.handle_state(state.clone(), at(0)).unwrap());
     deliveries
@@ -74,7 +74,7 @@ fn a_presentity_has_one_delivery_in_progress_and_its_newest_state_follows() {
     assert_eq!(due(&mut deliveries, at(2)), ["alice4"]);
     finish(&mut deliveries, "alice", delivered(), at(3));
     assert_eq!((due(&mut deliveries, at(3)).len(), deliveries.poll_timeout()), (0, None));
-    let expected = Counts { delivered: 2, replaced: 2, ..Counts::default() };
+    let expected = DeliveryCounts { delivered: 2, replaced: 2, ..DeliveryCounts::default() };
     assert_eq!(deliveries.counts(), expected);
 }
 
@@ -109,7 +109,7 @@ fn at_the_limit_waiting_presentities_stay_and_new_ones_are_returned() {
     let mut deliveries = deliveries(rules(), &states);
 
     let full = deliveries.handle_state(away("dave", 4), at(0));
-    assert_eq!(full, Err(Full(Box::new(away("dave", 4)))));
+    assert_eq!(full, Err(DeliveriesFull(Box::new(away("dave", 4)))));
     deliveries.handle_state(away("bob", 5), at(0)).unwrap();
 
     assert_eq!(due(&mut deliveries, at(0)), ["alice1", "bob5"]);
@@ -161,7 +161,7 @@ fn a_state_is_dropped_when_it_is_rejected_or_refused_for_too_long() {
     finish(&mut deliveries, "bob", refused(None), at(3600));
 
     assert_eq!(deliveries.poll_timeout(), None);
-    assert_eq!(deliveries.counts(), Counts { rejected: 2, failed: 1, ..Counts::default() });
+    assert_eq!(deliveries.counts(), DeliveryCounts { rejected: 2, failed: 1, ..DeliveryCounts::default() });
     assert_eq!(deliveries.describe(at(3600)).last_failure.as_deref(), Some("HTTP 500"));
 }
 
@@ -317,7 +317,7 @@ fn a_delivered_state_is_renewed_until_a_newer_one_replaces_it() {
     assert_eq!(due(&mut deliveries, at(300)), ["alice2"]);
     finish(&mut deliveries, "alice", delivered(), at(300));
     assert_eq!(deliveries.poll_timeout(), None);
-    assert_eq!(deliveries.counts(), Counts { delivered: 2, renewed: 1, ..Counts::default() });
+    assert_eq!(deliveries.counts(), DeliveryCounts { delivered: 2, renewed: 1, ..DeliveryCounts::default() });
 }
 
 #[test]
@@ -340,7 +340,7 @@ fn changes_are_sent_before_renewals_and_renewals_have_a_limit() {
 
 #[test]
 fn a_state_that_the_other_system_has_reported_is_not_sent_back() {
-    let own = |offset| State { origin: Some("helpdesk".into()), ..away("alice", offset) };
+    let own = |offset| ReportedState { origin: Some("helpdesk".into()), ..away("alice", offset) };
     let mut deliveries = deliveries(rules(), &[away("alice", 1), own(2)]);
     assert_eq!(due(&mut deliveries, at(0)), [""; 0]);
 
@@ -351,7 +351,7 @@ fn a_state_that_the_other_system_has_reported_is_not_sent_back() {
     finish(&mut deliveries, "alice", refused(None), at(0));
     assert_eq!(deliveries.poll_timeout(), None);
 
-    let other = State { origin: Some("portal".into()), ..away("alice", 5) };
+    let other = ReportedState { origin: Some("portal".into()), ..away("alice", 5) };
     deliveries.handle_state(other, at(1)).unwrap();
     assert_eq!(due(&mut deliveries, at(1)), ["alice5"]);
     assert_eq!(deliveries.counts().own, 2);
@@ -359,7 +359,7 @@ fn a_state_that_the_other_system_has_reported_is_not_sent_back() {
 
 #[test]
 fn an_older_state_is_withdrawn_from_a_system_that_combines_states() {
-    let own = State { origin: Some("helpdesk".into()), ..away("alice", 2) };
+    let own = ReportedState { origin: Some("helpdesk".into()), ..away("alice", 2) };
     let rules = DeliveryRules { own_states: OwnStates::Withdraw, ..rules() };
     let mut deliveries = deliveries(rules, &[away("alice", 1)]);
     due(&mut deliveries, at(0));
@@ -374,7 +374,7 @@ fn an_older_state_is_withdrawn_from_a_system_that_combines_states() {
 
 #[test]
 fn a_state_without_an_address_is_ignored() {
-    let nobody = State { presentity: "sip:lab.test".into(), ..away("alice", 1) };
+    let nobody = ReportedState { presentity: "sip:lab.test".into(), ..away("alice", 1) };
 
     assert_eq!(deliveries(rules(), &[nobody]).poll_timeout(), None);
 }
@@ -389,7 +389,7 @@ fn whatever_fails_each_presentity_gets_its_states_in_order_and_the_newest_at_las
         };
         let mut deliveries = Deliveries::new(rules());
         let mut in_progress: Vec<Delivery> = Vec::new();
-        let mut refused: Option<State> = None;
+        let mut refused: Option<ReportedState> = None;
         let mut newest = BTreeMap::new();
         let mut received = BTreeMap::new();
         let (mut now, mut offset) = (at(0), 0);
@@ -397,12 +397,12 @@ fn whatever_fails_each_presentity_gets_its_states_in_order_and_the_newest_at_las
         while offset < 60 || deliveries.poll_timeout().is_some() || !in_progress.is_empty() {
             now = now + Duration::from_millis(below(3000));
             if let Some(state) = refused.take() {
-                refused = deliveries.handle_state(state, now).err().map(|Full(state)| *state);
+                refused = deliveries.handle_state(state, now).err().map(|DeliveriesFull(state)| *state);
             } else if offset < 60 {
                 offset += 1;
                 let user = ["alice", "bob", "carol", "dave", "eve"][below(5) as usize];
                 newest.insert(user.to_owned(), offset);
-                refused = deliveries.handle_state(away(user, offset), now).err().map(|Full(state)| *state);
+                refused = deliveries.handle_state(away(user, offset), now).err().map(|DeliveriesFull(state)| *state);
             }
             in_progress.extend(std::iter::from_fn(|| deliveries.poll_due(now)));
             let keys: BTreeSet<_> = in_progress.iter().map(|delivery| delivery.state().key()).collect();

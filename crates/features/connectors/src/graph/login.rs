@@ -12,8 +12,8 @@ use tracing::info;
 
 use super::{json, printable};
 use crate::deliveries::DeliveryResult;
-use crate::guard::{Client, Guard, Reply};
-use crate::secret::Secret;
+use crate::guard::{GuardedClient, Guard, Reply};
+use crate::secret::ConnectorSecret;
 use crate::settings::{Flaw, GraphSettings};
 use crate::template::form;
 use crate::{LIMITS, reply};
@@ -27,7 +27,7 @@ const MAX_LIFE: u64 = 86_400;
 
 pub struct Login {
     uri: Uri,
-    body: Secret,
+    body: ConnectorSecret,
     token: Mutex<Option<Token>>,
     /// Held during a login, with the last failure and its time.
     in_progress: tokio::sync::Mutex<Option<(Instant, DeliveryResult)>>,
@@ -78,7 +78,7 @@ impl Login {
     pub async fn token(
         &self,
         refused: Option<&HeaderValue>,
-        client: &Client,
+        client: &GuardedClient,
     ) -> Result<HeaderValue, DeliveryResult> {
         let asked = Instant::now();
         let current = || {
@@ -120,7 +120,7 @@ impl Login {
         }
     }
 
-    async fn log_in(&self, client: &Client) -> Result<Token, DeliveryResult> {
+    async fn log_in(&self, client: &GuardedClient) -> Result<Token, DeliveryResult> {
         let request = Request::post(self.uri.clone())
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .body(Bytes::from(self.body.reveal().to_owned()))

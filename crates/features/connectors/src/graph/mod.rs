@@ -24,7 +24,7 @@ use session::Session;
 use tokio::time::Instant;
 
 use crate::deliveries::{Delivery, DeliveryResult};
-use crate::guard::{Client, Reply};
+use crate::guard::{GuardedClient, Reply};
 use crate::settings::{Flaw, GraphSettings};
 use crate::template::{Template, Values};
 use crate::{LIMITS, reply};
@@ -57,7 +57,7 @@ enum User {
 }
 
 impl Graph {
-    pub fn new(settings: &GraphSettings, client: &Client) -> Result<Graph, Flaw> {
+    pub fn new(settings: &GraphSettings, client: &GuardedClient) -> Result<Graph, Flaw> {
         let minutes = settings.expiration_minutes;
         if !session::EXPIRATIONS.contains(&minutes) {
             return Err(Flaw::Expiration(minutes));
@@ -87,14 +87,14 @@ impl Graph {
         })
     }
 
-    pub async fn deliver(&self, delivery: &Delivery, client: &Client) -> DeliveryResult {
+    pub async fn deliver(&self, delivery: &Delivery, client: &GuardedClient) -> DeliveryResult {
         self.try_deliver(delivery, client).await.unwrap_or_else(|failure| failure)
     }
 
     async fn try_deliver(
         &self,
         delivery: &Delivery,
-        client: &Client,
+        client: &GuardedClient,
     ) -> Result<DeliveryResult, DeliveryResult> {
         let state = delivery.state();
         let session = match delivery {
@@ -142,7 +142,7 @@ impl Graph {
     }
 
     /// Returns the object id of a user; `None` if there is none.
-    async fn object_id(&self, user: &str, client: &Client) -> Result<Option<String>, DeliveryResult> {
+    async fn object_id(&self, user: &str, client: &GuardedClient) -> Result<Option<String>, DeliveryResult> {
         if is_object_id(user) {
             return Ok(Some(user.to_owned()));
         }
@@ -187,7 +187,7 @@ impl Graph {
         method: Method,
         path: &str,
         body: Option<&Value>,
-        client: &Client,
+        client: &GuardedClient,
     ) -> Result<Reply, DeliveryResult> {
         let uri: Uri = format!("{}{path}", self.url).parse().expect("the path is encoded");
         let mut refused = None;

@@ -23,7 +23,7 @@ use super::{Forbidden, Guard, Host, ProxyRules};
 /// The addresses of one host that are tried, and the time for each.
 const MAX_ADDRESSES: usize = 3;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Redirects that [`Client::get`] follows.
+/// Redirects that [`GuardedClient::get`] follows.
 const MAX_REDIRECTS: usize = 3;
 const CONNECTIONS: ConnectionLimits =
     ConnectionLimits { idle: Duration::from_secs(30), idle_per_host: 4, head: 64 * 1024 };
@@ -33,7 +33,7 @@ const CONNECTIONS: ConnectionLimits =
 /// Redirects are returned, not followed: a caller that follows one sends a new request, whose URL is checked as well.
 /// Cheap to clone; clones share their connections.
 #[derive(Clone)]
-pub struct Client {
+pub struct GuardedClient {
     http: HttpClient,
     guard: Arc<Guard>,
 }
@@ -53,7 +53,7 @@ pub struct Reply {
     pub status: StatusCode,
     pub headers: HeaderMap,
     /// An error if the body was too long or incomplete.
-    pub body: Result<Bytes, Failure>,
+    pub body: Result<Bytes, RequestFailure>,
 }
 
 /// The result of a conditional request.
@@ -65,7 +65,7 @@ pub enum Fetched {
 
 /// Why there is no response. Contains neither the path nor the query of the URL.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Failure {
+pub enum RequestFailure {
     #[error(transparent)]
     Forbidden(#[from] Forbidden),
     #[error("no connection or no answer: {0}")]
@@ -101,19 +101,19 @@ struct Connect {
     proxy: Option<Arc<ProxyRules>>,
 }
 
-impl Client {
+impl GuardedClient {
     /// The caller runs [`ExternalTls::keep_fresh`]. `tls` should have no client certificate, which any server could request.
     pub fn new(
         tls: Arc<ExternalTls>,
         guard: Guard,
         hosts: impl HostLookup,
         proxy: Option<ProxyRules>,
-    ) -> Client {
+    ) -> GuardedClient {
         let guard = Arc::new(guard);
         let connect =
             Connect { tls, guard: guard.clone(), hosts: Arc::new(hosts), proxy: proxy.map(Arc::new) };
         let connect = move |uri| connect.clone().connect(uri).err_into().boxed();
-        Client { http: HttpClient::connecting_by(connect, CONNECTIONS), guard }
+        GuardedClient { http: HttpClient::connecting_by(connect, CONNECTIONS), guard }
     }
 
     pub fn guard(&self) -> &Guard {
@@ -121,10 +121,10 @@ impl Client {
     }
 
     /// Reads a document, also through redirects, whose targets are checked too.
-    pub async fn get(&self, url: &str, limits: RequestLimits) -> Result<Bytes, Failure> {
+    pub async fn get(&self, url: &str, limits: RequestLimits) -> Result<Bytes, RequestFailure> {
         match self.get_changed(url, limits, &Validators::default()).await? {
             Fetched::Changed { body, .. } => Ok(body),
-            Fetched::Unchanged => Err(Failure::Status(StatusCode::NOT_MODIFIED.as_u16())),
+            Fetched::Unchanged => Err(RequestFailure::Status(StatusCode::NOT_MODIFIED.as_u16())),
         }
     }
 
@@ -134,7 +134,7 @@ impl Client {
         url: &str,
         limits: RequestLimits,
         known: &Validators,
-    ) -> Result<Fetched, Failure> {
+    ) -> Result<Fetched, RequestFailure> {
         let (mut uri, conditions, start) = (self.guard.check_url(url)?, known.conditions(), Instant::now());
         for _ in 0..=MAX_REDIRECTS {
             let mut request = Request::get(uri.clone()).body(Bytes::new()).map_err(|_| Forbidden::NotHttp)?;
@@ -154,13 +154,13 @@ impl Client {
                     let body = response.read(limits.body).await.map_err(|error| failure(error, limits))?;
                     return Ok(Fetched::Changed { body, validators: Validators::of(&response.headers) });
                 }
-                None => return Err(Failure::Status(response.status.as_u16())),
+                None => return Err(RequestFailure::Status(response.status.as_u16())),
             }
         }
-        Err(Failure::Redirects)
+        Err(RequestFailure::Redirects)
     }
 
-    pub async fn send(&self, request: HttpRequest, limits: RequestLimits) -> Result<Reply, Failure> {
+    pub async fn send(&self, request: HttpRequest, limits: RequestLimits) -> Result<Reply, RequestFailure> {
         let mut response = self.begin(request, limits, Instant::now()).await?;
         let body = response.read(limits.body).await.map_err(|error| failure(error, limits));
         Ok(Reply { status: response.status, headers: response.headers, body })
@@ -172,7 +172,7 @@ impl Client {
         request: HttpRequest,
         limits: RequestLimits,
         start: Instant,
-    ) -> Result<HttpResponse, Failure> {
+    ) -> Result<HttpResponse, RequestFailure> {
         // Before the pool, so that a host name is never compared in an unusual form.
         self.guard.check_uri(request.uri())?;
         let timeouts = Timeouts::total(limits.timeout.saturating_sub(start.elapsed()));
@@ -255,7 +255,7 @@ impl HostLookup for SystemLookup {
     }
 }
 
-fn failure(error: HttpError, limits: RequestLimits) -> Failure {
+fn failure(error: HttpError, limits: RequestLimits) -> RequestFailure {
     let mut cause: Option<&dyn Error> = Some(&error);
     while let Some(error) = cause {
         if let Some(ConnectError::Forbidden(forbidden)) = error.downcast_ref() {
@@ -264,14 +264,14 @@ fn failure(error: HttpError, limits: RequestLimits) -> Failure {
         cause = error.source();
     }
     match error {
-        HttpError::Connection(_) => Failure::Unanswered(error.to_string()),
-        HttpError::TimedOut => Failure::TimedOut(limits.timeout),
-        HttpError::TooLong(max) => Failure::TooLong(max),
-        HttpError::Compressed(_) | HttpError::Damaged => Failure::Undecodable(error.to_string()),
+        HttpError::Connection(_) => RequestFailure::Unanswered(error.to_string()),
+        HttpError::TimedOut => RequestFailure::TimedOut(limits.timeout),
+        HttpError::TooLong(max) => RequestFailure::TooLong(max),
+        HttpError::Compressed(_) | HttpError::Damaged => RequestFailure::Undecodable(error.to_string()),
     }
 }
 
-impl fmt::Debug for Client {
+impl fmt::Debug for GuardedClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Client {{ {:?} }}", self.guard)
     }

@@ -1,7 +1,7 @@
 //! Decides which servers a URL from a tenant or a user may lead to.
 //!
 //! A server inside of the provider's network trusts what comes from there, so a URL must not lead to it: not by its address in
-//! any spelling, not by DNS, and not by a redirect. [`Guard`] has the rules, without I/O. [`Client`] applies them: it checks the
+//! any spelling, not by DNS, and not by a redirect. [`Guard`] has the rules, without I/O. [`GuardedClient`] applies them: it checks the
 //! addresses that DNS returns, connects to the checked ones, also through a proxy, and treats the target of a redirect like any URL.
 
 mod client;
@@ -10,7 +10,7 @@ mod proxy;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-pub use client::{Client, Failure, Fetched, HostLookup, Lookup, Reply, RequestLimits, SystemLookup};
+pub use client::{GuardedClient, RequestFailure, Fetched, HostLookup, Lookup, Reply, RequestLimits, SystemLookup};
 use http_client::Uri;
 pub use http_client::Validators;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
@@ -91,7 +91,7 @@ impl Guard {
         Guard { permitted, ..self }
     }
 
-    /// Checks a URL when it is entered. The addresses behind a name are checked when [`Client`] connects.
+    /// Checks a URL when it is entered. The addresses behind a name are checked when [`GuardedClient`] connects.
     pub fn check_url(&self, url: &str) -> Result<Uri, Forbidden> {
         let uri: Uri = url.parse().map_err(|_| Forbidden::NotHttp)?;
         self.check_uri(&uri)?;

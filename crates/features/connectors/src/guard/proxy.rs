@@ -5,14 +5,14 @@
 
 use std::net::IpAddr;
 
-use http_client::{BadProxy, Proxy};
+use http_client::{BadProxy, HttpProxy};
 use ipnet::IpNet;
 
 use super::Host;
 
 #[derive(Clone, Debug)]
 pub struct ProxyRules {
-    pub(super) proxy: Proxy,
+    pub(super) proxy: HttpProxy,
     direct_names: Vec<Name>,
     direct_networks: Vec<IpNet>,
     /// The names that the proxy looks up.
@@ -55,7 +55,7 @@ impl ProxyRules {
         }
         let name = |entry| Name::parse(entry).ok_or_else(|| BadProxyRules::Trusted(entry.to_owned()));
         let trusted_names = entries(trusted).map(name).collect::<Result<_, _>>()?;
-        Ok(ProxyRules { proxy: Proxy::parse(url)?, direct_names, direct_networks, trusted_names })
+        Ok(ProxyRules { proxy: HttpProxy::parse(url)?, direct_names, direct_networks, trusted_names })
     }
 
     /// Returns whether the proxy gets this name instead of a checked address.

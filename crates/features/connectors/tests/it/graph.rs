@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use connectors::State;
+use connectors::ReportedState;
 use presence::status::Status;
 use serde_json::json;
 
@@ -167,7 +167,7 @@ async fn a_state_from_graph_ends_the_session_and_hidden_statuses_have_none() {
     let (mut server, connector) = begun(Status::OnThePhone, "statuses = [\"busy\", \"dnd\"]").await;
     action(&mut server, "t1", ALICE, "setPresence").await.answer(200);
 
-    let own = State { origin: Some("helpdesk".into()), ..state("alice", Status::DoNotDisturb, 2) };
+    let own = ReportedState { origin: Some("helpdesk".into()), ..state("alice", Status::DoNotDisturb, 2) };
     connector.send(own).await;
     action(&mut server, "t1", ALICE, "clearPresence").await.answer(200);
     connector.send(state("alice", Status::Available, 3)).await;

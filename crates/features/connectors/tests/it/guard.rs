@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use connectors::guard::{Client, Failure, Fetched, Forbidden, Guard, RequestLimits, Validators};
+use connectors::guard::{GuardedClient, RequestFailure, Fetched, Forbidden, Guard, RequestLimits, Validators};
 use http_client::Bytes;
 use http_client::http::{Request, StatusCode};
 use rustls::ServerConfig;
@@ -23,7 +23,7 @@ fn get(url: &str) -> Request<Bytes> {
 }
 
 /// Sends a request that the server answers with this status, and returns the status.
-async fn exchange(client: &Client, url: &str, server: &mut Server) -> StatusCode {
+async fn exchange(client: &GuardedClient, url: &str, server: &mut Server) -> StatusCode {
     let (reply, ()) = tokio::join!(client.send(get(url), LIMITS), async {
         server.next().await.answer_with(200, &[("connection", "close")], "");
     });
@@ -41,7 +41,7 @@ async fn a_name_does_not_lead_to_an_inner_address() {
 
     for refused in [by_name, by_address] {
         let forbidden = Forbidden::Address("127.0.0.2".parse().unwrap());
-        assert_eq!(refused.err(), Some(Failure::Forbidden(forbidden)));
+        assert_eq!(refused.err(), Some(RequestFailure::Forbidden(forbidden)));
     }
     assert!(inner.is_quiet());
 }
@@ -58,7 +58,7 @@ async fn the_connection_is_opened_to_the_address_that_was_checked() {
     // The name has another address when it is looked up for the next connection.
     let second = client.send(get(&url), LIMITS).await;
 
-    assert!(matches!(second, Err(Failure::Forbidden(_))), "{second:?}");
+    assert!(matches!(second, Err(RequestFailure::Forbidden(_))), "{second:?}");
     assert!(inner.is_quiet());
 }
 
@@ -91,7 +91,7 @@ async fn a_certificate_must_be_valid_for_the_name_and_not_the_address() {
     assert_eq!(exchange(&client, &format!("https://calendar.test:{port}/"), &mut server).await, 200);
     let by_address = client.send(get(&format!("https://127.0.0.1:{port}/")), LIMITS).await;
 
-    assert!(matches!(by_address, Err(Failure::Unanswered(why)) if why.contains("another name")));
+    assert!(matches!(by_address, Err(RequestFailure::Unanswered(why)) if why.contains("another name")));
 }
 
 #[tokio::test]
@@ -100,7 +100,7 @@ async fn a_long_or_late_answer_is_cut_off() {
     let url = format!("http://{}/", server.address);
     let client = client(&Authority::new(), Hosts::default());
 
-    for (length, expected) in [(1000, None), (1001, Some(Failure::TooLong(1000)))] {
+    for (length, expected) in [(1000, None), (1001, Some(RequestFailure::TooLong(1000)))] {
         let (reply, ()) = tokio::join!(client.send(get(&url), LIMITS), async {
             server.next().await.answer_with(200, &[], "x".repeat(length));
         });
@@ -109,7 +109,7 @@ async fn a_long_or_late_answer_is_cut_off() {
     }
     let limits = RequestLimits { timeout: Duration::from_millis(100), ..LIMITS };
     let silent = client.send(get(&url), limits).await;
-    assert_eq!(silent.err(), Some(Failure::TimedOut(limits.timeout)));
+    assert_eq!(silent.err(), Some(RequestFailure::TimedOut(limits.timeout)));
 }
 
 #[tokio::test]
@@ -157,7 +157,7 @@ async fn a_document_is_read_again_only_if_it_has_changed() {
     let (unasked, ()) =
         tokio::join!(client.get_changed(&url, LIMITS, &none), async { server.next().await.answer(304) });
 
-    assert_eq!((second, unasked), (Ok(Fetched::Unchanged), Err(Failure::Status(304))));
+    assert_eq!((second, unasked), (Ok(Fetched::Unchanged), Err(RequestFailure::Status(304))));
 }
 
 #[tokio::test]
@@ -175,7 +175,7 @@ async fn a_redirect_is_returned_and_its_target_is_checked_like_any_url() {
     assert_eq!(reply.status, StatusCode::FOUND);
     let followed = client.send(get(reply.headers["location"].to_str().unwrap()), LIMITS).await;
 
-    assert!(matches!(followed, Err(Failure::Forbidden(_))));
+    assert!(matches!(followed, Err(RequestFailure::Forbidden(_))));
     assert!(inner.is_quiet());
 }
 
@@ -185,7 +185,7 @@ async fn a_tenant_does_not_learn_which_inner_hosts_exist() {
     let authority = Authority::new();
     let hosts = Hosts::of("db.inner.test", &["127.0.0.1"]);
     hosts.0.lock().unwrap().insert("unknown.inner.test", Vec::new());
-    let client = Client::new(tls(&authority), Guard::for_tenants(), hosts, None);
+    let client = GuardedClient::new(tls(&authority), Guard::for_tenants(), hosts, None);
 
     let mut failures = Vec::new();
     for host in ["db.inner.test", "unknown.inner.test"] {

@@ -14,8 +14,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use connectors::guard::{Client, Guard, HostLookup, Lookup};
-use connectors::{Connector, State, run};
+use connectors::guard::{GuardedClient, Guard, HostLookup, Lookup};
+use connectors::{Connector, ReportedState, run};
 use presence::status::Status;
 use presence::time::Timestamp;
 use tempfile::NamedTempFile;
@@ -58,13 +58,13 @@ fn tls(authority: &Authority) -> Arc<ExternalTls> {
     ExternalTls::new("connectors", files).unwrap()
 }
 
-fn client(authority: &Authority, hosts: Hosts) -> Client {
-    Client::new(tls(authority), Guard::new(vec![PERMITTED.parse().unwrap()]), hosts, None)
+fn client(authority: &Authority, hosts: Hosts) -> GuardedClient {
+    GuardedClient::new(tls(authority), Guard::new(vec![PERMITTED.parse().unwrap()]), hosts, None)
 }
 
 /// A running connector.
 struct Running {
-    states: mpsc::Sender<State>,
+    states: mpsc::Sender<ReportedState>,
     has_lease: Arc<AtomicBool>,
     shutdown: CancellationToken,
     task: JoinHandle<()>,
@@ -84,7 +84,7 @@ impl Running {
         Running { states, has_lease, shutdown, task }
     }
 
-    async fn send(&self, state: State) {
+    async fn send(&self, state: ReportedState) {
         self.states.send(state).await.unwrap();
     }
 
@@ -95,8 +95,8 @@ impl Running {
 }
 
 /// A state of `user` at the position `812.offset`.
-fn state(user: &str, status: Status, offset: u32) -> State {
-    State {
+fn state(user: &str, status: Status, offset: u32) -> ReportedState {
+    ReportedState {
         presentity: format!("sip:{user}@lab.test"),
         name: None,
         status,

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use connectors::guard::{Client, Failure, Guard, ProxyRules, RequestLimits};
+use connectors::guard::{GuardedClient, RequestFailure, Guard, ProxyRules, RequestLimits};
 use test_authority::Authority;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
@@ -14,7 +14,7 @@ use super::{Hosts, PERMITTED, tls};
 const LIMITS: RequestLimits = RequestLimits { timeout: Duration::from_secs(10), body: 1000 };
 
 /// Starts a proxy for which each name has the address 127.0.0.2. Returns a client behind it, and the hosts of its tunnels.
-async fn behind_proxy(hosts: Hosts, direct: &str, trusted: &str) -> (Client, Arc<Mutex<Vec<String>>>) {
+async fn behind_proxy(hosts: Hosts, direct: &str, trusted: &str) -> (GuardedClient, Arc<Mutex<Vec<String>>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let rules =
         ProxyRules::new(&listener.local_addr().unwrap().to_string(), &[direct.into()], &[trusted.into()]);
@@ -35,11 +35,11 @@ async fn behind_proxy(hosts: Hosts, direct: &str, trusted: &str) -> (Client, Arc
         }
     });
     let guard = Guard::new(vec![PERMITTED.parse().unwrap()]);
-    (Client::new(tls(&Authority::new()), guard, hosts, Some(rules.unwrap())), tunnels)
+    (GuardedClient::new(tls(&Authority::new()), guard, hosts, Some(rules.unwrap())), tunnels)
 }
 
 /// Reads a document of calendar.test from `server`.
-async fn read(client: &Client, server: &mut Server) {
+async fn read(client: &GuardedClient, server: &mut Server) {
     let host = format!("calendar.test:{}", server.address.port());
     let url = format!("http://{host}/alice.ics");
     let (document, ()) = tokio::join!(client.get(&url, LIMITS), async {
@@ -73,7 +73,7 @@ async fn neither_a_name_nor_a_redirect_leads_through_the_proxy_to_an_inner_serve
         });
 
         assert!(
-            matches!((asked, redirected), (Err(Failure::Forbidden(_)), Err(Failure::Forbidden(_)))),
+            matches!((asked, redirected), (Err(RequestFailure::Forbidden(_)), Err(RequestFailure::Forbidden(_)))),
             "{host}"
         );
     }

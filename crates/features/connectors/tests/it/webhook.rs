@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use connectors::{Connector, State};
+use connectors::{Connector, ReportedState};
 use presence::status::Status;
 use test_authority::Authority;
 
@@ -75,7 +75,7 @@ async fn states_of_the_receiver_are_not_sent() {
     let mut server = Server::start().await;
     let connector = webhook(&server, "");
 
-    let own = State { origin: Some("helpdesk".into()), ..state("bob", Status::Away, 2) };
+    let own = ReportedState { origin: Some("helpdesk".into()), ..state("bob", Status::Away, 2) };
     for state in [own, state("carol", Status::Away, 3)] {
         connector.send(state).await;
     }
@@ -156,7 +156,7 @@ async fn a_template_makes_the_request_of_another_service() {
         server.address
     ));
 
-    let lunch = State { note: Some("\"Lunch\"".into()), ..state("a%20b", Status::Away, 1) };
+    let lunch = ReportedState { note: Some("\"Lunch\"".into()), ..state("a%20b", Status::Away, 1) };
     connector.send(lunch.clone()).await;
 
     let request = server.next().await;

@@ -1,10 +1,10 @@
 use super::*;
 use crate::ChangeKind;
 
-fn changes(position: u64) -> Vec<Change> {
+fn changes(position: u64) -> Vec<SourceChange> {
     let kind = ChangeKind::Published(b"away"[..].into());
     let (presentity, source) = ("alice@lab.test".into(), "portal".into());
-    vec![Change { presentity, at: position, group: 1, position, source, kind }]
+    vec![SourceChange { presentity, at: position, group: 1, position, source, kind }]
 }
 
 fn frame(position: u64) -> Frame {

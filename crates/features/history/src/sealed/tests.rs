@@ -1,24 +1,24 @@
 use super::*;
 use crate::ChangeKind;
 
-fn change(presentity: &str, at: u64, source: &str) -> Change {
+fn change(presentity: &str, at: u64, source: &str) -> SourceChange {
     let kind = ChangeKind::Published(format!("away since {}", at % 7).into_bytes().into());
     let (presentity, source) = (presentity.into(), source.into());
-    Change { presentity, at: 5 * DAY + at, group: 1, position: at << 3, source, kind }
+    SourceChange { presentity, at: 5 * DAY + at, group: 1, position: at << 3, source, kind }
 }
 
-fn write(path: &Path, changes: &[Change]) -> u64 {
+fn write(path: &Path, changes: &[SourceChange]) -> u64 {
     let mut writer = Writer::create(path.to_owned(), Effort::Small).unwrap();
     changes.iter().for_each(|change| writer.push(change.clone()).unwrap());
     writer.finish().unwrap()
 }
 
-fn read(file: &Sealed, presentity: Option<&str>) -> Vec<Change> {
+fn read(file: &Sealed, presentity: Option<&str>) -> Vec<SourceChange> {
     file.blocks_of(presentity).flat_map(|block| file.read(block, presentity).unwrap()).collect()
 }
 
 /// More changes than one block has.
-fn many() -> Vec<Change> {
+fn many() -> Vec<SourceChange> {
     let people = (0..200).map(|number| format!("user{number:03}@lab.test"));
     let all = people.flat_map(|name| (0..100).map(move |at| change(&name, at * 1_000, "portal")));
     all.collect()

@@ -7,32 +7,32 @@ const TODAY: u64 = 20_000;
 
 impl Store {
     /// Performs the steps that the thread of the recorder performs.
-    fn apply(&mut self, applied: Applied) -> io::Result<()> {
+    fn apply(&mut self, applied: AppliedRange) -> io::Result<()> {
         self.begin_removal(&applied)?;
         while self.remove_next()? {}
         self.write(applied)
     }
 }
 
-fn change(presentity: &str, day: u64, position: u64) -> Change {
+fn change(presentity: &str, day: u64, position: u64) -> SourceChange {
     let (presentity, source, kind) = (presentity.into(), "portal".into(), ChangeKind::Removed);
-    Change { presentity, at: day * DAY + position, group: 1, position, source, kind }
+    SourceChange { presentity, at: day * DAY + position, group: 1, position, source, kind }
 }
 
 fn open(folder: &Path) -> Store {
-    Store::open(folder, 7, Limits { keep_days: 365, bytes: u64::MAX }).unwrap()
+    Store::open(folder, 7, HistoryLimits { keep_days: 365, bytes: u64::MAX }).unwrap()
 }
 
 /// Applies changes that follow what is complete.
-fn apply(store: &mut Store, changes: &[Change]) {
+fn apply(store: &mut Store, changes: &[SourceChange]) {
     let upto = changes.iter().map(|change| change.position).max().unwrap_or(0);
     let after = store.complete(1);
-    store.apply(Applied { group: 1, after, upto, changes: changes.to_vec(), deleted: Vec::new() }).unwrap();
+    store.apply(AppliedRange { group: 1, after, upto, changes: changes.to_vec(), deleted: Vec::new() }).unwrap();
 }
 
-fn read(store: &Store, who: Who) -> Vec<Change> {
-    let query = Query::new(who, Span::ALWAYS);
-    store.days(Span::ALWAYS).into_iter().flat_map(|day| store.day(day, &query).unwrap()).collect()
+fn read(store: &Store, who: Who) -> Vec<SourceChange> {
+    let query = Query::new(who, TimeSpan::ALWAYS);
+    store.days(TimeSpan::ALWAYS).into_iter().flat_map(|day| store.day(day, &query).unwrap()).collect()
 }
 
 fn positions(store: &Store, presentity: &str) -> Vec<u64> {
@@ -46,7 +46,7 @@ fn entries_that_are_applied_again_after_a_start_are_skipped() {
     apply(&mut open(folder.path()), &changes[..2]);
 
     let mut store = open(folder.path());
-    let again = Applied { group: 1, after: 0, upto: 3, changes: changes.to_vec(), deleted: Vec::new() };
+    let again = AppliedRange { group: 1, after: 0, upto: 3, changes: changes.to_vec(), deleted: Vec::new() };
     store.apply(again).unwrap();
 
     assert_eq!((positions(&store, ALICE), store.gaps()), (vec![1, 2, 3], &[][..]));
@@ -133,7 +133,7 @@ fn a_deleted_history_does_not_come_back_from_the_log_or_another_manager() {
 
     let changes = vec![change(ALICE, TODAY, 4), change(ALICE, TODAY, 6)];
     let deleted = vec![(ALICE.into(), 5)];
-    let deletion = Applied { group: 1, after: 3, upto: 6, changes, deleted };
+    let deletion = AppliedRange { group: 1, after: 3, upto: 6, changes, deleted };
     store.apply(deletion.clone()).unwrap();
     store.fill(vec![change(ALICE, TODAY, 3), change(BOB, TODAY, 2)]).unwrap();
 
@@ -141,7 +141,7 @@ fn a_deleted_history_does_not_come_back_from_the_log_or_another_manager() {
 
     // A start reports the deletion again, from a snapshot or the log. It was performed.
     let mut store = open(folder.path());
-    store.apply(Applied { after: 0, ..deletion }).unwrap();
+    store.apply(AppliedRange { after: 0, ..deletion }).unwrap();
     store.fill(vec![change(ALICE, TODAY, 1)]).unwrap();
     assert_eq!(positions(&store, ALICE), [6]);
 }
@@ -152,7 +152,7 @@ fn a_part_of_the_log_that_was_not_applied_here_is_a_gap_until_it_is_filled() {
     let mut store = open(folder.path());
     apply(&mut store, &[change(ALICE, TODAY, 2)]);
     let jump =
-        Applied { group: 1, after: 10, upto: 11, changes: vec![change(ALICE, TODAY, 11)], deleted: vec![] };
+        AppliedRange { group: 1, after: 10, upto: 11, changes: vec![change(ALICE, TODAY, 11)], deleted: vec![] };
     store.apply(jump).unwrap();
 
     let gap = Gap { group: 1, after: 2, upto: 10, day: 0 };
@@ -195,7 +195,7 @@ fn the_positions_of_another_cluster_do_not_count() {
     let folder = tempfile::tempdir().unwrap();
     apply(&mut open(folder.path()), &[change(ALICE, TODAY, 900)]);
 
-    let mut store = Store::open(folder.path(), 8, Limits { keep_days: 365, bytes: u64::MAX }).unwrap();
+    let mut store = Store::open(folder.path(), 8, HistoryLimits { keep_days: 365, bytes: u64::MAX }).unwrap();
     apply(&mut store, &[change(ALICE, TODAY + 1, 1)]);
 
     assert_eq!(positions(&store, ALICE), [900, 1]);
@@ -231,7 +231,7 @@ fn bytes_of_a_change() {
         };
         let at = TODAY * DAY + number * 720 + next(720);
         let (presentity, position) = (format!("user{person:04}@example.com").into(), (number * 3 + 1) << 10);
-        changes.push(Change { presentity, at, group: 1, position, source: source.into(), kind });
+        changes.push(SourceChange { presentity, at, group: 1, position, source: source.into(), kind });
     }
     for change in &changes {
         apply(&mut store, std::slice::from_ref(change));
@@ -271,10 +271,10 @@ fn the_files_of_a_backup_are_the_record_of_a_new_cluster_without_a_gap_or_a_dele
     }
 
     let changes = vec![change(ALICE, TODAY + 1, 3), change(ALICE, TODAY + 1, 4), change(BOB, TODAY + 1, 5)];
-    let applied = Applied { group: 1, after: 0, upto: 1_000, changes, deleted: vec![(BOB.into(), 6)] };
-    Store::open(restored.path(), 8, Limits::default()).unwrap().carry_over(applied).unwrap();
+    let applied = AppliedRange { group: 1, after: 0, upto: 1_000, changes, deleted: vec![(BOB.into(), 6)] };
+    Store::open(restored.path(), 8, HistoryLimits::default()).unwrap().carry_over(applied).unwrap();
 
-    let new = Store::open(restored.path(), 8, Limits::default()).unwrap();
+    let new = Store::open(restored.path(), 8, HistoryLimits::default()).unwrap();
     assert_eq!((positions(&new, ALICE), positions(&new, BOB)), (vec![1, 3, 4], vec![]));
     assert_eq!((new.complete(1), new.gaps()), (1_000, &[][..]));
 }
@@ -289,7 +289,7 @@ fn only_changes_that_the_record_lacks_are_adopted_and_another_cluster_adopts_aga
         change(ALICE, TODAY + 1, 4),
     ];
     apply(&mut open(folder.path()), &changes[1..2]);
-    let recorder = crate::Recorder::open(folder.path(), 7, Limits::default()).unwrap();
+    let recorder = crate::Recorder::open(folder.path(), 7, HistoryLimits::default()).unwrap();
 
     for _ in 0..2 {
         recorder.add_missing(changes.iter().cloned()).unwrap();
@@ -299,7 +299,7 @@ fn only_changes_that_the_record_lacks_are_adopted_and_another_cluster_adopts_aga
     assert_eq!(read(&recorder.store(), Who::Everybody), changes);
     assert_eq!(recorder.store().files.values().flatten().count(), 2, "one for each day");
     assert!(open(folder.path()).has_adopted());
-    assert!(!Store::open(folder.path(), 8, Limits::default()).unwrap().has_adopted());
+    assert!(!Store::open(folder.path(), 8, HistoryLimits::default()).unwrap().has_adopted());
 }
 
 fn maintain(store: &mut Store, day: u64) {

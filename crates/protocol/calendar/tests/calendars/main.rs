@@ -9,7 +9,7 @@ mod status;
 mod system_zones;
 mod zones;
 
-use calendar::{Busy, BusyQuery, DEFAULT_MAX_BYTES, Kind};
+use calendar::{Busy, BusyQuery, DEFAULT_MAX_BYTES, EventKind};
 use jiff::tz::TimeZone;
 use presence::time::Timestamp;
 
@@ -58,7 +58,7 @@ fn written(busy: &Busy) -> String {
     let [from, until] = [busy.from, busy.until]
         .map(|time| TimeZone::UTC.to_datetime(jiff::Timestamp::from_millisecond(time.0 as i64).unwrap()));
     let end = if from.date() == until.date() { "%H:%M" } else { "%Y-%m-%dT%H:%M" };
-    let kind = if busy.kind == Kind::Away { " away" } else { "" };
+    let kind = if busy.kind == EventKind::Away { " away" } else { "" };
     let summary = busy.summary.as_ref().map_or(String::new(), |summary| format!(" {summary}"));
     format!("{}/{}{kind}{summary}", from.strftime("%Y-%m-%dT%H:%M"), until.strftime(end))
 }

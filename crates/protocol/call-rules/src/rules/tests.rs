@@ -430,11 +430,11 @@ proptest! {
         }
         for text in [text.clone(), format!("_{text}"), format!("tel:{text}"), format!("sip:{text}@lab.test")] {
             // An accepted value is the same after it was stored.
-            if let Ok(target) = text.parse::<Target>() {
+            if let Ok(target) = text.parse::<ForwardTarget>() {
                 prop_assert_eq!(target.to_string().parse(), Ok(target));
             }
-            if let Ok(target) = Target::read(&text) {
-                prop_assert_eq!(Target::read(target.as_str()), Ok(target));
+            if let Ok(target) = ForwardTarget::read(&text) {
+                prop_assert_eq!(ForwardTarget::read(target.as_str()), Ok(target));
             }
             for callers in Callers::read(&text).unwrap_or_default() {
                 prop_assert_eq!(json::Line::restored(&callers.to_string()), Ok(callers));

@@ -15,8 +15,8 @@ use std::collections::BTreeSet;
 use sip::Uri;
 
 use super::sources::{self, Sources};
-use super::{Composed, Contribution, Origin, View};
-use crate::format::dialog_info::{self, Dialog, DialogInfo, DialogState, Direction, Remote};
+use super::{Composed, Contribution, SourceOrigin, View};
+use crate::format::dialog_info::{self, CallDialog, DialogInfo, DialogState, Direction, RemoteParty};
 use crate::format::pidf::DocumentLimits;
 use crate::status::Status;
 
@@ -35,21 +35,21 @@ pub fn compose(
     let parsed = parse(dialogs);
     let statuses = sources::read(statuses, &DocumentLimits::COMPOSED);
     let statuses = Sources::of(&statuses);
-    let idle = Dialog {
+    let idle = CallDialog {
         id: ID.into(),
         identifiers: None,
         direction: None,
         state: DialogState::Terminated,
         is_held: false,
-        remote: Remote::default(),
+        remote: RemoteParty::default(),
     };
     let mut shown = match (foremost(&parsed), statuses.lamp()) {
         (Some((origin, dialog)), _) => completed(origin, dialog, &parsed),
         (None, Some(state)) => {
             let direction = (state == DialogState::Early).then_some(Direction::Recipient);
-            Dialog { direction, state, ..idle }
+            CallDialog { direction, state, ..idle }
         }
-        (None, None) if is_lit => Dialog { state: DialogState::Confirmed, ..idle },
+        (None, None) if is_lit => CallDialog { state: DialogState::Confirmed, ..idle },
         (None, None) => idle,
     };
     shown.id = ID.into();
@@ -62,7 +62,7 @@ pub fn compose(
         // A PBX finds the call by Replaces, whichever of its numbers is dialled.
         let can_pick_up = shown.state == DialogState::Early && matches!(view, View::Colleague { .. });
         let target = target.map(Into::into).or(shown.identifiers.as_ref().map(|_| entity.into()));
-        shown.remote = Remote { target: target.filter(|_| can_pick_up), ..Remote::default() };
+        shown.remote = RemoteParty { target: target.filter(|_| can_pick_up), ..RemoteParty::default() };
     }
     let (document, version_at) = dialog_info::write(entity, &[shown]);
     Composed { version_at: Some(version_at), ..Composed::of(document) }
@@ -71,28 +71,28 @@ pub fn compose(
 /// Returns the status that dialogs cause.
 pub fn status(dialogs: &[Contribution]) -> Option<Status> {
     let parsed = parse(dialogs);
-    let (_, Dialog { state, direction, .. }) = foremost(&parsed)?;
+    let (_, CallDialog { state, direction, .. }) = foremost(&parsed)?;
     // A phone that dials is busy, too.
     let rings = state == DialogState::Early && direction != Some(Direction::Initiator);
     Some(if rings { Status::Ringing } else { Status::OnThePhone })
 }
 
 /// Parses the documents, the newest first.
-fn parse<'a>(dialogs: &[Contribution<'a>]) -> Vec<(Origin, DialogInfo<'a>)> {
+fn parse<'a>(dialogs: &[Contribution<'a>]) -> Vec<(SourceOrigin, DialogInfo<'a>)> {
     let mut order: Vec<_> = dialogs.iter().collect();
     order.sort_by_key(|one| (Reverse(one.newest), one.scope, one.document));
     let parse = |one: &Contribution<'a>| DialogInfo::parse(one.document, &DocumentLimits::COMPOSED).ok();
     order.into_iter().filter_map(|one| Some((one.origin, parse(one)?))).collect()
 }
 
-fn all<'a>(documents: &'a [(Origin, DialogInfo<'_>)]) -> impl Iterator<Item = (Origin, Dialog<'a>)> {
+fn all<'a>(documents: &'a [(SourceOrigin, DialogInfo<'_>)]) -> impl Iterator<Item = (SourceOrigin, CallDialog<'a>)> {
     documents.iter().flat_map(|(origin, info)| info.dialogs().map(|dialog| (*origin, dialog)))
 }
 
 /// Returns the live dialog that lamps show: one that rings, else the newest.
-fn foremost<'a>(documents: &'a [(Origin, DialogInfo<'_>)]) -> Option<(Origin, Dialog<'a>)> {
-    let is_published = documents.iter().any(|(origin, _)| *origin != Origin::Observed);
-    let counted = all(documents).filter(|(origin, _)| !is_published || *origin != Origin::Observed);
+fn foremost<'a>(documents: &'a [(SourceOrigin, DialogInfo<'_>)]) -> Option<(SourceOrigin, CallDialog<'a>)> {
+    let is_published = documents.iter().any(|(origin, _)| *origin != SourceOrigin::Observed);
+    let counted = all(documents).filter(|(origin, _)| !is_published || *origin != SourceOrigin::Observed);
     let mut seen = BTreeSet::new();
     // Of several reports about a dialog the newest counts, also if it says that the dialog has ended.
     // The ids of two phones may be equal.
@@ -107,11 +107,11 @@ fn foremost<'a>(documents: &'a [(Origin, DialogInfo<'_>)]) -> Option<(Origin, Di
 
 /// Completes the dialog of a PBX from the other reports of a call in the same state.
 fn completed<'a>(
-    origin: Origin,
-    mut shown: Dialog<'a>,
-    documents: &'a [(Origin, DialogInfo<'_>)],
-) -> Dialog<'a> {
-    if origin != Origin::Pbx && shown.identifiers.is_some() {
+    origin: SourceOrigin,
+    mut shown: CallDialog<'a>,
+    documents: &'a [(SourceOrigin, DialogInfo<'_>)],
+) -> CallDialog<'a> {
+    if origin != SourceOrigin::Pbx && shown.identifiers.is_some() {
         return shown;
     }
     let (state, direction) = (shown.state, shown.direction);
@@ -122,16 +122,16 @@ fn completed<'a>(
         });
         alike.map(|(_, other)| other)
     };
-    let call_id = |dialog: &Dialog<'a>| dialog.identifiers.as_ref().map(|of| of.call_id.clone());
-    if let Some(observed) = alike(Origin::Observed).min_by_key(|other| call_id(other) != call_id(&shown)) {
+    let call_id = |dialog: &CallDialog<'a>| dialog.identifiers.as_ref().map(|of| of.call_id.clone());
+    if let Some(observed) = alike(SourceOrigin::Observed).min_by_key(|other| call_id(other) != call_id(&shown)) {
         shown.identifiers = observed.identifiers;
         shown.direction = direction.or(observed.direction);
     }
     if shown.remote.identity.is_none()
         && let Some(other) =
-            alike(Origin::Pbx).chain(alike(Origin::Observed)).find(|other| other.remote.identity.is_some())
+            alike(SourceOrigin::Pbx).chain(alike(SourceOrigin::Observed)).find(|other| other.remote.identity.is_some())
     {
-        shown.remote = Remote { target: shown.remote.target.or(other.remote.target), ..other.remote };
+        shown.remote = RemoteParty { target: shown.remote.target.or(other.remote.target), ..other.remote };
     }
     shown
 }
@@ -164,7 +164,7 @@ mod tests {
         ))
     }
 
-    fn contributions(documents: &[String], origin: Origin) -> Vec<Contribution<'_>> {
+    fn contributions(documents: &[String], origin: SourceOrigin) -> Vec<Contribution<'_>> {
         let numbered = (1..).zip(documents);
         numbered
             .map(|(newest, one)| Contribution {
@@ -178,7 +178,7 @@ mod tests {
 
     /// Returns what is in the root of the document for a colleague.
     fn shown(documents: &[String]) -> String {
-        shown_in(COLLEAGUE, &contributions(documents, Origin::Device), &[])
+        shown_in(COLLEAGUE, &contributions(documents, SourceOrigin::Device), &[])
     }
 
     fn shown_in(view: View, dialogs: &[Contribution], statuses: &[Contribution]) -> String {
@@ -210,7 +210,7 @@ mod tests {
             [(COLLEAGUE, "early", true), (COLLEAGUE, "confirmed", false), (View::Watcher, "early", false)]
         {
             let document = [dialog("a", state)];
-            let shown = shown_in(view, &contributions(&document, Origin::Device), &[]);
+            let shown = shown_in(view, &contributions(&document, SourceOrigin::Device), &[]);
             assert_eq!(shown.contains("call-id"), can, "{shown}");
             assert!(!shown.contains("bob"), "{shown}");
         }
@@ -222,7 +222,7 @@ mod tests {
             [(View::Colleague { sees_remote: true }, true), (COLLEAGUE, false), (View::Watcher, false)]
         {
             let document = [dialog("a", "confirmed")];
-            let shown = shown_in(view, &contributions(&document, Origin::Device), &[]);
+            let shown = shown_in(view, &contributions(&document, SourceOrigin::Device), &[]);
             assert_eq!(shown.contains("<remote><identity>sip:bob@lab.test</identity>"), is_shown, "{shown}");
         }
     }
@@ -230,10 +230,10 @@ mod tests {
     #[test]
     fn observed_calls_count_unless_a_pbx_publishes() {
         let (observed, published) = ([dialog("a", "early")], [dialog("b", "terminated")]);
-        let observed = contributions(&observed, Origin::Observed);
+        let observed = contributions(&observed, SourceOrigin::Observed);
         assert_eq!(status(&observed), Some(Status::Ringing));
 
-        let both = [observed, contributions(&published, Origin::Device)].concat();
+        let both = [observed, contributions(&published, SourceOrigin::Device)].concat();
 
         assert_eq!(status(&both), None);
     }
@@ -248,7 +248,7 @@ mod tests {
             (Status::Away, "terminated"),
         ] {
             let document = [String::from_utf8(Status::document(Some(status), ALICE, None, &[])).unwrap()];
-            let shown = shown_in(View::Watcher, &[], &contributions(&document, Origin::Person));
+            let shown = shown_in(View::Watcher, &[], &contributions(&document, SourceOrigin::Person));
             assert!(shown.contains(&format!("<state>{state}</state>")), "{status:?}: {shown}");
         }
     }
@@ -257,7 +257,7 @@ mod tests {
     fn a_phone_that_dials_is_on_the_phone() {
         let dialing = [dialog("a", "early").replace("recipient", "initiator")];
 
-        assert_eq!(status(&contributions(&dialing, Origin::Device)), Some(Status::OnThePhone));
+        assert_eq!(status(&contributions(&dialing, SourceOrigin::Device)), Some(Status::OnThePhone));
     }
 
     #[test]
@@ -280,7 +280,7 @@ mod tests {
             ),
             (View::Watcher, "sip:**alice@pbx.test", ""),
         ] {
-            let shown = shown_in(view, &contributions(&with(target), Origin::Device), &[]);
+            let shown = shown_in(view, &contributions(&with(target), SourceOrigin::Device), &[]);
 
             assert!(shown.ends_with(&format!("</local>{remote}</dialog>")), "{shown}");
         }
@@ -291,14 +291,14 @@ mod tests {
         let bare = info("<dialog id='101' direction='recipient'><state>early</state></dialog>");
         let observed = [dialog("observed", "early"), dialog("other", "confirmed")];
         for (origin, document, call_id) in [
-            (Origin::Pbx, bare.clone(), "observed"),
-            (Origin::Device, bare, "observed"),
-            (Origin::Pbx, dialog("internal", "early"), "observed"),
-            (Origin::Device, dialog("published", "early"), "published"),
+            (SourceOrigin::Pbx, bare.clone(), "observed"),
+            (SourceOrigin::Device, bare, "observed"),
+            (SourceOrigin::Pbx, dialog("internal", "early"), "observed"),
+            (SourceOrigin::Device, dialog("published", "early"), "published"),
         ] {
             let reported = [document];
             let both =
-                [contributions(&observed, Origin::Observed), contributions(&reported, origin)].concat();
+                [contributions(&observed, SourceOrigin::Observed), contributions(&reported, origin)].concat();
 
             let shown = shown_in(COLLEAGUE, &both, &[]);
 

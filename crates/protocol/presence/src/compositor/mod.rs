@@ -5,7 +5,7 @@
 //! the highest precedence (`Status`) is used, with the notes of the newest source that has it. Every other element of the
 //! person comes from the newest source that has it.
 //!
-//! A status that a person chose (`Origin::Person`) takes precedence over those of devices and other programs, except for do
+//! A status that a person chose (`SourceOrigin::Person`) takes precedence over those of devices and other programs, except for do
 //! not disturb and calls. Of several choices the last one is used. The choice `Available` leaves the status to the other
 //! sources. The choice `Unreachable` hides all other sources while it is the status. Lamps and the forwarding of calls follow the
 //! same decision (`Sources`).
@@ -62,12 +62,12 @@ pub struct Contribution<'a> {
     /// When it was last changed, as a position; larger is newer.
     pub newest: u64,
     pub document: &'a [u8],
-    pub origin: Origin,
+    pub origin: SourceOrigin,
 }
 
 /// The kind of a source.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Origin {
+pub enum SourceOrigin {
     /// A device, which publishes its own state.
     #[default]
     Device,
@@ -83,22 +83,22 @@ pub enum Origin {
     Pbx,
 }
 
-impl Origin {
+impl SourceOrigin {
     /// Returns whether an API source is a person's choice, a calendar or another program's report, by the part of its name before the
     /// colon: `portal:web`.
-    pub fn of_source(source: &str) -> Origin {
+    pub fn of_source(source: &str) -> SourceOrigin {
         let kind = source.split(':').next().unwrap_or_default();
         match kind.to_ascii_lowercase().as_str() {
-            "ctl" | "portal" | "feature-code" => Origin::Person,
-            "icalendar" => Origin::Calendar,
-            "vedette-pbx" | "vedette-ami" => Origin::Pbx,
-            _ => Origin::Program,
+            "ctl" | "portal" | "feature-code" => SourceOrigin::Person,
+            "icalendar" => SourceOrigin::Calendar,
+            "vedette-pbx" | "vedette-ami" => SourceOrigin::Pbx,
+            _ => SourceOrigin::Program,
         }
     }
 
     /// Returns whether the choice of "available" removes such a source.
     pub fn ends_with_available(self) -> bool {
-        matches!(self, Origin::Person | Origin::Calendar)
+        matches!(self, SourceOrigin::Person | SourceOrigin::Calendar)
     }
 }
 
@@ -177,7 +177,7 @@ pub fn compose_view(view: View, entity: &str, contributions: &[Contribution], re
     let documents = sources::read(contributions, &DocumentLimits::COMPOSED);
     let sources = Sources::of(&documents);
     if let Some((Status::Unreachable, source)) = sources.decisive() {
-        let choice = Contribution { origin: Origin::Device, ..sources.get(source).contribution };
+        let choice = Contribution { origin: SourceOrigin::Device, ..sources.get(source).contribution };
         let composed = compose_view(view, entity, &[choice], false);
         return Composed { status_for_calls: Status::Unreachable, ..composed };
     }

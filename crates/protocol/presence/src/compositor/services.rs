@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use super::Origin;
+use super::SourceOrigin;
 use super::sources::{Placed, Sources};
 use super::summary::Summary;
 use crate::document_summary;
@@ -49,7 +49,7 @@ impl<'s> Services<'s> {
         let origin = |source| sources.get(source).contribution.origin;
         let has_other_contact = |tuple: Tuple| tuple.contact().is_some_and(|contact| contact.uri != entity);
         let is_elsewhere = |tuple: &Placed<Tuple>| {
-            !matches!(origin(tuple.source), Origin::Device | Origin::Pbx) && has_other_contact(tuple.part)
+            !matches!(origin(tuple.source), SourceOrigin::Device | SourceOrigin::Pbx) && has_other_contact(tuple.part)
         };
         let of_phones =
             |tuple: &Placed<Tuple>| document_summary::basic(tuple.part).filter(|_| !is_elsewhere(tuple));
@@ -67,7 +67,7 @@ impl<'s> Services<'s> {
             id,
             basic: document_summary::basic(part).map(|basic| under(status, basic, || part.is_for_text())),
             precedence: if Some(source) == decisive { u16::MAX } else { part.priority() },
-            what: match origin(source) == Origin::Pbx && has_other_contact(part) {
+            what: match origin(source) == SourceOrigin::Pbx && has_other_contact(part) {
                 true => What::OfPbx(part),
                 false => What::Published(part),
             },

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use super::{Contribution, Origin};
+use super::{Contribution, SourceOrigin};
 use crate::document_summary::{Statement, chosen};
 use crate::format::dialog_info::DialogState;
 use crate::format::markup::Namespace;
@@ -29,13 +29,13 @@ pub fn read<'a>(contributions: &[Contribution<'a>], limits: &DocumentLimits) -> 
     order.sort_by_key(|one| (Reverse(one.newest), one.scope, one.document));
     let read = |one: &&Contribution<'a>| {
         let document = Document::parse(one.document, limits).ok()?;
-        let choice = if one.origin == Origin::Person { chosen(&document) } else { None };
+        let choice = if one.origin == SourceOrigin::Person { chosen(&document) } else { None };
         Some(Read { contribution: **one, document, choice })
     };
     let mut has_chosen = false;
     let counts = |one: &Read| match one.choice {
         Some(_) => !std::mem::replace(&mut has_chosen, true),
-        None => !has_chosen || one.contribution.origin != Origin::Calendar,
+        None => !has_chosen || one.contribution.origin != SourceOrigin::Calendar,
     };
     order.iter().filter_map(read).filter(counts).collect()
 }

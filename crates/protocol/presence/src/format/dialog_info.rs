@@ -19,7 +19,7 @@ pub struct DialogInfo<'a> {
 
 /// One dialog of the presentity.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Dialog<'d> {
+pub struct CallDialog<'d> {
     /// Unique among the dialogs of its document.
     pub id: Cow<'d, str>,
     pub identifiers: Option<Identifiers<'d>>,
@@ -28,12 +28,12 @@ pub struct Dialog<'d> {
     pub state: DialogState,
     /// The presentity has put the other party on hold.
     pub is_held: bool,
-    pub remote: Remote<'d>,
+    pub remote: RemoteParty<'d>,
 }
 
 /// The other party of a dialog (RFC 4235 section 4.1.6).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Remote<'d> {
+pub struct RemoteParty<'d> {
     pub identity: Option<Cow<'d, str>>,
     /// The display name of the identity.
     pub name: Option<Cow<'d, str>>,
@@ -70,7 +70,7 @@ pub struct Selector<'a> {
 }
 
 impl Selector<'_> {
-    fn matches(&self, dialog: &Dialog<'_>) -> bool {
+    fn matches(&self, dialog: &CallDialog<'_>) -> bool {
         dialog.identifiers.as_ref().is_some_and(|of| {
             (&*of.call_id, &*of.local_tag) == (self.call_id, self.local_tag)
                 && (self.remote_tag.is_empty() || of.remote_tag.as_deref() == Some(self.remote_tag))
@@ -105,7 +105,7 @@ impl<'a> DialogInfo<'a> {
         Ok(DialogInfo { markup })
     }
 
-    pub fn dialogs(&self) -> impl Iterator<Item = Dialog<'_>> {
+    pub fn dialogs(&self) -> impl Iterator<Item = CallDialog<'_>> {
         self.nodes().filter_map(dialog)
     }
 
@@ -129,7 +129,7 @@ impl<'a> DialogInfo<'a> {
     }
 }
 
-fn dialog(node: Node<'_>) -> Option<Dialog<'_>> {
+fn dialog(node: Node<'_>) -> Option<CallDialog<'_>> {
     let attribute = |name| node.attribute(name).filter(|value| !value.trim().is_empty());
     let identifiers = attribute("call-id")
         .zip(attribute("local-tag"))
@@ -143,7 +143,7 @@ fn dialog(node: Node<'_>) -> Option<Dialog<'_>> {
     let is_given = |text: &Cow<'_, str>| !text.trim().is_empty();
     // The RFC's schema has `display`, its text `display-name`.
     let name = identity.and_then(|node| node.attribute("display").or_else(|| node.attribute("display-name")));
-    let remote = Remote {
+    let remote = RemoteParty {
         identity: identity.and_then(Node::text).filter(is_given),
         name: name.filter(is_given),
         target: target.and_then(|node| node.attribute("uri")).filter(is_given),
@@ -152,7 +152,7 @@ fn dialog(node: Node<'_>) -> Option<Dialog<'_>> {
     // FreeSWITCH reports a held call as early, so that lamps blink.
     let state = state(node)
         .map(|state| if is_held && state == DialogState::Early { DialogState::Confirmed } else { state })?;
-    Some(Dialog { id: attribute("id").unwrap_or_default(), identifiers, direction, state, is_held, remote })
+    Some(CallDialog { id: attribute("id").unwrap_or_default(), identifiers, direction, state, is_held, remote })
 }
 
 /// Returns the state of a dialog; `None` if it is missing or unknown.
@@ -188,7 +188,7 @@ fn child<'d>(node: Node<'d>, name: &str) -> Option<Node<'d>> {
 
 /// Writes the full state of `entity`. Returns the document and the position at which its version is to be inserted: it
 /// differs per subscription.
-pub fn write(entity: &str, dialogs: &[Dialog<'_>]) -> (Bytes, usize) {
+pub fn write(entity: &str, dialogs: &[CallDialog<'_>]) -> (Bytes, usize) {
     let mut page = format!("<?xml version=\"1.0\"?>\n<dialog-info xmlns=\"{NAMESPACE}\" version=\"");
     let version_at = page.len();
     page.push_str("\" state=\"full\" entity=\"");
@@ -224,7 +224,7 @@ pub fn select<'r>(
         (dialog.state, dialog.direction, dialog.is_held)
     });
     let dialog =
-        Dialog { id: shown.id, identifiers: None, direction, state, is_held, remote: Remote::default() };
+        CallDialog { id: shown.id, identifiers: None, direction, state, is_held, remote: RemoteParty::default() };
     Some(write(&lamp.markup.root().attribute("entity")?, &[dialog]))
 }
 
@@ -249,12 +249,12 @@ pub fn with_local_name(lamp: &[u8], name: impl FnOnce() -> Option<String>) -> Op
 }
 
 /// Writes a document for publication.
-pub fn publication(entity: &str, dialogs: &[Dialog<'_>]) -> Bytes {
+pub fn publication(entity: &str, dialogs: &[CallDialog<'_>]) -> Bytes {
     with_version(write(entity, dialogs), 0)
 }
 
 /// Writes a publication that only continues dialogs of which the receiver has the full state.
-pub fn partial_publication(entity: &str, dialogs: &[Dialog<'_>]) -> Bytes {
+pub fn partial_publication(entity: &str, dialogs: &[CallDialog<'_>]) -> Bytes {
     let full = publication(entity, dialogs);
     String::from_utf8_lossy(&full).replacen("state=\"full\"", "state=\"partial\"", 1).into()
 }
@@ -278,8 +278,8 @@ fn with_version((document, version_at): (Bytes, usize), version: u64) -> Bytes {
     [before, version.to_string().as_bytes(), behind].concat().into()
 }
 
-fn write_dialog(page: &mut String, entity: &str, dialog: &Dialog<'_>) {
-    let Dialog { id, identifiers, direction, state, is_held, remote } = dialog;
+fn write_dialog(page: &mut String, entity: &str, dialog: &CallDialog<'_>) {
+    let CallDialog { id, identifiers, direction, state, is_held, remote } = dialog;
     page.push_str("<dialog");
     attribute(page, "id", id);
     if let Some(Identifiers { call_id, local_tag, remote_tag }) = identifiers {
@@ -356,7 +356,7 @@ mod tests {
 
     const ALICE: &str = "sip:alice@lab.test";
 
-    fn parse(inside: &str) -> Result<Vec<Dialog<'static>>, BadDocument> {
+    fn parse(inside: &str) -> Result<Vec<CallDialog<'static>>, BadDocument> {
         let text = format!(
             "<dialog-info xmlns='urn:ietf:params:xml:ns:dialog-info' version='0' state='partial' \
              entity='{ALICE}'>{inside}</dialog-info>"
@@ -367,7 +367,7 @@ mod tests {
 
     #[test]
     fn a_written_dialog_is_read_back() {
-        let dialog = Dialog {
+        let dialog = CallDialog {
             id: "a&b".into(),
             identifiers: Some(Identifiers {
                 call_id: "call\"1\"".into(),
@@ -377,7 +377,7 @@ mod tests {
             direction: Some(Direction::Recipient),
             state: DialogState::Confirmed,
             is_held: true,
-            remote: Remote {
+            remote: RemoteParty {
                 identity: Some("sip:bob@lab.test;x=<1>".into()),
                 name: Some("\"Bob\" & <Co>".into()),
                 target: Some("sip:**1@lab.test".into()),

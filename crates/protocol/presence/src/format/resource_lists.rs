@@ -20,7 +20,7 @@ pub const MAX_BYTES: usize = 1 << 20;
 const NAMESPACE: &str = "urn:ietf:params:xml:ns:resource-lists";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Entry {
+pub struct ResourceEntry {
     /// As its author wrote it; `user@domain` in a list that was stored before level 3.
     pub uri: String,
     /// The display name, or empty.
@@ -32,16 +32,16 @@ pub struct Entry {
 pub struct OwnList {
     /// The address to which the user subscribes, as `user@domain`.
     pub address: String,
-    pub entries: Vec<Entry>,
+    pub entries: Vec<ResourceEntry>,
 }
 
 /// Returns the entries of a document and of the lists within it, in their order.
-pub fn parse(document: &[u8]) -> Result<Vec<Entry>, BadDocument> {
+pub fn parse(document: &[u8]) -> Result<Vec<ResourceEntry>, BadDocument> {
     Ok(entries_in(read(document)?.root()))
 }
 
 /// Returns the entries of a stored list.
-pub fn parse_stored(document: &[u8]) -> Result<Vec<Entry>, BadDocument> {
+pub fn parse_stored(document: &[u8]) -> Result<Vec<ResourceEntry>, BadDocument> {
     match document.starts_with(b"<") {
         true => parse(document),
         false => Ok(addresses(text(document)?)),
@@ -63,7 +63,7 @@ pub fn parse_own(document: &[u8]) -> Result<Vec<OwnList>, BadDocument> {
 }
 
 /// Writes a document with one list.
-pub fn write(entries: &[Entry]) -> String {
+pub fn write(entries: &[ResourceEntry]) -> String {
     write_lists([(None, entries)])
 }
 
@@ -94,7 +94,7 @@ fn read(document: &[u8]) -> Result<Markup<'_>, BadDocument> {
 }
 
 /// The depth of the document is limited, and so is the recursion.
-fn entries_in(list: Node<'_>) -> Vec<Entry> {
+fn entries_in(list: Node<'_>) -> Vec<ResourceEntry> {
     let mut entries = Vec::new();
     for child in list.children() {
         match child.expanded_name() {
@@ -106,23 +106,23 @@ fn entries_in(list: Node<'_>) -> Vec<Entry> {
     entries
 }
 
-fn entry(node: Node<'_>) -> Option<Entry> {
+fn entry(node: Node<'_>) -> Option<ResourceEntry> {
     let name = node.children().find(|child| child.expanded_name() == (NAMESPACE, "display-name"));
     let name = name.and_then(Node::text).unwrap_or_default();
     let name = name.trim();
     let end = (0..=MAX_NAME_BYTES.min(name.len())).rfind(|end| name.is_char_boundary(*end))?;
-    Some(Entry { uri: node.attribute("uri")?.trim().to_owned(), name: name[..end].to_owned() })
+    Some(ResourceEntry { uri: node.attribute("uri")?.trim().to_owned(), name: name[..end].to_owned() })
 }
 
 fn text(document: &[u8]) -> Result<&str, BadDocument> {
     std::str::from_utf8(document).map_err(|_| BadDocument::NotUtf8)
 }
 
-fn addresses(text: &str) -> Vec<Entry> {
-    text.split_whitespace().map(|address| Entry { uri: address.to_owned(), name: String::new() }).collect()
+fn addresses(text: &str) -> Vec<ResourceEntry> {
+    text.split_whitespace().map(|address| ResourceEntry { uri: address.to_owned(), name: String::new() }).collect()
 }
 
-fn write_lists<'a>(lists: impl IntoIterator<Item = (Option<&'a str>, &'a [Entry])>) -> String {
+fn write_lists<'a>(lists: impl IntoIterator<Item = (Option<&'a str>, &'a [ResourceEntry])>) -> String {
     let mut page = Page::root("resource-lists", NAMESPACE);
     page.markup(">\n");
     for (name, entries) in lists {
@@ -185,7 +185,7 @@ mod tests {
         assert_eq!(inflate(b"packed", MAX_BYTES), Err(BadDocument::NotDeflated));
     }
 
-    fn named(uri: &str, name: &str) -> Entry {
-        Entry { uri: uri.into(), name: name.into() }
+    fn named(uri: &str, name: &str) -> ResourceEntry {
+        ResourceEntry { uri: uri.into(), name: name.into() }
     }
 }

@@ -1,7 +1,7 @@
 //! The `as-feature-event` package (Device Feature Key Synchronization): the do-not-disturb and forward keys of desk phones
 //! follow the state at the server, and change it; see `features/calls` in the presence agent.
 
-use super::{Checked, Facts, PLAIN, Package};
+use super::{CheckedBody, Facts, PLAIN, Package};
 use crate::compositor::{self, Composed, View};
 use crate::format::feature_event::do_not_disturb;
 use crate::status::Status;
@@ -12,7 +12,7 @@ pub const PACKAGE: Package = Package {
     is_private: true,
     is_of_status: true,
     // The state is changed by the body of a SUBSCRIBE, so a PUBLISH has no effect.
-    check: |_, _| Ok(Checked::default()),
+    check: |_, _| Ok(CheckedBody::default()),
     compose,
     ..PLAIN
 };

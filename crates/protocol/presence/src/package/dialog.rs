@@ -1,6 +1,6 @@
 //! The `dialog` event package (RFC 4235), which lights the lamps of colleagues.
 
-use super::{Checked, Facts, PLAIN, Package, Relation};
+use super::{CheckedBody, Facts, PLAIN, Package, Relation};
 use crate::compositor::{Composed, View, dialogs};
 use crate::format::dialog_info::DialogInfo;
 use crate::format::encoding::to_utf8;
@@ -19,12 +19,12 @@ pub const PACKAGE: Package = Package {
     ..PLAIN
 };
 
-fn check<'b>(body: &'b [u8], charset: Option<&str>) -> Result<Checked<'b>, BadDocument> {
+fn check<'b>(body: &'b [u8], charset: Option<&str>) -> Result<CheckedBody<'b>, BadDocument> {
     let document = to_utf8(body, charset)?;
     let info = DialogInfo::parse(&document, &DocumentLimits::default())?;
     // Kamailio publishes a call twice within a few milliseconds, and forgets the first publication.
     let subject = info.subject();
-    Ok(Checked { document, subject, ..Checked::default() })
+    Ok(CheckedBody { document, subject, ..CheckedBody::default() })
 }
 
 /// Colleagues may pick up a ringing call. Users always see who they talk to.

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
-use super::{Checked, Facts, PLAIN, Package};
-use crate::compositor::{Composed, Contribution, Origin, View};
+use super::{CheckedBody, Facts, PLAIN, Package};
+use crate::compositor::{Composed, Contribution, SourceOrigin, View};
 use crate::format::message_summary::MessageSummary;
 use crate::format::pidf::BadDocument;
 
@@ -18,16 +18,16 @@ pub const PACKAGE: Package = Package {
     ..PLAIN
 };
 
-fn check<'b>(body: &'b [u8], _: Option<&str>) -> Result<Checked<'b>, BadDocument> {
+fn check<'b>(body: &'b [u8], _: Option<&str>) -> Result<CheckedBody<'b>, BadDocument> {
     MessageSummary::parse(body)?;
-    Ok(Checked { document: Cow::Borrowed(body), ..Checked::default() })
+    Ok(CheckedBody { document: Cow::Borrowed(body), ..CheckedBody::default() })
 }
 
 /// The mailbox has one state, so the newest document counts. A PBX reports a mailbox for each extension of the user; of those the
 /// fullest counts. Phones need a body even if nothing was published.
 fn compose(_: View, facts: &Facts<'_>) -> Composed {
     let published = facts.of("message-summary");
-    let is_of_pbx = |one: &&Contribution<'_>| Origin::of_source(one.scope) == Origin::Pbx;
+    let is_of_pbx = |one: &&Contribution<'_>| SourceOrigin::of_source(one.scope) == SourceOrigin::Pbx;
     let fullness = |one: &&Contribution<'_>| {
         MessageSummary::parse(one.document).ok().map(|summary| (summary.is_waiting, summary.voice))
     };

@@ -60,7 +60,7 @@ pub struct Package {
     pub reports_on: Option<&'static str>,
     /// Publications may last for less than the configured minimum.
     pub is_brief: bool,
-    check: for<'b> fn(&'b [u8], Option<&str>) -> Result<Checked<'b>, BadDocument>,
+    check: for<'b> fn(&'b [u8], Option<&str>) -> Result<CheckedBody<'b>, BadDocument>,
     /// Returns what a watcher may see. Watchers with the same view share a document.
     view: fn(Relation, Timestamp) -> View,
     compose: fn(View, &Facts<'_>) -> Composed,
@@ -122,12 +122,12 @@ pub struct Facts<'a> {
     /// The state of the forward keys, which the call rules determine.
     pub forwards: Vec<Forward>,
     /// The watchers of the package that this one reports on.
-    pub watchers: Vec<Watcher<'a>>,
+    pub watchers: Vec<ListedWatcher<'a>>,
 }
 
 /// A watcher as the presentity sees it (RFC 3857).
 #[derive(Clone, Debug, PartialEq)]
-pub struct Watcher<'a> {
+pub struct ListedWatcher<'a> {
     /// Identifies the subscription.
     pub id: String,
     pub uri: String,
@@ -139,7 +139,7 @@ pub struct Watcher<'a> {
 
 /// A body that may be published.
 #[derive(Debug, Default)]
-pub struct Checked<'b> {
+pub struct CheckedBody<'b> {
     /// The document to store: the body, converted to UTF-8 if necessary.
     pub document: Cow<'b, [u8]>,
     pub summary: DocumentSummary,
@@ -214,7 +214,7 @@ impl Package {
     }
 
     /// Checks a body for publication. `charset` is that of its Content-Type, if present.
-    pub fn check_body<'b>(&self, body: &'b [u8], charset: Option<&str>) -> Result<Checked<'b>, BadDocument> {
+    pub fn check_body<'b>(&self, body: &'b [u8], charset: Option<&str>) -> Result<CheckedBody<'b>, BadDocument> {
         (self.check)(body, charset)
     }
 

@@ -1,8 +1,8 @@
 //! The `presence` event package (RFC 3856).
 
-use super::{Checked, Facts, Form, PLAIN, Package, Relation};
+use super::{CheckedBody, Facts, Form, PLAIN, Package, Relation};
 use crate::compositor::other_forms::{digium, xpidf};
-use crate::compositor::{self, Composed, Contribution, Origin, View, dialogs};
+use crate::compositor::{self, Composed, Contribution, SourceOrigin, View, dialogs};
 use crate::document_summary::DocumentSummary;
 use crate::format::encoding::to_utf8;
 use crate::format::pidf::{BadDocument, Document, DocumentLimits, Tuple};
@@ -59,12 +59,12 @@ fn compose(view: View, facts: &Facts<'_>) -> Composed {
     let document = status.map(|status| Status::document(Some(status), facts.entity, None, &[]));
     if let Some(document) = &document {
         let newest = calls.iter().map(|call| call.newest).max().unwrap_or_default();
-        contributions.push(Contribution { scope: "calls", newest, document, origin: Origin::Program });
+        contributions.push(Contribution { scope: "calls", newest, document, origin: SourceOrigin::Program });
     }
     compositor::compose_view(view, facts.entity, &contributions, facts.is_reachable)
 }
 
-fn check<'b>(body: &'b [u8], charset: Option<&str>) -> Result<Checked<'b>, BadDocument> {
+fn check<'b>(body: &'b [u8], charset: Option<&str>) -> Result<CheckedBody<'b>, BadDocument> {
     let document = to_utf8(body, charset)?;
     let parsed = Document::parse(&document, &DocumentLimits::default())?;
     // If it were ignored, the presentity would appear offline.
@@ -72,7 +72,7 @@ fn check<'b>(body: &'b [u8], charset: Option<&str>) -> Result<Checked<'b>, BadDo
         return Err(BadDocument::UnknownBasic(quotable(text.trim())));
     }
     let summary = DocumentSummary::of(&parsed);
-    Ok(Checked { document, summary, ..Checked::default() })
+    Ok(CheckedBody { document, summary, ..CheckedBody::default() })
 }
 
 #[cfg(test)]

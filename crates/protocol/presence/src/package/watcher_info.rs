@@ -59,10 +59,10 @@ fn compose(package: &str, facts: &Facts<'_>) -> Composed {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::package::Watcher;
+    use crate::package::ListedWatcher;
 
-    fn watcher(user: &str, is_pending: bool) -> Watcher<'static> {
-        Watcher { id: user.into(), uri: format!("sip:{user}@lab.test"), is_pending, ended: None }
+    fn watcher(user: &str, is_pending: bool) -> ListedWatcher<'static> {
+        ListedWatcher { id: user.into(), uri: format!("sip:{user}@lab.test"), is_pending, ended: None }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Examples of the composition policy: the source of the notes, and the first tuple.
 
-use presence::compositor::{Composed, Contribution, Origin, compose};
+use presence::compositor::{Composed, Contribution, SourceOrigin, compose};
 use presence::document_summary::summarize;
 use presence::format::pidf::{Basic, Document, DocumentLimits};
 use presence::status::{AltContact, Status};
@@ -25,7 +25,7 @@ fn person(activities: &str, more: &str) -> String {
 /// Composes documents with this content of their roots, each newer than the previous one.
 fn composed(insides: &[&str], reachable: bool) -> Composed {
     let documents: Vec<String> = insides.iter().map(|inside| presence(inside)).collect();
-    let documents: Vec<_> = documents.iter().map(|one| (Origin::Device, one.as_bytes())).collect();
+    let documents: Vec<_> = documents.iter().map(|one| (SourceOrigin::Device, one.as_bytes())).collect();
     let composed = composed_of(&documents, reachable);
     assert_valid(&[(insides.concat(), composed.document.to_vec())]);
     composed
@@ -192,7 +192,7 @@ fn a_full_page_contains_the_status() {
 }
 
 /// A source with its status and contacts.
-type Program<'c> = (Origin, Option<Status>, &'c [(&'c str, u32)]);
+type Program<'c> = (SourceOrigin, Option<Status>, &'c [(&'c str, u32)]);
 
 /// Composes the documents of programs for a status and contacts, each newer than the previous one, with an older
 /// phone.
@@ -201,7 +201,7 @@ fn beside_a_phone(phone: &str, programs: &[Program], reachable: bool) -> Compose
         let contacts = AltContact::list(contacts.iter().copied()).unwrap();
         (*origin, Status::document(*status, ENTITY, None, &contacts))
     });
-    let of_phone = (!phone.is_empty()).then(|| (Origin::Device, presence(phone).into_bytes()));
+    let of_phone = (!phone.is_empty()).then(|| (SourceOrigin::Device, presence(phone).into_bytes()));
     let documents: Vec<_> = of_phone.into_iter().chain(of_programs).collect();
     let documents: Vec<_> = documents.iter().map(|(origin, one)| (*origin, one.as_slice())).collect();
     let composed = composed_of(&documents, reachable);
@@ -213,10 +213,10 @@ fn beside_a_phone(phone: &str, programs: &[Program], reachable: bool) -> Compose
 #[test]
 fn the_choice_unreachable_hides_phones_and_calendars() {
     let phone = tuple("phone", "open", "<note>Forwarded</note>") + &person("<rpid:away/>", "");
-    let calendar = (Origin::Program, Some(Status::InConference), &[][..]);
+    let calendar = (SourceOrigin::Program, Some(Status::InConference), &[][..]);
 
     let composed =
-        beside_a_phone(&phone, &[(Origin::Person, Some(Status::Unreachable), &[]), calendar], true);
+        beside_a_phone(&phone, &[(SourceOrigin::Person, Some(Status::Unreachable), &[]), calendar], true);
 
     shows(&composed, &[("status", CLOSED)]);
     assert_eq!((composed.status, composed.notes), (Status::Unreachable, vec!["Offline".to_owned()]));
@@ -225,7 +225,7 @@ fn the_choice_unreachable_hides_phones_and_calendars() {
 #[test]
 fn a_chosen_status_outweighs_what_devices_publish_except_calls_and_do_not_disturb() {
     let chosen =
-        |status, phone: &str| beside_a_phone(phone, &[(Origin::Person, Some(status), &[])], true).status;
+        |status, phone: &str| beside_a_phone(phone, &[(SourceOrigin::Person, Some(status), &[])], true).status;
     let meeting = tuple("t", "open", "") + &person("<rpid:meeting/>", "");
     let call = tuple("t", "open", "") + &person("<rpid:on-the-phone/>", "");
     let dnd = tuple("t", "closed", "") + &person("<rpid:busy/>", "");
@@ -244,7 +244,7 @@ fn of_several_choices_the_last_one_holds_and_available_lifts_them() {
     let phone = tuple("phone", "open", "");
     let chosen = |statuses: &[Status]| {
         let choices: Vec<_> =
-            statuses.iter().map(|status| (Origin::Person, Some(*status), &[][..])).collect();
+            statuses.iter().map(|status| (SourceOrigin::Person, Some(*status), &[][..])).collect();
         beside_a_phone(&phone, &choices, true).status
     };
 
@@ -255,13 +255,13 @@ fn of_several_choices_the_last_one_holds_and_available_lifts_them() {
 
 #[test]
 fn what_a_person_chooses_during_a_meeting_outweighs_it_until_the_next_one() {
-    let statuses = |sources: &[(Origin, Status)]| {
+    let statuses = |sources: &[(SourceOrigin, Status)]| {
         let sources: Vec<_> =
             sources.iter().map(|(origin, status)| (*origin, Some(*status), &[][..])).collect();
         let composed = beside_a_phone(&tuple("phone", "open", ""), &sources, true);
         (composed.status, composed.activities.len())
     };
-    let (calendar, person) = (Origin::Calendar, Origin::Person);
+    let (calendar, person) = (SourceOrigin::Calendar, SourceOrigin::Person);
 
     for meeting in [Status::DoNotDisturb, Status::InConference] {
         assert_eq!(statuses(&[(calendar, meeting), (person, Status::Available)]), (Status::Available, 0));
@@ -280,7 +280,7 @@ fn available_can_be_chosen_without_a_service_to_be_reached_at() {
             scope,
             newest,
             document,
-            origin: Origin::Person,
+            origin: SourceOrigin::Person,
         });
         compose(ENTITY, &choices, reachable)
     };
@@ -291,7 +291,7 @@ fn available_can_be_chosen_without_a_service_to_be_reached_at() {
 
 #[test]
 fn a_program_that_reports_unreachable_hides_no_phone() {
-    let calendar = (Origin::Program, Some(Status::Unreachable), &[][..]);
+    let calendar = (SourceOrigin::Program, Some(Status::Unreachable), &[][..]);
 
     let composed = beside_a_phone(&tuple("phone", "open", ""), &[calendar], true);
 
@@ -302,7 +302,7 @@ fn a_program_that_reports_unreachable_hides_no_phone() {
 #[test]
 fn another_number_is_listed_beside_the_registered_phone_by_priority() {
     fn contacts<'c>(contacts: &'c [(&'c str, u32)]) -> [Program<'c>; 1] {
-        [(Origin::Person, None, contacts)]
+        [(SourceOrigin::Person, None, contacts)]
     }
     let shown = |priority, reachable| {
         tuples(&beside_a_phone("", &contacts(&[("tel:+4930123456", priority)]), reachable))
@@ -324,7 +324,7 @@ fn another_number_is_listed_beside_the_registered_phone_by_priority() {
 fn a_status_is_named_for_programs_beside_the_note() {
     for name in Status::names() {
         let status = Status::parse(name).unwrap();
-        let composed = beside_a_phone("", &[(Origin::Program, Some(status), &[])], true);
+        let composed = beside_a_phone("", &[(SourceOrigin::Program, Some(status), &[])], true);
 
         let element = format!("<vedette:status>{name}</vedette:status>");
         let has_one = status < Status::Available;

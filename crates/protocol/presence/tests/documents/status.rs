@@ -1,6 +1,6 @@
 //! Presence, lamps and calls follow one decision about the status.
 
-use presence::compositor::{Composed, Contribution, Origin, View};
+use presence::compositor::{Composed, Contribution, SourceOrigin, View};
 use presence::format::dialog_info::DialogState;
 use presence::format::pidf::Basic;
 use presence::package::{self, Facts};
@@ -12,7 +12,7 @@ const CALL: &str = "<dialog-info xmlns='urn:ietf:params:xml:ns:dialog-info' vers
     entity='sip:alice@lab.test'><dialog id='1'><state>confirmed</state></dialog></dialog-info>";
 
 /// The package, the origin and the document of a source.
-type Source = (&'static str, Origin, Vec<u8>);
+type Source = (&'static str, SourceOrigin, Vec<u8>);
 
 #[test]
 fn the_lamp_is_lit_exactly_if_presence_shows_a_call() {
@@ -20,7 +20,7 @@ fn the_lamp_is_lit_exactly_if_presence_shows_a_call() {
         || Status::names().filter_map(Status::parse).filter(|status| *status != Status::DoNotDisturb);
     for (chosen, published) in statuses().flat_map(|chosen| statuses().map(move |other| (chosen, other))) {
         for has_call in [false, true] {
-            let mut sources = vec![stated(Origin::Person, chosen), stated(Origin::Device, published)];
+            let mut sources = vec![stated(SourceOrigin::Person, chosen), stated(SourceOrigin::Device, published)];
             sources.extend(has_call.then(call));
 
             let shown = composed("presence", &sources, true).status;
@@ -33,10 +33,10 @@ fn the_lamp_is_lit_exactly_if_presence_shows_a_call() {
 
 #[test]
 fn do_not_disturb_does_not_hide_a_call_from_the_lamp() {
-    let dnd = || stated(Origin::Person, Status::DoNotDisturb);
+    let dnd = || stated(SourceOrigin::Person, Status::DoNotDisturb);
 
     assert!(!is_lit(&[dnd()]));
-    assert!(is_lit(&[dnd(), call()]) && is_lit(&[dnd(), stated(Origin::Program, Status::OnThePhone)]));
+    assert!(is_lit(&[dnd(), call()]) && is_lit(&[dnd(), stated(SourceOrigin::Program, Status::OnThePhone)]));
 }
 
 #[test]
@@ -45,7 +45,7 @@ fn a_softphone_that_is_set_to_busy_has_no_call() {
         xmlns:rpid='urn:ietf:params:xml:ns:pidf:rpid' entity='sip:alice@lab.test'>\
         <tuple id='t'><status><basic>open</basic></status></tuple>\
         <dm:person id='p'><rpid:activities><rpid:busy/></rpid:activities></dm:person></presence>";
-    let sources = [("presence", Origin::Device, busy.into())];
+    let sources = [("presence", SourceOrigin::Device, busy.into())];
 
     let shown = composed("presence", &sources, true);
 
@@ -57,7 +57,7 @@ fn a_softphone_that_is_set_to_busy_has_no_call() {
 #[test]
 fn the_choice_available_does_not_stand_in_for_a_phone() {
     let available = Status::document(Some(Status::Available), ENTITY, Some("at my desk"), &[]);
-    let chosen = ("presence", Origin::Person, available.clone());
+    let chosen = ("presence", SourceOrigin::Person, available.clone());
     let shown = |sources: &[Source], is_reachable| {
         let shown = composed("presence", sources, is_reachable);
         (shown.basic, shown.notes[0].clone())
@@ -65,22 +65,22 @@ fn the_choice_available_does_not_stand_in_for_a_phone() {
     let (open, closed) =
         ((Basic::Open, "Available: at my desk".to_owned()), (Basic::Closed, "Offline".to_owned()));
 
-    assert_eq!(shown(&[stated(Origin::Person, Status::Away), chosen.clone()], false), closed);
-    assert_eq!(shown(&[stated(Origin::Device, Status::Unreachable), chosen.clone()], true), closed);
-    assert_eq!(shown(&[stated(Origin::Device, Status::Available), chosen.clone()], false), open);
+    assert_eq!(shown(&[stated(SourceOrigin::Person, Status::Away), chosen.clone()], false), closed);
+    assert_eq!(shown(&[stated(SourceOrigin::Device, Status::Unreachable), chosen.clone()], true), closed);
+    assert_eq!(shown(&[stated(SourceOrigin::Device, Status::Available), chosen.clone()], false), open);
     assert_eq!(shown(&[chosen], true), open);
-    assert_eq!(shown(&[("presence", Origin::Program, available)], false), open, "a PBX knows the phones");
+    assert_eq!(shown(&[("presence", SourceOrigin::Program, available)], false), open, "a PBX knows the phones");
 }
 
 #[test]
 fn calls_follow_the_shown_status_apart_from_calls_and_meetings() {
-    let (person, device) = (|status| stated(Origin::Person, status), |status| stated(Origin::Device, status));
+    let (person, device) = (|status| stated(SourceOrigin::Person, status), |status| stated(SourceOrigin::Device, status));
     for (sources, is_reachable, expected) in [
         (vec![], true, Status::Available),
         (vec![], false, Status::Unreachable),
         (vec![call()], false, Status::Available),
         (vec![device(Status::Away), call()], true, Status::Away),
-        (vec![device(Status::Away), stated(Origin::Calendar, Status::InConference)], true, Status::Away),
+        (vec![device(Status::Away), stated(SourceOrigin::Calendar, Status::InConference)], true, Status::Away),
         (vec![person(Status::Unreachable), call()], true, Status::Unreachable),
         (vec![person(Status::Away), device(Status::DoNotDisturb)], true, Status::DoNotDisturb),
         (vec![person(Status::InConference)], true, Status::InConference),
@@ -115,7 +115,7 @@ fn the_notes_of_asterisk_give_the_status_with_and_without_its_activities() {
 
 #[test]
 fn a_user_who_is_registered_only_at_a_pbx_can_choose_available() {
-    let sources = [of_asterisk("Ready", "open", ""), stated(Origin::Person, Status::Available)];
+    let sources = [of_asterisk("Ready", "open", ""), stated(SourceOrigin::Person, Status::Available)];
 
     let shown = composed("presence", &sources, false);
 
@@ -133,15 +133,15 @@ fn of_asterisk(note: &str, basic: &str, activity: &str) -> Source {
          xmlns:rpid='urn:ietf:params:xml:ns:pidf:rpid' entity='sip:101@pbx.test'><note>{note}</note><tuple id='101'>\
          <status><basic>{basic}</basic></status><contact priority='1'>sip:199@pbx.test</contact></tuple>{person}</presence>"
     );
-    ("presence", Origin::of_source("vedette-pbx:presence"), document.into())
+    ("presence", SourceOrigin::of_source("vedette-pbx:presence"), document.into())
 }
 
-fn stated(origin: Origin, status: Status) -> Source {
+fn stated(origin: SourceOrigin, status: Status) -> Source {
     ("presence", origin, Status::document(Some(status), ENTITY, None, &[]))
 }
 
 fn call() -> Source {
-    ("dialog", Origin::Observed, CALL.into())
+    ("dialog", SourceOrigin::Observed, CALL.into())
 }
 
 /// Composes sources of which each is newer than the previous one.

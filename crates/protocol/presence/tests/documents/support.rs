@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-use presence::compositor::{Composed, Contribution, Origin, compose};
+use presence::compositor::{Composed, Contribution, SourceOrigin, compose};
 use test_inputs::{Sample, client_messages, outside, skip};
 
 pub const ENTITY: &str = "sip:alice@lab.test";
@@ -20,12 +20,12 @@ pub fn captured() -> Vec<(String, Vec<u8>)> {
 }
 
 pub fn composed(documents: &[&[u8]]) -> Composed {
-    let of_devices: Vec<_> = documents.iter().map(|document| (Origin::Device, *document)).collect();
+    let of_devices: Vec<_> = documents.iter().map(|document| (SourceOrigin::Device, *document)).collect();
     composed_of(&of_devices, false)
 }
 
 /// Composes the documents of several sources, each newer than the previous one.
-pub fn composed_of(documents: &[(Origin, &[u8])], reachable: bool) -> Composed {
+pub fn composed_of(documents: &[(SourceOrigin, &[u8])], reachable: bool) -> Composed {
     let scopes: Vec<String> = (0..documents.len()).map(|at| format!("scope{at}")).collect();
     let numbered = (1..).zip(documents).zip(&scopes);
     let contributions: Vec<_> = numbered

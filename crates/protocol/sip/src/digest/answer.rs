@@ -107,7 +107,7 @@ impl fmt::Debug for ClientAccount {
 mod tests {
     use super::*;
     use crate::digest::verify;
-    use crate::wire::Limits;
+    use crate::wire::MessageLimits;
 
     #[test]
     fn the_first_supported_challenge_is_answered_so_that_a_server_accepts_it() {
@@ -132,7 +132,7 @@ mod tests {
             let text = format!(
                 "SIP/2.0 {status} x\r\n{asked}-Authenticate: {unknown}\r\n{asked}-Authenticate: Digest {challenge}\r\n\r\n"
             );
-            let refusal = Message::parse(text.into(), &Limits::default()).unwrap();
+            let refusal = Message::parse(text.into(), &MessageLimits::default()).unwrap();
             let account = ClientAccount { username: "blf".into(), password: "pw".into() };
 
             let (name, value) =

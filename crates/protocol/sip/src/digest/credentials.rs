@@ -128,7 +128,7 @@ impl<'a> Parameters<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::Limits;
+    use crate::wire::MessageLimits;
 
     // The example of RFC 7616 §3.9.1, which is HTTP's.
     const MUFASA: &str = r#"Digest username="Mufasa", realm="http-auth@example.org", uri="/dir/index.html", nonce="7ypf/xlj9XXwfDPEoM4URrv/xwf94BcCAzFZH4GiTo0v", nc=00000001, cnonce="f2/wE4q74E6zIJEtWaHKaf5wv/H5QzzpXusqGemxURZJ", qop=auth, opaque="FQhe/qaU925kfnzjCev0ciny7QMkPqMAFRtzCUYo5tdS""#;
@@ -137,7 +137,7 @@ mod tests {
         r#", response="753927fa0e85d155564e2e272a28d1802ca10daf4496794697cf8db5856cb6c1", algorithm=SHA-256"#;
 
     fn with(lines: &str) -> Message {
-        Message::parse(format!("GET sip:x SIP/2.0\r\n{lines}\r\n\r\n").into(), &Limits::default()).unwrap()
+        Message::parse(format!("GET sip:x SIP/2.0\r\n{lines}\r\n\r\n").into(), &MessageLimits::default()).unwrap()
     }
 
     fn accepts(line: &str, password: &str) -> bool {

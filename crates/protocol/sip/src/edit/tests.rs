@@ -1,7 +1,7 @@
 //! What an edit changes, and that it changes nothing else.
 
 use super::*;
-use crate::wire::Limits;
+use crate::wire::MessageLimits;
 
 const NOTIFY: &str = "NOTIFY sip:bob@192.0.2.9 SIP/2.0\r\n\
     v:  SIP/2.0/UDP [2001:db8::1];branch=z9hG4bK1;RPORT ; received=6.6.6.6 ,SIP/2.0/TCP h;branch=z9hG4bK2\r\n\
@@ -12,7 +12,7 @@ const NOTIFY: &str = "NOTIFY sip:bob@192.0.2.9 SIP/2.0\r\n\
     l: 4\r\n\r\nbody";
 
 fn parse(bytes: impl Into<Bytes>) -> Message {
-    Message::parse(bytes.into(), &Limits::default()).unwrap()
+    Message::parse(bytes.into(), &MessageLimits::default()).unwrap()
 }
 
 fn values(message: &Message, name: Name) -> Vec<&str> {

@@ -5,12 +5,12 @@ use crate::lex;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SubscriptionState {
-    pub state: State,
+    pub state: Substate,
     pub expires: Option<u32>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub enum Substate {
     Active,
     Pending,
     Terminated,
@@ -24,7 +24,7 @@ impl SubscriptionState {
         let (state, params) = value.split_at(value.find(';').unwrap_or(value.len()));
         let state = state.trim_ascii();
         lex::is_token(state.as_bytes()).then(|| SubscriptionState {
-            state: State::parse(state),
+            state: Substate::parse(state),
             expires: Params::new(params)
                 .get("expires")
                 .flatten()
@@ -33,13 +33,13 @@ impl SubscriptionState {
     }
 }
 
-impl State {
-    fn parse(text: &str) -> State {
+impl Substate {
+    fn parse(text: &str) -> Substate {
         match text.to_ascii_lowercase().as_str() {
-            "active" => State::Active,
-            "pending" => State::Pending,
-            "terminated" => State::Terminated,
-            _ => State::Other,
+            "active" => Substate::Active,
+            "pending" => Substate::Pending,
+            "terminated" => Substate::Terminated,
+            _ => Substate::Other,
         }
     }
 }
@@ -51,8 +51,8 @@ mod tests {
     #[test]
     fn the_state_is_read_in_any_case_and_with_its_remaining_time() {
         for (value, state, expires) in [
-            ("Terminated;reason=probation;retry-after=30", State::Terminated, None),
-            ("active ; expires=600", State::Active, Some(600)),
+            ("Terminated;reason=probation;retry-after=30", Substate::Terminated, None),
+            ("active ; expires=600", Substate::Active, Some(600)),
         ] {
             let expected = SubscriptionState { state, expires };
             assert_eq!(SubscriptionState::parse(value.as_bytes()), Some(expected));
@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn an_unknown_state_is_an_extension_and_no_state_is_an_error() {
-        assert_eq!(SubscriptionState::parse(b"waiting;expires=9").unwrap().state, State::Other);
+        assert_eq!(SubscriptionState::parse(b"waiting;expires=9").unwrap().state, Substate::Other);
         assert_eq!(SubscriptionState::parse(b";expires=9"), None);
     }
 }

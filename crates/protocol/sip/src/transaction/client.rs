@@ -209,7 +209,7 @@ impl<T> Transaction<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::Limits;
+    use crate::wire::MessageLimits;
 
     const START: Instant = Instant(1_000);
 
@@ -227,7 +227,7 @@ mod tests {
         let text = format!(
             "SIP/2.0 {status} x\r\nVia: SIP/2.0/UDP us;branch={branch}, SIP/2.0/UDP them;branch=other\r\nCSeq: 1 {method}\r\n\r\n"
         );
-        Message::parse(text.into(), &Limits::default()).unwrap()
+        Message::parse(text.into(), &MessageLimits::default()).unwrap()
     }
 
     /// Fires every timer in turn; when it sent again, in milliseconds since the start, and when it gave up.

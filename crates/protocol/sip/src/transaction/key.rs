@@ -55,13 +55,13 @@ impl TransactionKey {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::Limits;
+    use crate::wire::MessageLimits;
 
     fn key(method: &str, via: &str, cseq: u32) -> TransactionKey {
         let text = format!(
             "{method} sip:b@x SIP/2.0\r\nVia: {via}\r\nFrom: <sip:a@x>;tag=1\r\nTo: <sip:b@x>\r\nCall-ID: c\r\nCSeq: {cseq} {method}\r\n\r\n"
         );
-        let request = Message::parse(text.into(), &Limits::default()).unwrap();
+        let request = Message::parse(text.into(), &MessageLimits::default()).unwrap();
         TransactionKey::of(&request, &request.via().unwrap(), &Secret::new("lab"))
     }
 

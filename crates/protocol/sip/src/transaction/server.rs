@@ -126,13 +126,13 @@ impl ServerTransactions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::Limits;
+    use crate::wire::MessageLimits;
 
     const START: Instant = Instant(1_000);
 
     fn request(method: &str, branch: u32) -> Message {
         let text = format!("{method} sip:b SIP/2.0\r\nVia: SIP/2.0/UDP h;branch=z9hG4bK{branch}\r\n\r\n");
-        Message::parse(text.into(), &Limits::default()).unwrap()
+        Message::parse(text.into(), &MessageLimits::default()).unwrap()
     }
 
     fn transactions(capacity: usize) -> ServerTransactions {

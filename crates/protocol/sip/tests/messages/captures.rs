@@ -2,7 +2,7 @@
 //! must pass, and their unusual parts must be parsed.
 
 use bytes::Bytes;
-use sip::{Edit, Frame, Limits, Message, Method, Name, ResponseWriter, StreamFramer};
+use sip::{Edit, Frame, MessageLimits, Message, Method, Name, ResponseWriter, StreamFramer};
 use test_inputs::client_messages;
 
 use crate::parse;
@@ -25,7 +25,7 @@ fn every_captured_message_survives_a_proxy() {
 
         let forwarded =
             Edit::new(&message).push_via(&["SIP/2.0/TCP 192.0.2.1:5070;branch=z9hG4bKx"]).finish();
-        let forwarded = Message::parse(forwarded, &Limits::default()).unwrap();
+        let forwarded = Message::parse(forwarded, &MessageLimits::default()).unwrap();
         let returned = Edit::new(&forwarded).pop_via().finish();
 
         let length = format!("Content-Length: {}\r\n\r\n", message.body().len());
@@ -49,7 +49,7 @@ fn every_captured_request_can_be_answered() {
             continue;
         }
         let answer = ResponseWriter::new(&message, 200).to_tag("us").header(Name::Expires, 60).finish();
-        let answer = Message::parse(answer, &Limits::default()).unwrap();
+        let answer = Message::parse(answer, &MessageLimits::default()).unwrap();
 
         assert_eq!(answer.check(), Ok(()), "{}", sample.name);
         assert_eq!(answer.method(), message.method(), "{}", sample.name);
@@ -64,7 +64,7 @@ fn captured_messages_with_a_length_come_out_of_one_stream() {
         .filter(|sample| parse(&sample.bytes).unwrap().header(Name::ContentLength).is_some())
         .collect();
     let stream: Vec<u8> = samples.iter().flat_map(|sample| sample.bytes.clone()).collect();
-    let mut framer = StreamFramer::new(Limits::default());
+    let mut framer = StreamFramer::new(MessageLimits::default());
     let mut frames = Vec::new();
 
     for chunk in stream.chunks(1_000) {
@@ -87,7 +87,7 @@ fn the_habits_of_real_clients_are_read_right() {
         Contact: <sip:alice@lab.test;gr=urn:uuid:1>;expires=300;+sip.instance=\"<urn:uuid:1>\"\r\n\
         Proxy-Authorization:  Digest realm=\"lab.test\", nonce=\"n\", algorithm=MD5, username=\"alice\",  uri=\"sip:lab.test\", response=\"r\", cnonce=\"c\", nc=00000004, qop=auth\r\n\
         Event: presence\r\nExpires: 0\r\n\r\n";
-    let message = Message::parse(linphone.into(), &Limits::default()).unwrap();
+    let message = Message::parse(linphone.into(), &MessageLimits::default()).unwrap();
 
     assert_eq!(message.check(), Ok(()));
     assert_eq!(message.values(Name::Accept).count(), 3);

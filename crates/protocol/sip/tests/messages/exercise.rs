@@ -5,13 +5,13 @@ use sip::digest::{self, Algorithm};
 use sip::transaction::{ClientTransactions, ServerTransactions};
 use sip::uri::unescape;
 use sip::{
-    Addressing, Contacts, DialogId, Edit, Instant, Limits, Message, Method, Name, NameAddr, ResponseWriter,
+    Addressing, Contacts, DialogId, Edit, Instant, MessageLimits, Message, Method, Name, NameAddr, ResponseWriter,
     Secret, Uri, route_set,
 };
 
 /// Applies every function of the crate to a message, valid or not.
 pub fn exercise(bytes: &[u8]) {
-    let limits = Limits::default();
+    let limits = MessageLimits::default();
     let Ok(message) = Message::parse(Bytes::copy_from_slice(bytes), &limits) else { return };
     read(&message);
     edit(&message);
@@ -59,7 +59,7 @@ fn read(message: &Message) {
 }
 
 fn edit(message: &Message) {
-    let limits = Limits::default();
+    let limits = MessageLimits::default();
     let source = "[2001:db8::9]:1".parse().unwrap();
     let all = Edit::new(message)
         .request_uri("sip:x")

@@ -6,8 +6,8 @@ mod exercise;
 mod mutation;
 mod torture;
 
-use sip::{Limits, Message, NotSip};
+use sip::{MessageLimits, Message, NotSip};
 
 fn parse(bytes: &[u8]) -> Result<Message, NotSip> {
-    Message::parse(bytes.to_vec().into(), &Limits::default())
+    Message::parse(bytes.to_vec().into(), &MessageLimits::default())
 }

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use sip::{Limits, Message, StreamFramer};
+use sip::{MessageLimits, Message, StreamFramer};
 use test_inputs::{client_messages, outside_files};
 
 use crate::exercise::exercise;
@@ -125,7 +125,7 @@ proptest! {
     fn arbitrary_streams_cause_no_panic_and_need_limited_memory(
         chunks in prop::collection::vec(prop::collection::vec(prop::sample::select(HOSTILE.concat()), 0..50), 0..30),
     ) {
-        let limits = Limits { message: 300, ..Limits::default() };
+        let limits = MessageLimits { message: 300, ..MessageLimits::default() };
         let mut framer = StreamFramer::new(limits);
         let mut out = 0;
         for chunk in &chunks {

@@ -4,7 +4,7 @@
 //! checks methods, extensions and bodies. Where an RFC leaves a choice, unambiguous messages are accepted, and those
 //! that a proxy must not forward are refused.
 
-use sip::{Limits, Message, Name};
+use sip::{MessageLimits, Message, Name};
 use test_inputs::outside_files;
 
 use crate::parse;
@@ -266,7 +266,7 @@ fn messages_that_cannot_be_answered_are_dropped() {
 fn a_message_in_bare_line_feeds_is_read_and_comes_out_in_crlf() {
     let text = "OPTIONS sip:a SIP/2.0\nVia: SIP/2.0/UDP h\nTo: sip:a\nFrom:\n sip:b\nCall-ID: c\nCSeq: 1 OPTIONS\n\nbody\n";
 
-    let message = Message::parse(text.into(), &Limits::default()).unwrap();
+    let message = Message::parse(text.into(), &MessageLimits::default()).unwrap();
 
     assert_eq!(message.check(), Ok(()));
     assert_eq!(message.header(Name::From), Some(&b"sip:b"[..]));

@@ -5,20 +5,20 @@ mod refusals;
 mod rfc4825;
 mod usages;
 
-use xcap::{Refusal, Target, Written};
+use xcap::{XcapRefusal, XcapTarget, Written};
 
-fn target(uri: &str) -> Target {
+fn target(uri: &str) -> XcapTarget {
     let (path, query) = uri.split_once('?').map_or((uri, None), |(path, query)| (path, Some(query)));
-    Target::parse(path, query).unwrap_or_else(|refusal| panic!("{uri}: {refusal}"))
+    XcapTarget::parse(path, query).unwrap_or_else(|refusal| panic!("{uri}: {refusal}"))
 }
 
-fn get(document: &str, uri: &str) -> Result<String, Refusal> {
+fn get(document: &str, uri: &str) -> Result<String, XcapRefusal> {
     let found = xcap::read(document.as_bytes(), &target(uri))?;
     Ok(String::from_utf8(found.body).unwrap())
 }
 
 /// PUTs with the content type that the URI demands.
-fn put(document: Option<&str>, uri: &str, body: &str) -> Result<Written, Refusal> {
+fn put(document: Option<&str>, uri: &str, body: &str) -> Result<Written, XcapRefusal> {
     let target = target(uri);
     let content_type = match &target.node {
         None => target.usage.content_type(),

@@ -114,7 +114,7 @@ proptest! {
         document in "([<>/a-c=\"'&;! ]|<list|<entry uri='|<!--|-->|<a>|</a>|xmlns=''){0,20}",
         body in "([<>/a-c=\"'&;! ]|<list|<entry uri='|<!--|-->|<a>|</a>|xmlns=''){0,12}",
     ) {
-        let Ok(target) = xcap::Target::parse(&path, Some(&query)) else { return Ok(()) };
+        let Ok(target) = xcap::XcapTarget::parse(&path, Some(&query)) else { return Ok(()) };
         for document in [&document, &lists(&[])] {
             for content_type in ["application/resource-lists+xml", "application/xcap-el+xml", "application/xcap-att+xml"] {
                 let _ = xcap::write(Some(document.as_bytes()), &target, content_type, body.as_bytes());

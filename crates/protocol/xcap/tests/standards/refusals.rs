@@ -1,6 +1,6 @@
 //! Each refusal of a request, with its status and its conflict report.
 
-use xcap::{Refusal, Target};
+use xcap::{XcapRefusal, XcapTarget};
 
 use crate::{get, put, target};
 
@@ -9,7 +9,7 @@ const LISTS: &str = "<resource-lists xmlns=\"urn:ietf:params:xml:ns:resource-lis
 const ROOT: &str = "resource-lists/users/alice/index/~~/resource-lists";
 
 /// Returns the element of a conflict report, and what it contains.
-fn report(refusal: &Refusal) -> (String, String) {
+fn report(refusal: &XcapRefusal) -> (String, String) {
     let body = refusal.body().unwrap_or_else(|| panic!("{refusal} has no report"));
     let start = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<xcap-error xmlns=\"urn:ietf:params:xml:ns:xcap-error\"><";
     let rest = body.strip_prefix(start).expect(&body);
@@ -211,7 +211,7 @@ fn every_refusal_is_one_line_that_names_a_remedy() {
         "resource-lists/users/alice/index/~~/a[\u{1}\u{FFFE}]",
         "resource-lists/users/alice/index/~~/a:b",
     ] {
-        let refusal = Target::parse(uri, None).unwrap_err().to_string();
+        let refusal = XcapTarget::parse(uri, None).unwrap_err().to_string();
 
         assert!(refusal.contains("; ") && !refusal.contains(['\n', '\u{1}']), "{refusal}");
     }

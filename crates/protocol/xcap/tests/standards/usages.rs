@@ -1,6 +1,6 @@
 //! Valid and invalid documents of each usage: RFC 4826, RFC 5025, RFC 4827, and what clients store.
 
-use xcap::{Refusal, Usage};
+use xcap::{XcapRefusal, Usage};
 
 use crate::{changed, get, put, target};
 
@@ -206,7 +206,7 @@ fn invalid_documents_are_refused_with_the_place_of_the_fault() {
 
         let refusal = put(None, &uri(usage), &document).unwrap_err();
 
-        let Refusal::NotValid { path, .. } = &refusal else { panic!("{expected}: {refusal:?}") };
+        let XcapRefusal::NotValid { path, .. } = &refusal else { panic!("{expected}: {refusal:?}") };
         assert_eq!(path, expected, "{refusal}");
     }
 }
@@ -241,7 +241,7 @@ fn values_that_select_an_element_are_unique_among_its_siblings() {
 
         let refusal = put(None, &uri(usage), &document).unwrap_err();
 
-        let Refusal::NotUnique { path, value } = &refusal else { panic!("{expected}: {refusal:?}") };
+        let XcapRefusal::NotUnique { path, value } = &refusal else { panic!("{expected}: {refusal:?}") };
         assert_eq!(path, expected);
         assert_eq!(
             get(&document, &format!("{}/~~/{path}", uri(usage))).unwrap().trim_matches(['"', '\'']),
@@ -262,7 +262,7 @@ fn references_have_the_form_that_the_standard_demands() {
     ] {
         let refusal = put(None, &uri(usage), &document.replacen(from, to, 1)).unwrap_err();
 
-        assert!(matches!(refusal, Refusal::Constraint(_)), "{to}: {refusal:?}");
+        assert!(matches!(refusal, XcapRefusal::Constraint(_)), "{to}: {refusal:?}");
     }
 }
 

@@ -20,7 +20,7 @@ struct Scripted {
 enum Step {
     /// After this many milliseconds.
     CheckedResponse(u64, AuthoriseResponse),
-    Fail(Failure),
+    Fail(BillingFailure),
     Panic,
 }
 
@@ -34,7 +34,7 @@ impl Backend for Scripted {
         &self,
         request: &AuthorisationRequest,
         _: Duration,
-    ) -> Result<AuthoriseResponse, Failure> {
+    ) -> Result<AuthoriseResponse, BillingFailure> {
         self.calls.lock().unwrap().push(request.clone());
         let step = {
             let mut script = self.script.lock().unwrap();
@@ -121,7 +121,7 @@ fn verify(max_expires: u32) -> AuthoriseResponse {
 }
 
 fn dead() -> Step {
-    Step::Fail(Failure::Unanswered("connection refused".into()))
+    Step::Fail(BillingFailure::Unanswered("connection refused".into()))
 }
 
 async fn pass(milliseconds: u64) {
@@ -155,7 +155,7 @@ async fn a_fresh_answer_needs_no_call_and_has_its_remaining_lifetime() {
 
 #[tokio::test(start_paused = true)]
 async fn while_billing_fails_the_last_answer_is_used_and_must_not_be_cached() {
-    let bad = Step::Fail(Failure::Bad("nonsense".into()));
+    let bad = Step::Fail(BillingFailure::Bad("nonsense".into()));
     for failure in [
         dead(),
         bad,
@@ -175,7 +175,7 @@ async fn while_billing_fails_the_last_answer_is_used_and_must_not_be_cached() {
 
 #[tokio::test(start_paused = true)]
 async fn an_unclear_answer_invalidates_older_ones() {
-    let unclear = Step::Fail(Failure::Unclear("is it blocked?".into()));
+    let unclear = Step::Fail(BillingFailure::Unclear("is it blocked?".into()));
     let tested = Tested::new([
         Step::CheckedResponse(0, verify(1)),
         Step::CheckedResponse(0, verify(1)),
@@ -244,7 +244,7 @@ async fn one_call_detects_that_billing_is_back() {
 
 #[tokio::test(start_paused = true)]
 async fn billing_fails_from_an_unanswered_call_to_the_next_answer_although_it_can_be_reached() {
-    let bad = || Step::Fail(Failure::Bad("HTTP 401 Unauthorized".into()));
+    let bad = || Step::Fail(BillingFailure::Bad("HTTP 401 Unauthorized".into()));
     let tested = Tested::new([bad(), dead(), Step::CheckedResponse(0, verify(1)), bad()]);
     let after = async |account| {
         let _ = tested.ask(account).await;
@@ -261,7 +261,7 @@ async fn billing_fails_from_an_unanswered_call_to_the_next_answer_although_it_ca
 
 #[tokio::test(start_paused = true)]
 async fn bad_answers_are_no_success_and_fail_the_health_from_the_fifth_account_on() {
-    let bad = || Step::Fail(Failure::Bad("HTTP 500".into()));
+    let bad = || Step::Fail(BillingFailure::Bad("HTTP 500".into()));
     let tested = Tested::new([Step::CheckedResponse(0, verify(1)), bad(), bad(), bad(), bad(), bad()]);
     tested.ask("alice").await.unwrap();
     let last_success = tested.authoriser.health().await.last_success;
@@ -278,7 +278,7 @@ async fn bad_answers_are_no_success_and_fail_the_health_from_the_fifth_account_o
 
 #[tokio::test(start_paused = true)]
 async fn bad_answers_do_not_affect_other_accounts() {
-    let bad = Step::Fail(Failure::Bad("a broken account".into()));
+    let bad = Step::Fail(BillingFailure::Bad("a broken account".into()));
     let tested =
         Tested::new([bad.clone(), bad.clone(), bad.clone(), bad, Step::CheckedResponse(0, verify(1))]);
     for _ in 0..4 {
@@ -292,8 +292,8 @@ async fn bad_answers_do_not_affect_other_accounts() {
 async fn the_fallback_applies_if_all_answers_are_bad_for_a_while() {
     let when_down = WhenDown { register: Fallback::Open, ..WhenDown::default() };
     let good = Step::CheckedResponse(0, verify(1));
-    let bad = Step::Fail(Failure::Bad("HTTP 500, fault Server.Gone".into()));
-    let unclear = Step::Fail(Failure::Unclear("is it blocked?".into()));
+    let bad = Step::Fail(BillingFailure::Bad("HTTP 500, fault Server.Gone".into()));
+    let unclear = Step::Fail(BillingFailure::Unclear("is it blocked?".into()));
     let script = [good.clone(), good].into_iter().chain(std::iter::repeat_n(bad, 12)).chain([unclear]);
     let tested = Tested::with(Rules { when_down, ..rules() }, script);
     let register = || AuthoriseRequest { method: "REGISTER".into(), ..message("dave") };
@@ -320,7 +320,7 @@ async fn the_fallback_applies_if_all_answers_are_bad_for_a_while() {
 #[tokio::test(start_paused = true)]
 async fn bad_answers_about_an_unknown_account_do_not_trigger_the_fallback() {
     let when_down = WhenDown { subscribe: Fallback::Open, ..WhenDown::default() };
-    let bad = Step::Fail(Failure::Bad("HTTP 404 Not Found".into()));
+    let bad = Step::Fail(BillingFailure::Bad("HTTP 404 Not Found".into()));
     let tested = Tested::with(Rules { when_down, ..rules() }, [Step::CheckedResponse(0, verify(1)), bad]);
     tested.ask("alice").await.unwrap();
     pass(60_000).await;

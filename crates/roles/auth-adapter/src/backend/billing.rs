@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tonic::{Code, Request, Status, Streaming};
 use tracing::{info, warn};
 
-use super::{AccountChange, AccountPieces, Backend, BadBackend, Failure};
+use super::{AccountChange, AccountPieces, Backend, BadBackend, BillingFailure};
 use crate::backend::billing_connector::BillingConnector;
 use crate::metrics;
 use crate::request::AuthorisationRequest;
@@ -106,7 +106,7 @@ impl Backend for Billing {
         &self,
         request: &AuthorisationRequest,
         deadline: Duration,
-    ) -> Result<AuthoriseResponse, Failure> {
+    ) -> Result<AuthoriseResponse, BillingFailure> {
         let deadline_ms = u32::try_from(deadline.as_millis()).unwrap_or(u32::MAX);
         let mut message = Request::new(AuthoriseRequest { deadline_ms, ..request.message.clone() });
         message.set_timeout(deadline);
@@ -294,15 +294,15 @@ fn changed(message: &InvalidatedAccounts) -> Vec<AccountChange> {
     accounts.concat().chunks(MAX_ACCOUNTS).map(|named| AccountChange::Accounts(named.to_vec())).collect()
 }
 
-fn failure(status: &Status) -> Failure {
+fn failure(status: &Status) -> BillingFailure {
     let reason = proto::reason(status);
     let transport = std::error::Error::source(status).is_some();
     match status.code() {
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::ResourceExhausted => {
-            Failure::Unanswered(reason)
+            BillingFailure::Unanswered(reason)
         }
-        _ if transport => Failure::Unanswered(reason),
-        code => Failure::Bad(format!("{code:?}: {reason}")),
+        _ if transport => BillingFailure::Unanswered(reason),
+        code => BillingFailure::Bad(format!("{code:?}: {reason}")),
     }
 }
 

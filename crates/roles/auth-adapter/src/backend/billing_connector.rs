@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tls::{Connector, ExternalTls, ExternalTlsFiles, InternalTls, Protocol};
+use tls::{StreamConnector, ExternalTls, ExternalTlsFiles, InternalTls, Protocol};
 
 use crate::backend::BadBackend;
 
@@ -20,7 +20,7 @@ impl BillingConnector {
         }
     }
 
-    pub fn connector(&self, protocol: Protocol) -> Connector {
+    pub fn connector(&self, protocol: Protocol) -> StreamConnector {
         match &self.0 {
             Some(outside) => outside.connector(protocol),
             None => InternalTls::plain().connector(),

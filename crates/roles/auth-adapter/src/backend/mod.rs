@@ -34,7 +34,7 @@ pub trait Backend: Send + Sync + 'static {
         &self,
         request: &AuthorisationRequest,
         deadline: Duration,
-    ) -> Result<AuthoriseResponse, Failure>;
+    ) -> Result<AuthoriseResponse, BillingFailure>;
 
     /// Connects to the back end, to check that it is reachable. Accounts that were read from a file always are.
     async fn reach(&self) -> std::io::Result<()> {
@@ -70,7 +70,7 @@ pub enum AccountChange {
 
 /// Why a call returned no usable answer.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
-pub enum Failure {
+pub enum BillingFailure {
     /// No connection, or no response in time.
     #[error("{0}")]
     Unanswered(String),
@@ -82,12 +82,12 @@ pub enum Failure {
     Unclear(String),
 }
 
-impl Failure {
+impl BillingFailure {
     /// Returns the label `reason` in the metric of failed calls.
     pub(crate) fn label(&self) -> &'static str {
         match self {
-            Failure::Unanswered(_) => "unanswered",
-            Failure::Bad(_) | Failure::Unclear(_) => "bad",
+            BillingFailure::Unanswered(_) => "unanswered",
+            BillingFailure::Bad(_) | BillingFailure::Unclear(_) => "bad",
         }
     }
 }
@@ -104,7 +104,7 @@ pub enum BadBackend {
     #[error("TLS to billing: {0}")]
     Files(#[from] tls::BadFiles),
     #[error(transparent)]
-    Http(#[from] http_json::BadConfig),
+    Http(#[from] http_json::BadHttpConfig),
 }
 
 /// Returns the time for a [`Health`].

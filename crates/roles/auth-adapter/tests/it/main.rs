@@ -10,7 +10,7 @@ mod service;
 
 use std::time::Duration;
 
-use auth_adapter::{AccountSource, Accounts, AuthAdapter, BreakerRules, Config, Rules};
+use auth_adapter::{AccountSource, Accounts, AuthAdapter, BreakerRules, AdapterConfig, Rules};
 use proto::v1::auth_client::AuthClient;
 use proto::v1::{
     AuthoriseRequest, AuthoriseResponse, Digest, InvalidateAccountsRequest, InvalidatedAccounts, Proof,
@@ -65,8 +65,8 @@ impl Drop for Manager {
     }
 }
 
-fn config(source: AccountSource, rules: Rules) -> Config {
-    Config {
+fn config(source: AccountSource, rules: Rules) -> AdapterConfig {
+    AdapterConfig {
         listen: "127.0.0.1:0".parse().unwrap(),
         internal_tls: tls::InternalTls::plain(),
         source,

@@ -51,7 +51,7 @@ async fn a_shutdown_ends_open_streams() {
 async fn a_port_in_use_is_refused_by_name() {
     let adapter = AuthAdapter::bind(config(fixed(&[ALICE]), rules())).await.unwrap();
 
-    let again = auth_adapter::Config { listen: adapter.address(), ..config(fixed(&[]), rules()) };
+    let again = auth_adapter::AdapterConfig { listen: adapter.address(), ..config(fixed(&[]), rules()) };
     let refusal = AuthAdapter::bind(again).await.err().expect("the port is taken").to_string();
 
     assert!(refusal.contains(&adapter.address().to_string()) && refusal.contains("in use"), "{refusal}");

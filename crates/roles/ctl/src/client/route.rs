@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use http_client::{BoxError, ConnectionLimits, HttpClient, HttpError, Proxy, Uri};
-use tls::{Connector, ExternalTls, InternalTls, Protocol, Stream};
+use http_client::{BoxError, ConnectionLimits, HttpClient, HttpError, HttpProxy, Uri};
+use tls::{StreamConnector, ExternalTls, InternalTls, Protocol, Stream};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
@@ -25,7 +25,7 @@ pub struct Route {
 
 impl Route {
     pub fn client(&self) -> Result<HttpClient, Failure> {
-        let proxy = self.api_proxy.as_deref().map(Proxy::parse).transpose();
+        let proxy = self.api_proxy.as_deref().map(HttpProxy::parse).transpose();
         let proxy = proxy.map_err(|bad| Failure::Usage(format!("--api-proxy: {bad}")))?;
         let private =
             self.api_ca.clone().map(|ca| ExternalTls::adding_to_system("API", Some(ca))).transpose();
@@ -53,7 +53,7 @@ impl Route {
 }
 
 /// Tries each address of the host for its share of the time, so that one that drops packets does not hide the others.
-async fn connect_directly(connector: Connector, uri: Uri) -> Result<Stream, BoxError> {
+async fn connect_directly(connector: StreamConnector, uri: Uri) -> Result<Stream, BoxError> {
     let host = format!("{}:{}", uri.host().unwrap_or_default(), http_client::port_of(&uri));
     let found = timeout(CONNECT_TIME, lookup_host(host)).await.map_err(|_| HttpError::TimedOut)??;
     let addresses: Vec<_> = found.collect();

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
 use crate::cluster::Cluster;
-use crate::config::Manager;
+use crate::config::ManagerAddress;
 
 /// A manager in the directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub struct Host {
 /// Looks up the addresses of the managers in the directory.
 pub struct Locator {
     listed: watch::Receiver<Vec<ListedManager>>,
-    found: watch::Sender<Vec<Manager>>,
+    found: watch::Sender<Vec<ManagerAddress>>,
     cluster: Arc<Cluster>,
     /// The last address of each host.
     known: BTreeMap<Host, SocketAddr>,
@@ -57,7 +57,7 @@ const ANSWER: Duration = Duration::from_secs(5);
 impl Locator {
     pub fn new(
         listed: watch::Receiver<Vec<ListedManager>>,
-        found: watch::Sender<Vec<Manager>>,
+        found: watch::Sender<Vec<ManagerAddress>>,
         cluster: Arc<Cluster>,
     ) -> Locator {
         Locator { listed, found, cluster, known: BTreeMap::new(), unknown: BTreeSet::new() }
@@ -133,7 +133,7 @@ impl Locator {
                 SipAddress::Ip(address) => *address,
                 SipAddress::Host(host) => *self.known.get(host)?,
             };
-            Some(Manager { name: manager.name.clone(), sip })
+            Some(ManagerAddress { name: manager.name.clone(), sip })
         });
         let managers: Vec<_> = managers.collect();
         self.found.send_if_modified(|found| {
@@ -181,7 +181,7 @@ mod tests {
         SocketAddr::from(([10, 0, 0, last], 7101))
     }
 
-    fn located(zone: &Zone) -> (watch::Receiver<Vec<Manager>>, Arc<Cluster>) {
+    fn located(zone: &Zone) -> (watch::Receiver<Vec<ManagerAddress>>, Arc<Cluster>) {
         let host = Host { name: "manager-1.test".into(), port: 7101 };
         let listed = vec![
             ListedManager { name: "one".into(), address: SipAddress::Host(host), certified: None },
@@ -198,8 +198,8 @@ mod tests {
         (managers, cluster)
     }
 
-    async fn found(managers: &mut watch::Receiver<Vec<Manager>>, expected: &[(&str, SocketAddr)]) {
-        let is_expected = |managers: &Vec<Manager>| {
+    async fn found(managers: &mut watch::Receiver<Vec<ManagerAddress>>, expected: &[(&str, SocketAddr)]) {
+        let is_expected = |managers: &Vec<ManagerAddress>| {
             let found = managers.iter().map(|manager| (manager.name.as_str(), manager.sip));
             found.eq(expected.iter().copied())
         };

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use proxy::local_addresses::Flow;
 use proxy::managers::ManagerId;
-use proxy::{DropReason, Network, Note, Queue, Target, Unsent, keep_alive};
+use proxy::{DropReason, Network, ProxyEvent, Queue, ServerAddress, Unsent, keep_alive};
 use sip::Transport;
 use sip::remote::RemoteServer;
 use tls::LogLimit;
@@ -31,7 +31,7 @@ impl Network for Sender<'_> {
 
     fn request_phone_over_tcp(&mut self, to: SocketAddr, request: Bytes) -> Result<(), Unsent> {
         self.copy(None, Transport::Tcp, to, &request);
-        let target = Target { transport: Transport::Tcp, address: to };
+        let target = ServerAddress { transport: Transport::Tcp, address: to };
         self.0.outbound_connections.send(target, None, request, &self.0.connections)?;
         self.0.metrics.to_phones.increment(1);
         Ok(())
@@ -68,13 +68,13 @@ impl Network for Sender<'_> {
         }
     }
 
-    fn request_server(&mut self, listener: usize, to: Target, request: Bytes) -> Result<(), Unsent> {
+    fn request_server(&mut self, listener: usize, to: ServerAddress, request: Bytes) -> Result<(), Unsent> {
         self.to_server(listener, to, None, request)
     }
 
     fn request_remote(&mut self, listener: usize, to: &RemoteServer, request: Bytes) -> Result<(), Unsent> {
         let host = (to.transport == Transport::Tls).then_some(&*to.host);
-        self.to_server(listener, Target { transport: to.transport, address: to.address }, host, request)
+        self.to_server(listener, ServerAddress { transport: to.transport, address: to.address }, host, request)
     }
 
     fn send_to_dispatcher(&mut self, to: SocketAddr, envelope: Bytes) -> Result<(), Unsent> {
@@ -106,25 +106,25 @@ impl Network for Sender<'_> {
         }
     }
 
-    fn note(&mut self, note: Note<'_>) {
+    fn note(&mut self, note: ProxyEvent<'_>) {
         let (receiver, metrics) = (self.0, &self.0.metrics);
         match note {
-            Note::Forwarded { key, request } => receiver.tracer.begin(key, request, &receiver.config.cluster),
-            Note::Pending(phone) => receiver.connections.request_pending(phone),
-            Note::Responded { key, status } => receiver.tracer.end(key, status),
-            Note::Completed(phone) => receiver.connections.request_completed(phone),
-            Note::Answered(status) => metrics.answered(status),
-            Note::Refused { from, refusal } => {
+            ProxyEvent::Forwarded { key, request } => receiver.tracer.begin(key, request, &receiver.config.cluster),
+            ProxyEvent::Pending(phone) => receiver.connections.request_pending(phone),
+            ProxyEvent::Responded { key, status } => receiver.tracer.end(key, status),
+            ProxyEvent::Completed(phone) => receiver.connections.request_completed(phone),
+            ProxyEvent::Answered(status) => metrics.answered(status),
+            ProxyEvent::Refused { from, refusal } => {
                 debug!(remote = %from.remote, %refusal, "Refused a phone's request");
             }
-            Note::Throttled { excess, is_answered } => metrics.throttled(excess, is_answered),
-            Note::Dropped(reason) => metrics.dropped(reason),
-            Note::Full { queue, times } => metrics.full_often(queue, times),
-            Note::Retried => metrics.retried.increment(1),
-            Note::TimedOut => metrics.gave_up.increment(1),
-            Note::Oversize(how) => metrics.oversize(how),
-            Note::UpstreamAsked(upstream) => receiver.upstreams[upstream].metrics.requests.increment(1),
-            Note::UpstreamSilent(upstream) => {
+            ProxyEvent::Throttled { excess, is_answered } => metrics.throttled(excess, is_answered),
+            ProxyEvent::Dropped(reason) => metrics.dropped(reason),
+            ProxyEvent::Full { queue, times } => metrics.full_often(queue, times),
+            ProxyEvent::Retried => metrics.retried.increment(1),
+            ProxyEvent::TimedOut => metrics.gave_up.increment(1),
+            ProxyEvent::Oversize(how) => metrics.oversize(how),
+            ProxyEvent::UpstreamAsked(upstream) => receiver.upstreams[upstream].metrics.requests.increment(1),
+            ProxyEvent::UpstreamSilent(upstream) => {
                 let upstream = &receiver.upstreams[upstream];
                 upstream.metrics.set_live(false);
                 warn!(
@@ -132,7 +132,7 @@ impl Network for Sender<'_> {
                     "The upstream does not answer: calls and other requests for it are answered 504 until it does"
                 );
             }
-            Note::UpstreamUnchecked(upstream) => {
+            ProxyEvent::UpstreamUnchecked(upstream) => {
                 let upstream = &receiver.upstreams[upstream];
                 upstream.metrics.set_live(true);
                 info!(
@@ -140,18 +140,18 @@ impl Network for Sender<'_> {
                     "The upstream is not checked while this host lacks the address of its listener"
                 );
             }
-            Note::ContactsOnConnection(upstream) => warn!(
+            ProxyEvent::ContactsOnConnection(upstream) => warn!(
                 upstream = receiver.upstreams[upstream].name(),
                 "The upstream reaches phones over the connection of this dispatcher and ignores Path. When this dispatcher stops or \
                  fails, its phones get no calls until they register again. Reach the upstream over UDP, or turn Path on there \
                  (Asterisk: support_path = yes, rewrite_contact = no)"
             ),
-            Note::UpstreamAnswers { upstream, after } => {
+            ProxyEvent::UpstreamAnswers { upstream, after } => {
                 let upstream = &receiver.upstreams[upstream];
                 upstream.metrics.set_live(true);
                 info!(upstream = upstream.name(), silence = ?after, "The upstream answers again");
             }
-            Note::CallsBypass { upstream, registrations } => {
+            ProxyEvent::CallsBypass { upstream, registrations } => {
                 static LOGGED: LogLimit<usize> = LogLimit::new();
                 receiver.upstreams[upstream].metrics.bypassing.increment(registrations);
                 if LOGGED.admits(upstream) {
@@ -172,7 +172,7 @@ impl Sender<'_> {
     fn to_server(
         &self,
         listener: usize,
-        to: Target,
+        to: ServerAddress,
         host: Option<&str>,
         request: Bytes,
     ) -> Result<(), Unsent> {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use proxy::branch;
 use proxy::managers::Pong;
-use sip::control::Origin;
+use sip::control::RequestOrigin;
 use sip::{Message, Method};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -137,7 +137,7 @@ async fn ping(link: &Link, address: SocketAddr, receiver: &Receiver, outbox: &Ou
 fn ping_request(link: &Link, manager: SocketAddr, receiver: &Receiver) -> Bytes {
     let sequence = link.pings.fetch_add(1, Ordering::Relaxed) & 0x7fff_ffff;
     let via = [receiver.local.inner_via(), &branch::ping(sequence)].concat();
-    Origin { via, number: sequence.into() }.ping(
+    RequestOrigin { via, number: sequence.into() }.ping(
         receiver.local.inner(),
         manager,
         &receiver.local.udp_listeners(),

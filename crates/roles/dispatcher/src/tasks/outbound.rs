@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use proxy::Target;
+use proxy::ServerAddress;
 use proxy::local_addresses::Flow;
 use sip::Transport;
 use socket2::SockRef;
@@ -61,7 +61,7 @@ pub async fn serve(request: ConnectRequest, receiver: Arc<Receiver>, closing: Ca
 }
 
 /// Logs why a connection cannot be opened.
-async fn logged<T>(target: Target, opening: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+async fn logged<T>(target: ServerAddress, opening: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     static LOGGED: LogLimit<SocketAddr> = LogLimit::new();
     opening.await.inspect_err(|error| {
         if LOGGED.admits(target.address) {

@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
-use crate::config::Config;
+use crate::config::DispatcherConfig;
 use crate::metrics::CloseReason;
 use crate::receiver::Receiver;
 use crate::tasks::{tcp, websocket};
@@ -155,7 +155,7 @@ impl Phone {
     }
 
     pub fn read_timeouts(&self) -> ReadTimeouts {
-        let Config { limits, timings, .. } = &self.receiver.config;
+        let DispatcherConfig { limits, timings, .. } = &self.receiver.config;
         ReadTimeouts::new(timings.idle, limits.message_wait, self.receiver.connections.partial_messages())
     }
 

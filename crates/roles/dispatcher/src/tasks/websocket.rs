@@ -19,7 +19,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message, Utf8Bytes};
 
-use crate::config::Config;
+use crate::config::DispatcherConfig;
 use crate::metrics::CloseReason;
 use crate::outbox::Outbox;
 use crate::tasks::phone::{CLOSE_TIMEOUT, Phone};
@@ -55,7 +55,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     let _ = timeout(CLOSE_TIMEOUT, goodbye).await;
 }
 
-fn config(Config { limits, proxy, .. }: &Config) -> WebSocketConfig {
+fn config(DispatcherConfig { limits, proxy, .. }: &DispatcherConfig) -> WebSocketConfig {
     // Messages up to twice the limit are read and answered 413. The connection stays open, because the next message has its own
     // frame.
     let largest = 2 * limits.message.message;

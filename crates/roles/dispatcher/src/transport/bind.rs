@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, UdpSocket};
 
 use super::datagrams;
 use super::udp::UdpPort;
-use crate::config::Limits;
+use crate::config::SocketLimits;
 use crate::upstream::dns::NoDns;
 
 /// Connections that the kernel queues until they are accepted.
@@ -21,7 +21,7 @@ const ATTEMPTS: usize = 16;
 
 /// Why a dispatcher cannot start.
 #[derive(Debug, thiserror::Error)]
-pub enum BindError {
+pub enum DispatcherStartError {
     #[error("{0} is in use")]
     InUse(SocketAddr),
     #[error("cannot listen on {address}: {error}")]
@@ -45,12 +45,12 @@ pub enum BindError {
 }
 
 /// Binds a public listener to one port for TCP and UDP. Port 0 selects one that is free for both.
-pub fn pair(address: SocketAddr, limits: &Limits) -> Result<(TcpListener, UdpPort), BindError> {
+pub fn pair(address: SocketAddr, limits: &SocketLimits) -> Result<(TcpListener, UdpPort), DispatcherStartError> {
     let attempts = if address.port() == 0 { ATTEMPTS } else { 1 };
     let mut attempt = 1;
     loop {
         let tcp = listener(address)?;
-        let bound = tcp.local_addr().map_err(|error| BindError::Io { address, error })?;
+        let bound = tcp.local_addr().map_err(|error| DispatcherStartError::Io { address, error })?;
         match udp_port(bound, limits) {
             Ok(udp) => return Ok((tcp, udp)),
             Err(error) if attempt == attempts => return Err(refused(bound, error)),
@@ -59,7 +59,7 @@ pub fn pair(address: SocketAddr, limits: &Limits) -> Result<(TcpListener, UdpPor
     }
 }
 
-pub fn listener(address: SocketAddr) -> Result<TcpListener, BindError> {
+pub fn listener(address: SocketAddr) -> Result<TcpListener, DispatcherStartError> {
     open_listener(address).map_err(|error| refused(address, error))
 }
 
@@ -81,7 +81,7 @@ pub fn keep_alive(socket: &SockRef<'_>) -> io::Result<()> {
     socket.set_tcp_user_timeout(Some(2 * IDLE))
 }
 
-fn udp_port(address: SocketAddr, limits: &Limits) -> io::Result<UdpPort> {
+fn udp_port(address: SocketAddr, limits: &SocketLimits) -> io::Result<UdpPort> {
     let socket = socket(address, Type::DGRAM, Protocol::UDP)?;
     // The kernel may grant less, which is no reason not to start.
     let _ = socket.set_recv_buffer_size(limits.udp_receive_buffer);
@@ -101,9 +101,9 @@ fn socket(address: SocketAddr, kind: Type, protocol: Protocol) -> io::Result<Soc
     Ok(socket)
 }
 
-fn refused(address: SocketAddr, error: io::Error) -> BindError {
+fn refused(address: SocketAddr, error: io::Error) -> DispatcherStartError {
     match error.kind() {
-        io::ErrorKind::AddrInUse => BindError::InUse(address),
-        _ => BindError::Io { address, error },
+        io::ErrorKind::AddrInUse => DispatcherStartError::InUse(address),
+        _ => DispatcherStartError::Io { address, error },
     }
 }

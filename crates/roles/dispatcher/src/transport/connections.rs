@@ -14,11 +14,11 @@ use sip::Transport;
 use tokio_util::sync::CancellationToken;
 
 use super::pending_responses::PendingResponses;
-use crate::config::Limits;
+use crate::config::SocketLimits;
 use crate::outbox::{Budget, Outbox};
 
 pub struct Connections {
-    limits: Limits,
+    limits: SocketLimits,
     budget: Arc<Budget>,
     partial_messages: Arc<Budget>,
     next: AtomicU64,
@@ -42,7 +42,7 @@ pub struct Connection {
 }
 
 impl Connections {
-    pub fn new(limits: Limits) -> Connections {
+    pub fn new(limits: SocketLimits) -> Connections {
         // Numbers begin with the time, so that the flow tokens of an earlier process match no connection of this one.
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let first = u64::try_from(since_epoch.as_micros()).unwrap_or_default().max(1);
@@ -199,14 +199,14 @@ mod tests {
     const OTHER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 2));
 
     fn connections() -> Connections {
-        Connections::new(Limits {
+        Connections::new(SocketLimits {
             connections: 3,
             connections_per_source: 2,
             connection_queue: 100,
             link_queue: 100,
             connection_queues: 1_000,
             partial_messages: 1_000,
-            ..Limits::default()
+            ..SocketLimits::default()
         })
     }
 

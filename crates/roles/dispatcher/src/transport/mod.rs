@@ -14,4 +14,4 @@ pub mod stream;
 pub mod stun;
 pub mod udp;
 
-pub use bind::{BindError, listener, pair};
+pub use bind::{DispatcherStartError, listener, pair};

@@ -7,20 +7,20 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use proxy::{Target, Unsent};
+use proxy::{ServerAddress, Unsent};
 use tokio::sync::mpsc;
 
 use super::connections::{Connection, Connections};
 
 pub struct OutboundConnections {
     /// The number of each connection, by its target and the host that its certificate must name.
-    open: Mutex<BTreeMap<(Target, Option<String>), u64>>,
+    open: Mutex<BTreeMap<(ServerAddress, Option<String>), u64>>,
     connect_request: mpsc::Sender<ConnectRequest>,
 }
 
 /// A connection to open.
 pub struct ConnectRequest {
-    pub(crate) target: Target,
+    pub(crate) target: ServerAddress,
     pub(crate) host: Option<String>,
     pub(crate) connection: Connection,
 }
@@ -38,7 +38,7 @@ impl OutboundConnections {
     /// Sends over the open connection, or opens one first. `host`: the name in the certificate of a server that is not the upstream.
     pub fn send(
         &self,
-        target: Target,
+        target: ServerAddress,
         host: Option<&str>,
         bytes: Bytes,
         connections: &Connections,
@@ -64,7 +64,7 @@ impl OutboundConnections {
     }
 
     /// Returns whether this was a present connection to the target.
-    pub fn ended(&self, target: Target, number: u64) -> bool {
+    pub fn ended(&self, target: ServerAddress, number: u64) -> bool {
         let mut open = self.open.lock();
         let mut to_target = open.range((target, None)..).take_while(|(key, _)| key.0 == target);
         let key = to_target.find(|(_, known)| **known == number).map(|(key, _)| key.clone());

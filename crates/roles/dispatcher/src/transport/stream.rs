@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use sip::{Frame, Limits, StreamFramer};
+use sip::{Frame, MessageLimits, StreamFramer};
 use tokio::io::{AsyncRead, ReadBuf};
 
 use super::read_timeouts::ReadTimeouts;
@@ -30,7 +30,7 @@ const READ: usize = 16 * 1024;
 /// that `begin` returns is held while the frames of one read are handled.
 pub async fn read<B>(
     mut stream: impl AsyncRead + Unpin,
-    limits: &Limits,
+    limits: &MessageLimits,
     mut read_timeouts: Option<ReadTimeouts>,
     begin: impl Fn() -> B,
     mut take: impl FnMut(Frame) -> bool,

@@ -16,7 +16,7 @@ use proxy::upstream::servers::ServerList;
 use sip::Transport;
 use tracing::debug;
 
-use crate::config::Limits;
+use crate::config::SocketLimits;
 use crate::metrics::LOOKUPS;
 
 pub struct Dns {
@@ -46,7 +46,7 @@ type Answer = (DnsRecords, Option<Instant>);
 
 impl Dns {
     /// Uses these DNS servers, or those of the system if there are none.
-    pub fn new(servers: &[SocketAddr], limits: &Limits) -> Result<Dns, NoDns> {
+    pub fn new(servers: &[SocketAddr], limits: &SocketLimits) -> Result<Dns, NoDns> {
         let failed = |error: NetError| NoDns(error.to_string());
         let mut builder = if servers.is_empty() {
             TokioResolver::builder_tokio().map_err(failed)?

@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use dispatcher::Manager;
-use dispatcher::directory::{self, AddressError, Timings};
+use dispatcher::ManagerAddress;
+use dispatcher::directory::{self, AddressError, TopologyTimings};
 use futures_util::FutureExt;
 use proto::v1::directory_server::{Directory, DirectoryServer};
 use proto::v1::membership_server::{Membership, MembershipServer};
@@ -72,7 +72,7 @@ async fn an_address_that_accepts_the_connection_and_sends_nothing_is_skipped() {
     let place = FakeDirectory::start(state(1, &["a"])).await;
 
     let addresses = [mute.local_addr().unwrap().to_string(), place.address()];
-    let mut managers = follow(&addresses, Timings { answer: Duration::from_millis(50), ..hasty() }).unwrap();
+    let mut managers = follow(&addresses, TopologyTimings { answer: Duration::from_millis(50), ..hasty() }).unwrap();
 
     named(&mut managers, &["a"]).await;
 }
@@ -81,7 +81,7 @@ async fn an_address_that_accepts_the_connection_and_sends_nothing_is_skipped() {
 async fn after_a_silence_the_next_manager_is_asked() {
     let lagging = FakeDirectory::start(state(1, &["a"])).await;
     let ahead = FakeDirectory::start(state(2, &["b"])).await;
-    let timings = Timings { silence: Duration::from_millis(50), ..hasty() };
+    let timings = TopologyTimings { silence: Duration::from_millis(50), ..hasty() };
 
     let mut managers = follow(&[lagging.address(), ahead.address()], timings).unwrap();
 
@@ -93,7 +93,7 @@ async fn the_directory_of_another_cluster_is_not_used_and_a_replaced_cluster_is_
     let (one, other) =
         (FakeDirectory::start(state(1, &["a"])).await, FakeDirectory::start(state(1, &["a"])).await);
     let timings =
-        Timings { successor: Duration::from_millis(50), silence: Duration::from_millis(20), ..hasty() };
+        TopologyTimings { successor: Duration::from_millis(50), silence: Duration::from_millis(20), ..hasty() };
     let addresses = [one.address(), other.address()];
     let mut followed = directory::follow_cluster(&addresses, timings, InternalTls::plain()).unwrap();
     named(&mut followed.managers, &["a"]).await;
@@ -302,12 +302,12 @@ impl Drop for FakeDirectory {
     }
 }
 
-fn follow(addresses: &[String], timings: Timings) -> Result<watch::Receiver<Vec<Manager>>, AddressError> {
+fn follow(addresses: &[String], timings: TopologyTimings) -> Result<watch::Receiver<Vec<ManagerAddress>>, AddressError> {
     directory::follow_cluster(addresses, timings, tls::InternalTls::plain()).map(|followed| followed.managers)
 }
 
-fn hasty() -> Timings {
-    Timings { retry: (Duration::from_millis(1), Duration::from_millis(10)), ..Timings::default() }
+fn hasty() -> TopologyTimings {
+    TopologyTimings { retry: (Duration::from_millis(1), Duration::from_millis(10)), ..TopologyTimings::default() }
 }
 
 fn state(version: u64, names: &[&str]) -> DirectoryState {
@@ -346,7 +346,7 @@ fn sip(port: u16) -> SocketAddr {
 }
 
 /// Waits for these managers.
-async fn named(managers: &mut watch::Receiver<Vec<Manager>>, names: &[&str]) -> Vec<Manager> {
-    let are_these = |managers: &Vec<Manager>| managers.iter().map(|manager| &manager.name).eq(names);
+async fn named(managers: &mut watch::Receiver<Vec<ManagerAddress>>, names: &[&str]) -> Vec<ManagerAddress> {
+    let are_these = |managers: &Vec<ManagerAddress>| managers.iter().map(|manager| &manager.name).eq(names);
     soon(managers.wait_for(are_these)).await.unwrap().clone()
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dispatcher::Manager;
+use dispatcher::ManagerAddress;
 use sip::{Method, Name};
 use tokio::sync::watch;
 
@@ -17,7 +17,7 @@ async fn after_the_first_directory_it_is_ready_and_answers_503_without_managers(
     let phone = Phone::new().await;
     let unknown = server.status.ready().unwrap_err();
 
-    list.send_replace(vec![Manager { name: "m".into(), sip: "127.0.0.1:1".parse().unwrap() }]);
+    list.send_replace(vec![ManagerAddress { name: "m".into(), sip: "127.0.0.1:1".parse().unwrap() }]);
     phone.send(request(Method::Publish, "UDP", phone.address(), "1"), server.public).await;
 
     let (answer, _) = phone.receive().await;

@@ -16,7 +16,7 @@ mod upstream_tls;
 
 use std::time::Duration;
 
-use dispatcher::{BindError, Dispatcher, Listener};
+use dispatcher::{DispatcherStartError, Dispatcher, Listener};
 use sip::{Method, Name};
 use support::{FakeManager, Phone, Running, Stream, config, either, loopback, ok, request, soon};
 use tokio::net::{TcpListener, UdpSocket};
@@ -311,7 +311,7 @@ async fn a_listener_on_all_addresses_needs_an_advertised_one() {
     let unsaid = Dispatcher::bind(config.clone()).await.err();
     config.listeners[0].endpoint.advertise = Some(loopback());
 
-    assert!(matches!(unsaid, Some(BindError::NoAdvertise(_))));
+    assert!(matches!(unsaid, Some(DispatcherStartError::NoAdvertise(_))));
     assert!(Dispatcher::bind(config).await.is_ok());
 }
 

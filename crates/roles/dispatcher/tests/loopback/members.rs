@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use dispatcher::Manager;
+use dispatcher::ManagerAddress;
 use sip::{Method, Name, ResponseWriter};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -80,7 +80,7 @@ async fn a_manager_that_moved_gets_its_requests_at_the_new_address() {
 
 #[tokio::test]
 async fn before_the_first_manager_joins_requests_wait_for_it() {
-    let list = watch::Sender::new(Vec::<Manager>::new());
+    let list = watch::Sender::new(Vec::<ManagerAddress>::new());
     let server = Running::start(following(list.subscribe())).await;
     let mut manager = FakeManager::start().await;
     let mut phone = Stream::connect(server.public).await;

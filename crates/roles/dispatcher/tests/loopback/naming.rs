@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dispatcher::Limits;
+use dispatcher::SocketLimits;
 use dispatcher::upstream::dns::Dns;
 use proxy::upstream::locate::Destination;
 use sip::Transport;
@@ -45,7 +45,7 @@ async fn a_server_is_found_by_naptr_srv_and_a_in_their_order() {
 async fn a_failed_query_differs_from_an_answer_without_records() {
     let server = NameServer::start().await;
     server.a("pbx.test", [127, 0, 0, 1]);
-    let quick = Limits { lookup: Duration::from_millis(100), ..limits() };
+    let quick = SocketLimits { lookup: Duration::from_millis(100), ..limits() };
     let dns = Dns::new(&[server.address], &limits()).unwrap();
     let destination = Destination::parse("sip:pbx.test:5070").unwrap();
     let unknown = Destination::parse("sip:unknown.test:5070").unwrap();
@@ -61,6 +61,6 @@ async fn a_failed_query_differs_from_an_answer_without_records() {
     assert!(!gone.complete && gone.found.is_empty());
 }
 
-fn limits() -> Limits {
-    Limits { lookup: Duration::from_secs(5), ..Limits::default() }
+fn limits() -> SocketLimits {
+    SocketLimits { lookup: Duration::from_secs(5), ..SocketLimits::default() }
 }

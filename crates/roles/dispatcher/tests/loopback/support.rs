@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use dispatcher::{Config, Dispatcher, Manager, Status};
-use sip::{Frame, Limits, Message, Method, Name, ResponseWriter, Secret, StreamFramer};
+use dispatcher::{DispatcherConfig, Dispatcher, ManagerAddress, DispatcherStatus};
+use sip::{Frame, MessageLimits, Message, Method, Name, ResponseWriter, Secret, StreamFramer};
 use tls::{InternalTls, Protocol};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
@@ -25,14 +25,14 @@ pub struct Running {
     pub listeners: Vec<SocketAddr>,
     pub inner: SocketAddr,
     pub has_manager: watch::Receiver<bool>,
-    pub status: Status,
+    pub status: DispatcherStatus,
     pub drain: CancellationToken,
     pub shutdown: CancellationToken,
     pub task: JoinHandle<()>,
 }
 
 impl Running {
-    pub async fn start(config: Config) -> Running {
+    pub async fn start(config: DispatcherConfig) -> Running {
         let dispatcher = Dispatcher::bind(config).await.unwrap();
         let listeners = dispatcher.listeners().to_vec();
         let (public, inner, has_manager) = (listeners[0], dispatcher.inner(), dispatcher.live());
@@ -47,7 +47,7 @@ impl Running {
     }
 
     /// Starts a dispatcher and waits until a manager is live.
-    pub async fn serving(config: Config) -> Running {
+    pub async fn serving(config: DispatcherConfig) -> Running {
         let mut running = Running::start(config).await;
         running.live().await;
         running
@@ -58,17 +58,17 @@ impl Running {
     }
 }
 
-pub fn config(managers: &[&FakeManager]) -> Config {
+pub fn config(managers: &[&FakeManager]) -> DispatcherConfig {
     following(watch::Sender::new(members(managers)).subscribe())
 }
 
 /// Returns the configuration of a dispatcher whose members change.
-pub fn following(members: watch::Receiver<Vec<Manager>>) -> Config {
-    Config::new([loopback()], loopback(), members, Secret::new("test"))
+pub fn following(members: watch::Receiver<Vec<ManagerAddress>>) -> DispatcherConfig {
+    DispatcherConfig::new([loopback()], loopback(), members, Secret::new("test"))
 }
 
 /// Names the managers m0, m1 and so on.
-pub fn members(managers: &[&FakeManager]) -> Vec<Manager> {
+pub fn members(managers: &[&FakeManager]) -> Vec<ManagerAddress> {
     managers.iter().enumerate().map(|(n, manager)| manager.named(&format!("m{n}"))).collect()
 }
 
@@ -137,8 +137,8 @@ impl FakeManager {
         FakeManager { address, serving, received, sending, task }
     }
 
-    pub fn named(&self, name: &str) -> Manager {
-        Manager { name: name.to_owned(), sip: self.address }
+    pub fn named(&self, name: &str) -> ManagerAddress {
+        ManagerAddress { name: name.to_owned(), sip: self.address }
     }
 
     /// Sets the answer to pings.
@@ -254,7 +254,7 @@ impl Stream {
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
     pub fn new(socket: S) -> Stream<S> {
-        Stream { socket, framer: StreamFramer::new(Limits::default()) }
+        Stream { socket, framer: StreamFramer::new(MessageLimits::default()) }
     }
 
     pub async fn write(&mut self, bytes: impl AsRef<[u8]>) {
@@ -338,7 +338,7 @@ pub fn request(method: Method, transport: &str, phone: SocketAddr, call_id: &str
 }
 
 pub fn parse(bytes: Bytes) -> Message {
-    Message::parse(bytes, &Limits::default()).unwrap()
+    Message::parse(bytes, &MessageLimits::default()).unwrap()
 }
 
 pub fn ok(request: &Message) -> Bytes {

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use dispatcher::config::Endpoint;
-use dispatcher::origins::Origin;
-use dispatcher::{BindError, Dispatcher, Listener, ListenerProtocol};
+use dispatcher::origins::WebOrigin;
+use dispatcher::{DispatcherStartError, Dispatcher, Listener, ListenerProtocol};
 use futures_util::{SinkExt, StreamExt};
 use sip::{Method, Name};
 use tempfile::TempDir;
@@ -236,7 +236,7 @@ async fn a_websocket_without_the_subprotocol_is_refused_with_400() {
 async fn a_page_that_is_not_listed_is_refused_with_403() {
     let manager = FakeManager::start().await;
     let lab = Lab::of(&manager, &[(ListenerProtocol::Ws, V4)], |config| {
-        config.origins = [Origin::parse("https://phone.lab.test").unwrap()].into_iter().collect();
+        config.origins = [WebOrigin::parse("https://phone.lab.test").unwrap()].into_iter().collect();
     })
     .await;
     let with = |origin| {
@@ -324,7 +324,7 @@ async fn a_tls_listener_without_a_certificate_is_refused() {
 
         let error = Dispatcher::bind(config).await.err().unwrap();
 
-        assert!(matches!(error, BindError::NoCertificate(_)), "{error}");
+        assert!(matches!(error, DispatcherStartError::NoCertificate(_)), "{error}");
     }
 }
 
@@ -371,7 +371,7 @@ impl Lab {
     async fn of(
         manager: &FakeManager,
         listeners: &[(ListenerProtocol, &str)],
-        change: impl FnOnce(&mut dispatcher::Config),
+        change: impl FnOnce(&mut dispatcher::DispatcherConfig),
     ) -> Lab {
         let ca = Authority::new();
         let (files, front) = ca.phone_tls(NAMES);

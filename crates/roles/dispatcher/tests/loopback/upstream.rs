@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dispatcher::{Config, Upstream};
+use dispatcher::{DispatcherConfig, UpstreamConfig};
 use proxy::upstream::locate::Destination;
 use sip::{Message, Method, Name, ResponseWriter};
 use tokio::net::TcpListener;
@@ -304,11 +304,11 @@ async fn an_upstream_over_tls_or_of_another_family_is_refused_at_the_start() {
     }
 }
 
-fn before(manager: &FakeManager, upstream: &str) -> Config {
+fn before(manager: &FakeManager, upstream: &str) -> DispatcherConfig {
     let mut config = config(&[manager]);
     config.domains = vec!["lab.test".to_owned()];
     let destination = Destination::parse(upstream).unwrap();
-    config.upstream = Some(Upstream { destination, tls: None, name_servers: Vec::new() });
+    config.upstream = Some(UpstreamConfig { destination, tls: None, name_servers: Vec::new() });
     config
 }
 

@@ -1,6 +1,6 @@
 //! The upstream over TLS, and its certificates.
 
-use dispatcher::{Config, Listener, ListenerProtocol, Upstream};
+use dispatcher::{DispatcherConfig, Listener, ListenerProtocol, UpstreamConfig};
 use proxy::upstream::locate::Destination;
 use sip::{Method, Name, ResponseWriter};
 use tempfile::TempDir;
@@ -156,7 +156,7 @@ impl Lab {
         Server { running, secured }
     }
 
-    fn before(&self, uri: &str) -> Config {
+    fn before(&self, uri: &str) -> DispatcherConfig {
         let ca = self.folder.path().join("upstream-ca.crt");
         std::fs::write(&ca, &self.authority.pem).unwrap();
         let outside = ExternalTls::new("upstream", ExternalTlsFiles { ca: Some(ca), own: None }).unwrap();
@@ -168,7 +168,7 @@ impl Lab {
         config.domains = vec!["lab.test".to_owned()];
         let destination = Destination::parse(uri).unwrap();
         config.upstream =
-            Some(Upstream { tls: Some(outside), name_servers: vec![self.dns.address], destination });
+            Some(UpstreamConfig { tls: Some(outside), name_servers: vec![self.dns.address], destination });
         config
     }
 }

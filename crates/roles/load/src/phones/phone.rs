@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use sip::digest::{self, Algorithm};
-use sip::{Limits, Message, Method, Name, ResponseWriter};
+use sip::{MessageLimits, Message, Method, Name, ResponseWriter};
 
 use super::dialog::{Dialog, Flow, Request, User};
 use super::displays::State;
@@ -181,7 +181,7 @@ impl Phone {
         call.invite = Some((invite.clone(), flow));
         let (_, response) = call.response()?;
         // The caller knows the dialog from here on, so it can hang up even if a response is lost.
-        call.dialog.establish(&Message::parse(response.clone(), &Limits::default()).ok()?);
+        call.dialog.establish(&Message::parse(response.clone(), &MessageLimits::default()).ok()?);
         Some(response)
     }
 

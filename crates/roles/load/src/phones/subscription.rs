@@ -1,6 +1,6 @@
 //! A watcher's subscription to one user (RFC 6665), or to a list that it sends with the SUBSCRIBE (RFC 4662, RFC 5367).
 
-use sip::header::State as SubscriptionState;
+use sip::header::Substate as SubscriptionState;
 use sip::{Message, Method};
 
 use super::dialog::{Dialog, Request, User};

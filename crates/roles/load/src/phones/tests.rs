@@ -1,5 +1,5 @@
 use sip::digest::{self, Algorithm};
-use sip::{Limits, Name, RequestWriter, Transport};
+use sip::{MessageLimits, Name, RequestWriter, Transport};
 
 use super::*;
 use crate::job::Direction;
@@ -304,5 +304,5 @@ fn title(message: &Message) -> String {
 }
 
 fn parse(bytes: Bytes) -> Message {
-    Message::parse(bytes, &Limits::default()).unwrap()
+    Message::parse(bytes, &MessageLimits::default()).unwrap()
 }

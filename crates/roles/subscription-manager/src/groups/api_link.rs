@@ -7,10 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use cluster::{Clocks, Group, Members, Splits};
 use facts::Fact;
-use presence_agent::api::{ApiReply, ApiRequest, Cause, Owner, RosterState, SetDocument, Write};
+use presence_agent::api::{ApiReply, ApiRequest, Cause, AddressUser, RosterState, SetDocument, Write};
 use proto::RefusalCause;
 
-use placement::{Directory, GroupId, PresentityKey, Slot, SlotTable};
+use placement::{Topology, GroupId, PresentityKey, Slot, SlotTable};
 use presence::position::Position;
 use presence_agent::shard::CommandRefusal;
 use tokio::sync::{oneshot, watch};
@@ -51,7 +51,7 @@ pub struct OnceJoined<T>(Arc<OnceLock<T>>);
 /// The parts of a member that several services or tasks use.
 pub struct Api {
     pub name: String,
-    pub directory: watch::Receiver<Arc<Directory>>,
+    pub directory: watch::Receiver<Arc<Topology>>,
     pub system: Group,
     pub clocks: Clocks,
     pub members: Members,
@@ -149,15 +149,15 @@ impl ApiLink {
                 return Ok((typed, group));
             }
         }
-        let Owner { main, .. } = self.resolve(key).await?;
+        let AddressUser { main, .. } = self.resolve(key).await?;
         let group = demux.group_of(&main);
         Ok((main, group))
     }
 
     /// Returns the present owner of an address. A domain is its own owner.
-    pub(crate) async fn resolve(&self, address: PresentityKey) -> Result<Owner, Status> {
+    pub(crate) async fn resolve(&self, address: PresentityKey) -> Result<AddressUser, Status> {
         if address.is_domain() {
-            return Ok(Owner {
+            return Ok(AddressUser {
                 main: address,
                 addresses: Vec::new(),
                 is_account: false,

@@ -10,16 +10,16 @@ use std::time::Duration;
 
 use anyhow::bail;
 use bytes::Bytes;
-use cluster::{CaptureReply, Event, Group, GroupEvents};
+use cluster::{CaptureReply, GroupEvent, Group, GroupEvents};
 use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
 use history::Recorder;
-use placement::{Directory, rendezvous};
+use placement::{Topology, rendezvous};
 use presence::time::Timestamp;
-use presence_agent::api::{ApiRequest, ApiTicket, Counts, RosterState};
+use presence_agent::api::{ApiRequest, ApiTicket, AgentCounts, RosterState};
 use presence_agent::driver::{self, Shell};
 use presence_agent::exchange::{FromRouter, RoutedCall};
 use presence_agent::shard::Shard;
-use presence_agent::{Agent, Bound, Leading, LinkId, LogEntry, Now, Silence, Ticket};
+use presence_agent::{Agent, Bound, LeaderView, LinkId, LogEntry, Now, Silence, Ticket};
 use router::AgentStatus;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{mpsc, watch};
@@ -27,8 +27,8 @@ use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
 use self::shell::{Clock, ManagerShell};
-use crate::config::Config;
-use crate::history::writer::RecordWriter;
+use crate::config::ManagerConfig;
+use crate::history::writer::HistoryWriter;
 use crate::links::billing::AuthLink;
 use crate::links::dispatchers::Links;
 use crate::links::integrations::Integrations;
@@ -45,7 +45,7 @@ pub struct Driver {
     shell: ManagerShell,
     events: GroupEvents,
     inputs: mpsc::Receiver<Input>,
-    directory: watch::Receiver<Arc<Directory>>,
+    directory: watch::Receiver<Arc<Topology>>,
     routes: watch::Receiver<Routes>,
     /// The connected dispatchers.
     reached: watch::Receiver<BTreeMap<SocketAddr, LinkId>>,
@@ -64,7 +64,7 @@ pub struct Driver {
     reason = "never stored, and a box would cost an allocation for each request"
 )]
 enum Wakeup {
-    Log(Option<Event>),
+    Log(Option<GroupEvent>),
     Input(Option<Input>),
     Signal(Signal),
     Timer,
@@ -86,7 +86,7 @@ enum Signal {
 /// What all drivers of a manager share.
 #[derive(Clone)]
 pub struct Neighbours {
-    pub directory: watch::Receiver<Arc<Directory>>,
+    pub directory: watch::Receiver<Arc<Topology>>,
     pub system: Group,
     pub links: Links,
     pub shortage: watch::Receiver<Option<Bound>>,
@@ -115,8 +115,8 @@ const TURN: Duration = Duration::from_millis(10);
 impl Driver {
     /// Returns `None` if the manager has no queue for this group, or has a driver for it.
     pub fn new(
-        config: &Config,
-        agent: presence_agent::Config,
+        config: &ManagerConfig,
+        agent: presence_agent::AgentConfig,
         (group, events): (Group, GroupEvents),
         neighbours: Neighbours,
     ) -> Option<Driver> {
@@ -160,7 +160,7 @@ impl Driver {
             replies: BTreeMap::new(),
             rosters,
             boards,
-            record: RecordWriter::new(recorder, id, demux),
+            record: HistoryWriter::new(recorder, id, demux),
             tracer: Tracer::new(config.traces.clone(), id),
             meters: Meters::registered(),
         };
@@ -347,11 +347,11 @@ impl Driver {
         };
         let silences: Vec<_> = leading.silences.into_iter().map(silence).collect();
         let withdrawn: Vec<_> = directory.withdrawn_from(self.shell.group.id()).collect();
-        let leading = Leading { term: leading.term, silences: &silences, withdrawn: &withdrawn };
+        let leading = LeaderView { term: leading.term, silences: &silences, withdrawn: &withdrawn };
         self.agent.handle_timeout(now, Some(leading));
     }
 
-    async fn take_events(&mut self, first: Event) {
+    async fn take_events(&mut self, first: GroupEvent) {
         let mut first = Some(first);
         for _ in 0..=BATCH {
             let next = first.take().or_else(|| self.events.try_next());
@@ -362,31 +362,31 @@ impl Driver {
         }
     }
 
-    async fn take_event(&mut self, event: Event) {
+    async fn take_event(&mut self, event: GroupEvent) {
         let now = self.now();
         match event {
-            Event::Committed(entry) => self.apply(entry, now),
-            Event::Failed { ticket } => self.agent.handle_failed(Ticket(ticket), now),
-            Event::Lost { ticket } => self.agent.handle_lost(Ticket(ticket), now),
-            Event::Restore { index, chunks, .. } => {
+            GroupEvent::Committed(entry) => self.apply(entry, now),
+            GroupEvent::Failed { ticket } => self.agent.handle_failed(Ticket(ticket), now),
+            GroupEvent::Lost { ticket } => self.agent.handle_lost(Ticket(ticket), now),
+            GroupEvent::Restore { index, chunks, .. } => {
                 self.perform();
                 self.restore(chunks, index).await;
             }
-            Event::Capture(reply) => self.capture(reply),
-            Event::Split { entry, split, reply } => {
+            GroupEvent::Capture(reply) => self.capture(reply),
+            GroupEvent::Split { entry, split, reply } => {
                 self.apply(entry, now);
                 self.shell.demux.with_router(|router, now| router.split(&split, now));
                 reply.send(Box::new(in_place(|| self.agent.split(&split, now)).chunks()));
                 self.perform();
             }
             // The leaders of several groups are different managers.
-            Event::Leadership { mine, .. } => {
+            GroupEvent::Leadership { mine, .. } => {
                 self.agent.set_leads(mine && self.shell.routes.slots.groups().len() == 1)
             }
         }
     }
 
-    fn apply(&mut self, entry: cluster::Entry, now: Now) {
+    fn apply(&mut self, entry: cluster::CommittedEntry, now: Now) {
         let entry = self.entry(entry);
         self.shell.meters.committed(&entry);
         let agent = &mut self.agent;
@@ -416,7 +416,7 @@ impl Driver {
     }
 
     /// Converts a log entry. Commands proposed by this start of this node get their tickets.
-    fn entry(&self, entry: cluster::Entry) -> LogEntry {
+    fn entry(&self, entry: cluster::CommittedEntry) -> LogEntry {
         let (me, start) = (self.shell.group.node(), self.shell.group.incarnation());
         let commands = entry.commands.into_iter().map(|submitted| {
             let mine = submitted.origin == me && submitted.incarnation == start;
@@ -548,7 +548,7 @@ impl Driver {
     /// Ends the driver of a group that has moved away.
     fn leave(mut self) -> GroupEvents {
         self.shell.record.report(self.agent.applied());
-        self.gauges.show(&Counts::default(), 0);
+        self.gauges.show(&AgentCounts::default(), 0);
         self.shell.demux.with_router(|router, now| router.remove_agent(self.shell.group.id(), now));
         let Driver { agent, events, .. } = self;
         allocator::spawn_large(move || drop(agent));

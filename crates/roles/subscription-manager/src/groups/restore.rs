@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use cluster::{GroupStart, LostGroup, SnapshotChunks};
-use history::{Applied, Limits, Store};
+use history::{AppliedRange, HistoryLimits, Store};
 use presence::position::Position;
 use presence::time::Timestamp;
 use presence_agent::shard::{Effect, Founding, Shard};
@@ -55,7 +55,7 @@ impl GroupConverter {
         if let Some(folder) = start.record {
             let deleted = shard.deleted_histories().into_iter().map(|(key, at)| (key.as_str().into(), at.0));
             let upto = Position::last_of(start.index).0;
-            let applied = Applied { group: id.0, after: 0, upto, changes, deleted: deleted.collect() };
+            let applied = AppliedRange { group: id.0, after: 0, upto, changes, deleted: deleted.collect() };
             let written = self.open_record(folder, start).and_then(|record| record.carry_over(applied));
             written.context("cannot write the record of changes")?;
             let complete = self.cut_at.as_ref().map(|all| all.get(&id.0).copied().unwrap_or(0));
@@ -77,9 +77,9 @@ impl GroupConverter {
             Some(record) => record,
             None => {
                 // The manager applies its own limits when it starts.
-                let lost = Store::open(folder, start.lost.0, Limits::default())?;
+                let lost = Store::open(folder, start.lost.0, HistoryLimits::default())?;
                 (self.has_gaps, self.cut_at) = (!lost.gaps().is_empty(), lost.cut_at());
-                Store::open(folder, start.cluster.0, Limits::default())?
+                Store::open(folder, start.cluster.0, HistoryLimits::default())?
             }
         };
         Ok(self.record.insert(record))

@@ -6,8 +6,8 @@ use cluster::{Group, NotSplit};
 use futures_util::future::join_all;
 use metrics::counter;
 use placement::directory::ChangeRefused;
-use placement::{Directory, GroupId};
-use presence_agent::api::{ApiReply, ApiRequest, Counts};
+use placement::{Topology, GroupId};
+use presence_agent::api::{ApiReply, ApiRequest, AgentCounts};
 use proto::v1::{SplitGroupRequest, SplitInProgress};
 use tokio::sync::oneshot;
 use tonic::Status;
@@ -23,7 +23,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 const MAJORITY_WAIT: Duration = Duration::from_millis(1500);
 
 /// Returns the groups that this manager serves itself or leads, with their counts.
-pub(crate) async fn counts(link: &ApiLink) -> Result<Vec<(Group, Counts)>, Status> {
+pub(crate) async fn counts(link: &ApiLink) -> Result<Vec<(Group, AgentCounts)>, Status> {
     let demux = &link.api()?.demux;
     let mut all = Vec::new();
     for group in demux.served_or_led() {
@@ -113,7 +113,7 @@ pub async fn split_outgrown(link: ApiLink, limit: usize) {
         tokio::time::sleep(LOOK_EVERY).await;
         let Some(api) = link.api().ok().filter(|api| api.members.is_led_here()) else { continue };
         // The counts must be from after the last split.
-        let Directory { slots, splitting, .. } = Directory::clone(&api.directory.borrow());
+        let Topology { slots, splitting, .. } = Topology::clone(&api.directory.borrow());
         let is_current = splitting.is_none() && api.demux.slots() == slots && api.demux.serves_all();
         let largest = largest_group(&link).await.ok().filter(|(_, count)| is_current && *count > limit);
         let Some((group, subscriptions)) = largest else { continue };

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use cluster::{Clocks, Members};
 use futures_util::future::join_all;
-use placement::{Directory, NodeId};
+use placement::{Topology, NodeId};
 use prost::Message;
 use proto::v1::backup_health_client::BackupHealthClient;
 use proto::v1::{Health, Work};
@@ -57,7 +57,7 @@ impl BackupHealth {
     }
 
     /// Saves each change and exchanges it with the other members. Runs until it is aborted.
-    pub async fn share(self, members: Members, directory: watch::Receiver<Arc<Directory>>, me: NodeId) {
+    pub async fn share(self, members: Members, directory: watch::Receiver<Arc<Topology>>, me: NodeId) {
         let mut changes = self.health.subscribe();
         let mut saved = changes.borrow().clone();
         loop {

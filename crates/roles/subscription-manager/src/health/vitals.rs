@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use cluster::{DiskSpace, Group, MemberState, MemberStatus};
 use parking_lot::Mutex;
-use placement::Directory;
+use placement::Topology;
 use presence_agent::{Bound, LinkId};
 use proto::v1::{NodeEvent, NodeVitals, VitalsSample, Work};
 use tokio::sync::watch;
@@ -176,7 +176,7 @@ fn local_conditions(api: &Api, dispatchers: &[String], shortage: Option<Bound>) 
     all
 }
 
-fn of_group(group: &Group, directory: &Directory) -> (String, Condition) {
+fn of_group(group: &Group, directory: &Topology) -> (String, Condition) {
     let Some(leader) = group.status().leader else {
         return Condition::keyed(format!("Group {} has no leader", group.id()), true, None);
     };

@@ -1,6 +1,6 @@
 //! Conversion between parts of the history and the messages in which managers exchange them.
 
-use history::{Applied, Change, ChangeKind, Gap, Query};
+use history::{AppliedRange, SourceChange, ChangeKind, Gap, Query};
 use proto::v1;
 
 pub fn gap(gap: v1::RecordGap) -> Gap {
@@ -14,8 +14,8 @@ pub fn record_gap(gap: Gap) -> v1::RecordGap {
 }
 
 /// Returns changes for another manager.
-pub fn fill_piece(changes: Vec<Change>) -> v1::FillPiece {
-    let change = |change: Change| {
+pub fn fill_piece(changes: Vec<SourceChange>) -> v1::FillPiece {
+    let change = |change: SourceChange| {
         let (kind, summary) = match change.kind {
             ChangeKind::Published(summary) => (v1::ActionKind::Set, summary.into_vec()),
             ChangeKind::Removed => (v1::ActionKind::Removed, Vec::new()),
@@ -30,7 +30,7 @@ pub fn fill_piece(changes: Vec<Change>) -> v1::FillPiece {
 }
 
 /// Returns the changes of another manager that belong to this gap.
-pub fn filled_changes(piece: v1::FillPiece, gap: Gap) -> Vec<Change> {
+pub fn filled_changes(piece: v1::FillPiece, gap: Gap) -> Vec<SourceChange> {
     let change = |change: v1::RecordedChange| {
         let action = change.action.unwrap_or_default();
         let kind = match action.kind() {
@@ -39,13 +39,13 @@ pub fn filled_changes(piece: v1::FillPiece, gap: Gap) -> Vec<Change> {
             v1::ActionKind::Expired => ChangeKind::Expired,
         };
         let (presentity, source) = (change.presentity.into(), action.source.into());
-        Change { presentity, at: change.at, group: gap.group, position: change.position, source, kind }
+        SourceChange { presentity, at: change.at, group: gap.group, position: change.position, source, kind }
     };
     let query = Query::of_gap(gap);
     piece.changes.into_iter().map(change).filter(|change| query.admits(change)).collect()
 }
 
-pub fn record_part(Applied { group, after, upto, changes, deleted }: Applied) -> v1::RecordPart {
+pub fn record_part(AppliedRange { group, after, upto, changes, deleted }: AppliedRange) -> v1::RecordPart {
     v1::RecordPart {
         span: Some(record_gap(Gap { group, after, upto, day: 0 })),
         changes: Some(fill_piece(changes)),
@@ -53,9 +53,9 @@ pub fn record_part(Applied { group, after, upto, changes, deleted }: Applied) ->
     }
 }
 
-pub fn applied(part: v1::RecordPart) -> Applied {
+pub fn applied(part: v1::RecordPart) -> AppliedRange {
     let span = gap(part.span.unwrap_or_default());
-    Applied {
+    AppliedRange {
         group: span.group,
         after: span.after,
         upto: span.upto,

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::Members;
-use history::{Change, Gap, Recorder, day_of};
-use placement::{Directory, NodeId};
+use history::{SourceChange, Gap, Recorder, day_of};
+use placement::{Topology, NodeId};
 use proto::v1::record_client::RecordClient;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -29,7 +29,7 @@ const BATCH: usize = 50_000;
 pub struct GapFiller {
     pub recorder: Recorder,
     pub members: Members,
-    pub directory: watch::Receiver<Arc<Directory>>,
+    pub directory: watch::Receiver<Arc<Topology>>,
     pub me: NodeId,
 }
 
@@ -98,7 +98,7 @@ impl GapFiller {
         let mut client = RecordClient::new(channel);
         let mut pieces =
             timeout(PATIENCE, client.fill(codec::record_gap(gap))).await.map_err(silent)??.into_inner();
-        let mut batch: Vec<Change> = Vec::new();
+        let mut batch: Vec<SourceChange> = Vec::new();
         while let Some(piece) = timeout(PATIENCE, pieces.message()).await.map_err(silent)?? {
             if !piece.missing.is_empty() {
                 return Ok(Answer::Missing(piece.missing.into_iter().map(codec::gap).collect()));
@@ -125,7 +125,7 @@ impl GapFiller {
         }
     }
 
-    async fn store(&self, changes: Vec<Change>) -> Result<(), Status> {
+    async fn store(&self, changes: Vec<SourceChange>) -> Result<(), Status> {
         let recorder = self.recorder.clone();
         let stored = tokio::task::spawn_blocking(move || recorder.store().fill(changes)).await;
         let stored = stored.map_err(|error| Status::internal(error.to_string()))?;

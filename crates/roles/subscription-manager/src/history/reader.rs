@@ -4,8 +4,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::RecordFile;
-use history::{Change, Query, Recorder, Span, Who};
+use cluster::HistoryFile;
+use history::{SourceChange, Query, Recorder, TimeSpan, Who};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tonic::Status;
 use tracing::warn;
@@ -22,16 +22,16 @@ const ADOPTION_WAIT: Duration = Duration::from_secs(1);
 
 /// Clones share the limit.
 #[derive(Clone)]
-pub struct RecordReader {
+pub struct HistoryReader {
     recorder: Recorder,
     readers: Arc<Semaphore>,
     /// See `record_adoption`.
     is_adopted: watch::Receiver<bool>,
 }
 
-impl RecordReader {
-    pub fn new(recorder: Recorder, is_adopted: watch::Receiver<bool>) -> RecordReader {
-        RecordReader { recorder, readers: Arc::new(Semaphore::new(READERS)), is_adopted }
+impl HistoryReader {
+    pub fn new(recorder: Recorder, is_adopted: watch::Receiver<bool>) -> HistoryReader {
+        HistoryReader { recorder, readers: Arc::new(Semaphore::new(READERS)), is_adopted }
     }
 
     /// Returns whether the record has the histories of the state, after a short wait if needed.
@@ -46,10 +46,10 @@ impl RecordReader {
     }
 
     /// Opens the files for a backup. Blocks.
-    pub fn open_files(&self) -> io::Result<Vec<RecordFile>> {
+    pub fn open_files(&self) -> io::Result<Vec<HistoryFile>> {
         self.recorder.sync();
         let files = self.recorder.store().open_files()?;
-        Ok(files.into_iter().map(|(name, file, bytes)| RecordFile { name, file, bytes }).collect())
+        Ok(files.into_iter().map(|(name, file, bytes)| HistoryFile { name, file, bytes }).collect())
     }
 
     /// Calls a function with the record on a thread that may block.
@@ -63,7 +63,7 @@ impl RecordReader {
     }
 
     /// Returns the latest changes of a presentity, oldest first, at most `limit`.
-    pub async fn latest(&self, presentity: &str, span: Span, limit: usize) -> Result<Vec<Change>, Status> {
+    pub async fn latest(&self, presentity: &str, span: TimeSpan, limit: usize) -> Result<Vec<SourceChange>, Status> {
         let query = Query::new(Who::Presentity(presentity.into()), span);
         let read = self.with(move |recorder| latest(recorder, &query, limit)).await?;
         read.map_err(|error| failed(&error))
@@ -82,7 +82,7 @@ impl RecordReader {
         place: OwnedSemaphorePermit,
         query: Query,
         first: T,
-        piece: impl Fn(Vec<Change>) -> T + Send + 'static,
+        piece: impl Fn(Vec<SourceChange>) -> T + Send + 'static,
     ) -> mpsc::Receiver<Result<T, Status>> {
         self.stream_with(place, first, move |recorder, send| {
             each_piece(recorder, &query, |changes| send(piece(changes)))
@@ -117,7 +117,7 @@ impl RecordReader {
 fn each_piece(
     recorder: &Recorder,
     query: &Query,
-    mut send: impl FnMut(Vec<Change>) -> io::Result<()>,
+    mut send: impl FnMut(Vec<SourceChange>) -> io::Result<()>,
 ) -> io::Result<()> {
     let days = recorder.store().days(query.span);
     for day in days {
@@ -134,7 +134,7 @@ fn each_piece(
     Ok(())
 }
 
-fn latest(recorder: &Recorder, query: &Query, limit: usize) -> io::Result<Vec<Change>> {
+fn latest(recorder: &Recorder, query: &Query, limit: usize) -> io::Result<Vec<SourceChange>> {
     let days = recorder.store().days(query.span);
     let (mut found, mut count) = (Vec::new(), 0);
     for day in days.into_iter().rev() {

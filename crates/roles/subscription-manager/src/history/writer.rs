@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use cluster::Group;
-use history::{Applied, Change, ChangeKind, Recorder};
+use history::{AppliedRange, SourceChange, ChangeKind, Recorder};
 use placement::{GroupId, PresentityKey};
 use presence::position::Position;
 use presence_agent::shard::{HistoryEntry, SourceEventKind};
@@ -19,11 +19,11 @@ const MANY: usize = 1_024;
 const RECENT: usize = 64;
 
 /// The changes of one group that are not handed over yet.
-pub struct RecordWriter {
+pub struct HistoryWriter {
     /// `None` if nothing is recorded.
     recorder: Option<Recorder>,
     /// Begins where the last part ended.
-    next: Applied,
+    next: AppliedRange,
     /// `None` while every manager holds the group.
     recent: Option<VecDeque<RecordPart>>,
     /// Of the managers that get each new part.
@@ -31,11 +31,11 @@ pub struct RecordWriter {
     demux: Demux,
 }
 
-impl RecordWriter {
-    pub fn new(recorder: Option<Recorder>, group: GroupId, demux: Demux) -> RecordWriter {
-        RecordWriter {
+impl HistoryWriter {
+    pub fn new(recorder: Option<Recorder>, group: GroupId, demux: Demux) -> HistoryWriter {
+        HistoryWriter {
             recorder,
-            next: Applied { group: group.0, ..Applied::default() },
+            next: AppliedRange { group: group.0, ..AppliedRange::default() },
             recent: None,
             streams: Vec::new(),
             demux,
@@ -48,10 +48,10 @@ impl RecordWriter {
 
     /// Sends another manager all deletions, the parts above the position `recorded`, and from then on each new part.
     pub fn add_stream(&mut self, stream: StreamId, recorded: u64, deleted: Vec<(PresentityKey, Position)>) {
-        let Applied { group, after, .. } = self.next;
+        let AppliedRange { group, after, .. } = self.next;
         for deleted in deleted.chunks(MANY) {
             let deleted = deleted.iter().map(|(key, position)| (key.as_str().into(), position.0)).collect();
-            send(&self.demux, stream, codec::record_part(Applied { group, deleted, ..Applied::default() }));
+            send(&self.demux, stream, codec::record_part(AppliedRange { group, deleted, ..AppliedRange::default() }));
         }
         if self.recorder.is_some() {
             let missed = self
@@ -59,14 +59,14 @@ impl RecordWriter {
                 .iter()
                 .flatten()
                 .filter(|part| part.span.is_some_and(|span| span.upto > recorded));
-            let end = codec::record_part(Applied { group, after, upto: after, ..Applied::default() });
+            let end = codec::record_part(AppliedRange { group, after, upto: after, ..AppliedRange::default() });
             if missed.cloned().chain([end]).all(|part| send(&self.demux, stream, part)) {
                 self.streams.push(stream);
             }
         }
     }
 
-    fn share(&mut self, part: &Applied) {
+    fn share(&mut self, part: &AppliedRange) {
         let Some(recent) =
             self.recent.as_mut().filter(|_| part.after < part.upto || !part.deleted.is_empty())
         else {
@@ -104,8 +104,8 @@ impl RecordWriter {
     pub fn report(&mut self, applied: u64) {
         let Some(recorder) = self.recorder.clone() else { return };
         let (group, upto) = (self.next.group, Position::last_of(applied).0);
-        let next = Applied { group, after: upto, ..Applied::default() };
-        let part = Applied { upto, ..std::mem::replace(&mut self.next, next) };
+        let next = AppliedRange { group, after: upto, ..AppliedRange::default() };
+        let part = AppliedRange { upto, ..std::mem::replace(&mut self.next, next) };
         self.share(&part);
         self.next.deleted = recorder.apply(part);
     }
@@ -140,8 +140,8 @@ fn send(demux: &Demux, stream: StreamId, part: RecordPart) -> bool {
 }
 
 /// Returns an entry of the history as the record has it.
-pub fn change(key: &PresentityKey, entry: &HistoryEntry, group: u32) -> Change {
-    Change {
+pub fn change(key: &PresentityKey, entry: &HistoryEntry, group: u32) -> SourceChange {
+    SourceChange {
         presentity: key.as_str().into(),
         at: entry.at.0,
         group,

@@ -15,7 +15,7 @@ use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
-use presence_agent::auth::{Authorisation, AuthorisationRequest, Invalidated, LoginRefused, Priority};
+use presence_agent::auth::{Authorisation, AuthorisationRequest, Invalidated, LoginRefused, AuthorisationPriority};
 use presence_agent::{Ticket, driver};
 use proto::v1::account_list_client::AccountListClient;
 use proto::v1::auth_client::AuthClient;
@@ -120,7 +120,7 @@ impl AuthLink {
         ticket: Ticket,
         question: AuthorisationRequest,
         source: String,
-        priority: Priority,
+        priority: AuthorisationPriority,
         driver: mpsc::Sender<Input>,
     ) {
         counter!(QUESTIONS).increment(1);
@@ -308,11 +308,11 @@ impl AuthLink {
         &self,
         question: AuthorisationRequest,
         source: String,
-        priority: Priority,
+        priority: AuthorisationPriority,
     ) -> anyhow::Result<Authorisation> {
         let _turn = match priority {
-            Priority::Request => None,
-            Priority::Background => Some(self.background_turn().await?),
+            AuthorisationPriority::Request => None,
+            AuthorisationPriority::Background => Some(self.background_turn().await?),
         };
         let _room = self
             .room
@@ -502,7 +502,7 @@ mod tests {
             realm: String::new(),
         };
 
-        let priorities = [Priority::Background; 20].into_iter().chain([Priority::Request; 6]);
+        let priorities = [AuthorisationPriority::Background; 20].into_iter().chain([AuthorisationPriority::Request; 6]);
         let asked = priorities.map(|priority| link.authorisation(question.clone(), String::new(), priority));
         let answers = join_all(asked).await;
 

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use placement::PresentityKey;
-use presence_agent::auth::{Authorisation, AuthorisationRequest, Decision, Digest, Invalidated, Proof};
+use presence_agent::auth::{Authorisation, AuthorisationRequest, BillingDecision, Digest, Invalidated, Proof};
 use proto::v1;
 
 /// The longest tenant name of `auth.proto`, in bytes. Replicas store it with each subscription.
@@ -58,13 +58,13 @@ static RANDOM_HA1: LazyLock<String> = LazyLock::new(|| {
 
 pub fn authorisation(response: v1::AuthoriseResponse) -> Authorisation {
     let decision = match response.decision() {
-        v1::Decision::Allow => Decision::Allow,
-        v1::Decision::Verify => Decision::Verify,
-        v1::Decision::Pending => Decision::Pending,
-        v1::Decision::Deny => Decision::Deny,
-        v1::Decision::Unspecified => Decision::Unavailable,
+        v1::Decision::Allow => BillingDecision::Allow,
+        v1::Decision::Verify => BillingDecision::Verify,
+        v1::Decision::Pending => BillingDecision::Pending,
+        v1::Decision::Deny => BillingDecision::Deny,
+        v1::Decision::Unspecified => BillingDecision::Unavailable,
     };
-    let is_unknown = response.unknown_account && decision == Decision::Deny;
+    let is_unknown = response.unknown_account && decision == BillingDecision::Deny;
     let ha1 = |given: String, digits| if is_unknown { RANDOM_HA1[..digits].to_owned() } else { given };
     let tenant = |name: String| if name.len() <= MAX_TENANT { name } else { String::new() };
     Authorisation {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use calendar::BadCalendar;
-use connectors::guard::{Client, Failure, Fetched, RequestLimits, Validators};
+use connectors::guard::{GuardedClient, RequestFailure, Fetched, RequestLimits, Validators};
 use metrics::counter;
 use presence::time::Timestamp;
 use presence_agent::jobs::{CalendarOrder, CalendarResult, CalendarVersion, JobInput};
@@ -23,7 +23,7 @@ const LARGE_TIMEOUT: Duration = Duration::from_secs(120);
 static LARGE_FILES: Semaphore = Semaphore::const_new(4);
 static PARSER: Semaphore = Semaphore::const_new(1);
 
-pub async fn read_calendar(client: Option<Client>, order: Box<CalendarOrder>, driver: mpsc::Sender<Input>) {
+pub async fn read_calendar(client: Option<GuardedClient>, order: Box<CalendarOrder>, driver: mpsc::Sender<Input>) {
     let result = read(client, &order).await.unwrap_or_else(|reason| {
         counter!(CALENDARS_FAILED).increment(1);
         warn!(user = %order.user, reason, "The calendar of a user cannot be read; its known meetings count");
@@ -33,10 +33,10 @@ pub async fn read_calendar(client: Option<Client>, order: Box<CalendarOrder>, dr
     let _ = driver.send(Input::Agent(input)).await;
 }
 
-async fn read(client: Option<Client>, order: &CalendarOrder) -> Result<CalendarResult, String> {
+async fn read(client: Option<GuardedClient>, order: &CalendarOrder) -> Result<CalendarResult, String> {
     let client = client.ok_or("this system trusts no CA")?;
     let (fetched, _permit) = fetch(&client, order).await.map_err(|failure| match failure {
-        Failure::TooLong(max) => refusal(BadCalendar::TooLarge(max)),
+        RequestFailure::TooLong(max) => refusal(BadCalendar::TooLarge(max)),
         failure => failure.to_string(),
     })?;
     let Fetched::Changed { body, validators: Validators { etag, last_modified } } = fetched else {
@@ -47,15 +47,15 @@ async fn read(client: Option<Client>, order: &CalendarOrder) -> Result<CalendarR
 
 /// Also returns the permit of a large file.
 async fn fetch(
-    client: &Client,
+    client: &GuardedClient,
     order: &CalendarOrder,
-) -> Result<(Fetched, Option<SemaphorePermit<'static>>), Failure> {
+) -> Result<(Fetched, Option<SemaphorePermit<'static>>), RequestFailure> {
     let CalendarVersion { etag, last_modified, bytes } = order.known.clone();
     let (url, known) = (&order.calendar.url, Validators { etag, last_modified });
     if bytes <= SMALL.body {
         let limits = RequestLimits { body: SMALL.body.min(order.max_bytes), ..SMALL };
         match client.get_changed(url, limits, &known).await {
-            Err(Failure::TooLong(max)) if max < order.max_bytes => {}
+            Err(RequestFailure::TooLong(max)) if max < order.max_bytes => {}
             fetched => return Ok((fetched?, None)),
         }
     }

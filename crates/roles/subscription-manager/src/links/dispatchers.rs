@@ -17,7 +17,7 @@ use presence_agent::exchange::RoutedRequest;
 use presence_agent::{LinkId, driver};
 use router::UnexpectedInput;
 use sip::control::UdpListeners;
-use sip::{Frame, Framed, Limits, Message, Secret, StreamFramer, Uri, Via};
+use sip::{Frame, Framed, MessageLimits, Message, Secret, StreamFramer, Uri, Via};
 use tls::{InternalTls, Protocol, ReadHalf, Stream, WriteHalf};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -479,7 +479,7 @@ impl Links {
 }
 
 /// Dispatchers have checked the lines, and added to some.
-pub const LIMITS: Limits = Limits { message: 65_535, start_line: 65_535, headers: 128, header: 65_535 };
+pub const LIMITS: MessageLimits = MessageLimits { message: 65_535, start_line: 65_535, headers: 128, header: 65_535 };
 
 /// Writes all waiting messages at once, to save system calls.
 async fn write(mut writer: WriteHalf, mut outgoing: Outgoing) {
@@ -498,7 +498,7 @@ async fn write(mut writer: WriteHalf, mut outgoing: Outgoing) {
 #[cfg(test)]
 mod tests {
     use sip::Transport;
-    use sip::control::Origin;
+    use sip::control::RequestOrigin;
     use tokio::net::TcpStream;
 
     use super::*;
@@ -515,7 +515,7 @@ mod tests {
 
     /// Waits until the ping was handled. Fails if the dispatcher has an unread request.
     async fn ping(stream: &mut TcpStream, inner: &str, listeners: &UdpListeners) {
-        let origin = Origin { via: format!("SIP/2.0/TCP {inner};branch=z9hG4bKp"), number: 1 };
+        let origin = RequestOrigin { via: format!("SIP/2.0/TCP {inner};branch=z9hG4bKp"), number: 1 };
         let ping = origin.ping(inner.parse().unwrap(), stream.peer_addr().unwrap(), listeners);
         stream.write_all(&[&ping[..], b"\r\n\r\n"].concat()).await.unwrap();
         let mut pong = [0; 2];
@@ -584,7 +584,7 @@ mod tests {
         tokio::spawn(links.serve(listener, CancellationToken::new()));
         let mut dispatcher = dispatcher(manager, "10.0.0.2:7000", "192.0.2.1:5060").await;
 
-        let line = "x".repeat(Limits::default().header);
+        let line = "x".repeat(MessageLimits::default().header);
         let request =
             format!("OPTIONS sip:a@lab.test SIP/2.0\r\nVia: SIP/2.0/UDP h;x={line}\r\n\r\n\r\n\r\n");
         dispatcher.write_all(request.as_bytes()).await.unwrap();

@@ -186,7 +186,7 @@ impl IntegrationEntries {
     }
 
     /// Returns the settings of the stored connectors, the hidden ones included.
-    pub fn stored_connectors(&self) -> impl Iterator<Item = connectors::Settings> {
+    pub fn stored_connectors(&self) -> impl Iterator<Item = connectors::ConnectorSettings> {
         self.connectors
             .stored
             .values()
@@ -222,7 +222,7 @@ fn replace_stored<T>(
 
 #[cfg(test)]
 pub mod tests {
-    use connectors::{Author, Network};
+    use connectors::{Author, NetworkAccess};
     use pbx::{PbxAuthor, PbxLimits, Resolver};
     use placement::Slot;
     use presence::position::Position;
@@ -275,7 +275,7 @@ pub mod tests {
         });
         let domains = [("a.test".to_owned(), Vec::new())].into();
         let pbxs = Pbxs::new(domains, PbxLimits::default(), Resolver::default(), None);
-        Integrations::new(Connectors::new(settings.collect(), Network::default()).unwrap(), pbxs)
+        Integrations::new(Connectors::new(settings.collect(), NetworkAccess::default()).unwrap(), pbxs)
     }
 
     pub fn store_connector(known: &Integrations, name: &str, document: &[u8]) {

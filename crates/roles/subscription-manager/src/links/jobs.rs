@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cluster::Group;
-use connectors::{Connector, Description, Outcomes, State};
+use connectors::{Connector, Description, Outcomes, ReportedState};
 use presence::time::Timestamp;
-use presence_agent::jobs::{JobInput, JobOutput, Report, Room};
+use presence_agent::jobs::{JobInput, JobOutput, ConnectorReport, Room};
 use proto::v1::Health;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -30,7 +30,7 @@ pub struct JobLink {
 struct Running {
     document: Bytes,
     connections: usize,
-    states: mpsc::Sender<State>,
+    states: mpsc::Sender<ReportedState>,
     description: watch::Receiver<Description>,
     /// The room as the agent knows it.
     room: Room,
@@ -178,6 +178,6 @@ fn health(outcomes: &Outcomes, last_delivery: Timestamp) -> Health {
     health
 }
 
-fn state(Report { presentity, name, status, note, position, at, origin }: Report) -> State {
-    State { presentity: presentity.uri(), name, status, note, position: position.to_string(), at, origin }
+fn state(ConnectorReport { presentity, name, status, note, position, at, origin }: ConnectorReport) -> ReportedState {
+    ReportedState { presentity: presentity.uri(), name, status, note, position: position.to_string(), at, origin }
 }

@@ -20,7 +20,7 @@ use cluster::Members;
 use history::Recorder;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
-use placement::{Directory, GroupId};
+use placement::{Topology, GroupId};
 use presence_agent::exchange::CallFailure;
 use router::{FromReplica, GroupRoutes, RouterBound, RouterEvent, RouterOutput, UnexpectedInput};
 use tls::LogLimit;
@@ -44,7 +44,7 @@ const QUEUE: usize = 16;
 
 pub struct ManagerLinks {
     pub demux: Demux,
-    pub topology: watch::Receiver<Arc<Directory>>,
+    pub topology: watch::Receiver<Arc<Topology>>,
     pub members: Members,
     pub dispatchers: Links,
     pub boards: Boards,

@@ -10,7 +10,7 @@ use pbx::metrics::{DOWN, SUBSCRIPTIONS};
 use pbx::{AmiEvent, AmiLink, CallOrder, CheckedPbx, Resolved};
 use placement::{PresentityKey, Slot, SlotTable};
 use presence_agent::Agent;
-use presence_agent::jobs::{JobInput, JobOutput, Pbx, Remote, RemoteHealth, Room};
+use presence_agent::jobs::{JobInput, JobOutput, Pbx, RemoteService, RemoteHealth, Room};
 use proto::v1;
 use tls::LogLimit;
 use tokio::sync::{mpsc, watch};
@@ -287,7 +287,7 @@ impl PbxLink {
 
     fn for_job(&self, pbx: &CheckedPbx, resolved: &Resolved) -> Pbx {
         let limits = &self.integrations.pbx_settings.limits;
-        let remote = pbx.server.as_ref().map(|_| Remote {
+        let remote = pbx.server.as_ref().map(|_| RemoteService {
             servers: resolved.servers.clone(),
             from: pbx.from.clone(),
             account: pbx.account.clone(),

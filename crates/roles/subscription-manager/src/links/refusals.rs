@@ -4,7 +4,7 @@
 //! one, with the sender's URI.
 
 use bytes::Bytes;
-use sip::{Limits, Message, Method};
+use sip::{MessageLimits, Message, Method};
 use tls::LogLimit;
 use tracing::{Level, debug, enabled, info};
 
@@ -61,7 +61,7 @@ fn refused(response: &Bytes) -> Option<Refusal> {
     }
     let first_line = response.split(|byte| *byte == b'\r').next().unwrap_or_default();
     let reason = String::from_utf8_lossy(first_line.get(12..).unwrap_or_default()).into_owned();
-    let message = Message::parse(response.clone(), &Limits::default()).ok()?;
+    let message = Message::parse(response.clone(), &MessageLimits::default()).ok()?;
     // The first Via is the dispatcher's, the second one the phone's.
     let source = message.vias().take(2).last().and_then(Result::ok).map(|via| via.source());
     Some(Refusal {

@@ -34,12 +34,12 @@ pub fn needed(request: Bytes, flow_key: &Secret) -> Option<Needed> {
 #[cfg(test)]
 pub mod tests {
     use sip::control::UdpListeners;
-    use sip::{Limits, Transport};
+    use sip::{MessageLimits, Transport};
 
     use super::*;
 
     fn message(text: &str) -> Message {
-        Message::parse(text.replace('\n', "\r\n").into(), &Limits::default()).unwrap()
+        Message::parse(text.replace('\n', "\r\n").into(), &MessageLimits::default()).unwrap()
     }
 
     fn ping(vias: &str) -> Message {

@@ -22,7 +22,7 @@ use std::sync::{Arc, OnceLock};
 use cluster::Group;
 use parking_lot::Mutex;
 use placement::directory::Member;
-use placement::{Directory, GroupId, NodeId, PresentityKey, Slot, SlotTable};
+use placement::{Topology, GroupId, NodeId, PresentityKey, Slot, SlotTable};
 use presence_agent::api::{ApiReply, Cause};
 use presence_agent::exchange::{CallFailure, CallNumber, CallResult, RoutedAnswer, RoutedCall};
 use router::{GroupLocation, GroupRoutes, Router, RouterLimits, RouterWakeup, SipRoute, StreamEnd, StreamId};
@@ -107,7 +107,7 @@ struct StreamSignals {
 }
 
 impl Demux {
-    pub fn new(config: DemuxConfig, topology: Arc<Directory>) -> Demux {
+    pub fn new(config: DemuxConfig, topology: Arc<Topology>) -> Demux {
         let router = Router::new(config.node, topology, config.limits.clone(), Instant(0));
         let mut routes = Routes { groups: router.routes().clone(), drivers: BTreeMap::new() };
         routes.match_drivers(config.inputs);
@@ -408,7 +408,7 @@ impl Drop for StreamHandle {
 #[cfg(test)]
 impl Demux {
     pub fn with_one_group(inputs: usize) -> Demux {
-        let topology = Directory::initial(placement::ClusterId(1), SlotTable::round_robin(1), [].into());
+        let topology = Topology::initial(placement::ClusterId(1), SlotTable::round_robin(1), [].into());
         let limits = RouterLimits::default();
         let config = DemuxConfig {
             node: NodeId(1),

@@ -8,7 +8,7 @@ use futures_util::StreamExt;
 use futures_util::future::{join_all, try_join_all};
 use futures_util::stream::BoxStream;
 use placement::{GroupId, NodeId};
-use presence_agent::api::Counts;
+use presence_agent::api::AgentCounts;
 use proto::v1::admin_server::Admin;
 use proto::v1::{
     BackupPiece, BackupRequest, ChangeMemberRequest, ConfirmTimeRequest, Diverged, FinishUpgradeRequest,
@@ -134,7 +134,7 @@ impl Admin for AdminService {
 
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<NodeStatus>, Status> {
         let api = self.link.api()?;
-        let (mut groups, slots) = (vec![codec::group(&api.system, Counts::default())], api.demux.slots());
+        let (mut groups, slots) = (vec![codec::group(&api.system, AgentCounts::default())], api.demux.slots());
         for (group, counts) in splits::counts(&self.link).await? {
             let slots = slots.slots_of(group.id()).count() as u32;
             groups.push(GroupStatus { slots, ..codec::group(&group, counts) });

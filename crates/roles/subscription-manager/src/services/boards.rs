@@ -13,7 +13,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use people::Served;
 use placement::PresentityKey;
 use presence::position::Position;
-use presence_agent::api::{Admission, ApiRequest, BoardReader, Glance};
+use presence_agent::api::{BoardAdmission, ApiRequest, BoardReader, Glance};
 use presence_agent::shard::WatcherStatus;
 use proto::v1::{self, Tile};
 use tokio::sync::mpsc;
@@ -68,7 +68,7 @@ struct Place {
     address: PresentityKey,
     /// The client has the state at this position already.
     after: Option<Position>,
-    watch: Admission,
+    watch: BoardAdmission,
     sent: Option<Tile>,
 }
 
@@ -161,7 +161,7 @@ fn places(
         let after = codec::position(after.map_or("", String::as_str)).map_err(Status::invalid_argument)?;
         match addresses::presentity(text, domains) {
             Ok(address) => {
-                let watch = Admission {
+                let watch = BoardAdmission {
                     main: address.clone(),
                     billing: WatcherStatus::Undecided,
                     addresses: Vec::new(),

@@ -4,10 +4,10 @@ use call_rules::Decision;
 use cluster::{
     Group, MemberAction, MemberState, MemberStatus, MemberSupport, MembersStatus, Role, UpgradeStatus,
 };
-use history::{Change, ChangeKind, Span};
+use history::{SourceChange, ChangeKind, TimeSpan};
 use placement::directory::Member;
-use placement::{Directory, NodeId, PresentityKey};
-use presence::compositor::Origin;
+use placement::{Topology, NodeId, PresentityKey};
+use presence::compositor::SourceOrigin;
 use presence::document_summary::summarize;
 use presence::format::pidf::{Document, DocumentLimits};
 use presence::position::Position;
@@ -15,7 +15,7 @@ use presence::status::{
     AltContact, MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, Status, is_listed_name, is_source_name,
 };
 use presence_agent::api::{
-    Counts, ExplainedSubscription, Explanation, LiveSource, PresentityState, ProgramCredentials, SetSource,
+    AgentCounts, ExplainedSubscription, Explanation, LiveSource, PresentityState, ProgramCredentials, SetSource,
     SourceState, WatcherState, Write,
 };
 use presence_agent::feature_code::{FeatureCode, SOURCE};
@@ -55,7 +55,7 @@ pub fn call_decision(decision: Decision, domain: &str) -> v1::CallDecision {
     v1::CallDecision { action: action.to_owned(), ..made }
 }
 
-pub fn explanation(explained: Explanation, directory: &Directory) -> v1::Explanation {
+pub fn explanation(explained: Explanation, directory: &Topology) -> v1::Explanation {
     let subscription = |subscription: ExplainedSubscription| v1::ExplainedSubscription {
         state: subscription.state.into_owned(),
         owner: subscription.owner.0,
@@ -201,7 +201,7 @@ pub fn live_source(live: LiveSource) -> v1::Source {
     let summary = summarize(&live.document);
     // Asterisk writes the address of the subscriber as the contact.
     let contacts =
-        if Origin::of_source(&live.source) == Origin::Pbx { Vec::new() } else { contacts(&live.document) };
+        if SourceOrigin::of_source(&live.source) == SourceOrigin::Pbx { Vec::new() } else { contacts(&live.document) };
     v1::Source {
         source: live.source,
         event: live.event,
@@ -239,11 +239,11 @@ pub fn program(program: String) -> Result<String, Invalid> {
     }
 }
 
-pub fn follower(program: String, node: NodeId, directory: &Directory) -> v1::Follower {
+pub fn follower(program: String, node: NodeId, directory: &Topology) -> v1::Follower {
     v1::Follower { program, owner: node.0, owner_name: directory.name_of(node) }
 }
 
-pub fn watcher(watcher: WatcherState, directory: &Directory) -> v1::Watcher {
+pub fn watcher(watcher: WatcherState, directory: &Topology) -> v1::Watcher {
     v1::Watcher {
         watcher: PresentityKey::restored(&watcher.watcher).uri(),
         event: watcher.event,
@@ -257,11 +257,11 @@ pub fn watcher(watcher: WatcherState, directory: &Directory) -> v1::Watcher {
 }
 
 /// Returns a span of milliseconds; `to` is 0 without an end.
-pub fn span(from: u64, to: u64) -> Span {
-    Span { from, to: if to == 0 { u64::MAX } else { to } }
+pub fn span(from: u64, to: u64) -> TimeSpan {
+    TimeSpan { from, to: if to == 0 { u64::MAX } else { to } }
 }
 
-pub fn recorded_change(change: Change) -> v1::Change {
+pub fn recorded_change(change: SourceChange) -> v1::Change {
     let (what, summary) = match &change.kind {
         ChangeKind::Published(summary) => ("said", v1::StatusSummary::decode(&**summary).unwrap_or_default()),
         ChangeKind::Removed => ("removed", v1::StatusSummary::default()),
@@ -279,8 +279,8 @@ pub fn recorded_change(change: Change) -> v1::Change {
     }
 }
 
-pub fn export_piece(changes: Vec<Change>) -> v1::ExportPiece {
-    let change = |change: Change| v1::PresentityChange {
+pub fn export_piece(changes: Vec<SourceChange>) -> v1::ExportPiece {
+    let change = |change: SourceChange| v1::PresentityChange {
         presentity: PresentityKey::restored(&change.presentity).uri(),
         change: Some(recorded_change(change)),
     };
@@ -337,7 +337,7 @@ pub fn upgrade(status: UpgradeStatus) -> v1::UpgradeStatus {
     v1::UpgradeStatus { level: status.level, members, prevented, next }
 }
 
-pub fn group(group: &Group, counts: Counts) -> v1::GroupStatus {
+pub fn group(group: &Group, counts: AgentCounts) -> v1::GroupStatus {
     let status = group.status();
     let now = group.now();
     let complete_until = group.complete_until();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use connectors::guard::Forbidden;
-use connectors::{Author, BadConnectors, BadRequest, BadSettings, Flaw, Settings, StoredConnector};
+use connectors::{Author, BadConnectors, BadRequest, BadSettings, Flaw, ConnectorSettings, StoredConnector};
 use facts::Fact;
 use futures_util::future::join_all;
 use metrics::counter;
@@ -152,9 +152,9 @@ fn checked(
 }
 
 /// Returns the domain, or all domains, for which there are too many connectors to add this one.
-fn full(entries: &IntegrationEntries, new: &Settings, max: usize) -> Option<String> {
+fn full(entries: &IntegrationEntries, new: &ConnectorSettings, max: usize) -> Option<String> {
     let others = || entries.stored_connectors().filter(|other| other.name != new.name);
-    let domains = |settings: &Settings| -> Vec<String> {
+    let domains = |settings: &ConnectorSettings| -> Vec<String> {
         settings.domains.iter().map(|domain| connectors::normalized(domain)).collect()
     };
     if new.domains.is_empty() {
@@ -168,7 +168,7 @@ fn full(entries: &IntegrationEntries, new: &Settings, max: usize) -> Option<Stri
 /// Returns whether a client with these rights may see and change a connector.
 fn opens(rights: &ConnectorRights, stored: &StoredConnector) -> bool {
     let is_own = |domain: &String| rights.domains.contains(&connectors::normalized(domain));
-    let is_covered = |settings: Settings| !settings.domains.is_empty() && settings.domains.iter().all(is_own);
+    let is_covered = |settings: ConnectorSettings| !settings.domains.is_empty() && settings.domains.iter().all(is_own);
     rights.is_operator || stored.settings().is_ok_and(is_covered)
 }
 
@@ -194,7 +194,7 @@ fn listed(
     in_file.chain(stored).collect()
 }
 
-fn shown(settings: &Settings, is_in_file: bool, problem: String, delivered: Option<&Delivered>) -> Connector {
+fn shown(settings: &ConnectorSettings, is_in_file: bool, problem: String, delivered: Option<&Delivered>) -> Connector {
     let Delivered { waiting, last, failure, mut health } = delivered.cloned().unwrap_or_default();
     if !problem.is_empty() {
         health.failed(crate::wall_clock::now(), &problem);

@@ -18,7 +18,7 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::groups::api_link::{ApiLink, OnceJoined, call, refused};
 use crate::history::codec::{fill_piece, gap, record_gap};
-use crate::history::reader::{MAX_CHANGES, RecordReader};
+use crate::history::reader::{MAX_CHANGES, HistoryReader};
 use crate::history::writer::change;
 use crate::routing::input::Input;
 use crate::services::codec;
@@ -33,13 +33,13 @@ type Pieces<T> = BoxStream<'static, Result<T, Status>>;
 pub struct HistoryService {
     pub(super) link: ApiLink,
     /// `None` if no history is kept, or if it could not be opened.
-    pub(super) reader: OnceJoined<Option<RecordReader>>,
+    pub(super) reader: OnceJoined<Option<HistoryReader>>,
     /// Whether `history.keep_days` is not 0.
     pub(super) is_kept: bool,
 }
 
 impl HistoryService {
-    pub(crate) fn record(&self) -> Result<&RecordReader, Status> {
+    pub(crate) fn record(&self) -> Result<&HistoryReader, Status> {
         self.reader.get()?.as_ref().ok_or_else(|| match self.is_kept {
             true => Status::unavailable("this manager cannot open its record; its log has the reason"),
             false => {

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use connectors::guard::Client;
+use connectors::guard::GuardedClient;
 use logins::{LoginRefusal, Providers, Workers};
 use people::{Maker, Served, domain_of};
 use placement::PresentityKey;
@@ -33,7 +33,7 @@ type Answer<T> = Result<Response<T>, Status>;
 pub struct LoginsService {
     pub(super) link: ApiLink,
     /// The client for OpenID providers; `None` if this system trusts no CA.
-    pub(super) issuers: Option<Client>,
+    pub(super) issuers: Option<GuardedClient>,
     /// Encrypts the state of a log-in. It differs from the key of sessions, so that the proof of a session never opens as such a state.
     pub(super) state_key: Secret,
 }
@@ -114,7 +114,7 @@ impl LoginsService {
         served.holder_of(person).filter(|_| !is_blocked).ok_or_else(|| status(LoginRefusal::Blocked))
     }
 
-    fn issuers(&self) -> Result<&Client, Status> {
+    fn issuers(&self) -> Result<&GuardedClient, Status> {
         let reason = "this manager cannot connect to other servers; its log has the reason";
         self.issuers.as_ref().ok_or_else(|| status(LoginRefusal::Provider(reason.to_owned())))
     }

@@ -8,7 +8,7 @@ mod tenants;
 
 use std::sync::Arc;
 
-use connectors::guard::Client;
+use connectors::guard::GuardedClient;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use people::Served;
@@ -35,7 +35,7 @@ pub struct PeopleService {
     /// Has the audit log.
     pub(super) history: HistoryService,
     /// The client for OpenID providers; `None` if this system trusts no CA.
-    pub(super) issuers: Option<Client>,
+    pub(super) issuers: Option<GuardedClient>,
     /// Limits the imports at a time.
     pub(super) imports: Arc<Semaphore>,
 }

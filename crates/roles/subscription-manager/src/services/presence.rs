@@ -4,7 +4,7 @@ use facts::Fact;
 use futures_util::stream::BoxStream;
 use placement::{GroupId, PresentityKey};
 use presence::package;
-use presence_agent::api::{ApiReply, ApiRequest, Owner, SetDocument, SetSource, Write};
+use presence_agent::api::{ApiReply, ApiRequest, AddressUser, SetDocument, SetSource, Write};
 use proto::v1::call_policy_server::CallPolicy;
 use proto::v1::presence_server::Presence;
 use proto::v1::{
@@ -197,8 +197,8 @@ impl PresenceService {
         write: Write,
     ) -> Result<Response<Document>, Status> {
         let SetDocumentRequest { presentity, name, document, replaces } = request;
-        let (fact, Owner { main: key, addresses, .. }, own) = self.fact(&presentity, &name).await?;
-        let document = fact.check(document, &facts::Owner { key: &key, addresses: &addresses });
+        let (fact, AddressUser { main: key, addresses, .. }, own) = self.fact(&presentity, &name).await?;
+        let document = fact.check(document, &facts::DocumentSubject { key: &key, addresses: &addresses });
         let document = document.map_err(|bad| Status::invalid_argument(bad.to_string()))?;
         let replaces = codec::position(&replaces).map_err(Status::invalid_argument)?.unwrap_or_default();
 
@@ -211,7 +211,7 @@ impl PresenceService {
     }
 
     /// Returns the kind of document that a client names, its owner, and the group of the owner.
-    async fn fact(&self, owner: &str, name: &str) -> Result<(Fact, Owner, GroupId), Status> {
+    async fn fact(&self, owner: &str, name: &str) -> Result<(Fact, AddressUser, GroupId), Status> {
         let api = self.link.api()?;
         let owner = self
             .link

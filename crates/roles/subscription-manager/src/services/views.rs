@@ -3,7 +3,7 @@
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use placement::{PresentityKey, Slot};
-use presence_agent::api::{Admission, ApiReply, ApiRequest, BoardReader, Cause, Glance, PresentityState};
+use presence_agent::api::{BoardAdmission, ApiReply, ApiRequest, BoardReader, Cause, Glance, PresentityState};
 use presence_agent::shard::{CommandRefusal, WatcherStatus};
 use proto::v1;
 use tonic::Status;
@@ -43,7 +43,7 @@ impl ReaderViews {
     }
 
     /// Asks billing about the watch of each address.
-    pub async fn admit_all(&self, addresses: Vec<PresentityKey>) -> Result<Vec<Admission>, Status> {
+    pub async fn admit_all(&self, addresses: Vec<PresentityKey>) -> Result<Vec<BoardAdmission>, Status> {
         stream::iter(addresses)
             .map(|address| self.admit(address))
             .buffered(MAX_QUESTIONS / 2)
@@ -52,7 +52,7 @@ impl ReaderViews {
     }
 
     /// Returns the status of each watch, with one call to each group.
-    pub async fn glance(&self, watches: &[Admission]) -> Result<Vec<Glance>, Status> {
+    pub async fn glance(&self, watches: &[BoardAdmission]) -> Result<Vec<Glance>, Status> {
         let api = self.link.api()?;
         let unknown =
             Glance { granted: WatcherStatus::Undecided, status: None, notes: Vec::new(), since: None };
@@ -84,7 +84,7 @@ impl ReaderViews {
     }
 
     /// Returns the state of a watch with its document. Only a token gets the position and the counts.
-    pub async fn show(&self, watch: Admission) -> Result<WholeView, Status> {
+    pub async fn show(&self, watch: BoardAdmission) -> Result<WholeView, Status> {
         if is_undecided(&watch) {
             return Ok((WatcherStatus::Undecided, None));
         }
@@ -102,21 +102,21 @@ impl ReaderViews {
         }
     }
 
-    async fn admit(&self, address: PresentityKey) -> Result<Admission, Status> {
+    async fn admit(&self, address: PresentityKey) -> Result<BoardAdmission, Status> {
         let demux = &self.link.api()?.demux;
         match self.ask_billing(address.clone()).await {
             Err(_) if demux.is_lost(demux.group_of(&address)) => {
-                Ok(Admission { main: address, billing: WatcherStatus::Undecided, addresses: Vec::new() })
+                Ok(BoardAdmission { main: address, billing: WatcherStatus::Undecided, addresses: Vec::new() })
             }
             answer => answer,
         }
     }
 
-    async fn ask_billing(&self, address: PresentityKey) -> Result<Admission, Status> {
+    async fn ask_billing(&self, address: PresentityKey) -> Result<BoardAdmission, Status> {
         // A token needs only the user of the address, who is known also while billing is silent.
         if self.reader == BoardReader::Token {
             let (main, _) = self.link.kept(address).await?;
-            return Ok(Admission { main, billing: WatcherStatus::Active, addresses: Vec::new() });
+            return Ok(BoardAdmission { main, billing: WatcherStatus::Active, addresses: Vec::new() });
         }
         let api = self.link.api()?;
         let _turn = api.boards.questions().acquire().await;
@@ -128,7 +128,7 @@ impl ReaderViews {
 }
 
 /// Such a watch must not reach the gate.
-pub fn is_undecided(watch: &Admission) -> bool {
+pub fn is_undecided(watch: &BoardAdmission) -> bool {
     watch.billing == WatcherStatus::Undecided
 }
 

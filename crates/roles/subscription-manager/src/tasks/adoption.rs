@@ -16,7 +16,7 @@ use tonic::Status;
 use tracing::warn;
 
 use crate::groups::api_link::ApiLink;
-use crate::history::reader::RecordReader;
+use crate::history::reader::HistoryReader;
 use crate::history::writer::change;
 use crate::routing::input::Input;
 
@@ -26,7 +26,7 @@ const CATCH_UP_AFTER: Duration = Duration::from_millis(100);
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// Sets `is_adopted` when the record has the histories of all groups.
-pub async fn run(link: ApiLink, record: RecordReader, is_adopted: watch::Sender<bool>) {
+pub async fn run(link: ApiLink, record: HistoryReader, is_adopted: watch::Sender<bool>) {
     while let Err(status) = adopt_all(&link, &record).await {
         warn!(reason = status.message(), "Cannot add the latest changes of each user to the record");
         tokio::time::sleep(RETRY_AFTER).await;
@@ -34,7 +34,7 @@ pub async fn run(link: ApiLink, record: RecordReader, is_adopted: watch::Sender<
     is_adopted.send_replace(true);
 }
 
-async fn adopt_all(link: &ApiLink, record: &RecordReader) -> Result<(), Status> {
+async fn adopt_all(link: &ApiLink, record: &HistoryReader) -> Result<(), Status> {
     if record.with(|recorder| recorder.store().has_adopted()).await? {
         return Ok(());
     }

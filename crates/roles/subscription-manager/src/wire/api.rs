@@ -1,7 +1,7 @@
 //! The protobuf forms of the API's requests to an agent, and of the replies.
 
 use bytes::Bytes;
-use call_rules::{Decision, Target};
+use call_rules::{Decision, ForwardTarget};
 use facts::Fact;
 use placement::PresentityKey;
 use presence::position::Position;
@@ -65,12 +65,12 @@ fields! { api::SetSource, v1::WireSetSource { presentity, source, state, credent
 fields! { api::SourceState, v1::WireSourceState { status, note, contacts, expires, voice_messages } }
 fields! { api::ProgramCredentials, v1::Credentials { username, realm, password, source } }
 fields! { api::SetDocument, v1::WireSetDocument { key, name as fact, document, replaces, write } }
-fields! { api::Admission, v1::WireAdmission { main, billing, addresses } }
+fields! { api::BoardAdmission, v1::WireAdmission { main, billing, addresses } }
 fields! { api::LogIn, v1::WireLogIn { authorization, method, realm, source, is_of_session } }
 tuple! { (u32, u32), v1::Mailbox { new, old } }
 required!(api::Write, v1::WireWrite);
 required!(api::BoardReader, v1::WireReader);
-required!(api::Admission, v1::WireAdmission);
+required!(api::BoardAdmission, v1::WireAdmission);
 
 oneof! { api::ApiReply, v1::WireApiReply, v1::wire_api_reply::Kind {
     Done(position) = Done(position),
@@ -133,7 +133,7 @@ oneof! { Decision, v1::WireDecision, v1::wire_decision::Kind {
 
 fields! { api::Glance, v1::WireGlance { granted, status, notes, since } }
 fields! { api::DomainDocuments, v1::WireDomainDocuments { version, hashes } }
-fields! { api::Owner, v1::WireUser { main, addresses, is_account, is_denied, is_blocked } }
+fields! { api::AddressUser, v1::WireUser { main, addresses, is_account, is_denied, is_blocked } }
 fields! { api::Explanation, v1::WireExplanation {
     decided_by, rules, handling, document, status, position, subscriptions,
 }}
@@ -145,10 +145,10 @@ fields! { api::PresentityState, v1::WireState {
 }}
 fields! { api::LiveSource, v1::WireSource { source, event, document, seconds_left, documented_at } }
 fields! { api::WatcherState, v1::WireWatcher { watcher, event, pending, seconds_left, owner, call_id, tenant } }
-fields! { api::Counts, v1::WireCounts {
+fields! { api::AgentCounts, v1::WireCounts {
     presentities, publications, sources, bindings, subscriptions, mailboxes, owned, dirty,
 }}
-tuple! { (Target, u32), v1::WireLateForward { target, seconds } }
+tuple! { (ForwardTarget, u32), v1::WireLateForward { target, seconds } }
 tuple! { ((PresentityKey, Fact), u64), v1::WireDocumentHash { document, hash } }
 tuple! { (PresentityKey, Fact), v1::GetDocumentRequest { presentity, name } }
 required!((PresentityKey, Fact), v1::GetDocumentRequest);

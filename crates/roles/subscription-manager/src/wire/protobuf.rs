@@ -94,7 +94,7 @@ impl ReplicaCodec for ProtobufCodec {
         Ok(vec![within_limit(WireFromReplica { kind: Some(kind) })?])
     }
 
-    fn decode(&mut self, message: WireToReplica, limits: &sip::Limits) -> Result<Vec<ToReplica>, WireError> {
+    fn decode(&mut self, message: WireToReplica, limits: &sip::MessageLimits) -> Result<Vec<ToReplica>, WireError> {
         let message = match message.kind.ok_or(WireFault::Unknown("kind"))? {
             Asked::Request(request) => request_of(request, limits)?,
             Asked::Call(call) => {
@@ -120,7 +120,7 @@ pub fn passed_response(link: u32, message: Bytes) -> PassedMessage {
     PassedMessage { link, message, main: String::new() }
 }
 
-pub fn request_of(passed: PassedMessage, limits: &sip::Limits) -> Result<ToReplica, WireFault> {
+pub fn request_of(passed: PassedMessage, limits: &sip::MessageLimits) -> Result<ToReplica, WireFault> {
     let message = Message::parse(passed.message, limits).map_err(WireFault::invalid)?;
     let main = (!passed.main.is_empty()).then(|| PresentityKey::restored(&passed.main));
     Ok(ToReplica::Request { link: passed.link, message, main })

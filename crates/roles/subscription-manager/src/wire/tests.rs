@@ -11,11 +11,11 @@ use presence_agent::shard::{CommandRefusal, Level};
 use prost::Message as _;
 use proto::v1::{self, WireFromReplica, WireToReplica};
 use router::{FromReplica, ToReplica};
-use sip::{Limits, Message};
+use sip::{MessageLimits, Message};
 
 use super::{CallerCodec, MAX_MESSAGE_BYTES, ProtobufCodec, ReplicaCodec, WireError, WireFault};
 
-pub const LIMITS: Limits = Limits { message: 1_000, start_line: 100, headers: 10, header: 100 };
+pub const LIMITS: MessageLimits = MessageLimits { message: 1_000, start_line: 100, headers: 10, header: 100 };
 const NUMBER: CallNumber = CallNumber(7);
 
 #[test]

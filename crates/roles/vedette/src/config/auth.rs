@@ -21,7 +21,7 @@ pub struct Auth {
     /// The URL of a server of `vedette.v1.Auth`.
     pub billing: Option<String>,
     /// An HTTP server that answers with JSON.
-    pub http: Option<http_json::Config>,
+    pub http: Option<http_json::HttpBillingConfig>,
     /// The CA of the certificate of `billing` or `http`, as a PEM file, if the system does not trust it.
     #[serde(deserialize_with = "home::setting")]
     pub billing_ca: Option<PathBuf>,
@@ -101,7 +101,7 @@ impl Auth {
 
 impl Settings {
     /// Returns the configuration of an auth-adapter that runs as a process of its own.
-    pub fn auth_config(&self) -> anyhow::Result<auth_adapter::Config> {
+    pub fn auth_config(&self) -> anyhow::Result<auth_adapter::AdapterConfig> {
         let mut problems = Problems::default();
         let listen = problems.address("auth.listen", self.auth.listen, "managers, such as 127.0.0.1:7300");
         let source = problems.take(self.auth.source().map(Some), None);
@@ -110,11 +110,11 @@ impl Settings {
         Ok(self.auth_config_with(listen, source.context("`auth` has no source of accounts")?))
     }
 
-    pub fn auth_config_with(&self, listen: SocketAddr, source: AccountSource) -> auth_adapter::Config {
+    pub fn auth_config_with(&self, listen: SocketAddr, source: AccountSource) -> auth_adapter::AdapterConfig {
         // The settings of an auth-adapter need no `domains`.
         let domains = if self.domains_named { self.domains.clone() } else { Vec::new() };
         let (internal_tls, rules) = (self.internal_tls.clone(), self.auth.rules.clone());
-        auth_adapter::Config { listen, internal_tls, source, rules, domains }
+        auth_adapter::AdapterConfig { listen, internal_tls, source, rules, domains }
     }
 }
 

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use dispatcher::origins::{Origin, Origins};
-use dispatcher::{Config, Endpoint, Listener, ListenerProtocol, Upstream, directory};
+use dispatcher::origins::{WebOrigin, Origins};
+use dispatcher::{DispatcherConfig, Endpoint, Listener, ListenerProtocol, UpstreamConfig, directory};
 use proxy::upstream::locate::Destination;
 use serde::Deserialize;
 use sip::Secret;
@@ -59,7 +59,7 @@ pub struct Dispatcher {
     /// The collector that gets a copy of each SIP message.
     pub hep: Option<HepSettings>,
     #[serde(rename = "*")]
-    pub proxy: proxy::Settings,
+    pub proxy: proxy::ProxySettings,
 }
 
 /// Kubernetes removes a terminating dispatcher from its Services within 1 to 3 s; load balancers with health checks take longer.
@@ -87,10 +87,10 @@ pub struct UpstreamOfDomains {
 
 impl Settings {
     /// Resolves the advertised names and starts to follow the directory. Returns the configuration of the dispatcher.
-    pub async fn connect_dispatcher(&mut self) -> anyhow::Result<Config> {
+    pub async fn connect_dispatcher(&mut self) -> anyhow::Result<DispatcherConfig> {
         self.dispatcher.look_up().await?;
         let mut config = self.dispatcher_config()?;
-        let (addresses, timings) = (&self.dispatcher.directory, directory::Timings::default());
+        let (addresses, timings) = (&self.dispatcher.directory, directory::TopologyTimings::default());
         let followed = directory::follow_cluster(addresses, timings, self.internal_tls.clone())?;
         (config.managers, config.cluster) = (followed.managers, followed.cluster);
         let address =
@@ -100,7 +100,7 @@ impl Settings {
     }
 
     /// Starts nothing; the list of managers is empty.
-    pub fn dispatcher_config(&self) -> anyhow::Result<Config> {
+    pub fn dispatcher_config(&self) -> anyhow::Result<DispatcherConfig> {
         let (own, mut problems) = (&self.dispatcher, Problems::default());
         let inner = problems.address("dispatcher.inner", own.inner, "managers, such as 127.0.0.1:7000");
         if inner.ip().is_unspecified() && self.advertise.is_none() {
@@ -123,10 +123,10 @@ impl Settings {
                 "the listener {address} uses TLS, but `dispatcher.cert` and `dispatcher.key` are missing: set them to the certificate for phones and its key"
             ));
         }
-        let origins = own.origins.iter().map(|text| Origin::parse(text)).collect::<Result<_, _>>();
+        let origins = own.origins.iter().map(|text| WebOrigin::parse(text)).collect::<Result<_, _>>();
         // On Kubernetes the host name is that of the pod.
         let host = std::env::var("HOSTNAME").ok().filter(|name| !name.is_empty());
-        let config = Config {
+        let config = DispatcherConfig {
             public_name: own.public_name.clone().map(|name| name.0),
             phone_tls: problems.take(own.phone_tls(), None),
             peers: problems.take(self.peer_tls(), Vec::new()),
@@ -145,7 +145,7 @@ impl Settings {
                 tls::ExternalTlsFiles { ca: own.upstream_ca.clone(), own: None },
             )
             .ok(),
-            proxy: proxy::Settings {
+            proxy: proxy::ProxySettings {
                 trusted_peers: problems
                     .take(networks("dispatcher.trusted_peers", &own.trusted_peers), Vec::new()),
                 feature_code: self.manager.agent.feature_code.clone(),
@@ -161,9 +161,9 @@ impl Settings {
             descriptors: descriptors::limit(),
             traces: self.traces.of("dispatcher", &host.unwrap_or_else(|| inner.to_string())),
             limits: self.limits.dispatcher,
-            timings: dispatcher::Timings { drain: own.drain(&listeners), ..dispatcher::Timings::default() },
+            timings: dispatcher::SocketTimings { drain: own.drain(&listeners), ..dispatcher::SocketTimings::default() },
             listeners,
-            ..Config::new([], inner, watch::channel(Vec::new()).1, secret)
+            ..DispatcherConfig::new([], inner, watch::channel(Vec::new()).1, secret)
         };
         problems.take(self.limits.check_for_dispatcher(), ());
         problems.end()?;
@@ -241,8 +241,8 @@ impl Dispatcher {
     }
 
     /// Returns each upstream with its domains. Each domain must be in `served`, and have one upstream.
-    fn domain_upstreams(&self, served: &[String]) -> anyhow::Result<Vec<(Vec<String>, Upstream)>> {
-        let mut upstreams: Vec<(Vec<String>, Upstream)> = Vec::new();
+    fn domain_upstreams(&self, served: &[String]) -> anyhow::Result<Vec<(Vec<String>, UpstreamConfig)>> {
+        let mut upstreams: Vec<(Vec<String>, UpstreamConfig)> = Vec::new();
         for UpstreamOfDomains { domains, uri, ca } in &self.upstreams {
             let domains: Vec<_> = domains
                 .iter()
@@ -269,7 +269,7 @@ impl Dispatcher {
     }
 
     /// Parses a SIP URI, or a host with or without a port. The certificate for phones is also the client certificate.
-    fn upstream_at(&self, uri: &str, ca: Option<PathBuf>, key: &str) -> anyhow::Result<Upstream> {
+    fn upstream_at(&self, uri: &str, ca: Option<PathBuf>, key: &str) -> anyhow::Result<UpstreamConfig> {
         let destination = Destination::parse(uri).with_context(|| format!("`{key}`: {uri:?}"))?;
         let key = if ca.is_some() { key } else { "dispatcher.upstream_ca" };
         let files = tls::ExternalTlsFiles {
@@ -279,7 +279,7 @@ impl Dispatcher {
         let tls = (files.ca.is_some() || destination.over_tls())
             .then(|| tls::ExternalTls::for_pbx("upstream", files));
         let tls = tls.transpose().with_context(|| format!("`{key}`"))?;
-        Ok(Upstream { destination, tls, name_servers: self.dns.clone() })
+        Ok(UpstreamConfig { destination, tls, name_servers: self.dns.clone() })
     }
 }
 

@@ -37,7 +37,7 @@ pub struct Http {
     /// `managers`.
     pub drain_seconds: Option<u64>,
     #[serde(rename = "*")]
-    pub web: web::Config,
+    pub web: web::ApiConfig,
 }
 
 /// A customer with several domains. A domain in no tenant is a tenant of its own. If there is any tenant, users of different
@@ -111,9 +111,9 @@ impl Http {
 }
 
 impl Settings {
-    pub fn web_config(&self, listen: SocketAddr) -> anyhow::Result<web::Config> {
+    pub fn web_config(&self, listen: SocketAddr) -> anyhow::Result<web::ApiConfig> {
         let (own, mut problems) = (&self.http, Problems::default());
-        let config = web::Config {
+        let config = web::ApiConfig {
             listen,
             managers: own.managers.clone(),
             internal_tls: self.internal_tls.clone(),

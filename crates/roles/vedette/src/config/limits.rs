@@ -16,14 +16,14 @@ const SMALLEST_NOTIFY: usize = 256;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(from = "Keys")]
 pub struct Limits {
-    pub dispatcher: dispatcher::Limits,
-    pub proxy: proxy::Limits,
+    pub dispatcher: dispatcher::SocketLimits,
+    pub proxy: proxy::ProxyLimits,
     pub agent: presence_agent::config::AgentLimits,
     pub links: LinkLimits,
     pub room: RoomLimits,
     pub pbx: pbx::PbxLimits,
-    pub cluster: cluster::Limits,
-    pub record: history::Limits,
+    pub cluster: cluster::NodeLimits,
+    pub record: history::HistoryLimits,
     pub http: web::HttpLimits,
     pub traces: traces::TraceLimits,
     /// The keys that are 0 although no request would then be served.
@@ -199,7 +199,7 @@ impl Limits {
     /// Checks that a phone's message fits into the limits of managers with the header lines that a dispatcher adds: a manager closes
     /// the dispatcher's connection at a message that it cannot parse.
     pub fn check_for_dispatcher(&self) -> anyhow::Result<()> {
-        let (set, max) = (self.dispatcher.message, dispatcher::Limits::default().message);
+        let (set, max) = (self.dispatcher.message, dispatcher::SocketLimits::default().message);
         let mut problems = Problems::default();
         for (name, size, max) in [
             ("message", set.message, max.message),

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, bail};
 use serde::Deserialize;
-use traces::{Collector, Destination};
+use traces::{Collector, CollectorUrl};
 use tracing::{info, warn};
 
 #[derive(Clone, Debug, Deserialize)]
@@ -36,16 +36,16 @@ impl Log {
         if !(0.0..=1.0).contains(&self.trace_ratio) {
             bail!("`log.trace_ratio` is {}: write a fraction from 0 to 1, such as 0.001", self.trace_ratio);
         }
-        self.otlp.as_deref().map(Destination::of_setting).transpose().map(drop).context("`log.otlp`")
+        self.otlp.as_deref().map(CollectorUrl::of_setting).transpose().map(drop).context("`log.otlp`")
     }
 
     /// Needs a runtime.
     pub fn collector(&self, limits: traces::TraceLimits) -> anyhow::Result<Collector> {
         let at = |destination| Collector::at(destination, self.trace_ratio, limits);
         if let Some(url) = &self.otlp {
-            return Destination::of_setting(url).and_then(at).context("`log.otlp`");
+            return CollectorUrl::of_setting(url).and_then(at).context("`log.otlp`");
         }
-        let Some(found) = Destination::of_variables(&|name| std::env::var(name).unwrap_or_default()) else {
+        let Some(found) = CollectorUrl::of_variables(&|name| std::env::var(name).unwrap_or_default()) else {
             return Ok(Collector::default());
         };
         // A platform sets these variables for all programs, so a value that does not suit this one must not end it.

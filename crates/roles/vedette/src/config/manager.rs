@@ -7,14 +7,14 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use cluster::{Declared, DeclaredMember, Keys, Levels, NodeConfig, Spread};
 use connectors::guard::ProxyRules;
-use connectors::{Connectors, Network};
+use connectors::{Connectors, NetworkAccess};
 use placement::host_port;
 use presence_agent::Tenants;
 use presence_agent::config::AgentLimits;
 use serde::Deserialize;
 use sip::Secret;
 use sip::digest::Algorithm;
-use subscription_manager::{Auth, Config};
+use subscription_manager::{Auth, ManagerConfig};
 
 use super::{Advertise, Problems, Settings, home, networks};
 
@@ -51,7 +51,7 @@ pub struct Manager {
     /// The algorithms of challenges, in this order: "MD5", "SHA-256", "SHA-512-256".
     pub algorithms: Option<Vec<String>>,
     /// Other systems that get the states of presentities.
-    pub connectors: Vec<connectors::Settings>,
+    pub connectors: Vec<connectors::ConnectorSettings>,
     /// Addresses and networks besides public ones to which they may connect.
     pub connector_networks: Vec<String>,
     /// Addresses and networks besides public ones from which the calendars of users are read.
@@ -62,7 +62,7 @@ pub struct Manager {
     #[serde(deserialize_with = "home::setting")]
     pub connector_ca: Option<PathBuf>,
     /// The URL of a forward proxy for all of them. It may contain a password.
-    pub connector_proxy: Option<connectors::Secret>,
+    pub connector_proxy: Option<connectors::ConnectorSecret>,
     /// Domains, addresses and networks that are reached without the proxy.
     pub connector_no_proxy: Vec<String>,
     /// Host names that the proxy looks up, so that their addresses are not checked.
@@ -77,7 +77,7 @@ pub struct Manager {
     /// The time after which the feature level is raised automatically once all managers run a newer release; 0: never.
     pub finish_upgrade_seconds: u64,
     #[serde(rename = "*")]
-    pub agent: presence_agent::config::Settings,
+    pub agent: presence_agent::config::AgentSettings,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -125,7 +125,7 @@ impl Default for Manager {
 }
 
 impl Settings {
-    pub fn manager_config(&self) -> anyhow::Result<Config> {
+    pub fn manager_config(&self) -> anyhow::Result<ManagerConfig> {
         let (own, mut problems) = (&self.manager, Problems::default());
         if own.name.is_empty() {
             problems.add(
@@ -157,7 +157,7 @@ impl Settings {
             Some(Duration::from_secs(own.finish_upgrade_seconds)).filter(|after| !after.is_zero());
         let mut agent = own.agent.clone();
         problems.take(agent.normalise(&self.domains).map_err(anyhow::Error::msg), ());
-        let config = Config {
+        let config = ManagerConfig {
             node: NodeConfig {
                 name: own.name.clone(),
                 grpc: known_grpc,
@@ -170,7 +170,7 @@ impl Settings {
                 data,
                 detours: [].into(),
                 internal_tls: self.internal_tls.clone(),
-                timings: cluster::Timings::default(),
+                timings: cluster::RaftTimings::default(),
                 limits: self.limits.cluster.clone(),
                 levels: Levels { raise_after, ..Levels::default() },
                 spread: problems.take(spread(own), Spread::default()),
@@ -182,7 +182,7 @@ impl Settings {
             peers: problems.take(self.peer_servers(), Vec::new()),
             secret,
             auth: problems.take(authorisation(self), Auth::Open),
-            agent: presence_agent::config::Settings {
+            agent: presence_agent::config::AgentSettings {
                 algorithms: problems.take(algorithms(own), Vec::new()),
                 subscribe: self.expires.subscribe,
                 publish: self.expires.publish,
@@ -196,7 +196,7 @@ impl Settings {
             },
             limits: self.limits.links,
             room: self.limits.room,
-            record: history::Limits { keep_days: self.history.keep_days, ..self.limits.record },
+            record: history::HistoryLimits { keep_days: self.history.keep_days, ..self.limits.record },
             traces: self.traces.of("manager", &own.name),
             connectors: problems.take(connectors(own), Connectors::default()),
             pbxs: self.pbxs(&mut problems),
@@ -231,7 +231,7 @@ fn spread(own: &Manager) -> anyhow::Result<Spread> {
 }
 
 fn connectors(own: &Manager) -> anyhow::Result<Connectors> {
-    let network = Network {
+    let network = NetworkAccess {
         connector_networks: networks("manager.connector_networks", &own.connector_networks)?,
         calendar_networks: networks("manager.calendar_networks", &own.calendar_networks)?,
         issuer_networks: networks("manager.issuer_networks", &own.issuer_networks)?,

@@ -18,7 +18,7 @@ use super::{Problems, Settings, networks};
 /// everything else.
 struct NameServers {
     servers: Vec<SocketAddr>,
-    limits: dispatcher::Limits,
+    limits: dispatcher::SocketLimits,
     dns: OnceLock<Dns>,
 }
 

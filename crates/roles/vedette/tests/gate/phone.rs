@@ -6,7 +6,7 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 
 use sip::digest::{Algorithm, ha1};
-use sip::{Limits, Message, Name, ResponseWriter};
+use sip::{MessageLimits, Message, Name, ResponseWriter};
 
 use crate::readers::Account;
 use crate::record::{MAX_WAIT, Sink};
@@ -266,5 +266,5 @@ fn read(input: &mut BufReader<TcpStream>) -> Option<Message> {
         vec![0; crate::between(&head, "\nContent-Length:", "\r").trim().parse().expect("a length")];
     input.read_exact(&mut body).ok()?;
     let bytes = [head.trim_start().as_bytes(), &body].concat();
-    Some(Message::parse(bytes.into(), &Limits::default()).expect("the server sends SIP"))
+    Some(Message::parse(bytes.into(), &MessageLimits::default()).expect("the server sends SIP"))
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use sip::digest::{Algorithm, ha1};
-use sip::{Limits, Message, Name, ResponseWriter};
+use sip::{MessageLimits, Message, Name, ResponseWriter};
 
 pub struct Phone {
     socket: UdpSocket,
@@ -250,7 +250,7 @@ impl Phone {
                 continue;
             }
             let bytes = Bytes::copy_from_slice(&buffer[..length]);
-            let message = Message::parse(bytes, &Limits::default()).expect("the server sends SIP");
+            let message = Message::parse(bytes, &MessageLimits::default()).expect("the server sends SIP");
             if wanted(&message) {
                 return message;
             }

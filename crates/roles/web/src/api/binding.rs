@@ -16,7 +16,7 @@ use super::input::{Parameters, Presentity, Segments, Sent, Shared};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::conditions::{Conditional, Tagged};
-use crate::server::Peer;
+use crate::server::ClientAddress;
 use crate::server::base_path::BaseUrl;
 use crate::service::Service;
 
@@ -58,7 +58,7 @@ macro_rules! fit_every_route {
     };
 }
 
-fit_every_route!(Shared, Extension<T>, Caller, Peer, BaseUrl, Method, HeaderMap, Conditional);
+fit_every_route!(Shared, Extension<T>, Caller, ClientAddress, BaseUrl, Method, HeaderMap, Conditional);
 fit_every_route!(Presentity, Segments<T>, File);
 
 /// A result of a handler that has `Reply` as its body.

@@ -21,7 +21,7 @@ use crate::clients::caller::{Caller, Door};
 use crate::config::CallState;
 use crate::error::ApiError;
 use crate::gate::checks::with_plus;
-use crate::server::Peer;
+use crate::server::ClientAddress;
 use crate::service::Service;
 
 /// The name of the source that represents a call.
@@ -39,7 +39,7 @@ struct Call {
 pub async fn report(
     service: Shared,
     Extension(settings): Extension<CallState>,
-    peer: Peer,
+    peer: ClientAddress,
     query: Parameters<CallStateQuery>,
     method: Method,
 ) -> Response {
@@ -56,7 +56,7 @@ impl CallState {
     async fn report(
         self,
         service: &Service,
-        peer: Peer,
+        peer: ClientAddress,
         query: Parameters<CallStateQuery>,
         method: Method,
     ) -> Result<&'static str, ApiError> {
@@ -88,7 +88,7 @@ impl CallState {
         Ok(if ends { "the call is over" } else { "on the phone" })
     }
 
-    fn call(self, question: CallStateQuery, Peer(peer): Peer) -> Option<Call> {
+    fn call(self, question: CallStateQuery, ClientAddress(peer): ClientAddress) -> Option<Call> {
         let CallStateQuery { domain, user, password, number, expires } = question;
         let max = u32::try_from(self.max_call_duration.as_secs()).unwrap_or(u32::MAX);
         let expires = match &*expires {
@@ -159,7 +159,7 @@ mod tests {
             number: number.into(),
             expires: expires.into(),
         };
-        settings.call(question, Peer("192.0.2.1:9".parse().unwrap()))
+        settings.call(question, ClientAddress("192.0.2.1:9".parse().unwrap()))
     }
 
     #[test]
@@ -204,7 +204,7 @@ mod tests {
                 number: " 4930123".into(),
                 expires: String::new(),
             };
-            let call = CallState::default().call(question, Peer("192.0.2.1:9".parse().unwrap())).unwrap();
+            let call = CallState::default().call(question, ClientAddress("192.0.2.1:9".parse().unwrap())).unwrap();
             assert_eq!(call.number.as_deref(), Some("+4930123"));
             call.user.uri()
         };

@@ -10,7 +10,7 @@ use http_api::json;
 use http_api::query::{ExplainQuery, ListQuery, SetListQuery};
 use notation::{BadInput, Doubt, Party, quoted};
 use placement::PresentityKey;
-use presence::format::resource_lists::{self, Entry, MAX_ENTRIES};
+use presence::format::resource_lists::{self, ResourceEntry, MAX_ENTRIES};
 use proto::Right;
 
 use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, body, parameters};
@@ -123,7 +123,7 @@ pub async fn remove_list(
 }
 
 /// Returns the entries, and those of them that may be no users.
-pub fn read_entries(texts: &[String], domain: &str) -> Result<(Vec<Entry>, Vec<Doubt>), ApiError> {
+pub fn read_entries(texts: &[String], domain: &str) -> Result<(Vec<ResourceEntry>, Vec<Doubt>), ApiError> {
     let (mut entries, mut doubts) = (Vec::new(), Vec::new());
     for text in texts {
         for listed in notation::parties(text)? {
@@ -137,7 +137,7 @@ pub fn read_entries(texts: &[String], domain: &str) -> Result<(Vec<Entry>, Vec<D
             doubts.extend(
                 listed.doubt(domain).or_else(|| matches!(listed.party, Party::Name(_)).then(unknown_name)),
             );
-            entries.extend(users.iter().map(|user| Entry { uri: user.uri(), name: listed.name.to_owned() }));
+            entries.extend(users.iter().map(|user| ResourceEntry { uri: user.uri(), name: listed.name.to_owned() }));
             // Ranges make many entries of a short text. The managers name the exact count of a list that is less long.
             if entries.len() > 2 * MAX_ENTRIES {
                 let error = format!("the list has more than {MAX_ENTRIES} entries, which is the limit");
@@ -153,7 +153,7 @@ fn written(address: &PresentityKey, document: &[u8]) -> Result<json::List, ApiEr
         ApiError::new(StatusCode::BAD_GATEWAY, format!("the stored list cannot be read: {bad}"), "replace it")
     })?;
     let mut list = json::List { list: address.uri(), ..json::List::default() };
-    for Entry { uri, name } in entries {
+    for ResourceEntry { uri, name } in entries {
         let uri = facts::lists::key(&uri, address.domain()).map_or(uri, |key| key.uri());
         list.names.extend((!name.is_empty()).then(|| (uri.clone(), name)));
         list.entries.push(uri);

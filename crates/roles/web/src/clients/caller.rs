@@ -15,7 +15,7 @@ use crate::clients::rights::Rights;
 use crate::clients::tokens::{TokenId, Tokens};
 use crate::error::ApiError;
 use crate::metrics::refused;
-use crate::server::Peer;
+use crate::server::ClientAddress;
 use crate::server::proxies::Local;
 
 /// The client of a request, identified.
@@ -83,7 +83,7 @@ impl Caller {
     /// Returns the client of a request before its token or log-in is checked.
     pub fn guest(extensions: &Extensions) -> Result<Caller, ApiError> {
         let is_local = extensions.get::<Local>().is_some();
-        Ok(Caller { is_local, ..Caller::at(Peer::of(extensions)?) })
+        Ok(Caller { is_local, ..Caller::at(ClientAddress::of(extensions)?) })
     }
 
     /// Returns a guest of the pages.

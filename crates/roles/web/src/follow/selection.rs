@@ -12,7 +12,7 @@ use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use notation::{BadInput, ListedParty, Party};
 use placement::PresentityKey;
-use presence::format::resource_lists::{Entry, parse_own, parse_stored};
+use presence::format::resource_lists::{ResourceEntry, parse_own, parse_stored};
 use presence::position::Position;
 use proto::{op, v1};
 use tokio::time::timeout;
@@ -443,7 +443,7 @@ fn unknown_name(word: &str, literal: &PresentityKey) -> ApiError {
 }
 
 /// Returns the address of an entry. A telephone number is in the domain of the list.
-pub fn key_of(entry: &Entry, list: &PresentityKey) -> Option<PresentityKey> {
+pub fn key_of(entry: &ResourceEntry, list: &PresentityKey) -> Option<PresentityKey> {
     let stored_key = || entry.uri.contains('@').then(|| PresentityKey::restored(&entry.uri));
     PresentityKey::of_uri_in(&entry.uri, list.domain()).or_else(stored_key)
 }

@@ -31,7 +31,7 @@ use tonic::{Code, ConnectError, IntoRequest, Request, Status, Streaming};
 use tracing::debug;
 
 use crate::clients::caller::Caller;
-use crate::config::BindError;
+use crate::config::ApiStartError;
 use crate::managers::outages::Outages;
 use crate::managers::writes::{LogClock, Stamp};
 use crate::metrics;
@@ -102,14 +102,14 @@ struct Failures {
 }
 
 impl Managers {
-    pub fn new(addresses: &[String], internal_tls: &InternalTls) -> Result<Managers, BindError> {
+    pub fn new(addresses: &[String], internal_tls: &InternalTls) -> Result<Managers, ApiStartError> {
         // A separate set: in a process with a manager, the addresses in the status answers would replace the
         // manager's own newer ones.
         let internal_tls = internal_tls.with_own_addresses();
         let manager = |address: &String| Manager::new(address, &internal_tls).map(Arc::new);
         let configured: Vec<_> = addresses.iter().map(manager).collect::<Result<_, _>>()?;
         if configured.is_empty() {
-            return Err(BindError::NoManagers);
+            return Err(ApiStartError::NoManagers);
         }
         Ok(Managers {
             known: Mutex::new(configured.clone()),
@@ -354,8 +354,8 @@ impl Failures {
 }
 
 impl Manager {
-    fn new(address: &str, internal_tls: &InternalTls) -> Result<Manager, BindError> {
-        let bad = || BindError::BadManager(address.to_owned());
+    fn new(address: &str, internal_tls: &InternalTls) -> Result<Manager, ApiStartError> {
+        let bad = || ApiStartError::BadManager(address.to_owned());
         if !host_port::is_valid(address) {
             return Err(bad());
         }

@@ -26,7 +26,7 @@ const MAX_ANSWERS: usize = 10_000;
 
 pub struct Readers {
     managers: Arc<Managers>,
-    owners: Recent<PresentityKey, Owner>,
+    owners: Recent<PresentityKey, AddressUser>,
     /// By the id of the session.
     sessions: Recent<u128, SessionCheck>,
 }
@@ -40,7 +40,7 @@ pub enum SessionCheck {
 
 /// The present owner of an address.
 #[derive(Clone)]
-pub struct Owner {
+pub struct AddressUser {
     pub main: PresentityKey,
     /// The further addresses.
     pub addresses: Vec<PresentityKey>,
@@ -57,7 +57,7 @@ pub struct Recent<K, V> {
     answers: Mutex<Cache<K, (Instant, V)>>,
 }
 
-impl Owner {
+impl AddressUser {
     /// Returns the main address, and then the further addresses.
     pub fn all_addresses(&self) -> impl Iterator<Item = &PresentityKey> {
         std::iter::once(&self.main).chain(&self.addresses)
@@ -69,8 +69,8 @@ impl Readers {
         Readers { managers, owners: Recent::new(MAX_AGE), sessions: Recent::new(MAX_AGE) }
     }
 
-    pub async fn resolve(&self, kind: RequestKind, address: &PresentityKey) -> Result<Owner, ApiError> {
-        let itself = Owner {
+    pub async fn resolve(&self, kind: RequestKind, address: &PresentityKey) -> Result<AddressUser, ApiError> {
+        let itself = AddressUser {
             main: address.clone(),
             addresses: Vec::new(),
             email: None,
@@ -86,7 +86,7 @@ impl Readers {
                 Ok(v1::ResolveResponse { main, is_account, is_denied, addresses, email }) => {
                     let addresses =
                         addresses.iter().filter_map(|address| PresentityKey::of(address)).collect();
-                    Ok(Owner {
+                    Ok(AddressUser {
                         main: PresentityKey::of(&main).unwrap_or(itself.main),
                         addresses,
                         email: Some(email).filter(|email| !email.is_empty()),

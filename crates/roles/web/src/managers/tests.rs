@@ -4,7 +4,7 @@ use proto::v1::NodeStatus;
 
 use super::*;
 
-fn managers(addresses: &[&str]) -> Result<Managers, BindError> {
+fn managers(addresses: &[&str]) -> Result<Managers, ApiStartError> {
     Managers::new(
         &addresses.iter().map(|&address| address.to_owned()).collect::<Vec<_>>(),
         &InternalTls::plain(),
@@ -117,11 +117,11 @@ async fn the_advertised_address_of_a_manager_is_used() {
 #[tokio::test]
 async fn an_invalid_address_of_a_manager_is_refused_at_the_start() {
     for address in ["", "host", "host:", ":7101", "http://host:7101", "host:port", "ho st:1"] {
-        assert!(matches!(managers(&[address]), Err(BindError::BadManager(_))), "{address}");
+        assert!(matches!(managers(&[address]), Err(ApiStartError::BadManager(_))), "{address}");
     }
     assert!(managers(&["127.0.0.1:7101"]).is_ok());
     assert!(managers(&["[::1]:7101"]).is_ok());
-    assert!(matches!(managers(&[]), Err(BindError::NoManagers)));
+    assert!(matches!(managers(&[]), Err(ApiStartError::NoManagers)));
 }
 
 #[tokio::test]

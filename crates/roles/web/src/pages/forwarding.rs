@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use axum::body::Bytes;
 use axum::http::StatusCode;
-use call_rules::{BadRules, CallRules, Target, TargetLimits};
+use call_rules::{BadRules, CallRules, ForwardTarget, TargetLimits};
 use facts::Fact;
 use placement::PresentityKey;
 use presence::status::Status;
@@ -114,7 +114,7 @@ impl CallFields {
             name: name.to_owned(),
             value: self.typed.get(name).unwrap_or(&stored).clone(),
             is_forbidden: is_target(name)
-                && Target::read(&stored).is_ok_and(|target| self.limits.forbid(&target)),
+                && ForwardTarget::read(&stored).is_ok_and(|target| self.limits.forbid(&target)),
             stored,
             problem: if self.problem.0 == name { self.problem.1.clone() } else { String::new() },
         }
@@ -198,7 +198,7 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
 fn forbidden(rules: &Value, error: &ApiError) -> Option<(String, BadRules)> {
     let mut targets = values(rules).into_iter().filter(|(name, _)| is_target(name));
     targets.find_map(|(name, target)| {
-        let refusal = BadRules::Forbidden(Target::read(&target).ok()?.to_string());
+        let refusal = BadRules::Forbidden(ForwardTarget::read(&target).ok()?.to_string());
         error.to_string().contains(&refusal.to_string()).then_some((name, refusal))
     })
 }

@@ -18,7 +18,7 @@ use facts::Fact;
 use futures_util::future::join_all;
 use http_api::json::SubscriptionStatus;
 use placement::PresentityKey;
-use presence::format::resource_lists::{self, Entry};
+use presence::format::resource_lists::{self, ResourceEntry};
 use presence::status::Status;
 use proto::{Right, v1};
 use tracing::info;
@@ -175,7 +175,7 @@ pub async fn change_extensions(pages: Shared, visitor: Visitor, body: Bytes) -> 
 }
 
 /// Reads the people that were typed. The field also takes spaces between plain names.
-async fn typed_entries(pages: &Pages, caller: &Caller, fields: &Fields) -> Result<Vec<Entry>, ApiError> {
+async fn typed_entries(pages: &Pages, caller: &Caller, fields: &Fields) -> Result<Vec<ResourceEntry>, ApiError> {
     let (typed, service) = (fields.get("address").trim(), &pages.service);
     let has_inner_spaces =
         typed.contains(['<', '+', '(', '"']) || typed.contains(" to ") || typed.starts_with('0');
@@ -221,7 +221,7 @@ async fn change_list(
     pages: &Pages,
     caller: &Caller,
     fields: &Fields,
-    added: &[Entry],
+    added: &[ResourceEntry],
     removed: &[PresentityKey],
 ) -> Result<(), ApiError> {
     let list = pages.service.addresses.user_for(caller, fields.get("list"))?;
@@ -234,7 +234,7 @@ async fn change_list(
     let changed = |stored: &v1::Document| {
         let before = resource_lists::parse_stored(&stored.document).map_err(unreadable)?;
         // The order stays, because phones fill their keys in it.
-        let keyed = |entry: &Entry| Some((key_of(entry, &list)?, entry.clone()));
+        let keyed = |entry: &ResourceEntry| Some((key_of(entry, &list)?, entry.clone()));
         let mut entries: Vec<_> = before.iter().filter_map(keyed).collect();
         let (count, mut keys) =
             (entries.len(), BTreeSet::from_iter(entries.iter().map(|(key, _)| key.clone())));

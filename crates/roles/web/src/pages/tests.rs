@@ -10,7 +10,7 @@ use super::*;
 use crate::clients::caller::{Access, OpenReads};
 use crate::clients::tokens::Tokens;
 use crate::managers::Managers;
-use crate::server::Server;
+use crate::server::HttpServer;
 
 #[tokio::test]
 async fn an_expired_session_leads_to_the_log_in_which_says_so() {
@@ -19,9 +19,9 @@ async fn an_expired_session_leads_to_the_log_in_which_says_so() {
     absent.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let managers = Managers::new(&[absent.local_addr().unwrap().to_string()], &InternalTls::plain()).unwrap();
     let access = Access { tokens: Tokens::new(vec![]).unwrap(), open_reads: OpenReads::All };
-    let config = crate::config::Config {
+    let config = crate::config::ApiConfig {
         domains: vec!["vedette.test".to_owned()],
-        ..crate::config::Config::default()
+        ..crate::config::ApiConfig::default()
     };
     let closing = CancellationToken::new();
     let service = Service::new(Arc::new(managers), access, &config, closing.clone());
@@ -29,7 +29,7 @@ async fn an_expired_session_leads_to_the_log_in_which_says_so() {
     let alice = User::Account(PresentityKey::of("sip:alice@vedette.test").unwrap(), Bytes::new());
     let expired = sessions.cookie(&sessions.begin(alice, unix_now() - LIFETIME), false);
     let cookie = expired.split(';').next().unwrap().to_owned();
-    let server = Server::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
+    let server = HttpServer::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
     let site = format!("http://{}", server.address());
     tokio::spawn(server.serve(router(Arc::new(service), sessions), closing.clone()));
     let browser = HttpClient::new(InternalTls::plain().connector());

@@ -1,7 +1,7 @@
 //! How a status, a time and a duration are shown.
 
 use placement::PresentityKey;
-use presence::compositor::Origin;
+use presence::compositor::SourceOrigin;
 use presence::status::{Led, Status};
 use presence::time::Timestamp;
 use proto::v1;
@@ -221,7 +221,7 @@ pub fn source_label(source: &str) -> String {
         _ if source == "feature-code" => "Feature code or web page".to_owned(),
         _ if source == "ctl" => "Command line".to_owned(),
         _ if source == "icalendar" => "Calendar".to_owned(),
-        _ if Origin::of_source(source) == Origin::Pbx => "PBX".to_owned(),
+        _ if SourceOrigin::of_source(source) == SourceOrigin::Pbx => "PBX".to_owned(),
         _ => source.to_owned(),
     }
 }

@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use super::write_timeout::WriteTimeout;
-use super::{FINISH_TIME, Peer};
+use super::{FINISH_TIME, ClientAddress};
 
 /// The timeout for the first bytes.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(20);
@@ -60,7 +60,7 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// place.
 pub async fn serve(
     stream: TcpStream,
-    peer: Peer,
+    peer: ClientAddress,
     router: Router,
     is_full: impl Fn() -> bool,
     shutdown: CancellationToken,
@@ -74,7 +74,7 @@ pub async fn serve(
 async fn serve_halves(
     mut read: impl AsyncRead + Unpin,
     write: impl AsyncWrite + Unpin,
-    peer: Peer,
+    peer: ClientAddress,
     router: Router,
     is_full: impl Fn() -> bool,
     shutdown: CancellationToken,
@@ -118,7 +118,7 @@ type Answer = Result<hyper::Response<Busy>, Infallible>;
 /// Adds the client's address to each request. `busy` is held until the response has been sent.
 fn service(
     router: Router,
-    peer: Peer,
+    peer: ClientAddress,
     busy: &Arc<()>,
 ) -> impl Service<
     hyper::Request<Incoming>,
@@ -252,7 +252,7 @@ mod tests {
         let (client, server) = duplex(4096);
         let (read, write) = split(server);
         let router = Router::new().route("/", get(async || "here"));
-        let peer = Peer("192.0.2.1:9".parse().unwrap());
+        let peer = ClientAddress("192.0.2.1:9".parse().unwrap());
         tokio::spawn(serve_halves(read, write, peer, router, move || is_full, CancellationToken::new()));
         client
     }
@@ -300,7 +300,7 @@ mod tests {
             sleep(FINISH_TIME / 2).await;
             "here"
         };
-        let (peer, shutdown) = (Peer("192.0.2.1:9".parse().unwrap()), CancellationToken::new());
+        let (peer, shutdown) = (ClientAddress("192.0.2.1:9".parse().unwrap()), CancellationToken::new());
         shutdown.cancel();
         tokio::spawn(serve_halves(
             read,

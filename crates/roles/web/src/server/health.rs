@@ -27,7 +27,7 @@ use crate::server::{MAX_BODY, MAX_CONNECTIONS};
 pub type Ready = Arc<dyn Fn() -> Result<Option<String>, String> + Send + Sync>;
 
 /// Renders all metrics in the Prometheus text format.
-pub type Metrics = Arc<dyn Fn() -> String + Send + Sync>;
+pub type RenderMetrics = Arc<dyn Fn() -> String + Send + Sync>;
 
 /// The paths of [`router`].
 pub const PATHS: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
@@ -41,7 +41,7 @@ const MAX_WATCHES: usize = MAX_CONNECTIONS;
 /// `services`: the names of the other gRPC services on this port. Streams end at `closing`.
 pub fn router(
     ready: Ready,
-    metrics: Metrics,
+    metrics: RenderMetrics,
     services: &'static [&'static str],
     closing: CancellationToken,
 ) -> Router {

@@ -45,7 +45,7 @@ const FINISH_TIME: Duration = Duration::from_secs(60);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A bound port.
-pub struct Server {
+pub struct HttpServer {
     listener: TcpListener,
     address: SocketAddr,
 }
@@ -58,12 +58,12 @@ pub struct BindError {
     reason: String,
 }
 
-impl Server {
-    pub async fn bind(address: SocketAddr) -> Result<Server, BindError> {
+impl HttpServer {
+    pub async fn bind(address: SocketAddr) -> Result<HttpServer, BindError> {
         let bound = async {
             let listener = TcpListener::bind(address).await?;
             let address = listener.local_addr()?;
-            Ok(Server { listener, address })
+            Ok(HttpServer { listener, address })
         };
         bound.await.map_err(|error: io::Error| BindError { address, reason: plainly(&error) })
     }
@@ -77,7 +77,7 @@ impl Server {
     pub async fn serve(self, router: Router, shutdown: CancellationToken) {
         let free = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         let open = TaskTracker::new();
-        let start = |(stream, peer, permit): (TcpStream, Peer, OwnedSemaphorePermit)| {
+        let start = |(stream, peer, permit): (TcpStream, ClientAddress, OwnedSemaphorePermit)| {
             let places = free.clone();
             let is_full = move || places.available_permits() == 0;
             let connection = connection::serve(stream, peer, router.clone(), is_full, shutdown.clone());
@@ -102,11 +102,11 @@ impl Server {
         }
     }
 
-    async fn accept(&self, free: &Arc<Semaphore>) -> Option<(TcpStream, Peer, OwnedSemaphorePermit)> {
+    async fn accept(&self, free: &Arc<Semaphore>) -> Option<(TcpStream, ClientAddress, OwnedSemaphorePermit)> {
         let permit = free.clone().acquire_owned().await.ok()?;
         loop {
             match self.listener.accept().await {
-                Ok((stream, peer)) => return Some((stream, Peer(peer), permit)),
+                Ok((stream, peer)) => return Some((stream, ClientAddress(peer), permit)),
                 Err(error) => {
                     warn!(%error, "Cannot accept an HTTP connection");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
@@ -133,20 +133,20 @@ pub(crate) async fn close_while_draining(
 
 /// The client's address, an extension of every request.
 #[derive(Clone, Copy, Debug)]
-pub struct Peer(pub SocketAddr);
+pub struct ClientAddress(pub SocketAddr);
 
-impl Peer {
+impl ClientAddress {
     pub fn of(extensions: &Extensions) -> Result<SocketAddr, ApiError> {
         let unknown = || ApiError::busy("the address of the connection is unknown", "ask again");
-        extensions.get::<Peer>().map(|Peer(peer)| *peer).ok_or_else(unknown)
+        extensions.get::<ClientAddress>().map(|ClientAddress(peer)| *peer).ok_or_else(unknown)
     }
 }
 
-impl<S: Sync> FromRequestParts<S> for Peer {
+impl<S: Sync> FromRequestParts<S> for ClientAddress {
     type Rejection = ApiError;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Peer, ApiError> {
-        Peer::of(&parts.extensions).map(Peer)
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<ClientAddress, ApiError> {
+        ClientAddress::of(&parts.extensions).map(ClientAddress)
     }
 }
 

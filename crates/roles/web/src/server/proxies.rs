@@ -15,7 +15,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 use ipnet::IpNet;
 
-use crate::server::Peer;
+use crate::server::ClientAddress;
 use crate::server::base_path::BasePath;
 
 const FORWARDED: &str = "forwarded";
@@ -42,7 +42,7 @@ pub async fn use_client_address(
     mut request: Request,
     next: Next,
 ) -> Response {
-    if let Some(&Peer(peer)) = request.extensions().get::<Peer>() {
+    if let Some(&ClientAddress(peer)) = request.extensions().get::<ClientAddress>() {
         let source = source(peer, request.headers(), &proxies);
         if is_https(peer, request.headers(), &proxies) {
             request.extensions_mut().insert(Https);
@@ -52,7 +52,7 @@ pub async fn use_client_address(
         {
             request.extensions_mut().insert(Local);
         }
-        request.extensions_mut().insert(Peer(source));
+        request.extensions_mut().insert(ClientAddress(source));
         if let Some(base) =
             base_path(peer, request.headers(), &proxies).filter(|_| BasePath::current().is_root())
         {

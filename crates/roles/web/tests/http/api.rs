@@ -89,7 +89,7 @@ async fn api_clients_of_all_managers_are_listed_with_the_watchers() {
     one.subscribe_bob().await;
     let _direct = [watch_at(&one).await, watch_at(&two).await];
     let proxies = vec!["127.0.0.1/32".parse().unwrap()];
-    let config = web::Config {
+    let config = web::ApiConfig {
         trusted_proxies: proxies,
         open_reads: Some(true),
         ..config(&[&one.address, &two.address])
@@ -226,7 +226,7 @@ async fn a_write_without_the_token_is_challenged_and_changes_nothing() {
 #[tokio::test]
 async fn without_configured_tokens_every_write_is_refused() {
     let manager = TestManager::start().await;
-    let api = Api::start_with(web::Config { tokens: vec![], ..config(&[&manager.address]) }).await;
+    let api = Api::start_with(web::ApiConfig { tokens: vec![], ..config(&[&manager.address]) }).await;
 
     let refused = api
         .http

@@ -7,7 +7,7 @@ use std::time::Duration;
 use http_client::{Method, StatusCode};
 use sip::Rate;
 use tokio::net::TcpListener;
-use web::{CallState, Config, Rates};
+use web::{CallState, ApiConfig, Rates};
 
 use crate::manager::{PASSWORD, TestManager};
 use crate::server::{Api, config, nowhere};
@@ -46,7 +46,7 @@ async fn a_number_begins_a_call_and_none_ends_it() {
 async fn the_number_is_in_the_note_if_configured() {
     let manager = TestManager::start().await;
     let call_state = CallState { expose_remote: true, max_call_duration: Duration::from_secs(600) };
-    let api = Api::start_with(Config { call_state, ..config(&[&manager.address]) }).await;
+    let api = Api::start_with(ApiConfig { call_state, ..config(&[&manager.address]) }).await;
 
     api.get(&call(PASSWORD, &format!("&number={NUMBER}"))).await;
 
@@ -94,7 +94,7 @@ async fn concurrent_password_guesses_are_limited() {
     let manager = TestManager::start().await;
     let failures = Rate { per_second: 0.001, burst: 3 };
     let rates = Rates { failures, ..Rates::default() };
-    let api = Api::start_with(Config { rates, ..config(&[&manager.address]) }).await;
+    let api = Api::start_with(ApiConfig { rates, ..config(&[&manager.address]) }).await;
 
     let guesses = (0..20).map(|guess| {
         let path = call(&guess.to_string(), "&number=1");
@@ -115,7 +115,7 @@ async fn an_account_without_failures_is_not_limited() {
     let manager = TestManager::start().await;
     let failures = Rate { per_second: 0.001, burst: 3 };
     let rates = Rates { failures, ..Rates::default() };
-    let api = Api::start_with(Config { rates, ..config(&[&manager.address]) }).await;
+    let api = Api::start_with(ApiConfig { rates, ..config(&[&manager.address]) }).await;
 
     for _ in 0..20 {
         assert_eq!(api.get(&call(PASSWORD, "&number=1")).await.status(), StatusCode::OK);
@@ -128,7 +128,7 @@ async fn a_password_that_no_manager_has_checked_does_not_count_as_wrong() {
         [TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap()];
     let addresses = silent.each_ref().map(|manager| manager.local_addr().unwrap().to_string());
     let rates = Rates { failures: Rate { per_second: 0.001, burst: 1 }, ..Rates::default() };
-    let api = Api::start_with(Config { rates, ..config(&addresses.each_ref().map(String::as_str)) }).await;
+    let api = Api::start_with(ApiConfig { rates, ..config(&addresses.each_ref().map(String::as_str)) }).await;
 
     for _ in 0..2 {
         let unchecked = api.get(&call(PASSWORD, "&number=1")).await;

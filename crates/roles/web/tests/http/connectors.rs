@@ -1,6 +1,6 @@
 //! Connectors: whose token manages them, and the deliveries of all managers.
 
-use connectors::{Connectors, Network};
+use connectors::{Connectors, NetworkAccess};
 use http_client::{Method, StatusCode};
 use prost::Message;
 use proto::v1;
@@ -115,7 +115,7 @@ fn deliveries(number: u64) -> v1::ConnectorList {
     v1::ConnectorList { connectors: vec![helpdesk] }
 }
 
-pub fn allow_loopback(config: &mut subscription_manager::Config) {
-    let network = Network { connector_networks: vec!["127.0.0.1/32".parse().unwrap()], ..Network::default() };
+pub fn allow_loopback(config: &mut subscription_manager::ManagerConfig) {
+    let network = NetworkAccess { connector_networks: vec!["127.0.0.1/32".parse().unwrap()], ..NetworkAccess::default() };
     config.connectors = Connectors::new(Vec::new(), network).unwrap();
 }

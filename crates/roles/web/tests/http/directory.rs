@@ -8,7 +8,7 @@ use prost::Message;
 use proto::v1;
 use serde_json::{Value, json};
 use tonic::Status;
-use web::Config;
+use web::ApiConfig;
 
 use crate::link::Fault;
 use crate::manager::{PASSWORD, Setup, TestManager};
@@ -319,7 +319,7 @@ async fn the_audit_log_is_json_or_a_table() {
 async fn links_and_the_redirect_of_a_browser_have_the_base_path() {
     let manager = TestManager::start().await;
     let base_path = "/presence".to_owned().try_into().unwrap();
-    let api = Api::start_with(Config { base_path, ..config(&[&manager.address]) }).await;
+    let api = Api::start_with(ApiConfig { base_path, ..config(&[&manager.address]) }).await;
     api.add_person("bob", "Bob").await;
     let front =
         async |accept| api.http.get(api.url("/presence/")).header("accept", accept).send().await.unwrap();

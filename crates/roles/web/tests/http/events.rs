@@ -9,7 +9,7 @@ use proto::v1;
 use serde_json::Value;
 use tokio::time::timeout;
 use tonic::Status;
-use web::Config;
+use web::ApiConfig;
 
 use crate::client::Response;
 use crate::link::Fault;
@@ -90,7 +90,7 @@ async fn a_stream_begins_with_the_reconnection_time() {
 async fn clients_behind_a_proxy_get_different_reconnection_times() {
     let manager = TestManager::start().await;
     let proxies = vec!["127.0.0.1/32".parse().unwrap()];
-    let config = Config {
+    let config = ApiConfig {
         trusted_proxies: proxies,
         open_reads: Some(true),
         event_streams: 8,
@@ -110,7 +110,7 @@ async fn clients_behind_a_proxy_get_different_reconnection_times() {
 #[tokio::test]
 async fn a_resumed_stream_has_only_newer_states() {
     let manager = TestManager::start().await;
-    let api = Api::start_with(Config { event_streams: 3, ..config(&[&manager.address]) }).await;
+    let api = Api::start_with(ApiConfig { event_streams: 3, ..config(&[&manager.address]) }).await;
     let first = manager.show("alice", "chat", "").await;
     let (_, _, id) = Events::of(api.get(EVENTS).await).next().await.unwrap();
 
@@ -243,7 +243,7 @@ async fn a_manager_that_sends_no_documents_on_its_boards_is_followed_by_watch_an
 
 #[tokio::test]
 async fn a_manager_limits_its_following_programs_apart_from_its_boards() {
-    let adjust = |config: &mut subscription_manager::Config| {
+    let adjust = |config: &mut subscription_manager::ManagerConfig| {
         config.limits.followers = 1;
         config.limits.boards = 0;
     };

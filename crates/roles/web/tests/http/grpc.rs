@@ -14,7 +14,7 @@ use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
-use web::{Config, Rates};
+use web::{ApiConfig, Rates};
 
 use crate::link::Fault;
 use crate::manager::TestManager;
@@ -113,7 +113,7 @@ async fn a_watch_continues_at_another_manager_without_repetition() {
 #[tokio::test]
 async fn tokens_have_the_same_rights_as_over_http() {
     let manager = TestManager::start().await;
-    let closed = Config { open_reads: Some(false), ..config(&[&manager.address]) };
+    let closed = ApiConfig { open_reads: Some(false), ..config(&[&manager.address]) };
     let api = Api::start_with(closed).await;
     let get = |presentity: &str| GetRequest { presentity: presentity.into(), consistent: false };
 
@@ -157,7 +157,7 @@ async fn limits_are_those_of_http() {
     let manager = TestManager::start().await;
     let writes = Rate { per_second: 0.001, burst: 2 };
     let rates = Rates { writes, ..Rates::default() };
-    let api = Api::start_with(Config { rates, ..config(&[&manager.address]) }).await;
+    let api = Api::start_with(ApiConfig { rates, ..config(&[&manager.address]) }).await;
     let mut client = client(&api, Some(TOKEN)).await;
 
     let long = PublishRequest { note: "x".repeat(1_025), ..away("alice@vedette.test") };

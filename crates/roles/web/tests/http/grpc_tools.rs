@@ -15,7 +15,7 @@ use tonic_reflection::pb::v1::ServerReflectionRequest;
 use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
 use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
-use web::Config;
+use web::ApiConfig;
 
 use crate::client::Client;
 use crate::server::{Api, config, nowhere};
@@ -25,7 +25,7 @@ async fn the_health_service_follows_the_readiness_until_the_shutdown() {
     let is_ready = Arc::new(AtomicBool::new(true));
     let flag = is_ready.clone();
     let ready = Arc::new(move || flag.load(Ordering::Relaxed).then_some(None).ok_or(String::new()));
-    let api = Api::start_with(Config { ready, needs_manager: false, ..config(&[&nowhere().await]) }).await;
+    let api = Api::start_with(ApiConfig { ready, needs_manager: false, ..config(&[&nowhere().await]) }).await;
     let mut client = HealthClient::new(channel(&api).await);
     let of = |service: &str| HealthCheckRequest { service: service.into() };
     let mut changes = client.watch(of("")).await.unwrap().into_inner();

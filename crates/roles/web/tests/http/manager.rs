@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use auth_adapter::{AccountSource, AuthAdapter};
-use cluster::{Declared, DeclaredMember, Keys, Levels, NodeConfig, Spread, Timings};
+use cluster::{Declared, DeclaredMember, Keys, Levels, NodeConfig, Spread, RaftTimings};
 use proto::v1;
 use proto::v1::admin_client::AdminClient;
 use proto::v1::presence_client::PresenceClient;
 use proto::v1::readers_client::ReadersClient;
 use subscription_manager::config::RoomLimits;
-use subscription_manager::{Auth, Config, Manager};
+use subscription_manager::{Auth, ManagerConfig, Manager};
 use tempfile::TempDir;
 use tls::InternalTls;
 use tokio::net::{TcpListener, TcpStream};
@@ -51,7 +51,7 @@ pub struct Setup {
     /// The highest level that the manager supports.
     pub level: u32,
     pub domains: &'static [&'static str],
-    pub adjust: fn(&mut Config),
+    pub adjust: fn(&mut ManagerConfig),
 }
 
 impl Default for Setup {
@@ -273,18 +273,18 @@ fn uri(user: &str) -> String {
 
 /// A single manager has no rival, so it need not wait long for its election. Several managers share the thread of their test, so they
 /// get a lease that outlasts the pauses of a busy machine.
-fn timings(managers: usize) -> Timings {
+fn timings(managers: usize) -> RaftTimings {
     let milliseconds = if managers == 1 { [50, 240, 250, 260] } else { [300, 1_400, 1_500, 2_500] };
     let [heartbeat, lease, election_min, election_max] = milliseconds.map(Duration::from_millis);
-    Timings { heartbeat, lease, election_min, election_max, ..Timings::default() }
+    RaftTimings { heartbeat, lease, election_min, election_max, ..RaftTimings::default() }
 }
 
 fn any_port() -> SocketAddr {
     (Ipv4Addr::LOCALHOST, 0).into()
 }
 
-fn config(node: NodeConfig, auth: Auth, setup: Setup) -> Config {
-    let mut config = Config {
+fn config(node: NodeConfig, auth: Auth, setup: Setup) -> ManagerConfig {
+    let mut config = ManagerConfig {
         node,
         sip: any_port(),
         grpc: any_port(),
@@ -313,7 +313,7 @@ fn config(node: NodeConfig, auth: Auth, setup: Setup) -> Config {
 
 async fn start_adapter(path: PathBuf) -> Auth {
     std::fs::write(&path, ACCOUNTS).unwrap();
-    let config = auth_adapter::Config {
+    let config = auth_adapter::AdapterConfig {
         listen: any_port(),
         internal_tls: InternalTls::plain(),
         source: AccountSource::File { path, life: Duration::from_secs(60) },

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use presence::format::resource_lists::{self, Entry};
+use presence::format::resource_lists::{self, ResourceEntry};
 use tokio::time::timeout;
 use web::{Rates, Rights};
 
@@ -117,7 +117,7 @@ async fn a_log_in_form_of_another_tab_continues_the_session_and_that_of_another_
 async fn wrong_passwords_and_tokens_are_refused_and_limited() {
     let manager = TestManager::start().await;
     let few = Rates { failures: sip::Rate { per_second: 1e-3, burst: 2 }, ..Rates::default() };
-    let api = Api::start_with(web::Config { rates: few, ..config(&[&manager.address]) }).await;
+    let api = Api::start_with(web::ApiConfig { rates: few, ..config(&[&manager.address]) }).await;
     let mut browser = Browser::new(&api);
 
     for (status, text) in
@@ -233,7 +233,7 @@ async fn a_form_of_another_site_replaces_no_cookie() {
 async fn short_names_and_examples_are_in_the_domain_of_the_reader() {
     let manager = TestManager::start().await;
     let domains = vec!["acme.test".into(), "vedette.test".into()];
-    let api = Api::start_with(web::Config { domains, ..config(&[&manager.address]) }).await;
+    let api = Api::start_with(web::ApiConfig { domains, ..config(&[&manager.address]) }).await;
     let mut browser = Browser::new(&api);
     let mut texts =
         vec![browser.text("/login").await, api.get("/v1/presence/bob").await.text().await.unwrap()];
@@ -324,7 +324,7 @@ async fn a_watcher_is_blocked_and_allowed_again() {
 async fn every_page_has_the_headers_that_protect_it() {
     let manager = TestManager::start().await;
     let proxied =
-        web::Config { trusted_proxies: vec!["127.0.0.1/32".parse().unwrap()], ..config(&[&manager.address]) };
+        web::ApiConfig { trusted_proxies: vec!["127.0.0.1/32".parse().unwrap()], ..config(&[&manager.address]) };
     let api = Api::start_with(proxied).await;
     let mut browser = Browser::new(&api);
 
@@ -356,7 +356,7 @@ async fn every_page_has_the_headers_that_protect_it() {
 #[tokio::test]
 async fn a_session_is_valid_at_every_instance_with_the_same_token_of_the_operator() {
     let manager = TestManager::start().await;
-    let other = |secret| web::Config {
+    let other = |secret| web::ApiConfig {
         tokens: vec![token(secret, Rights::Everything)],
         ..config(&[&manager.address])
     };
@@ -379,7 +379,7 @@ async fn a_session_is_valid_at_every_instance_with_the_same_token_of_the_operato
 #[tokio::test]
 async fn a_user_sees_only_those_whom_a_subscription_would_show() {
     let manager = TestManager::start().await;
-    let closed = web::Config { open_reads: Some(false), ..config(&[&manager.address]) };
+    let closed = web::ApiConfig { open_reads: Some(false), ..config(&[&manager.address]) };
     let api = Api::start_with(closed).await;
     api.block_watchers("carol").await;
     let mut browser = Browser::new(&api);
@@ -435,7 +435,7 @@ async fn an_operator_keeps_the_list_of_extensions_and_sets_the_status_of_several
 #[tokio::test]
 async fn a_change_of_a_list_keeps_the_names_of_its_entries() {
     let (manager, api) = Api::with_manager().await;
-    let named = Entry { uri: "sip:bob@vedette.test".into(), name: "Bob B.".into() };
+    let named = ResourceEntry { uri: "sip:bob@vedette.test".into(), name: "Bob B.".into() };
     manager.store("team", "list", resource_lists::write(std::slice::from_ref(&named))).await;
     let mut browser = Browser::new(&api);
     browser.log_in_with(TOKEN).await;
@@ -445,7 +445,7 @@ async fn a_change_of_a_list_keeps_the_names_of_its_entries() {
         .await;
 
     let stored = resource_lists::parse(manager.document("team", "list").await.as_bytes()).unwrap();
-    assert_eq!(stored, [named, Entry { uri: "sip:alice@vedette.test".into(), name: String::new() }]);
+    assert_eq!(stored, [named, ResourceEntry { uri: "sip:alice@vedette.test".into(), name: String::new() }]);
     assert!(browser.text("/wall?of=team").await.contains("data-who=\"bob@vedette.test\""));
 }
 

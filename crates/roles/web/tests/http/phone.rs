@@ -1,6 +1,6 @@
 //! SIP requests that reach a manager as those of a trusted peer do through a dispatcher.
 
-use sip::{Limits, Message};
+use sip::{MessageLimits, Message};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
@@ -43,7 +43,7 @@ async fn next_response(stream: &mut BufReader<TcpStream>) -> Option<Message> {
         let mut body = vec![0; length.trim().parse().unwrap()];
         stream.read_exact(&mut body).await.ok()?;
         if head.starts_with("SIP/2.0") {
-            return Message::parse([head.as_bytes(), &body].concat().into(), &Limits::default()).ok();
+            return Message::parse([head.as_bytes(), &body].concat().into(), &MessageLimits::default()).ok();
         }
         if head.starts_with("NOTIFY") {
             let is_copied = |line: &&str| {

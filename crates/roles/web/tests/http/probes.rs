@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use web::{BindError, Config, Rights, Web};
+use web::{ApiStartError, ApiConfig, Rights, Web};
 
 use crate::manager::TestManager;
 use crate::server::{Api, config, nowhere, token, until};
@@ -23,7 +23,7 @@ async fn a_process_is_ready_when_a_manager_serves_else_it_reports_the_reason() {
 async fn a_process_with_the_api_as_secondary_function_is_ready_without_managers() {
     let dead = nowhere().await;
 
-    let api = Api::start_with(Config { needs_manager: false, ..config(&[&dead]) }).await;
+    let api = Api::start_with(ApiConfig { needs_manager: false, ..config(&[&dead]) }).await;
 
     assert_eq!(api.get("/readyz").await.text().await.unwrap(), "ready\n");
 }
@@ -32,7 +32,7 @@ async fn a_process_with_the_api_as_secondary_function_is_ready_without_managers(
 async fn a_process_is_not_ready_if_its_own_check_fails() {
     let manager = TestManager::start().await;
     let api =
-        Api::start_with(Config { ready: Arc::new(|| Err("draining".into())), ..config(&[&manager.address]) })
+        Api::start_with(ApiConfig { ready: Arc::new(|| Err("draining".into())), ..config(&[&manager.address]) })
             .await;
 
     assert_eq!(api.get("/readyz").await.text().await.unwrap(), "not ready: draining\n");
@@ -50,7 +50,7 @@ async fn metrics_and_the_front_page_are_served() {
 async fn a_port_in_use_is_refused_by_name() {
     let api = Api::start(&[&nowhere().await]).await;
 
-    let refused = Web::bind(Config { listen: api.address, ..config(&["127.0.0.1:1"]) }).await;
+    let refused = Web::bind(ApiConfig { listen: api.address, ..config(&["127.0.0.1:1"]) }).await;
 
     let line = refused.err().expect("the port is taken").to_string();
     assert_eq!(
@@ -58,6 +58,6 @@ async fn a_port_in_use_is_refused_by_name() {
         format!("cannot listen for HTTP on {}: the port is in use by another process", api.address)
     );
     let short = vec![token("s3cret", Rights::Everything)];
-    let short = Web::bind(Config { tokens: short, ..config(&["127.0.0.1:1"]) }).await;
-    assert!(matches!(short.err(), Some(BindError::BadToken(_))));
+    let short = Web::bind(ApiConfig { tokens: short, ..config(&["127.0.0.1:1"]) }).await;
+    assert!(matches!(short.err(), Some(ApiStartError::BadToken(_))));
 }

@@ -1,7 +1,7 @@
 //! The port under a path of a reverse proxy, and for scripts of other sites.
 
 use http_client::Method;
-use web::Config;
+use web::ApiConfig;
 
 use crate::client::Client;
 use crate::manager::{PASSWORD, TestManager};
@@ -12,7 +12,7 @@ use crate::server::{Api, TOKEN, config};
 async fn every_link_redirect_and_cookie_of_the_pages_has_the_base_path() {
     let manager = TestManager::start().await;
     let base_path = "/presence".to_owned().try_into().unwrap();
-    let api = Api::start_with(Config { base_path, ..config(&[&manager.address]) }).await;
+    let api = Api::start_with(ApiConfig { base_path, ..config(&[&manager.address]) }).await;
     let (mut user, mut operator) = (Browser::new(&api), Browser::new(&api));
 
     assert_eq!(user.get("/presence/me").await.headers()["location"], "/presence/login?next=%2Fme");
@@ -43,7 +43,7 @@ async fn only_a_trusted_proxy_names_the_base_path() {
         [("127.0.0.1/32", "/sip/login?next=%2Fme"), ("192.0.2.1/32", "/login?next=%2Fme")]
     {
         let trusted_proxies = vec![proxy.parse().unwrap()];
-        let api = Api::start_with(Config { trusted_proxies, ..config(&[&manager.address]) }).await;
+        let api = Api::start_with(ApiConfig { trusted_proxies, ..config(&[&manager.address]) }).await;
 
         let response = Client::new().get(api.url("/me")).header("x-forwarded-prefix", "/sip/").send().await;
 
@@ -57,7 +57,7 @@ async fn only_listed_sites_get_responses_of_the_api_and_no_site_gets_pages() {
     const ALICE: &str = "/v1/presence/alice@vedette.test";
     let manager = TestManager::start().await;
     let cors_origins = vec![CRM.to_owned().try_into().unwrap()];
-    let api = Api::start_with(Config { cors_origins, ..config(&[&manager.address]) }).await;
+    let api = Api::start_with(ApiConfig { cors_origins, ..config(&[&manager.address]) }).await;
     let without = Api::start(&[&manager.address]).await;
 
     for (api, method, path, origin, is_shared) in [

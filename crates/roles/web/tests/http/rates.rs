@@ -3,7 +3,7 @@
 use http_client::StatusCode;
 use serde_json::{Value, json};
 use sip::Rate;
-use web::{Config, Rates};
+use web::{ApiConfig, Rates};
 
 use crate::manager::TestManager;
 use crate::server::{ALICE, Api, TOKEN, config};
@@ -12,7 +12,7 @@ use crate::server::{ALICE, Api, TOKEN, config};
 const FEW: Rate = Rate { per_second: 0.001, burst: 3 };
 
 async fn api(manager: &TestManager, rates: Rates) -> Api {
-    Api::start_with(Config { rates, ..config(&[&manager.address]) }).await
+    Api::start_with(ApiConfig { rates, ..config(&[&manager.address]) }).await
 }
 
 #[tokio::test]
@@ -71,8 +71,8 @@ async fn clients_behind_a_trusted_proxy_have_separate_limits() {
     let manager = TestManager::start().await;
     let trusted_proxies = vec!["127.0.0.0/8".parse().unwrap()];
     let rates = Rates { reads: FEW, ..Rates::default() };
-    let open = || Config { rates, open_reads: Some(true), ..config(&[&manager.address]) };
-    let trusting = Api::start_with(Config { trusted_proxies, ..open() }).await;
+    let open = || ApiConfig { rates, open_reads: Some(true), ..config(&[&manager.address]) };
+    let trusting = Api::start_with(ApiConfig { trusted_proxies, ..open() }).await;
     let wary = Api::start_with(open()).await;
     let read = async |api: &Api, source: &str| {
         let read = api.http.get(api.url("/v1/presence/alice@vedette.test"));

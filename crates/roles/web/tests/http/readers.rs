@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(15);
 
 async fn start() -> (TestManager, Api) {
     let manager = TestManager::start_with(Setup::with_globex()).await;
-    let api = Api::start_with(web::Config { event_streams: 64, ..config(&[&manager.address]) }).await;
+    let api = Api::start_with(web::ApiConfig { event_streams: 64, ..config(&[&manager.address]) }).await;
     (manager, api)
 }
 

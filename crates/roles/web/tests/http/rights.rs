@@ -2,7 +2,7 @@
 
 use http_client::{Method, StatusCode, header};
 use serde_json::{Value, json};
-use web::Config;
+use web::ApiConfig;
 
 use crate::manager::{Setup, TestManager};
 use crate::server::{ALICE, Api, TENANT, TOKEN, config};
@@ -27,7 +27,7 @@ async fn tried(api: &Api, token: Option<&str>, uri: &str) -> (Vec<StatusCode>, S
 }
 
 async fn closed(manager: &TestManager) -> Api {
-    Api::start_with(Config { open_reads: Some(false), event_streams: 64, ..config(&[&manager.address]) })
+    Api::start_with(ApiConfig { open_reads: Some(false), event_streams: 64, ..config(&[&manager.address]) })
         .await
 }
 
@@ -84,7 +84,7 @@ async fn the_state_of_the_cluster_is_for_its_operator() {
 async fn reading_is_open_on_loopback_by_default_but_not_with_a_wrong_token() {
     let (manager, api) = Api::with_manager().await;
     let wider =
-        Api::start_with(Config { listen: "0.0.0.0:0".parse().unwrap(), ..config(&[&manager.address]) }).await;
+        Api::start_with(ApiConfig { listen: "0.0.0.0:0".parse().unwrap(), ..config(&[&manager.address]) }).await;
     let wider = format!("http://127.0.0.1:{}/v1/presence/alice@vedette.test", wider.address.port());
 
     assert_eq!(api.get("/v1/presence/alice@vedette.test").await.status(), StatusCode::OK);
@@ -112,7 +112,7 @@ async fn by_default_only_clients_on_this_machine_read_without_a_token() {
     for (open_reads, expected) in [(None, [401, 401, 401, 303]), (Some(true), [200; 4])] {
         let trusted_proxies = vec!["127.0.0.1/32".parse().unwrap()];
         let api =
-            Api::start_with(Config { open_reads, trusted_proxies, ..config(&[&manager.address]) }).await;
+            Api::start_with(ApiConfig { open_reads, trusted_proxies, ..config(&[&manager.address]) }).await;
 
         for (path, expected) in paths.into_iter().zip(expected) {
             assert_eq!(api.get(path).await.status(), 200, "{path}");

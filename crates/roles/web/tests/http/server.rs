@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::net::TcpSocket;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use web::{CallState, Config, Rates, Rights, Token, TokenSecret, Web};
+use web::{CallState, ApiConfig, Rates, Rights, Token, TokenSecret, Web};
 
 use crate::client::{self, Client};
 use crate::manager::{Setup, TestManager};
@@ -44,7 +44,7 @@ impl Api {
         Api::start_with(config(managers)).await
     }
 
-    pub async fn start_with(config: Config) -> Api {
+    pub async fn start_with(config: ApiConfig) -> Api {
         let web = Web::bind(config).await.unwrap();
         let (address, shutdown) = (web.address(), CancellationToken::new());
         let server = tokio::spawn(web.serve(shutdown.clone()));
@@ -102,8 +102,8 @@ impl Api {
     }
 }
 
-pub fn config(managers: &[&str]) -> Config {
-    Config {
+pub fn config(managers: &[&str]) -> ApiConfig {
+    ApiConfig {
         internal_tls: tls::InternalTls::plain(),
         listen: "127.0.0.1:0".parse().unwrap(),
         managers: managers.iter().map(|&address| address.into()).collect(),
@@ -121,7 +121,7 @@ pub fn config(managers: &[&str]) -> Config {
         ready: Arc::new(|| Ok(None)),
         needs_manager: true,
         metrics: Arc::new(|| "vedette_up 1\n".into()),
-        ..Config::default()
+        ..ApiConfig::default()
     }
 }
 

@@ -12,7 +12,7 @@ use sip::Rate;
 use tokio::time::timeout;
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
-use web::{Config, Rates};
+use web::{ApiConfig, Rates};
 
 use crate::manager::{Setup, TestManager};
 use crate::server::{ALICE, Api, TENANT, TOKEN, config};
@@ -81,7 +81,7 @@ async fn the_streams_of_a_revoked_token_end() {
 async fn wrong_stored_tokens_are_throttled_and_lock_out_no_right_token() {
     let manager = TestManager::start().await;
     let rates = Rates { failures: Rate { per_second: 1e-3, burst: 2 }, ..Rates::default() };
-    let api = Api::start_with(Config { rates, ..config(&[&manager.address]) }).await;
+    let api = Api::start_with(ApiConfig { rates, ..config(&[&manager.address]) }).await;
     let token = new_token(&api, "administrator").await;
 
     for expected in [401, 401, 429] {
@@ -96,7 +96,7 @@ async fn a_server_without_configured_tokens_checks_stored_tokens() {
     let (manager, api) = Api::with_manager().await;
     let token = new_token(&api, "administrator").await;
 
-    let api = Api::start_with(Config { tokens: Vec::new(), ..config(&[&manager.address]) }).await;
+    let api = Api::start_with(ApiConfig { tokens: Vec::new(), ..config(&[&manager.address]) }).await;
 
     assert_eq!(status(&api, Method::PUT, PORTAL, &token).await, 200);
     assert_eq!(status(&api, Method::GET, PRESENCE, "vdt_wrong").await, 401);

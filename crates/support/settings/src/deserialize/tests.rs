@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use proptest::prelude::*;
 
 use super::*;
-use crate::{Origin, toml};
+use crate::{ValueOrigin, toml};
 
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -251,6 +251,6 @@ proptest! {
         for key in ["token", "names", "seconds", "open", "inner", "members"] {
             let _ = typed(key, &text);
         }
-        let _ = Value::new(Kind::Unquoted(text), &Origin::Line(1)).deserialize_any(serde::de::IgnoredAny);
+        let _ = Value::new(ValueSyntax::Unquoted(text), &ValueOrigin::Line(1)).deserialize_any(serde::de::IgnoredAny);
     }
 }

@@ -3,8 +3,8 @@
 //! A list is `[a, b]` or `a, b`, and a table is `{key = value}`; only a text that contains one of `,[]{}` needs quotes.
 //! There are no errors: a text that is neither a list nor a table stays a text.
 
-use crate::problem::Origin;
-use crate::value::{Kind, Table, Value};
+use crate::problem::ValueOrigin;
+use crate::value::{ValueSyntax, Table, Value};
 
 /// Removes double quotes around a text.
 pub(crate) fn text(text: &str) -> String {
@@ -16,48 +16,48 @@ pub(crate) fn text(text: &str) -> String {
 }
 
 /// Parses an unquoted text that is a table; returns other values unchanged.
-pub(crate) fn table(kind: Kind, origin: &Origin) -> Kind {
+pub(crate) fn table(kind: ValueSyntax, origin: &ValueOrigin) -> ValueSyntax {
     match &kind {
-        Kind::Unquoted(text) if text.trim_start().starts_with('{') => whole(text, origin).unwrap_or(kind),
+        ValueSyntax::Unquoted(text) if text.trim_start().starts_with('{') => whole(text, origin).unwrap_or(kind),
         _ => kind,
     }
 }
 
 /// Parses a list, with or without brackets.
-pub(crate) fn list(text: &str, origin: &Origin) -> Vec<Value> {
-    if let Some(Kind::List(values)) = whole(text, origin) {
+pub(crate) fn list(text: &str, origin: &ValueOrigin) -> Vec<Value> {
+    if let Some(ValueSyntax::List(values)) = whole(text, origin) {
         return values;
     }
-    if let Some(table @ Kind::Table(_)) = whole(text, origin) {
+    if let Some(table @ ValueSyntax::Table(_)) = whole(text, origin) {
         return vec![Value::new(table, origin)];
     }
     let parts = text.split([',', '\n']).map(str::trim).filter(|part| !part.is_empty());
-    parts.map(|part| Value::new(Kind::Unquoted(part.to_owned()), origin)).collect()
+    parts.map(|part| Value::new(ValueSyntax::Unquoted(part.to_owned()), origin)).collect()
 }
 
 /// Chooses a type for a value that is deserialized into no particular one.
-pub(crate) fn guess(text: &str, origin: &Origin) -> Kind {
+pub(crate) fn guess(text: &str, origin: &ValueOrigin) -> ValueSyntax {
     let trimmed = text.trim();
     match trimmed {
-        "true" => Kind::Boolean(true),
-        "false" => Kind::Boolean(false),
+        "true" => ValueSyntax::Boolean(true),
+        "false" => ValueSyntax::Boolean(false),
         _ if trimmed.starts_with(['[', '{']) => {
-            whole(text, origin).unwrap_or_else(|| Kind::Text(trimmed.to_owned()))
+            whole(text, origin).unwrap_or_else(|| ValueSyntax::Text(trimmed.to_owned()))
         }
         _ => match (trimmed.parse::<i64>(), trimmed.parse()) {
             // A number with leading zeros is an identifier, such as a telephone number.
-            (Ok(integer), _) if !trimmed.starts_with('0') || trimmed == "0" => Kind::Integer(integer),
-            (_, Ok(float)) if trimmed.contains('.') => Kind::Float(float),
-            _ => Kind::Text(self::text(text)),
+            (Ok(integer), _) if !trimmed.starts_with('0') || trimmed == "0" => ValueSyntax::Integer(integer),
+            (_, Ok(float)) if trimmed.contains('.') => ValueSyntax::Float(float),
+            _ => ValueSyntax::Text(self::text(text)),
         },
     }
 }
 
 /// Returns `None` unless the whole text is one list or one table.
-fn whole(text: &str, origin: &Origin) -> Option<Kind> {
+fn whole(text: &str, origin: &ValueOrigin) -> Option<ValueSyntax> {
     let mut reader = Reader { rest: text.trim_start() };
     let kind = reader.value(origin, MAX_DEPTH)?;
-    (reader.rest.trim_start().is_empty() && !matches!(kind, Kind::Text(_) | Kind::Unquoted(_)))
+    (reader.rest.trim_start().is_empty() && !matches!(kind, ValueSyntax::Text(_) | ValueSyntax::Unquoted(_)))
         .then_some(kind)
 }
 
@@ -69,7 +69,7 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn value(&mut self, origin: &Origin, depth: usize) -> Option<Kind> {
+    fn value(&mut self, origin: &ValueOrigin, depth: usize) -> Option<ValueSyntax> {
         let depth = depth.checked_sub(1)?;
         self.rest = self.rest.trim_start();
         if self.eat('[') {
@@ -78,7 +78,7 @@ impl<'a> Reader<'a> {
                 values.push(Value::new(reader.value(origin, depth)?, origin));
                 Some(())
             })?;
-            return Some(Kind::List(values));
+            return Some(ValueSyntax::List(values));
         }
         if self.eat('{') {
             let mut entries = Table::new();
@@ -87,12 +87,12 @@ impl<'a> Reader<'a> {
                 entries.insert(key, Value::new(reader.value(origin, depth)?, origin));
                 Some(())
             })?;
-            return Some(Kind::Table(entries));
+            return Some(ValueSyntax::Table(entries));
         }
         let quoted = self.quoted('"').or_else(|| self.quoted('\''));
-        quoted.map(Kind::Text).or_else(|| {
+        quoted.map(ValueSyntax::Text).or_else(|| {
             let bare = self.until(|char| ",[]{}".contains(char)).trim();
-            (!bare.is_empty()).then(|| Kind::Unquoted(bare.to_owned()))
+            (!bare.is_empty()).then(|| ValueSyntax::Unquoted(bare.to_owned()))
         })
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use sip::header::State;
+use sip::header::Substate;
 use sip::{Message, Name, route_set};
 
 use super::draft::Call;
@@ -26,7 +26,7 @@ pub struct Dialog {
     /// The document of the last accepted NOTIFY.
     pub body: Option<Bytes>,
     /// The subscription state in the last accepted NOTIFY.
-    pub state: Option<State>,
+    pub state: Option<Substate>,
 }
 
 /// A NOTIFY that a watcher accepted.
@@ -94,7 +94,7 @@ impl Dialog {
         if self.routes.is_empty() {
             self.routes = route_set(notify);
         }
-        let terminated = state.state == State::Terminated;
+        let terminated = state.state == Substate::Terminated;
         self.over = terminated;
         self.state = Some(state.state);
         let is_list = notify.text(Name::ContentType).is_some_and(|kind| kind.starts_with("multipart/"));

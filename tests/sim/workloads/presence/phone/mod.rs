@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use proxy::local_addresses::Flow;
-use sip::{Limits, Message, Method, Name, ResponseWriter, Transport};
+use sip::{MessageLimits, Message, Method, Name, ResponseWriter, Transport};
 
 pub use dialog::{Dialog, ReceivedNotify};
 use draft::Author;
@@ -200,7 +200,7 @@ impl Phone {
         let bytes = draft.write(&author);
         self.outgoing.push(bytes.clone());
         let request =
-            Message::parse(bytes.clone(), &Limits::default()).expect("the simulated phones write valid SIP");
+            Message::parse(bytes.clone(), &MessageLimits::default()).expect("the simulated phones write valid SIP");
         self.reports.push(Report::Sent { draft: draft.clone(), request });
         let gives_up_at = now + 64 * T1;
         let resend_at = if reliable { gives_up_at } else { now + T1 };

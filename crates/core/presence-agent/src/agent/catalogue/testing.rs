@@ -6,15 +6,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use placement::{GroupId, NodeId, Slot, SlotTable};
 use presence::time::Timestamp;
-use sip::{Instant, Limits, Message, ResponseWriter};
+use sip::{Instant, MessageLimits, Message, ResponseWriter};
 
 use crate::agent::driver::{Input, Shell};
 use crate::agent::testing::{config, now};
 use crate::api::{ApiReply, ApiRequest, ApiTicket};
-use crate::auth::{Authorisation, AuthorisationRequest, Priority};
+use crate::auth::{Authorisation, AuthorisationRequest, AuthorisationPriority};
 use crate::exchange::{FeedUpdate, FromRouter, ToRouter};
 use crate::shard::Level;
-use crate::{Agent, Config, Leading, LogEntry, Now, Output, Silence, Ticket};
+use crate::{Agent, AgentConfig, LeaderView, LogEntry, Now, AgentOutput, Silence, Ticket};
 
 pub const ONE: NodeId = NodeId(1);
 pub const TWO: NodeId = NodeId(2);
@@ -48,7 +48,7 @@ impl TwoManagers {
         let of_users = Slot::all().filter(|slot| *slot != Slot::of(&people::roster_key()));
         let slots = SlotTable::round_robin(1).with_moved(of_users.map(|slot| (slot, USERS)));
         let agents = [(ONE, HOME), (ONE, USERS), (TWO, HOME), (TWO, USERS)].map(|(node, group)| {
-            let config = Config {
+            let config = AgentConfig {
                 node,
                 rank: node,
                 group,
@@ -121,7 +121,7 @@ impl TwoManagers {
             }
             let other = if node == ONE { TWO } else { ONE };
             let silences = [Silence { node: other, lasted: Duration::ZERO, incarnation: 1, rank: other }];
-            let leading = Leading { term: 1, silences: &silences, withdrawn: &[] };
+            let leading = LeaderView { term: 1, silences: &silences, withdrawn: &[] };
             agent.handle_timeout(self.lab.now, (node == self.leader).then_some(leading));
             self.lab.driven = (node, group);
             agent.drive(&mut self.lab);
@@ -148,7 +148,7 @@ impl Shell for Surroundings {
         _: Ticket,
         _: AuthorisationRequest,
         _: String,
-        _: Priority,
+        _: AuthorisationPriority,
     ) -> Option<Authorisation> {
         Some(Authorisation::allowed())
     }
@@ -157,15 +157,15 @@ impl Shell for Surroundings {
         self.lost == Some(group)
     }
 
-    fn perform(&mut self, _: &mut Agent, output: Output) {
+    fn perform(&mut self, _: &mut Agent, output: AgentOutput) {
         match output {
-            Output::Reply { reply, .. } => self.reply = Some(reply),
-            Output::Send { bytes, .. } => {
+            AgentOutput::Reply { reply, .. } => self.reply = Some(reply),
+            AgentOutput::Send { bytes, .. } => {
                 self.notifies.push((self.driven.0, String::from_utf8_lossy(&bytes).into_owned()));
                 let accepted = ResponseWriter::new(&parse(bytes), 200).finish();
                 self.passed.push((self.driven, Input::Response(parse(accepted))));
             }
-            Output::Diverged { .. } | Output::Stop(_) => panic!("{output:?}"),
+            AgentOutput::Diverged { .. } | AgentOutput::Stop(_) => panic!("{output:?}"),
             _ => {}
         }
     }
@@ -182,5 +182,5 @@ impl Shell for Surroundings {
 }
 
 pub fn parse(bytes: Bytes) -> Message {
-    Message::parse(bytes, &Limits::default()).unwrap()
+    Message::parse(bytes, &MessageLimits::default()).unwrap()
 }

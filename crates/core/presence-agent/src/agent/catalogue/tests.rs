@@ -186,7 +186,7 @@ fn a_snapshot_keeps_the_catalogue_and_a_restore_forgets_the_recorded_version() {
 
     assert!(loaded.snapshot().chunks().eq(home.snapshot().chunks()));
     assert_eq!(restored.roster().documents().iter().count(), 3);
-    let older = people::Roster::default();
+    let older = people::Catalogue::default();
     assert!(loaded.is_ahead_of(&older) && !restored.is_ahead_of(&older));
 }
 

@@ -1,9 +1,9 @@
 use placement::PresentityKey;
-use sip::{Limits, Message};
+use sip::{MessageLimits, Message};
 
 use crate::agent::testing::{Manager, agent, config, now};
-use crate::auth::{Authorisation, Decision, LoginFailure, LoginRefused};
-use crate::context::Output;
+use crate::auth::{Authorisation, BillingDecision, LoginFailure, LoginRefused};
+use crate::context::AgentOutput;
 use crate::values::LinkId;
 use crate::values::tenants::{Tenant, Tenants};
 
@@ -14,14 +14,14 @@ fn register(authorization: &str) -> Message {
              To: <sip:bob@lab.test>\r\nCall-ID: r\r\nCSeq: 1 REGISTER\r\nMax-Forwards: 69\r\n{authorization}\
              Content-Length: 0\r\n\r\n"
     );
-    Message::parse(text.into(), &Limits::default()).unwrap()
+    Message::parse(text.into(), &MessageLimits::default()).unwrap()
 }
 
 /// Returns the response and the reported reason for a digest that matches no HA1.
 fn refused(authorisation: Authorisation) -> (String, LoginRefused) {
     let mut agent = agent();
     agent.handle_request(LinkId(1), register(""), now());
-    let Some(Output::Respond { bytes, .. }) = agent.poll_output() else { panic!("no challenge") };
+    let Some(AgentOutput::Respond { bytes, .. }) = agent.poll_output() else { panic!("no challenge") };
     let challenge = String::from_utf8_lossy(&bytes).into_owned();
     let nonce = challenge.split("nonce=\"").nth(1).and_then(|rest| rest.split('"').next()).unwrap();
     let authorization = format!(
@@ -29,17 +29,17 @@ fn refused(authorisation: Authorisation) -> (String, LoginRefused) {
              response=\"0\"\r\n"
     );
     agent.handle_request(LinkId(1), register(&authorization), now());
-    let Some(Output::Authorise { ticket, .. }) = agent.poll_output() else { panic!("not asked") };
+    let Some(AgentOutput::Authorise { ticket, .. }) = agent.poll_output() else { panic!("not asked") };
     agent.handle_authorisation(ticket, authorisation, now());
-    let Some(Output::LoginRefused(refused)) = agent.poll_output() else { panic!("no reported login") };
-    let Some(Output::Respond { bytes, .. }) = agent.poll_output() else { panic!("no answer") };
+    let Some(AgentOutput::LoginRefused(refused)) = agent.poll_output() else { panic!("no reported login") };
+    let Some(AgentOutput::Respond { bytes, .. }) = agent.poll_output() else { panic!("no answer") };
     (String::from_utf8_lossy(&bytes).into_owned(), refused)
 }
 
 #[test]
 fn an_unknown_account_and_a_wrong_password_get_the_same_response_and_different_reported_reasons() {
     let denied = Authorisation {
-        decision: Decision::Deny,
+        decision: BillingDecision::Deny,
         reason: "In Their SharedValues".into(),
         ..Authorisation::allowed()
     };

@@ -7,7 +7,7 @@ use crate::agent::Agent;
 use crate::agent::testing::{agent, now};
 use crate::api::{ApiReply, ApiRequest, ApiTicket, LogIn};
 use crate::auth::Authorisation;
-use crate::context::Output;
+use crate::context::AgentOutput;
 
 #[test]
 fn a_session_with_a_newer_password_than_the_cached_one_lasts() {
@@ -38,8 +38,8 @@ fn check(agent: &mut Agent, used: &str, valid: &str) -> ApiReply {
         Authorisation { ha1_md5: ha1(valid), cache: Duration::from_secs(60), ..Authorisation::allowed() };
     loop {
         match agent.poll_output().expect("a reply") {
-            Output::Authorise { ticket, .. } => agent.handle_authorisation(ticket, answer.clone(), now()),
-            Output::Reply { reply, .. } => return reply,
+            AgentOutput::Authorise { ticket, .. } => agent.handle_authorisation(ticket, answer.clone(), now()),
+            AgentOutput::Reply { reply, .. } => return reply,
             _ => {}
         }
     }

@@ -2,12 +2,12 @@ use presence::time::Timestamp;
 use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
-use sip::{Instant, Limits, Message};
+use sip::{Instant, MessageLimits, Message};
 
 use crate::agent::Agent;
 use crate::agent::testing::{Manager, agent, config, now};
-use crate::config::Config;
-use crate::context::Output;
+use crate::config::AgentConfig;
+use crate::context::AgentOutput;
 use crate::maintenance::AFTER_OUTAGE;
 use crate::shard::Founding;
 use crate::values::{LinkId, LogEntry, Now};
@@ -23,10 +23,10 @@ fn answer_to_options(agent: &mut Agent, phone_via: &str) -> String {
          From: <sip:d@127.0.0.1:7000>;tag=a\r\nTo: <sip:ping@127.0.0.1>\r\nCall-ID: c\r\nCSeq: 1 OPTIONS\r\n\
          Max-Forwards: 70\r\nContent-Length: 0\r\n\r\n"
     );
-    agent.handle_request(LinkId(1), Message::parse(options.into(), &Limits::default()).unwrap(), now());
+    agent.handle_request(LinkId(1), Message::parse(options.into(), &MessageLimits::default()).unwrap(), now());
     let mut outputs = std::iter::from_fn(|| agent.poll_output());
     let answer = outputs.find_map(|output| match output {
-        Output::Respond { bytes, .. } => Some(String::from_utf8(bytes.into()).unwrap()),
+        AgentOutput::Respond { bytes, .. } => Some(String::from_utf8(bytes.into()).unwrap()),
         _ => None,
     });
     answer.unwrap()
@@ -49,7 +49,7 @@ fn a_manager_that_does_not_serve_answers_options_with_the_reason() {
 #[test]
 fn records_expire_later_after_a_failure_of_all_managers() {
     let mut agent = Agent::new(config(true), now());
-    let Some(Output::Propose { ticket, command }) = agent.poll_output() else { panic!("no Boot") };
+    let Some(AgentOutput::Propose { ticket, command }) = agent.poll_output() else { panic!("no Boot") };
     // The entries since the snapshot.
     let expire = v1::Command { kind: Some(Kind::Expire(v1::Expire::default())) }.encode_to_vec();
     for (index, stamp) in [(1, 1_000), (2, 1_100)] {
@@ -78,10 +78,10 @@ fn no_leader_lets_a_record_expire_for_two_minutes_after_a_promotion() {
         ..Default::default()
     }));
     let expires_at = |state: &Manager, seconds: u64| {
-        let mut agent = Manager::start(Config { incarnation: 9, ..config(true) }, Some(state)).agent;
+        let mut agent = Manager::start(AgentConfig { incarnation: 9, ..config(true) }, Some(state)).agent;
         let later = Now { monotonic: Instant(seconds * 1_000), log: Timestamp(seconds * 1_000), ..now() };
         agent.maintenance.propose_expiry(&mut context!(agent, later), 1);
-        matches!(agent.poll_output(), Some(Output::Propose { .. }))
+        matches!(agent.poll_output(), Some(AgentOutput::Propose { .. }))
     };
     assert!(expires_at(&lost, 119));
     let (at, since_backup) = Default::default();

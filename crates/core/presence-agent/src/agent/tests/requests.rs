@@ -1,7 +1,7 @@
-use sip::{FlowToken, Limits, Message, Secret, Transport};
+use sip::{FlowToken, MessageLimits, Message, Secret, Transport};
 
 use crate::agent::testing::{Manager, config, now};
-use crate::config::Config;
+use crate::config::AgentConfig;
 use crate::values::LinkId;
 
 const OLD: &str = "the old secret";
@@ -15,7 +15,7 @@ fn recorded(secret: &str) -> String {
 }
 
 fn manager(secret: Secret, level: u32, incarnation: u64, state: Option<&Manager>) -> Manager {
-    Manager::start(Config { secret, level, incarnation, ..config(true) }, state)
+    Manager::start(AgentConfig { secret, level, incarnation, ..config(true) }, state)
 }
 
 #[test]
@@ -27,7 +27,7 @@ fn a_promoted_site_accepts_the_retransmission_of_a_request_that_the_lost_one_has
         assert_eq!(lost.request(line, &refresh, ""), 200);
         let cluster = config(true).cluster.successor(7);
 
-        let mut promoted = Manager::start(Config { cluster, incarnation: 2, ..config(true) }, Some(&lost));
+        let mut promoted = Manager::start(AgentConfig { cluster, incarnation: 2, ..config(true) }, Some(&lost));
 
         promoted.requests = 1;
         assert_eq!(promoted.request(line, &refresh, ""), 200, "{line}");
@@ -80,7 +80,7 @@ fn another_copy_of_a_request_answered_503_is_answered_503_whatever_transport_the
              To: <sip:bob@lab.test>\r\nCall-ID: c\r\nCSeq: 1 SUBSCRIBE\r\nContact: <sip:bob@192.0.2.7>\r\n\
              Event: presence\r\nContent-Length: 0\r\n\r\n"
         );
-        let copy = Message::parse(text.into(), &Limits::default()).unwrap();
+        let copy = Message::parse(text.into(), &MessageLimits::default()).unwrap();
         for pending in [0, room] {
             manager.agent.env.config.limits.pending = pending;
             manager.response.clear();

@@ -6,8 +6,8 @@ use sip::digest::{Algorithm, ha1};
 
 use crate::agent::testing::{Manager, agent, config, now};
 use crate::api::{ApiReply, ApiRequest, ApiTicket, Cause, ProgramCredentials, SetSource, SourceState, Write};
-use crate::auth::{Authorisation, Decision, Proof};
-use crate::context::{MetricEvent, Output};
+use crate::auth::{Authorisation, BillingDecision, Proof};
+use crate::context::{MetricEvent, AgentOutput};
 use crate::requests::feature_code::SOURCE;
 use crate::shard::Bound;
 
@@ -20,10 +20,10 @@ fn a_change_beyond_the_limit_of_pending_requests_is_refused_and_counted() {
 
     agent.handle_api(TICKET, ApiRequest::SetSource(change("alice", "alicepw")), now());
 
-    assert!(matches!(agent.poll_output(), Some(Output::Metric(MetricEvent::Full(Bound::Pending)))));
+    assert!(matches!(agent.poll_output(), Some(AgentOutput::Metric(MetricEvent::Full(Bound::Pending)))));
     let reply = agent.poll_output();
     assert!(
-        matches!(reply, Some(Output::Reply { reply: ApiReply::Unavailable(Cause::Overloaded), .. })),
+        matches!(reply, Some(AgentOutput::Reply { reply: ApiReply::Unavailable(Cause::Overloaded), .. })),
         "{reply:?}"
     );
 }
@@ -31,9 +31,9 @@ fn a_change_beyond_the_limit_of_pending_requests_is_refused_and_counted() {
 #[test]
 fn a_password_is_checked_against_the_ha1_of_billing() {
     let ha1_sha256 = ha1(Algorithm::Sha256, "alice", "lab.test", "alicepw");
-    let verify = Authorisation { decision: Decision::Verify, ha1_sha256, ..Authorisation::allowed() };
+    let verify = Authorisation { decision: BillingDecision::Verify, ha1_sha256, ..Authorisation::allowed() };
 
-    assert!(matches!(outcome("alice", "alicepw", verify.clone()), Output::Propose { .. }));
+    assert!(matches!(outcome("alice", "alicepw", verify.clone()), AgentOutput::Propose { .. }));
     assert_eq!(reply(&outcome("alice", "wrong", verify)), Some(&ApiReply::WrongCredentials));
 }
 
@@ -41,10 +41,10 @@ fn a_password_is_checked_against_the_ha1_of_billing() {
 fn billing_without_ha1s_decides_whether_a_program_may_change_a_source() {
     let says = |decision, status| Authorisation { decision, status, ..Authorisation::allowed() };
 
-    assert!(matches!(outcome("alice", "alicepw", says(Decision::Allow, 0)), Output::Propose { .. }));
-    assert_eq!(reply(&outcome("alice", "x", says(Decision::Deny, 401))), Some(&ApiReply::WrongCredentials));
+    assert!(matches!(outcome("alice", "alicepw", says(BillingDecision::Allow, 0)), AgentOutput::Propose { .. }));
+    assert_eq!(reply(&outcome("alice", "x", says(BillingDecision::Deny, 401))), Some(&ApiReply::WrongCredentials));
     assert_eq!(
-        reply(&outcome("alice", "x", says(Decision::Deny, 403))),
+        reply(&outcome("alice", "x", says(BillingDecision::Deny, 403))),
         Some(&ApiReply::Denied(String::new()))
     );
     assert_eq!(
@@ -91,7 +91,7 @@ fn an_account_may_log_in_with_each_of_its_addresses_and_change_only_itself() {
         outcome("100", "pw", Authorisation { identity, ..Authorisation::allowed() })
     };
 
-    assert!(matches!(of("alice@lab.test"), Output::Propose { .. }));
+    assert!(matches!(of("alice@lab.test"), AgentOutput::Propose { .. }));
     assert!(matches!(reply(&of("bob@lab.test")), Some(ApiReply::Denied(_))));
 }
 
@@ -99,7 +99,7 @@ fn an_account_may_log_in_with_each_of_its_addresses_and_change_only_itself() {
 fn an_unlimited_lifetime_is_shortened_to_the_granted_one() {
     let granted = Authorisation { max_expires: 600, ..Authorisation::allowed() };
 
-    let Output::Propose { command, .. } = outcome("alice", "alicepw", granted) else {
+    let AgentOutput::Propose { command, .. } = outcome("alice", "alicepw", granted) else {
         panic!("not proposed")
     };
 
@@ -127,18 +127,18 @@ fn change(username: &str, password: &str) -> SetSource {
 }
 
 /// Returns the output for a change after this authorisation.
-fn outcome(username: &str, password: &str, authorisation: Authorisation) -> Output {
+fn outcome(username: &str, password: &str, authorisation: Authorisation) -> AgentOutput {
     let mut agent = agent();
     agent.handle_api(TICKET, ApiRequest::SetSource(change(username, password)), now());
-    let Some(Output::Authorise { ticket, question, .. }) = agent.poll_output() else { panic!("not asked") };
+    let Some(AgentOutput::Authorise { ticket, question, .. }) = agent.poll_output() else { panic!("not asked") };
     assert!(matches!(question.proof, Proof::Digest(_)) && question.subject.method == "PUBLISH");
     agent.handle_authorisation(ticket, authorisation, now());
     agent.poll_output().expect("an answer or a command")
 }
 
-fn reply(output: &Output) -> Option<&ApiReply> {
+fn reply(output: &AgentOutput) -> Option<&ApiReply> {
     match output {
-        Output::Reply { reply, .. } => Some(reply),
+        AgentOutput::Reply { reply, .. } => Some(reply),
         _ => None,
     }
 }

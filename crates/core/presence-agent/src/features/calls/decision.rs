@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use call_rules::{Call, CallRules, Decision, Target};
+use call_rules::{Call, CallRules, Decision, ForwardTarget};
 use facts::Fact;
 use placement::{PresentityKey, Slot};
 use presence::package;
@@ -21,7 +21,7 @@ use super::{onward, rules};
 use crate::api::{ApiReply, ApiTicket};
 use crate::auth::{Authorisation, AuthorisationRequest};
 use crate::context::pending::{AuthorisationPurpose, QuestionId};
-use crate::context::{Context, Output};
+use crate::context::{Context, AgentOutput};
 use crate::exchange::RoutedRequest;
 use crate::features::{addresses, wall_time};
 use crate::gate::Reader;
@@ -101,7 +101,7 @@ impl Decisions {
         }
         match question.asker {
             Asker::Api(ticket) if cx.shard.has_moved(Slot::of(&question.called)) => {
-                cx.outbox.push(Output::Reply { ticket, reply: ApiReply::Refused(CommandRefusal::Moved) });
+                cx.outbox.push(AgentOutput::Reply { ticket, reply: ApiReply::Refused(CommandRefusal::Moved) });
             }
             Asker::Dispatcher { link, request, .. } if !cx.env.holds(&question.called) => {
                 let group = cx.env.slots.group_of(Slot::of(&question.called));
@@ -129,7 +129,7 @@ impl Decisions {
         let Question { called, caller, topic, .. } = &question;
         if let (Topic::Phones, Asker::Dispatcher { link, request, to_tag }) = (topic, &question.asker) {
             let bytes = onward::phones(cx, called).response(request, to_tag);
-            return cx.outbox.push(Output::Respond { link: *link, bytes });
+            return cx.outbox.push(AgentOutput::Respond { link: *link, bytes });
         }
         // Under another address the caller may ring through, or be the target of a forward.
         let rings = |cx: &mut Context<'_>| {
@@ -182,12 +182,12 @@ impl Question {
         let is_blocked =
             topic == Topic::Message && cx.gate.is_blocked_by_rules(user, &billing.addresses, called.as_str());
         cx.outbox.push(match asker {
-            Asker::Api(ticket) => Output::Reply { ticket, reply: ApiReply::Decided(decision) },
+            Asker::Api(ticket) => AgentOutput::Reply { ticket, reply: ApiReply::Decided(decision) },
             Asker::Dispatcher { link, request, to_tag } if is_blocked => {
-                Output::Respond { link, bytes: Answer::Forbidden.response(&request, &to_tag) }
+                AgentOutput::Respond { link, bytes: Answer::Forbidden.response(&request, &to_tag) }
             }
             Asker::Dispatcher { link, request, to_tag } => {
-                Output::Respond { link, bytes: response(&request, &called, decision, reason, &to_tag) }
+                AgentOutput::Respond { link, bytes: response(&request, &called, decision, reason, &to_tag) }
             }
         });
     }
@@ -253,7 +253,7 @@ pub(crate) fn stored_rules(shard: &Shard, user: &PresentityKey) -> Option<(Bytes
 /// Returns the rules of a user without the forwards that the tenant forbids.
 fn permitted_rules(cx: &mut Context<'_>, called: &PresentityKey) -> CallRules {
     let rules = rules::parsed(called, cx.shard.presentity(called)).unwrap_or_else(|_| {
-        cx.outbox.push(Output::Unreadable(called.clone(), Fact::CallRules));
+        cx.outbox.push(AgentOutput::Unreadable(called.clone(), Fact::CallRules));
         CallRules::default()
     });
     cx.env.served.target_limits(called.domain()).iter().fold(rules, CallRules::within)
@@ -307,7 +307,7 @@ fn response(
     reason: DiversionReason,
     to_tag: &str,
 ) -> Bytes {
-    let uri = |target: &Target| target.uri(called.domain());
+    let uri = |target: &ForwardTarget| target.uri(called.domain());
     let decision = match decision {
         Decision::Refuse { reason } => CallDecision::Answer(Answer::Refused { reason }),
         Decision::Forward(target) => CallDecision::Answer(Answer::Elsewhere { target: uri(&target), reason }),
@@ -367,7 +367,7 @@ mod tests {
             let alice = PresentityKey::restored("alice@lab.test");
             manager(status, rules).decide(&alice, "sip:100@lab.test")
         };
-        let target = |text: &str| text.parse::<Target>().unwrap();
+        let target = |text: &str| text.parse::<ForwardTarget>().unwrap();
         let rules = r#"{"forward": {"away": {"always": "200"}, "default": {"busy": "201"}}}"#;
 
         assert_eq!(decide(Status::Away, rules), Decision::Forward(target("200")));
@@ -423,7 +423,7 @@ mod tests {
 
     #[test]
     fn the_forward_for_a_busy_phone_applies_during_a_call_only_if_the_user_wants_that() {
-        let (alice, target) = (PresentityKey::restored("alice@lab.test"), "201".parse::<Target>().unwrap());
+        let (alice, target) = (PresentityKey::restored("alice@lab.test"), "201".parse::<ForwardTarget>().unwrap());
         let decide = |status, is_wanted| {
             let rules =
                 format!(r#"{{"busy_in_call": {is_wanted}, "forward": {{"default": {{"busy": "201"}}}}}}"#);

@@ -9,7 +9,7 @@ use placement::PresentityKey;
 
 use super::rules;
 use crate::auth::roster::is_removed;
-use crate::auth::{Authorisation, AuthorisationRequest, Decision};
+use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision};
 use crate::context::Context;
 
 /// By main address; only of users with call rules, and at most `limits.verdicts`.
@@ -26,16 +26,16 @@ impl Denials {
     /// Records the answer to [`AuthorisationRequest::of_address`], also if the answer is too late for its call.
     pub fn note(&mut self, cx: &Context<'_>, question: &AuthorisationRequest, answer: &Authorisation) {
         let address = &question.subject.account;
-        if *address != question.subject.presentity || answer.decision == Decision::Unavailable {
+        if *address != question.subject.presentity || answer.decision == BillingDecision::Unavailable {
             return;
         }
         // A denial need not name the user of an alias.
         let is_unnamed =
-            answer.decision == Decision::Deny && !answer.is_unknown && !answer.unknown_presentity;
+            answer.decision == BillingDecision::Deny && !answer.is_unknown && !answer.unknown_presentity;
         let copied = cx.shard.main_address(address).filter(|_| is_unnamed);
         let user = answer.presentity.as_ref().or(copied).map_or(address.as_str(), PresentityKey::as_str);
         self.0.remove(user);
-        if answer.decision != Decision::Deny || !rules::exist(cx.shard.presentity_of(user)) {
+        if answer.decision != BillingDecision::Deny || !rules::exist(cx.shard.presentity_of(user)) {
             return;
         }
         if self.0.len() >= cx.config.limits.verdicts {

@@ -5,12 +5,12 @@
 
 use bytes::Bytes;
 use placement::{PresentityKey, Slot};
-use presence::compositor::Origin;
+use presence::compositor::SourceOrigin;
 use presence::status::Status;
-use sip::{Checked, Message};
+use sip::{CheckedHeaders, Message};
 
 use super::Calls;
-use crate::context::{Context, Outbox, Output};
+use crate::context::{Context, Outbox, AgentOutput};
 use crate::features::calls::dialogs::{OutgoingRequest, OwnVia};
 use crate::features::calls::sdp;
 use crate::requests::common::own_contact;
@@ -33,7 +33,7 @@ pub(crate) fn dialled(
         return Status::document(Some(status), &uri, note, &[]).into();
     }
     let mut names = shard.presentity(presentity).into_iter().flat_map(|state| state.sources.keys());
-    match names.any(|name| name != SOURCE && Origin::of_source(name).ends_with_available()) {
+    match names.any(|name| name != SOURCE && SourceOrigin::of_source(name).ends_with_available()) {
         true => Status::lifted(&uri).into(),
         false => Bytes::new(),
     }
@@ -66,7 +66,7 @@ pub(crate) fn handle_bye(
     cx: &Context<'_>,
     calls: &mut Calls,
     bye: &Message,
-    checked: &Checked<'_>,
+    checked: &CheckedHeaders<'_>,
 ) -> Result<(), Refusal> {
     let from_tag = checked.from.tag().unwrap_or_default();
     let is_call = |tag: &str| {
@@ -90,6 +90,6 @@ pub(crate) fn handle_timeout(cx: &mut Context<'_>, calls: &mut Calls) {
 
 fn send(outbox: &mut Outbox, requests: impl IntoIterator<Item = OutgoingRequest>) {
     for OutgoingRequest { next_hop, bytes } in requests {
-        outbox.push(Output::Send { next_hop, bytes });
+        outbox.push(AgentOutput::Send { next_hop, bytes });
     }
 }

@@ -162,7 +162,7 @@ impl Call {
 
 #[cfg(test)]
 mod tests {
-    use sip::Limits;
+    use sip::MessageLimits;
     use sip::transaction::TRANSACTION_LIFETIME;
 
     use super::*;
@@ -177,7 +177,7 @@ mod tests {
              From: <sip:alice@lab.test>;tag=a\r\nTo: <sip:*485@lab.test>{to}\r\nCall-ID: call-1\r\nCSeq: {cseq}\r\n\
              Contact: <sip:alice@192.0.2.9:5062>\r\nContent-Length: 0\r\n\r\n"
         );
-        Message::parse(text.into(), &Limits::default()).unwrap()
+        Message::parse(text.into(), &MessageLimits::default()).unwrap()
     }
 
     fn answered() -> Calls {
@@ -195,7 +195,7 @@ mod tests {
         let send = answered().acknowledged(&ack(), &VIA, START).unwrap();
 
         assert_eq!(send.next_hop, "10.0.0.1:7060".parse().unwrap());
-        let bye = Message::parse(send.bytes.clone(), &Limits::default()).unwrap();
+        let bye = Message::parse(send.bytes.clone(), &MessageLimits::default()).unwrap();
         assert_eq!(bye.check(), Ok(()));
         let text = String::from_utf8(send.bytes.to_vec()).unwrap();
         assert!(text.starts_with("BYE sip:alice@192.0.2.9:5062 SIP/2.0\r\n"), "{text}");
@@ -250,7 +250,7 @@ mod tests {
         let again = calls.repeats(calls.poll_timeout().unwrap());
         let answer =
             "SIP/2.0 200 OK\r\nVia: SIP/2.0/TCP 10.0.0.11:7070;branch=z9hG4bK1-1\r\nCSeq: 1 BYE\r\n\r\n";
-        calls.receive(&Message::parse(answer.into(), &Limits::default()).unwrap(), START);
+        calls.receive(&Message::parse(answer.into(), &MessageLimits::default()).unwrap(), START);
 
         assert_eq!((again, calls.repeats(START + TRANSACTION_LIFETIME)), (vec![sent], vec![]));
     }

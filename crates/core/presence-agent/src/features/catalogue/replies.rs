@@ -9,7 +9,7 @@ use sip::Instant;
 use tracing::debug;
 
 use crate::api::{ApiReply, ApiTicket};
-use crate::context::{Context, Outbox, Output};
+use crate::context::{Context, Outbox, AgentOutput};
 use crate::environment::Environment;
 use crate::features::progress::GroupProgress;
 use crate::mutants::{Mutant, broken};
@@ -37,7 +37,7 @@ impl HeldReplies {
     pub fn hold(&mut self, cx: &mut Context<'_>, ticket: ApiTicket, reply: ApiReply) {
         if self.replies.len() >= cx.config.limits.pending {
             cx.outbox.note_full(Bound::Pending);
-            return cx.outbox.push(Output::Reply { ticket, reply: ApiReply::Unknown });
+            return cx.outbox.push(AgentOutput::Reply { ticket, reply: ApiReply::Unknown });
         }
         let version = cx.shard.roster().rights().version;
         self.replies.push_back(HeldReply {
@@ -69,7 +69,7 @@ impl HeldReplies {
         let oldest = reachable.map(|(_, progress)| progress.catalogue).min();
         let due = self.replies.partition_point(|reply| oldest.is_none_or(|oldest| reply.version <= oldest));
         for HeldReply { ticket, reply, .. } in self.replies.drain(..due) {
-            outbox.push(Output::Reply { ticket, reply });
+            outbox.push(AgentOutput::Reply { ticket, reply });
         }
     }
 
@@ -78,7 +78,7 @@ impl HeldReplies {
         let late = self.replies.partition_point(|reply| reply.until <= cx.now.monotonic);
         for HeldReply { ticket, version, .. } in self.replies.drain(..late) {
             debug!(version, "A reachable group has not recorded a version of the catalogue in time");
-            cx.outbox.push(Output::Reply { ticket, reply: ApiReply::Unknown });
+            cx.outbox.push(AgentOutput::Reply { ticket, reply: ApiReply::Unknown });
         }
     }
 }

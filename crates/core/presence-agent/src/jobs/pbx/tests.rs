@@ -9,7 +9,7 @@ use crate::api::{ApiRequest, ApiTicket, SetDocument};
 use crate::driver::Input;
 use crate::jobs::JobInput;
 use crate::subscriber::testing::{Office, remote};
-use crate::values::jobs::Remote;
+use crate::values::jobs::RemoteService;
 
 const BOB: &str = "bob@lab.test";
 const DESK: &str = "101@lab.test";
@@ -67,7 +67,7 @@ fn a_call_counts_although_the_name_of_the_caller_is_not_escaped() {
     let body = "<dialog-info xmlns='urn:ietf:params:xml:ns:dialog-info' version='1' state='full' entity='sip:x@y'><dialog id='1'>\
         <state>early</state><remote><identity display=\"AT&T <\"1\"\">sip:5@y</identity></remote></dialog></dialog-info>";
     let notify = format!("NOTIFY sip:a@b SIP/2.0\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-    let notify = Message::parse(notify.into(), &sip::Limits::default()).unwrap();
+    let notify = Message::parse(notify.into(), &sip::MessageLimits::default()).unwrap();
 
     let stored = subscriber::document(&notify, package::find(package::DIALOG).unwrap(), None, 1_000);
 
@@ -197,7 +197,7 @@ fn a_new_term_keeps_the_lamps_and_leaves_no_second_subscription() {
 fn after_a_restart_of_the_job_new_dialogs_begin_before_the_many_old_ones_end() {
     let listed = (102..150).map(|number| key(&format!("{number}@lab.test"))).collect();
     let mut office =
-        beside(Pbx { listed, remote: Some(Remote { per_second: 5, ..remote(Some("pw")) }), ..pbx() });
+        beside(Pbx { listed, remote: Some(RemoteService { per_second: 5, ..remote(Some("pw")) }), ..pbx() });
     let lamp = office.watch(BOB, DESK, "dialog");
     office.set_busy("101", true, 1);
     office.wait(300_000);
@@ -507,7 +507,7 @@ fn a_pbx_cannot_be_a_peer_and_so_never_gets_the_certificate_for_peers() {
         host: "pbx.test".into(),
         max_subscriptions: 1,
     };
-    let mut office = Office::start(Config { peers: vec![peer], ..config(false) });
+    let mut office = Office::start(AgentConfig { peers: vec![peer], ..config(false) });
     let mut remote = remote(Some("pw"));
     remote.servers[0].transport = sip::Transport::Tls;
 
@@ -679,7 +679,7 @@ fn a_subscribe_that_a_restarted_pbx_accepts_again_with_another_tag_is_repeated()
 
 #[test]
 fn the_subscriptions_begin_with_level_3() {
-    let mut office = Office::start(Config { level: 2, ..config(false) });
+    let mut office = Office::start(AgentConfig { level: 2, ..config(false) });
     set(&mut office, Some(Pbx { listed: [key(DESK)].into(), ..pbx() }));
     assert_eq!(office.subscribed().len(), 0);
 
@@ -737,7 +737,7 @@ fn pbx() -> Pbx {
 
 fn beside(pbx: Pbx) -> Office {
     let mut office =
-        Office::start(Config { domains: vec!["lab.test".into(), "other.test".into()], ..config(false) });
+        Office::start(AgentConfig { domains: vec!["lab.test".into(), "other.test".into()], ..config(false) });
     office.server.password = Some("pw");
     set(&mut office, Some(pbx));
     office

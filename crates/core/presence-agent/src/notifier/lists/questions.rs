@@ -218,7 +218,7 @@ fn answer(cx: &mut Context<'_>, number: CallNumber, question: WatchQuestion) {
 mod tests {
     use super::*;
     use crate::agent::testing::{Manager, config, now};
-    use crate::config::Config;
+    use crate::config::AgentConfig;
     use crate::exchange::{FromRouter, ToRouter, WatchState};
     use crate::values::Now;
 
@@ -272,9 +272,9 @@ mod tests {
         }
     }
 
-    fn without_alice(incarnation: u64) -> Config {
+    fn without_alice(incarnation: u64) -> AgentConfig {
         let slots = config(false).initial_slots.with_moved([(Slot::of_text("alice@lab.test"), GroupId(2))]);
-        Config { initial_slots: slots, incarnation, ..config(false) }
+        AgentConfig { initial_slots: slots, incarnation, ..config(false) }
     }
 
     fn owner_of_list() -> Manager {

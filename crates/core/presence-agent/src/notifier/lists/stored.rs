@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use facts::Fact;
 use placement::PresentityKey;
-use presence::format::resource_lists::{self, Entry, MAX_ENTRIES};
+use presence::format::resource_lists::{self, ResourceEntry, MAX_ENTRIES};
 
 use crate::context::Context;
 use crate::exchange::ListDocuments;
@@ -46,7 +46,7 @@ impl Listed {
     }
 
     /// `domain` is that of telephone numbers.
-    fn of(Entry { uri, name }: Entry, domain: &str) -> Listed {
+    fn of(ResourceEntry { uri, name }: ResourceEntry, domain: &str) -> Listed {
         match PresentityKey::of_uri_in(&uri, domain).filter(|_| uri.contains(':')) {
             Some(key) => Listed { written: (uri != key.uri()).then(|| uri.into()), key, name: name.into() },
             None => Listed { key: entry_key(&uri), written: None, name: name.into() },
@@ -96,7 +96,7 @@ impl StoredLists {
         let served = &cx.env.served;
         // A list at the watcher's own address is not meant by an entry with that address.
         let mut open = |key: &PresentityKey, is_inner: bool| {
-            let entry = |key: PresentityKey| Entry { uri: key.uri(), name: String::new() };
+            let entry = |key: PresentityKey| ResourceEntry { uri: key.uri(), name: String::new() };
             let of_roster = || {
                 Some(
                     served
@@ -137,7 +137,7 @@ impl StoredLists {
         (entries, sources)
     }
 
-    fn list(&self, address: &PresentityKey) -> Option<Vec<Entry>> {
+    fn list(&self, address: &PresentityKey) -> Option<Vec<ResourceEntry>> {
         // Only lists that can be parsed are stored.
         resource_lists::parse_stored(self.0.get(address)?.list.as_ref()?).ok()
     }

@@ -3,8 +3,8 @@
 use sip::Name;
 
 use crate::agent::testing::config;
-use crate::auth::{Decision, Invalidated};
-use crate::config::{Config, Peer};
+use crate::auth::{BillingDecision, Invalidated};
+use crate::config::{AgentConfig, Peer};
 use crate::driver::Input;
 use crate::subscriber::testing::{Office, remote};
 use crate::values::tenants::{Tenant, Tenants};
@@ -68,7 +68,7 @@ fn the_subscription_at_the_peer_ends_with_its_watch() {
 
     office.billing = |subject, answer| {
         answer.decision =
-            if subject.presentity == PIA && subject.account != BOB { Decision::Deny } else { Decision::Allow }
+            if subject.presentity == PIA && subject.account != BOB { BillingDecision::Deny } else { BillingDecision::Allow }
     };
     office.input(Input::Invalidated(Invalidated::All));
     office.wait(61_000);
@@ -116,7 +116,7 @@ fn the_users_of_a_peer_need_no_account_and_see_what_watched_by_gives_them() {
     office.billing = |subject, answer| {
         answer.approves_watchers = subject.account.starts_with("boss");
         (answer.decision, answer.is_unknown) =
-            if subject.account == PIA { (Decision::Deny, true) } else { (Decision::Allow, false) };
+            if subject.account == PIA { (BillingDecision::Deny, true) } else { (BillingDecision::Allow, false) };
     };
     let mut status = |user, event| {
         let call = office.subscribe(PIA, user, &format!("Event: {event}\r\n"), "");
@@ -149,7 +149,7 @@ fn with_peer(tenants: Tenants) -> Office {
     };
     let domains = vec!["lab.test".into(), "closed.test".into()];
     let mut office =
-        Office::start(Config { peers: vec![peer], configured_tenants: tenants, domains, ..config(false) });
+        Office::start(AgentConfig { peers: vec![peer], configured_tenants: tenants, domains, ..config(false) });
     office.input(Input::Peer("globex".into(), remote(None)));
     office
 }

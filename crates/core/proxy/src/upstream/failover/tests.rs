@@ -236,33 +236,33 @@ fn the_requests_with_and_without_a_response_are_limited() {
     assert!(failover.entries.is_empty() && failover.shares.is_untaken());
 }
 
-const A: Target = target(1, Transport::Udp);
-const B: Target = target(2, Transport::Udp);
-const OVER_TCP: Target = target(3, Transport::Tcp);
+const A: ServerAddress = target(1, Transport::Udp);
+const B: ServerAddress = target(2, Transport::Udp);
+const OVER_TCP: ServerAddress = target(3, Transport::Tcp);
 
-const fn target(number: u8, transport: Transport) -> Target {
+const fn target(number: u8, transport: Transport) -> ServerAddress {
     let ip = std::net::Ipv4Addr::new(192, 0, 2, number);
-    Target { transport, address: std::net::SocketAddr::new(std::net::IpAddr::V4(ip), 5060) }
+    ServerAddress { transport, address: std::net::SocketAddr::new(std::net::IpAddr::V4(ip), 5060) }
 }
 
-fn targets(each: &[Target]) -> Targets {
+fn targets(each: &[ServerAddress]) -> Targets {
     each.iter().copied().collect()
 }
 
-fn sent(key: u128, each: &[Target], now: u64) -> Failover<&'static str> {
-    let limits = Limits {
+fn sent(key: u128, each: &[ServerAddress], now: u64) -> Failover<&'static str> {
+    let limits = ProxyLimits {
         relayed: 3,
         relayed_bytes: 1_000,
         relayed_per_source: 3,
         relayed_ways: 2,
-        ..Limits::default()
+        ..ProxyLimits::default()
     };
-    let mut failover = Failover::new(&limits, Timings::default());
+    let mut failover = Failover::new(&limits, ProxyTimings::default());
     failover.admit(Key(key), "1", bytes(10), targets(each), at(now)).unwrap();
     failover
 }
 
-fn sends(failover: &mut Failover<&'static str>) -> Vec<(u128, Target, u8)> {
+fn sends(failover: &mut Failover<&'static str>) -> Vec<(u128, ServerAddress, u8)> {
     let mut sends = Vec::new();
     while let Some(output) = failover.poll_output() {
         match output {

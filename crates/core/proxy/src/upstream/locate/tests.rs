@@ -1,7 +1,7 @@
 //! A table replaces the DNS.
 
 use super::*;
-use crate::network::Target;
+use crate::network::ServerAddress;
 
 const ALL: [Transport; 3] = [Transport::Udp, Transport::Tcp, Transport::Tls];
 
@@ -147,7 +147,7 @@ fn led(uri: &str, zone: &Zone) -> Vec<String> {
 
 fn led_over(speaks: &[Transport], uri: &str, zone: &Zone) -> Vec<String> {
     let found = searched(speaks, uri, zone).0;
-    let text = |target: &Target| format!("{} {}", target.transport, target.address);
+    let text = |target: &ServerAddress| format!("{} {}", target.transport, target.address);
     found.targets(0).iter().map(text).collect()
 }
 

@@ -1,9 +1,9 @@
-use sip::{FlowToken, Limits, ResponseWriter, Transport};
+use sip::{FlowToken, MessageLimits, ResponseWriter, Transport};
 
 use super::*;
 use crate::incoming::Caller;
 use crate::local_addresses::{Flow, ListenerProtocol};
-use crate::network::Target;
+use crate::network::ServerAddress;
 use crate::upstream::branch;
 
 const OWN_ROUTE: &str = "Route: <sip:192.0.2.1:5061;transport=tls;lr>, <sip:203.0.113.1;lr>\r\n";
@@ -146,7 +146,7 @@ fn without_hops_left_no_request_is_forwarded() {
 
 #[test]
 fn the_server_that_recorded_its_route_comes_first() {
-    let server = |last: u8| Target {
+    let server = |last: u8| ServerAddress {
         transport: Transport::Udp,
         address: SocketAddr::from(([203, 0, 113, last], 5060)),
     };
@@ -204,7 +204,7 @@ fn relayed(text: &str) -> Message {
 
 fn relayed_with(path: Path, text: &str) -> Message {
     let relayed = Relayed { request: parse(text.to_owned().into()), from: phone() };
-    let target = Target { transport: Transport::Tcp, address: "203.0.113.1:5060".parse().unwrap() };
+    let target = ServerAddress { transport: Transport::Tcp, address: "203.0.113.1:5060".parse().unwrap() };
     let key = branch::key(&relayed.request, &relayed.from);
     let edited =
         relay(path).to_upstream(&relayed, key, NextHop { target, attempt: 0 }, "", &local(), &forwarder());
@@ -216,7 +216,7 @@ fn to_phone(route: &str) -> Message {
     parse(for_phone(parse(text.into())).unwrap())
 }
 
-fn for_phone(message: Message) -> Result<Bytes, Refusal> {
+fn for_phone(message: Message) -> Result<Bytes, ProxyRefusal> {
     let from = Flow {
         transport: Transport::Tcp,
         listener: 0,
@@ -237,7 +237,7 @@ fn for_phone(message: Message) -> Result<Bytes, Refusal> {
 }
 
 fn relay(upstream_path: Path) -> Relay {
-    Relay::new(&Secret::new("test"), &Settings { upstream_path, ..Settings::default() }, local().inner())
+    Relay::new(&Secret::new("test"), &ProxySettings { upstream_path, ..ProxySettings::default() }, local().inner())
 }
 
 fn forwarder() -> Forwarder {
@@ -269,5 +269,5 @@ fn values(message: &Message, name: Name) -> Vec<&str> {
 }
 
 fn parse(bytes: Bytes) -> Message {
-    Message::parse(bytes, &Limits::default()).unwrap()
+    Message::parse(bytes, &MessageLimits::default()).unwrap()
 }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
-use super::{Dialog, DialogInfo, state, with_version, write, write_dialog};
+use super::{CallDialog, DialogInfo, state, with_version, write, write_dialog};
 use crate::format::dialog_info::DialogState;
 use crate::format::markup::Node;
 use crate::format::{BadDocument, DocumentLimits};
@@ -58,10 +58,10 @@ impl DialogInfo<'_> {
 
 fn joined(previous: Option<&DialogInfo<'_>>, next: &DialogInfo<'_>) -> (Bytes, usize) {
     let entity = next.markup.root().attribute("entity").unwrap_or_default();
-    let is_live = |dialog: &Dialog<'_>| dialog.state != DialogState::Terminated;
+    let is_live = |dialog: &CallDialog<'_>| dialog.state != DialogState::Terminated;
     let (mut dialogs, ended): (Vec<_>, Vec<_>) = next.dialogs().partition(is_live);
     let earlier = previous.filter(|_| next.is_partial()).into_iter().flat_map(DialogInfo::dialogs);
-    let is_unchanged = |old: &Dialog<'_>| dialogs.iter().chain(&ended).all(|new| new.id != old.id);
+    let is_unchanged = |old: &CallDialog<'_>| dialogs.iter().chain(&ended).all(|new| new.id != old.id);
     let unchanged: Vec<_> = earlier.filter(is_live).take(MAX_DIALOGS).filter(is_unchanged).collect();
     dialogs.extend(unchanged.into_iter().chain(ended));
     dialogs.truncate(MAX_DIALOGS);

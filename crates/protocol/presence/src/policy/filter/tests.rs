@@ -6,7 +6,7 @@ use proptest::sample::{select, subsequence};
 use proptest::test_runner::RngSeed;
 
 use super::*;
-use crate::compositor::{Contribution, Origin, View, compose, compose_view};
+use crate::compositor::{Contribution, SourceOrigin, View, compose, compose_view};
 use crate::document_summary::summarize;
 use crate::policy::Ruleset;
 use crate::policy::tests::RFC_5025;
@@ -143,7 +143,7 @@ fn chosen(status: Status, comment: Option<&str>, has_phone: bool) -> Vec<u8> {
         "<tuple id='phone'><status><basic>open</basic></status><contact>sip:1@lab.test</contact></tuple>",
     );
     let status = Status::document(Some(status), ALICE, comment, &[]);
-    let choice = Contribution { scope: "api", newest: 1, document: &status, origin: Origin::Device };
+    let choice = Contribution { scope: "api", newest: 1, document: &status, origin: SourceOrigin::Device };
     let phone = Contribution { scope: "phone", document: phone.as_bytes(), ..Contribution::default() };
     let sources = [choice, phone];
     compose(ALICE, if has_phone { &sources } else { &sources[..1] }, true).document.to_vec()

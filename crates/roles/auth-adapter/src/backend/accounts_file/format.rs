@@ -41,7 +41,7 @@ use placement::PresentityKey;
 use proto::v1::AccountHolder;
 use serde::Deserialize;
 use serde::de::Error;
-use settings::{Kind, Origin, Problem, Value};
+use settings::{ValueSyntax, ValueOrigin, Problem, Value};
 use sheets::{Content, HolderField};
 use sip::digest::{self, Algorithm};
 
@@ -177,18 +177,18 @@ fn parse(file: &str, text: &str) -> Result<Loaded, LoadError> {
 
 /// Removes an invalid name, department, mail address or id from an `[[account]]`, and adds its line and the reason to `passed_over`.
 fn check_holder(entry: &mut Value, passed_over: &mut Vec<String>) {
-    let Kind::Table(table) = &mut entry.kind else { return };
+    let ValueSyntax::Table(table) = &mut entry.kind else { return };
     for field in HolderField::ALL {
         let Some((key, Value { kind, origin })) = table.remove_entry(field.key()) else { continue };
         let checked = match kind {
-            Kind::Text(text) => field.check(&text),
-            Kind::Integer(number) => field.check(&number.to_string()),
+            ValueSyntax::Text(text) => field.check(&text),
+            ValueSyntax::Integer(number) => field.check(&number.to_string()),
             _ => Err(format!("`{key}` is no text: put it in quotes")),
         };
         match (checked, &origin) {
-            (Ok(text), _) => drop(table.insert(key, Value::new(Kind::Text(text), &origin))),
-            (Err(reason), Origin::Line(line)) => passed_over.push(format!("line {line} ({reason})")),
-            (Err(reason), Origin::Named(_)) => passed_over.push(reason),
+            (Ok(text), _) => drop(table.insert(key, Value::new(ValueSyntax::Text(text), &origin))),
+            (Err(reason), ValueOrigin::Line(line)) => passed_over.push(format!("line {line} ({reason})")),
+            (Err(reason), ValueOrigin::Named(_)) => passed_over.push(reason),
         }
     }
 }

@@ -23,7 +23,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use tonic::Status;
 use tracing::{error, info, warn};
 
-use super::{AccountChange, AccountPieces, Backend, Failure, MAX_LISTED, unix_millis};
+use super::{AccountChange, AccountPieces, Backend, BillingFailure, MAX_LISTED, unix_millis};
 use crate::accounts::{Accounts, Changed};
 use crate::request::AuthorisationRequest;
 use crate::response::MAX_ADDRESSES;
@@ -182,7 +182,7 @@ impl Backend for AccountsFile {
         &self,
         request: &AuthorisationRequest,
         _: Duration,
-    ) -> Result<AuthoriseResponse, Failure> {
+    ) -> Result<AuthoriseResponse, BillingFailure> {
         Ok(account_rules::authorise_by(&self.accounts.load(), request, self.life))
     }
 

@@ -7,9 +7,9 @@ use proto::v1::{AuthoriseResponse, Proof};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{BadConfig, values};
+use super::{BadHttpConfig, values};
 use crate::accounts::{Account, Secret};
-use crate::backend::Failure;
+use crate::backend::BillingFailure;
 use crate::request::AuthorisationRequest;
 use crate::response::CheckedResponse;
 
@@ -72,12 +72,12 @@ pub enum Read {
 }
 
 impl Mapping {
-    pub fn checked(self) -> Result<Mapping, BadConfig> {
+    pub fn checked(self) -> Result<Mapping, BadHttpConfig> {
         if let Some(bad) = self.pointers().find(|pointer| !pointer.starts_with('/')) {
-            return Err(BadConfig::Pointer(bad.clone()));
+            return Err(BadHttpConfig::Pointer(bad.clone()));
         }
         if self.secrets().into_iter().all(Option::is_none) {
-            return Err(BadConfig::NoSecret);
+            return Err(BadHttpConfig::NoSecret);
         }
         Ok(self)
     }
@@ -105,15 +105,15 @@ impl Mapping {
     }
 
     /// Reads an account. An incomplete response is refused, so that it authorises no request.
-    pub fn read(&self, json: &Value, request: &AuthorisationRequest) -> Result<Read, Failure> {
+    pub fn read(&self, json: &Value, request: &AuthorisationRequest) -> Result<Read, BillingFailure> {
         match self.found.as_ref().map(|at| json.pointer(at)) {
             Some(None) => return Ok(Read::Unknown),
             Some(Some(Value::Object(fields))) if fields.is_empty() => {
-                return Err(Failure::Bad("the account in the answer is empty".into()));
+                return Err(BillingFailure::Bad("the account in the answer is empty".into()));
             }
             Some(Some(account)) if values::is_nothing(account) => return Ok(Read::Unknown),
             None if self.pointers().all(|at| json.pointer(at).is_none()) => {
-                return Err(Failure::Bad("nothing that `auth.http.answer` names is in the answer".into()));
+                return Err(BillingFailure::Bad("nothing that `auth.http.answer` names is in the answer".into()));
             }
             Some(Some(_)) | None => {}
         }
@@ -136,7 +136,7 @@ impl Mapping {
         }
         // Without a digest to verify an account may be without a secret.
         if secret.is_none() && request.proof() == Proof::Digest {
-            return Err(Failure::Bad("there is neither a password nor an HA1 in the answer".into()));
+            return Err(BillingFailure::Bad("there is neither a password nor an HA1 in the answer".into()));
         }
         let requested = PresentityKey::of(&request.message.presentity);
         let domain = requested.as_ref().map_or("", PresentityKey::domain);
@@ -169,7 +169,7 @@ impl Mapping {
         json: &Value,
         request: &AuthorisationRequest,
         secret: Secret,
-    ) -> Result<Account, Failure> {
+    ) -> Result<Account, BillingFailure> {
         let domain = request.account.domain();
         let mut addresses = BTreeSet::new();
         if let Some(at) = &self.addresses {
@@ -192,7 +192,7 @@ impl Mapping {
     }
 
     /// Returns the first rule that matches. A value that cannot be compared is an error, unless another rule matches.
-    fn denied(&self, json: &Value) -> Result<Option<&Deny>, Failure> {
+    fn denied(&self, json: &Value) -> Result<Option<&Deny>, BillingFailure> {
         let mut unclear = None;
         for deny in &self.deny {
             let Some(found) = json.pointer(&deny.at) else { continue };
@@ -204,7 +204,7 @@ impl Mapping {
         }
         // The message does not contain the value, which may be a record with a password.
         unclear.map_or(Ok(None), |Deny { at, equals, .. }| {
-            Err(Failure::Unclear(format!("the value at {at} cannot be compared with {equals} (`deny`)")))
+            Err(BillingFailure::Unclear(format!("the value at {at} cannot be compared with {equals} (`deny`)")))
         })
     }
 }
@@ -224,7 +224,7 @@ fn is_true(json: &Value, pointer: Option<&String>) -> bool {
 
 /// Returns the address of a user, who is in `domain` if the value has none. An invalid one is refused: ignoring it would
 /// store the state under another address.
-fn address(json: &Value, pointer: Option<&String>, domain: &str) -> Result<Option<PresentityKey>, Failure> {
+fn address(json: &Value, pointer: Option<&String>, domain: &str) -> Result<Option<PresentityKey>, BillingFailure> {
     let found = pointer.and_then(|at| Some((at, json.pointer(at)?)));
     let Some((at, value)) = found.filter(|(_, value)| !values::is_nothing(value)) else { return Ok(None) };
     let read = |text: String| match text.trim() {
@@ -232,15 +232,15 @@ fn address(json: &Value, pointer: Option<&String>, domain: &str) -> Result<Optio
         user => PresentityKey::of_username(user, domain, None),
     };
     let address = values::text(value).and_then(read);
-    address.map(Some).ok_or_else(|| Failure::Unclear(format!("the value at {at} is not an address")))
+    address.map(Some).ok_or_else(|| BillingFailure::Unclear(format!("the value at {at} is not an address")))
 }
 
 /// Returns 0 if there is no value. An invalid one is refused: ignoring it would remove the account's limit.
-fn count(json: &Value, pointer: Option<&String>) -> Result<u32, Failure> {
+fn count(json: &Value, pointer: Option<&String>) -> Result<u32, BillingFailure> {
     let found = pointer.and_then(|at| Some((at, json.pointer(at)?)));
     match found.filter(|(_, value)| !values::is_nothing(value)) {
         Some((at, value)) => values::count(value).ok_or_else(|| {
-            Failure::Unclear(format!("the value at {at} is not a number of seconds or subscriptions"))
+            BillingFailure::Unclear(format!("the value at {at} is not a number of seconds or subscriptions"))
         }),
         None => Ok(0),
     }
@@ -279,7 +279,7 @@ mod tests {
         mapping.checked().unwrap()
     }
 
-    fn read(json: Value, proof: Proof) -> Result<Read, Failure> {
+    fn read(json: Value, proof: Proof) -> Result<Read, BillingFailure> {
         let mut message = AuthoriseRequest {
             account: "sip:alice@lab.test".into(),
             method: "SUBSCRIBE".into(),
@@ -338,7 +338,7 @@ mod tests {
     fn an_account_without_a_secret_is_refused_if_one_is_needed() {
         let json = json!({ "account_info": { "password": "" } });
 
-        assert!(matches!(read(json.clone(), Proof::Digest), Err(Failure::Bad(_))));
+        assert!(matches!(read(json.clone(), Proof::Digest), Err(BillingFailure::Bad(_))));
         assert!(matches!(read(json, Proof::Dialog), Ok(Read::Account(..))));
     }
 
@@ -354,9 +354,9 @@ mod tests {
         let request = AuthorisationRequest::of(message).unwrap();
 
         for json in [json!(null), json!([]), json!({ "error": "session expired" })] {
-            assert!(matches!(bare.read(&json, &request), Err(Failure::Bad(_))), "{json}");
+            assert!(matches!(bare.read(&json, &request), Err(BillingFailure::Bad(_))), "{json}");
         }
-        assert!(matches!(read(json!({ "account_info": {} }), Proof::Dialog), Err(Failure::Bad(_))));
+        assert!(matches!(read(json!({ "account_info": {} }), Proof::Dialog), Err(BillingFailure::Bad(_))));
     }
 
     #[test]
@@ -367,7 +367,7 @@ mod tests {
         };
 
         let unclear = account(json!(["Y", "hunter2"]), 1);
-        assert!(matches!(&unclear, Err(Failure::Unclear(why))
+        assert!(matches!(&unclear, Err(BillingFailure::Unclear(why))
             if why.contains("/account_info/blocked") && !why.contains("hunter2")));
         assert!(matches!(account(json!(["Y"]), 7), Ok(Read::Denied(..))));
         assert!(matches!(account(json!("N"), 1), Ok(Read::Account(..))));
@@ -380,7 +380,7 @@ mod tests {
             read(json, Proof::Digest)
         };
 
-        assert!(matches!(limit(json!("-1")), Err(Failure::Unclear(_))));
+        assert!(matches!(limit(json!("-1")), Err(BillingFailure::Unclear(_))));
         assert!(matches!(limit(json!({})), Ok(Read::Account(account, None)) if account.max_expires == 0));
     }
 
@@ -409,7 +409,7 @@ mod tests {
         for bad in [json!(["ann"]), json!(true), json!("tel:+4930123"), json!("ann@"), json!("sip:ann")] {
             let json = json!({ "account_info": { "password": "pw", "main": bad } });
 
-            assert!(matches!(read(json, Proof::Digest), Err(Failure::Unclear(_))), "{bad}");
+            assert!(matches!(read(json, Proof::Digest), Err(BillingFailure::Unclear(_))), "{bad}");
         }
     }
 
@@ -430,7 +430,7 @@ mod tests {
             assert_eq!(list, Ok("101@lab.test ann@isp.test".to_owned()));
             assert_eq!(addresses(json!("101"), blocked), Ok("101@lab.test".to_owned()));
         }
-        assert!(matches!(addresses(json!([{ "id": 101 }]), "N"), Err(Failure::Unclear(_))));
+        assert!(matches!(addresses(json!([{ "id": 101 }]), "N"), Err(BillingFailure::Unclear(_))));
         assert_eq!(addresses(json!([{ "id": 101 }]), "Y"), Ok(String::new()));
     }
 
@@ -449,7 +449,7 @@ mod tests {
     fn pointers_are_checked_at_the_start() {
         let bad = Mapping { password: Some("password".into()), ..Mapping::default() };
 
-        assert_eq!(bad.checked().unwrap_err(), BadConfig::Pointer("password".into()));
-        assert_eq!(Mapping::default().checked().unwrap_err(), BadConfig::NoSecret);
+        assert_eq!(bad.checked().unwrap_err(), BadHttpConfig::Pointer("password".into()));
+        assert_eq!(Mapping::default().checked().unwrap_err(), BadHttpConfig::NoSecret);
     }
 }

@@ -34,7 +34,7 @@ use std::time::Duration;
 
 use http_client::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use http_client::http::{self, Request};
-use http_client::{BadProxy, Bytes, HttpClient, HttpRequest, Method, Proxy, StatusCode, Timeouts, Uri};
+use http_client::{BadProxy, Bytes, HttpClient, HttpRequest, Method, HttpProxy, StatusCode, Timeouts, Uri};
 pub use mapping::{Deny, Mapping};
 use proto::v1::AuthoriseResponse;
 use serde::Deserialize;
@@ -46,7 +46,7 @@ use tls::{ExternalTlsFiles, Protocol};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{AccountChange, Backend, BadBackend, Failure};
+use super::{AccountChange, Backend, BadBackend, BillingFailure};
 use crate::account_rules;
 use crate::backend::billing_connector::BillingConnector;
 use crate::request::AuthorisationRequest;
@@ -69,7 +69,7 @@ const MAX_FAULT: usize = 128;
 /// The request to the system, and the locations of the values in its response.
 #[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Config {
+pub struct HttpBillingConfig {
     /// A template, as `body`. Placeholders are allowed after the host.
     pub url: String,
     #[serde(default = "get")]
@@ -94,7 +94,7 @@ pub struct Config {
 
 /// Why the settings are invalid.
 #[derive(Debug, PartialEq, thiserror::Error)]
-pub enum BadConfig {
+pub enum BadHttpConfig {
     #[error(
         "`auth.http.{0}` is {1:?}, which is not a URL like https://billing.example.com/account?id={{user}}"
     )]
@@ -131,7 +131,7 @@ pub enum BadConfig {
 pub struct HttpJson {
     client: JsonClient,
     connector: BillingConnector,
-    proxy: Option<Proxy>,
+    proxy: Option<HttpProxy>,
     /// The configured URL.
     origin: String,
     method: Method,
@@ -159,7 +159,7 @@ struct JsonClient {
 struct Reply {
     status: StatusCode,
     fault: Option<String>,
-    json: Result<Value, Failure>,
+    json: Result<Value, BillingFailure>,
 }
 
 fn get() -> String {
@@ -167,7 +167,7 @@ fn get() -> String {
 }
 
 impl HttpJson {
-    pub fn new(config: Config, files: ExternalTlsFiles, life: Duration) -> Result<HttpJson, BadBackend> {
+    pub fn new(config: HttpBillingConfig, files: ExternalTlsFiles, life: Duration) -> Result<HttpJson, BadBackend> {
         // The files apply to both URLs, and are an error only if neither uses TLS.
         let login_url =
             config.login.as_ref().map(|login| &login.url).filter(|url| url.starts_with("https://"));
@@ -175,7 +175,7 @@ impl HttpJson {
         let has_faults_in_success = config.fault.is_some() || config.login.is_some();
         let fault = config.fault.unwrap_or_else(|| FAULT.to_owned());
         if !fault.starts_with('/') {
-            return Err(BadConfig::FaultPointer(fault).into());
+            return Err(BadHttpConfig::FaultPointer(fault).into());
         }
         if config.answer.tenant.is_some() && config.answer.presentity_tenant.is_none() {
             tracing::warn!(
@@ -183,8 +183,8 @@ impl HttpJson {
             );
         }
         let body = Template::parse(&config.body, Escape::Json)
-            .map_err(|name| BadConfig::Placeholder("body", name))?;
-        let proxy = config.proxy.as_deref().map(Proxy::parse).transpose().map_err(BadConfig::Proxy)?;
+            .map_err(|name| BadHttpConfig::Placeholder("body", name))?;
+        let proxy = config.proxy.as_deref().map(HttpProxy::parse).transpose().map_err(BadHttpConfig::Proxy)?;
         let client = match proxy.clone() {
             Some(proxy) => HttpClient::through(proxy, connector.connector(Protocol::Http)),
             None => HttpClient::new(connector.connector(Protocol::Http)),
@@ -200,7 +200,7 @@ impl HttpJson {
             connector,
             proxy,
             method: Method::from_bytes(config.method.to_ascii_uppercase().as_bytes())
-                .map_err(|_| BadConfig::Method("method", config.method.clone()))?,
+                .map_err(|_| BadHttpConfig::Method("method", config.method.clone()))?,
             url: url(&config.url)?,
             headers: headers("headers", &config.headers, !config.body.is_empty())?,
             token_headers: Vec::new(),
@@ -214,21 +214,21 @@ impl HttpJson {
     }
 
     /// Finds the headers with the token. Without a login all headers are constant.
-    fn place_token(&mut self, headers: BTreeMap<String, String>) -> Result<(), BadConfig> {
+    fn place_token(&mut self, headers: BTreeMap<String, String>) -> Result<(), BadHttpConfig> {
         let placeholder = format!("{{{TOKEN}}}");
         let templates = [("url", &self.url), ("body", &self.body)];
         let in_template = templates.into_iter().find(|(_, template)| template.has_token());
         if self.session.is_none() {
-            return in_template.map_or(Ok(()), |(key, _)| Err(BadConfig::NoLogin(key)));
+            return in_template.map_or(Ok(()), |(key, _)| Err(BadHttpConfig::NoLogin(key)));
         }
         let with_token = headers.into_iter().filter(|(_, value)| value.contains(&placeholder));
         for (name, value) in with_token {
-            let name = HeaderName::try_from(&name).map_err(|_| BadConfig::Header("headers", name))?;
+            let name = HeaderName::try_from(&name).map_err(|_| BadHttpConfig::Header("headers", name))?;
             self.headers.remove(&name);
             self.token_headers.push((name, value));
         }
         match in_template.is_none() && self.token_headers.is_empty() {
-            true => Err(BadConfig::TokenUnused),
+            true => Err(BadHttpConfig::TokenUnused),
             false => Ok(()),
         }
     }
@@ -246,9 +246,9 @@ impl HttpJson {
         Ok(http_request)
     }
 
-    async fn ask(&self, request: &AuthorisationRequest, token: &str) -> Result<Reply, Failure> {
+    async fn ask(&self, request: &AuthorisationRequest, token: &str) -> Result<Reply, BillingFailure> {
         let http_request =
-            self.http_request(request, token).map_err(|error| Failure::Bad(error.to_string()))?;
+            self.http_request(request, token).map_err(|error| BillingFailure::Bad(error.to_string()))?;
         self.client.send(http_request).await
     }
 
@@ -258,7 +258,7 @@ impl HttpJson {
         session: &Session,
         request: &AuthorisationRequest,
         deadline: Duration,
-    ) -> Result<Reply, Failure> {
+    ) -> Result<Reply, BillingFailure> {
         let until = Instant::now() + deadline * 9 / 10;
         let account = &request.account;
         let ask = async |token: &Arc<Token>| {
@@ -286,7 +286,7 @@ impl HttpJson {
 }
 
 impl JsonClient {
-    async fn send(&self, http_request: HttpRequest) -> Result<Reply, Failure> {
+    async fn send(&self, http_request: HttpRequest) -> Result<Reply, BillingFailure> {
         let Ok(place) = self.outlasting.clone().try_acquire_owned() else {
             return self.exchange(http_request).await;
         };
@@ -299,16 +299,16 @@ impl JsonClient {
                 () = sender.closed() => drop(timeout(OUTLASTING_TIME, exchange).await),
             }
         });
-        reply.await.unwrap_or_else(|_| Err(Failure::Unanswered("the adapter stops".into())))
+        reply.await.unwrap_or_else(|_| Err(BillingFailure::Unanswered("the adapter stops".into())))
     }
 
-    async fn exchange(&self, http_request: HttpRequest) -> Result<Reply, Failure> {
+    async fn exchange(&self, http_request: HttpRequest) -> Result<Reply, BillingFailure> {
         let response = self.client.send(http_request, Timeouts::default()).await;
-        let mut response = response.map_err(|error| Failure::Unanswered(error.to_string()))?;
+        let mut response = response.map_err(|error| BillingFailure::Unanswered(error.to_string()))?;
         let status = response.status;
         let json = match response.read(MAX_ANSWER).await {
             Ok(body) => read(&body),
-            Err(error) => Err(Failure::Bad(format!("the answer broke off or is too long: {error}"))),
+            Err(error) => Err(BillingFailure::Bad(format!("the answer broke off or is too long: {error}"))),
         };
         let may_have_fault = self.has_faults_in_success || !status.is_success();
         let fault = json.as_ref().ok().filter(|_| may_have_fault).and_then(|json| json.pointer(&self.fault));
@@ -326,13 +326,13 @@ impl Reply {
     }
 
     /// Returns the JSON of a successful response.
-    fn answer(self) -> Result<Value, Failure> {
+    fn answer(self) -> Result<Value, BillingFailure> {
         match self.status {
             StatusCode::TOO_MANY_REQUESTS
             | StatusCode::BAD_GATEWAY
             | StatusCode::SERVICE_UNAVAILABLE
-            | StatusCode::GATEWAY_TIMEOUT => Err(Failure::Unanswered(self.reason())),
-            status if !status.is_success() || self.fault.is_some() => Err(Failure::Bad(self.reason())),
+            | StatusCode::GATEWAY_TIMEOUT => Err(BillingFailure::Unanswered(self.reason())),
+            status if !status.is_success() || self.fault.is_some() => Err(BillingFailure::Bad(self.reason())),
             _ => self.json,
         }
     }
@@ -344,7 +344,7 @@ impl Backend for HttpJson {
         &self,
         request: &AuthorisationRequest,
         deadline: Duration,
-    ) -> Result<AuthoriseResponse, Failure> {
+    ) -> Result<AuthoriseResponse, BillingFailure> {
         let reply = match &self.session {
             Some(session) => self.ask_logged_in(session, request, deadline).await?,
             None => self.ask(request, "").await?,
@@ -384,23 +384,23 @@ impl Backend for HttpJson {
     }
 }
 
-fn read(body: &[u8]) -> Result<Value, Failure> {
+fn read(body: &[u8]) -> Result<Value, BillingFailure> {
     let body = body.strip_prefix(BYTE_ORDER_MARK).unwrap_or(body);
-    serde_json::from_slice(body).map_err(|error| Failure::Bad(format!("the answer is not JSON: {error}")))
+    serde_json::from_slice(body).map_err(|error| BillingFailure::Bad(format!("the answer is not JSON: {error}")))
 }
 
 fn printable(code: &str) -> String {
     code.chars().filter(|char| !char.is_control()).take(MAX_FAULT).collect()
 }
 
-fn url(text: &str) -> Result<Template, BadConfig> {
-    let bad = || BadConfig::Url("url", without_query(text).to_owned());
+fn url(text: &str) -> Result<Template, BadHttpConfig> {
+    let bad = || BadHttpConfig::Url("url", without_query(text).to_owned());
     let authority = text.strip_prefix("http://").or_else(|| text.strip_prefix("https://")).ok_or_else(bad)?;
     let (authority, _) = authority.split_once(['/', '?']).unwrap_or((authority, ""));
     if authority.contains('{') {
-        return Err(BadConfig::HostChosen);
+        return Err(BadHttpConfig::HostChosen);
     }
-    let template = Template::parse(text, Escape::Url).map_err(|name| BadConfig::Placeholder("url", name))?;
+    let template = Template::parse(text, Escape::Url).map_err(|name| BadHttpConfig::Placeholder("url", name))?;
     let uri = Uri::try_from(template.sample()).map_err(|_| bad())?;
     uri.host().filter(|host| !host.is_empty()).map(|_| template).ok_or_else(bad)
 }
@@ -410,13 +410,13 @@ fn headers(
     key: &'static str,
     given: &BTreeMap<String, String>,
     has_body: bool,
-) -> Result<HeaderMap, BadConfig> {
+) -> Result<HeaderMap, BadHttpConfig> {
     let mut headers = HeaderMap::new();
     if has_body {
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     }
     for (name, value) in given {
-        let bad = || BadConfig::Header(key, name.clone());
+        let bad = || BadHttpConfig::Header(key, name.clone());
         let mut value = HeaderValue::from_str(value).map_err(|_| bad())?;
         value.set_sensitive(true);
         headers.insert(HeaderName::try_from(name).map_err(|_| bad())?, value);
@@ -425,7 +425,7 @@ fn headers(
 }
 
 // Every field may contain a secret.
-impl fmt::Debug for Config {
+impl fmt::Debug for HttpBillingConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Config {{ {} }}", without_query(&self.url))
     }
@@ -435,7 +435,7 @@ impl fmt::Debug for Config {
 mod tests {
     use super::*;
 
-    fn config(text: &str) -> Config {
+    fn config(text: &str) -> HttpBillingConfig {
         toml::from_str(text).unwrap()
     }
 
@@ -518,7 +518,7 @@ mod tests {
             reached.starts_with(&format!("the proxy answers 403 Forbidden to CONNECT {address}")),
             "{reached}"
         );
-        assert!(matches!(sent, Err(Failure::Unanswered(reason)) if reason == reached));
+        assert!(matches!(sent, Err(BillingFailure::Unanswered(reason)) if reason == reached));
     }
 
     #[test]

@@ -26,8 +26,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tracing::{info, warn};
 
-use super::{BadConfig, JsonClient, Reply, headers, values};
-use crate::backend::Failure;
+use super::{BadHttpConfig, JsonClient, Reply, headers, values};
+use crate::backend::BillingFailure;
 use crate::metrics;
 
 /// The login request. It has no placeholders, and any part may be secret.
@@ -104,19 +104,19 @@ fn faults() -> Vec<String> {
 }
 
 impl Session {
-    pub fn new(login: Login) -> Result<Session, BadConfig> {
-        let bad_url = || BadConfig::Url("login.url", without_query(&login.url).to_owned());
+    pub fn new(login: Login) -> Result<Session, BadHttpConfig> {
+        let bad_url = || BadHttpConfig::Url("login.url", without_query(&login.url).to_owned());
         let uri = Uri::try_from(&login.url).map_err(|_| bad_url())?;
         if !matches!(uri.scheme_str(), Some("http" | "https")) || uri.host().is_none_or(str::is_empty) {
             return Err(bad_url());
         }
         let pointers = [Some(&login.token), login.expires.as_ref()];
         if let Some(bad) = pointers.into_iter().flatten().find(|pointer| !pointer.starts_with('/')) {
-            return Err(BadConfig::LoginPointer(bad.clone()));
+            return Err(BadHttpConfig::LoginPointer(bad.clone()));
         }
         Ok(Session {
             method: Method::from_bytes(login.method.to_ascii_uppercase().as_bytes())
-                .map_err(|_| BadConfig::Method("login.method", login.method.clone()))?,
+                .map_err(|_| BadHttpConfig::Method("login.method", login.method.clone()))?,
             uri,
             headers: headers("login.headers", &login.headers, !login.body.is_empty())?,
             body: login.body,
@@ -130,18 +130,18 @@ impl Session {
     }
 
     /// Returns the token. Waits for the first login, and fails at once if that failed.
-    pub async fn token(&self) -> Result<Arc<Token>, Failure> {
+    pub async fn token(&self) -> Result<Arc<Token>, BillingFailure> {
         let mut state = self.state.subscribe();
         let settled = state.wait_for(|state| !matches!(state, State::LoggingIn)).await;
         match settled.as_deref() {
             Ok(State::In(token)) => Ok(token.clone()),
-            Ok(State::Failed(reason)) => Err(Failure::Unanswered(format!("the login failed: {reason}"))),
-            Ok(State::LoggingIn) | Err(_) => Err(Failure::Unanswered("the login task has ended".into())),
+            Ok(State::Failed(reason)) => Err(BillingFailure::Unanswered(format!("the login failed: {reason}"))),
+            Ok(State::LoggingIn) | Err(_) => Err(BillingFailure::Unanswered("the login task has ended".into())),
         }
     }
 
     /// Waits for a token other than this one.
-    pub async fn token_after(&self, token: &Arc<Token>) -> Result<Arc<Token>, Failure> {
+    pub async fn token_after(&self, token: &Arc<Token>) -> Result<Arc<Token>, BillingFailure> {
         let mut state = self.state.subscribe();
         let is_other = |state: &State| matches!(state, State::In(present) if !Arc::ptr_eq(present, token));
         drop(state.wait_for(is_other).await);

@@ -66,7 +66,7 @@ fields! { api::SetSource, frozen::SetSource { presentity, source, state, credent
 fields! { api::SourceState, frozen::SourceState { status, note, contacts, expires, voice_messages } }
 fields! { api::ProgramCredentials, frozen::ProgramCredentials { username, realm, password, source } }
 fields! { api::SetDocument, frozen::SetDocument { key, fact, document, replaces, write } }
-fields! { api::Admission, frozen::Admission { main, billing, addresses } }
+fields! { api::BoardAdmission, frozen::Admission { main, billing, addresses } }
 fields! { api::LogIn, frozen::LogIn { authorization, method, realm, source, is_of_session } }
 fields! { v1::AuditEntry, frozen::AuditEntry { who, door, client, what, whom, detail, domain } }
 convert!(api::Actor, frozen::AuditEntry, |actor| actor.entry().to_wire()?, |entry| {
@@ -139,7 +139,7 @@ variants! { SourceEventKind, frozen::SourceEventKind {
 }}
 
 fields! { api::Glance, frozen::Glance { granted, status, notes, since } }
-fields! { api::Owner, frozen::Owner { main, addresses, is_account, is_denied, is_blocked } }
+fields! { api::AddressUser, frozen::Owner { main, addresses, is_account, is_denied, is_blocked } }
 fields! { api::Explanation, frozen::Explanation {
     decided_by, rules, handling, document, status, position, subscriptions,
 }}
@@ -153,7 +153,7 @@ fields! { api::LiveSource, frozen::LiveSource { source, event, document, seconds
 fields! { api::WatcherState, frozen::WatcherState {
     watcher, event, pending, seconds_left, owner, call_id, tenant,
 }}
-fields! { api::Counts, frozen::Counts {
+fields! { api::AgentCounts, frozen::Counts {
     presentities, publications, sources, bindings, subscriptions, mailboxes, owned, dirty,
 }}
 fields! { SourceEvent, frozen::SourceEvent { source, kind } }

@@ -11,17 +11,17 @@ use metrics::counter;
 use placement::{GroupId, PresentityKey};
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiTicket, RosterState};
-use presence_agent::auth::{Authorisation, AuthorisationRequest, Priority};
+use presence_agent::auth::{Authorisation, AuthorisationRequest, AuthorisationPriority};
 use presence_agent::driver::Shell;
 use presence_agent::exchange::{FeedUpdate, ToRouter};
-use presence_agent::{Agent, MetricEvent, Now, Output, Ticket};
+use presence_agent::{Agent, MetricEvent, Now, AgentOutput, Ticket};
 use router::GroupRoutes;
 use sip::Instant;
 use tls::LogLimit;
 use tokio::sync::{oneshot, watch};
 use tracing::{error, warn};
 
-use crate::history::writer::RecordWriter;
+use crate::history::writer::HistoryWriter;
 use crate::links::billing::{self, AuthLink};
 use crate::links::dispatchers::Links;
 use crate::links::integrations::Integrations;
@@ -53,7 +53,7 @@ pub struct ManagerShell {
     pub integrations: Integrations,
     pub jobs: JobLink,
     pub pbxs: PbxLink,
-    pub record: RecordWriter,
+    pub record: HistoryWriter,
     pub tracer: Tracer,
     pub meters: Meters,
 }
@@ -79,7 +79,7 @@ impl Shell for ManagerShell {
         ticket: Ticket,
         question: AuthorisationRequest,
         source: String,
-        priority: Priority,
+        priority: AuthorisationPriority,
     ) -> Option<Authorisation> {
         let Some(auth) = &self.auth else { return Some(Authorisation::allowed()) };
         auth.ask(ticket, question, source, priority, self.own.inputs.clone());
@@ -90,9 +90,9 @@ impl Shell for ManagerShell {
         self.demux.is_lost(group)
     }
 
-    fn perform(&mut self, agent: &mut Agent, output: Output) {
+    fn perform(&mut self, agent: &mut Agent, output: AgentOutput) {
         match output {
-            Output::Respond { link, bytes } => {
+            AgentOutput::Respond { link, bytes } => {
                 self.meters.responded(&bytes);
                 refusals::log(&bytes);
                 if router::is_routed(link) {
@@ -101,59 +101,59 @@ impl Shell for ManagerShell {
                     self.links.respond(link, bytes);
                 }
             }
-            Output::Send { next_hop, bytes } => {
+            AgentOutput::Send { next_hop, bytes } => {
                 self.meters.notifies.increment(1);
                 self.links.send(next_hop, bytes);
             }
-            Output::Reply { ticket, reply } => {
+            AgentOutput::Reply { ticket, reply } => {
                 if let Some(waiting) = self.replies.remove(&ticket) {
                     // The caller may have gone.
                     let _ = waiting.send(reply);
                 }
             }
-            Output::SlotsMoved(slots) => {
+            AgentOutput::SlotsMoved(slots) => {
                 self.demux.with_router(|router, now| router.set_slots(&slots, now));
                 // The new group reports no changes before it has started.
                 self.boards.handle_changes_in(|slot| slots.group_of(slot) != self.group.id());
             }
-            Output::Roster(state) => {
+            AgentOutput::Roster(state) => {
                 self.integrations.set_catalogue(state.served.roster.documents());
                 self.rosters.send_replace(Some(*state));
             }
-            Output::Invalidated(invalidated) => self.boards.handle_invalidated(&invalidated),
-            Output::Changed(key) => self.boards.handle_change(&key),
-            Output::Unreadable(key, fact) => unreadable(&key, fact),
-            Output::Hidden { address, main } => {
+            AgentOutput::Invalidated(invalidated) => self.boards.handle_invalidated(&invalidated),
+            AgentOutput::Changed(key) => self.boards.handle_change(&key),
+            AgentOutput::Unreadable(key, fact) => unreadable(&key, fact),
+            AgentOutput::Hidden { address, main } => {
                 warn!(%address, %main, "What is stored under a further address does not apply; set it again for the main address");
             }
-            Output::Job(output) => {
+            AgentOutput::Job(output) => {
                 self.pbxs.perform(&output, agent);
                 self.jobs.perform(output, &self.own.inputs);
             }
-            Output::PeerHealth { peer, health, is_news } => {
+            AgentOutput::PeerHealth { peer, health, is_news } => {
                 crate::links::peers::show(self.group.id(), &peer, &health, is_news)
             }
-            Output::Recorded(key, entry) => self.record.add(&key, &entry),
-            Output::HistoryDeleted(key, position) => {
+            AgentOutput::Recorded(key, entry) => self.record.add(&key, &entry),
+            AgentOutput::HistoryDeleted(key, position) => {
                 self.record.delete(&key, position);
                 self.group.erase(position.entry());
             }
-            Output::Traced(step) => self.tracer.note(step),
-            Output::Metric(MetricEvent::NotifyDone(disposition)) => self.meters.notified(disposition),
-            Output::Metric(MetricEvent::ChangeNotified(delay)) => self.meters.publish_to_notify.record(delay),
-            Output::Metric(note) => count(note),
-            Output::LoginRefused(refused) => billing::login_refused(&refused),
-            Output::Diverged { index, slot, nodes: [one, other] } => {
+            AgentOutput::Traced(step) => self.tracer.note(step),
+            AgentOutput::Metric(MetricEvent::NotifyDone(disposition)) => self.meters.notified(disposition),
+            AgentOutput::Metric(MetricEvent::ChangeNotified(delay)) => self.meters.publish_to_notify.record(delay),
+            AgentOutput::Metric(note) => count(note),
+            AgentOutput::LoginRefused(refused) => billing::login_refused(&refused),
+            AgentOutput::Diverged { index, slot, nodes: [one, other] } => {
                 counter!(DIVERGED).increment(1);
                 self.demux.note_diverged([one, other]);
                 error!(group = %self.group.id(), index, slot, %one, %other, "Two replicas have different states. Report this as a bug");
             }
-            Output::Stop(why) => error!(group = %self.group.id(), why, "Stopped serving a group"),
+            AgentOutput::Stop(why) => error!(group = %self.group.id(), why, "Stopped serving a group"),
             // `Agent::drive` has performed these.
-            Output::Authorise { .. }
-            | Output::Propose { .. }
-            | Output::ProposeCounted { .. }
-            | Output::Route(_) => {}
+            AgentOutput::Authorise { .. }
+            | AgentOutput::Propose { .. }
+            | AgentOutput::ProposeCounted { .. }
+            | AgentOutput::Route(_) => {}
         }
     }
 

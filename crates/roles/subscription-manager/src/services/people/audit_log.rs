@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use futures_util::StreamExt;
-use history::{Change, ChangeKind, Query, Recorder, Who};
+use history::{SourceChange, ChangeKind, Query, Recorder, Who};
 use people::Served;
 use placement::PresentityKey;
 use prost::Message as _;
@@ -118,7 +118,7 @@ fn searched(AuditLine { entry, who_name, whom_name, .. }: &AuditLine) -> String 
 }
 
 /// Returns the entries of one command with their time, the last one first.
-fn entries(change: Change) -> impl Iterator<Item = (u64, AuditEntry)> {
+fn entries(change: SourceChange) -> impl Iterator<Item = (u64, AuditEntry)> {
     let unreadable = |error: prost::DecodeError| {
         vec![AuditEntry {
             what: "unreadable entry".to_owned(),

@@ -4,7 +4,7 @@ use people::{BadChangeKind, Maker, PeopleQuery, Served};
 use placement::PresentityKey;
 use presence::status::Status as PresenceStatus;
 use presence_agent::api::{
-    Admission, ApiReply, ApiRequest, BoardReader, ChangeRoster, Glance, PersonEdit, Write, check_condition,
+    BoardAdmission, ApiReply, ApiRequest, BoardReader, ChangeRoster, Glance, PersonEdit, Write, check_condition,
 };
 use presence_agent::shard::WatcherStatus;
 use proto::v1::roster_change::Kind;
@@ -85,13 +85,13 @@ async fn with_status(
         )
     };
     let status = PresenceStatus::parse(status).ok_or_else(|| refusal(unknown()))?;
-    let matching = async |watches: Vec<Admission>| {
+    let matching = async |watches: Vec<BoardAdmission>| {
         let glances = views.glance(&watches).await?;
         let has_status =
-            |(watch, glance): (Admission, Glance)| (glance.status == Some(status)).then_some(watch.main);
+            |(watch, glance): (BoardAdmission, Glance)| (glance.status == Some(status)).then_some(watch.main);
         Ok::<Vec<_>, Status>(watches.into_iter().zip(glances).filter_map(has_status).collect())
     };
-    let granted = |main| Admission { main, billing: WatcherStatus::Active, addresses: Vec::new() };
+    let granted = |main| BoardAdmission { main, billing: WatcherStatus::Active, addresses: Vec::new() };
     let mut found = matching(addresses.into_iter().map(granted).collect()).await?;
     if views.reader != BoardReader::Token {
         found.truncate(MAX_PLACES);

@@ -65,7 +65,7 @@ async fn check_empty(link: &ApiLink, domain: &str) -> Result<(), Status> {
     if entries.pbxs.get(domain).is_some() {
         things.push("a PBX".to_owned());
     }
-    for connectors::Settings { name, domains, .. } in entries.stored_connectors() {
+    for connectors::ConnectorSettings { name, domains, .. } in entries.stored_connectors() {
         if domains.iter().any(|own| connectors::normalized(own) == domain) {
             things.push(format!("the connector {name}"));
         }

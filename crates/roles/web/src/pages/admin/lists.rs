@@ -6,7 +6,7 @@ use axum::http::Uri;
 use facts::Fact;
 use http_api::json;
 use placement::PresentityKey;
-use presence::format::resource_lists::{self, Entry, MAX_ENTRIES};
+use presence::format::resource_lists::{self, ResourceEntry, MAX_ENTRIES};
 use proto::v1;
 
 use super::form::{Done, Form, Outcome, answer};
@@ -131,7 +131,7 @@ fn address(visit: &Visit, typed: &str) -> Result<PresentityKey, ApiError> {
 }
 
 /// Writes an entry as it can be typed. A typed name has no escape for a quotation mark.
-fn line(entry: &Entry) -> String {
+fn line(entry: &ResourceEntry) -> String {
     match &*entry.name {
         "" => format!("{}\n", short(&entry.uri)),
         name => format!("\"{}\" <{}>\n", name.replace(['"', '“', '”'], "'"), short(&entry.uri)),

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use presence::compositor::Origin;
+use presence::compositor::SourceOrigin;
 use presence::status::Status;
 use proto::v1;
 
@@ -79,9 +79,9 @@ fn stated(change: &v1::Change) -> Option<Status> {
 /// Do not disturb and calls come first, then the last choice of the person, then the status with the highest precedence. A choice
 /// hides older choices and meetings.
 fn decided(sources: &[(&str, Status)]) -> Option<Status> {
-    let chosen = sources.iter().rposition(|(source, _)| Origin::of_source(source) == Origin::Person);
+    let chosen = sources.iter().rposition(|(source, _)| SourceOrigin::of_source(source) == SourceOrigin::Person);
     let counting = sources.iter().enumerate().filter(|(place, (source, _))| {
-        chosen.is_none_or(|chosen| *place >= chosen) || !Origin::of_source(source).ends_with_available()
+        chosen.is_none_or(|chosen| *place >= chosen) || !SourceOrigin::of_source(source).ends_with_available()
     });
     let strongest = counting.map(|(_, (_, status))| *status).min();
     let choice = chosen.map(|place| sources[place].1).filter(|status| *status != Status::Available);
