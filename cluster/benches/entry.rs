@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cluster::{
-    Declared, DeclaredMember, GroupEvent, Group, GroupEvents, Keys, Levels, NodeLimits, Node, NodeConfig, Startup,
-    RaftTimings,
+    Declared, DeclaredMember, Group, GroupEvent, GroupEvents, Keys, Levels, Node, NodeConfig, NodeLimits,
+    RaftTimings, Startup,
 };
 use tempfile::TempDir;
 use tokio::net::TcpListener;

@@ -99,9 +99,9 @@ impl<C: Call> Calls<C> {
     pub async fn stay_connected_to_standbys(self) {
         loop {
             tokio::time::sleep(FAR_WAIT).await;
-            let (me, directory) = (self.peers.local.identity().id, self.peers.local.directory());
-            if !directory.standby.contains(&me) {
-                directory.standby.iter().for_each(|standby| drop(self.stream(*standby)));
+            let (me, topology) = (self.peers.local.identity().id, self.peers.local.topology());
+            if !topology.standby.contains(&me) {
+                topology.standby.iter().for_each(|standby| drop(self.stream(*standby)));
             }
         }
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use placement::{Topology, Slot, host_port};
+use placement::{Slot, Topology, host_port};
 
 use crate::secrets::Keys;
 
@@ -71,7 +71,7 @@ pub(crate) const FAR_WAIT: Duration = Duration::from_millis(1_500);
 pub const LEVEL: u32 = 4;
 
 /// The first members. All of them are needed for the bootstrap, and those of the first member's site found the
-/// cluster. Later the directory counts, and a new node looks for the cluster at these addresses.
+/// cluster. Later the topology counts, and a new node looks for the cluster at these addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Declared {
     pub members: Vec<DeclaredMember>,
@@ -102,7 +102,7 @@ pub enum BadNodeConfig {
     BadName(String),
     #[error("invalid member address {0:?}: write it as host:port")]
     BadAddress(String),
-    #[error("{0} members are configured, the limit is {max}", max = placement::directory::MAX_MEMBERS)]
+    #[error("{0} members are configured, the limit is {max}", max = placement::topology::MAX_MEMBERS)]
     TooMany(usize),
     #[error("invalid name of a site {0:?}: use at most {MAX_NAME} bytes without spaces")]
     BadSite(String),
@@ -161,7 +161,7 @@ impl NodeConfig {
         if sites.len() > 2 {
             return Err(BadNodeConfig::Sites(sites));
         }
-        if names.len() > placement::directory::MAX_MEMBERS {
+        if names.len() > placement::topology::MAX_MEMBERS {
             return Err(BadNodeConfig::TooMany(names.len()));
         }
         if self.declared.members.is_empty() { Err(BadNodeConfig::NoMembers) } else { Ok(()) }
@@ -174,9 +174,9 @@ impl Declared {
         self.members.first().map_or("", |member| &member.site)
     }
 
-    /// Returns whether a new node finds the cluster of this directory.
-    pub fn lists_any_of(&self, directory: &Topology) -> bool {
-        directory.members.values().any(|member| self.members.iter().any(|listed| listed.name == member.name))
+    /// Returns whether a new node finds the cluster of this topology.
+    pub fn lists_any_of(&self, topology: &Topology) -> bool {
+        topology.members.values().any(|member| self.members.iter().any(|listed| listed.name == member.name))
     }
 
     /// Returns a digest that is equal for the same founders in any order. It is 0 at the second site, which may know the founders by other
@@ -214,7 +214,7 @@ pub struct RaftTimings {
     pub election_max: Duration,
     /// A group whose members are healthy for this time is transferred to its preferred leader.
     pub settle: Duration,
-    /// A leaving member keeps its vote for this time, while others take over what it serves. The former holder of one group has half of it.
+    /// A leaving member keeps its vote for this time, while others take over what it serves. The former replica of one group has half of it.
     pub leave_grace: Duration,
 }
 

@@ -2,7 +2,7 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `keeper` | applies that log, and publishes the directory on this node |
+//! | `keeper` | applies that log, and publishes the topology on this node |
 //! | `members`, `member_sync` | add, drain and remove members; make the voters of each group follow |
 //! | `discovery_service` | tells other nodes who this node is, and admits new members |
 //! | `splits`, `moves` | new groups, and the places of their replicas |

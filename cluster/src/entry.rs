@@ -12,8 +12,8 @@ use proto::v1::{CalendarClock, GroupSplit, LogEntry, LogItem, LogItems, PackedIt
 
 use crate::clocks::Stamp;
 use crate::config::MAX_UNPACKED_BYTES;
-use crate::directory::wire::{self, BadRecord};
 use crate::events::{CommittedEntry, Submitted};
+use crate::topology::wire::{self, BadRecord};
 
 /// Maximum size of a command in an entry beyond its own bytes, including its share of the stamp.
 pub const ITEM_OVERHEAD: usize = 128;

@@ -24,7 +24,6 @@ mod calls;
 mod clocks;
 mod config;
 mod control;
-mod directory;
 mod disk_space;
 mod entry;
 mod events;
@@ -44,6 +43,7 @@ mod secrets;
 mod simulation;
 mod snapshots;
 mod start_error;
+mod topology;
 
 pub use backup::contents::HistoryFile;
 pub use backup::format::{BackupBegin, BackupDecoder, BackupPart, BadBackup};
@@ -51,14 +51,14 @@ pub use backup::restore::{Founded, Founder, GroupStart, LostGroup, NotRestored, 
 pub use backup::take::{BackupInProgress, BackupOrder, Backups};
 pub use clocks::Stamp;
 pub use config::{
-    BadNodeConfig, BadTimings, Declared, DeclaredMember, LEVEL, Levels, NodeLimits, NodeConfig, Spread, RaftTimings,
+    BadNodeConfig, BadTimings, Declared, DeclaredMember, LEVEL, Levels, NodeConfig, NodeLimits, RaftTimings,
+    Spread,
 };
 pub use control::clock_comparison::{ClockReport, Clocks, NotConfirmed};
 pub use control::members::{MemberState, MemberStatus, Members, MembersStatus};
 pub use control::promotion::NotPromoted;
 pub use control::splits::{NotSplit, Splits};
 pub use control::upgrade::{MemberSupport, NotRaised, Upgrade, UpgradeStatus};
-pub use directory::wire::holders;
 pub use disk_space::{DiskSpace, keep_reserve};
 pub use events::{CaptureReply, CommittedEntry, GroupEvent, GroupEvents, SnapshotChunks, Submitted};
 pub use groups::Group;
@@ -74,3 +74,4 @@ pub use raft::group::GroupStatus;
 pub use raft::group::Role;
 pub use secrets::Keys;
 pub use start_error::StartError;
+pub use topology::wire::replicas;

@@ -57,9 +57,9 @@ metric_list! {
         "Groups whose copies are moving between managers.";
     gauge LEVEL = "vedette_cluster_level"
         "Level of the cluster: the features that every member supports.";
-    counter DIRECTORY_REFUSED = "vedette_cluster_directory_changes_refused_total"
+    counter TOPOLOGY_REFUSED = "vedette_cluster_directory_changes_refused_total"
         "Changes of the cluster directory that were refused, by `reason`.";
-    gauge DIRECTORY_VERSION = "vedette_cluster_directory_version"
+    gauge TOPOLOGY_VERSION = "vedette_cluster_directory_version"
         "Log position of the latest change of the cluster directory.";
     counter ELECTIONS_BEGUN = "vedette_log_elections_begun_total"
         "Elections that this node began, by `group`.";

@@ -19,14 +19,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use placement::{Topology, GroupId, NodeId};
+use placement::{GroupId, NodeId, Topology};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tracing::info;
 
 use crate::backup::take::Backups;
 use crate::control::clock_comparison::Clocks;
-use crate::control::keeper::DirectoryKeeper;
+use crate::control::keeper::TopologyKeeper;
 use crate::control::member_sync::{self, MemberSync};
 use crate::control::members::Members;
 use crate::control::moves::Moves;
@@ -99,13 +99,13 @@ impl Node {
         let backups = Backups::new(peers.clone(), groups.clone(), starter.snapshots_folder().to_owned());
         let tasks = starter.tasks_of(GroupId::SYSTEM);
         let (keeper, requests) =
-            DirectoryKeeper::new(system.clone(), events, local.clone(), config.data.clone());
-        let (read, directory_group) = (keeper.read(), system.raft().clone());
-        tasks.spawn(supervisor::run_directory(keeper, ended.clone()));
+            TopologyKeeper::new(system.clone(), events, local.clone(), config.data.clone());
+        let (read, topology_group) = (keeper.read(), system.raft().clone());
+        tasks.spawn(supervisor::run_topology(keeper, ended.clone()));
         tasks.spawn(supervisor::recheck_membership(local.clone(), config.declared.clone(), ended.clone()));
         let guide = MemberSync {
             local: local.clone(),
-            system: directory_group.clone(),
+            system: topology_group.clone(),
             groups: groups.clone(),
             read: read.clone(),
             leave_grace: config.timings.leave_grace,
@@ -122,7 +122,7 @@ impl Node {
         let upgrade = Upgrade::new(local.clone(), requests.clone(), discovery.clone());
         tasks.spawn(upgrade::raise_in_time(upgrade.clone(), system.clone(), config.levels.clone()));
         let clocks =
-            Clocks { local: local.clone(), groups: groups.clone(), system: directory_group.clock().clone() };
+            Clocks { local: local.clone(), groups: groups.clone(), system: topology_group.clock().clone() };
         tasks.spawn(clocks.clone().compare(discovery.clone()));
         let splits = Splits { local: local.clone(), requests: requests.clone(), groups: groups.clone() };
         tasks.spawn(splits.clone().perform());
@@ -137,7 +137,7 @@ impl Node {
         tasks.spawn(moves.run(config.timings.settle));
         let members = Members::new(local.clone(), requests, groups.clone(), discovery);
         tasks.spawn(supervisor::report_majority(groups.clone(), peers, members.clone()));
-        tasks.spawn(members.clone().remove_departed(directory_group, read));
+        tasks.spawn(members.clone().remove_departed(topology_group, read));
         for raft in groups.all() {
             starter.tasks_of(raft.id()).spawn(member_sync::sync_members(raft, guide.clone()));
         }
@@ -189,12 +189,12 @@ impl Node {
         self.local.identity().id
     }
 
-    /// Returns the directory as this node knows it, and its later versions.
-    pub fn directory(&self) -> watch::Receiver<Arc<Topology>> {
-        self.local.watch_directory()
+    /// Returns the topology as this node knows it, and its later versions.
+    pub fn topology(&self) -> watch::Receiver<Arc<Topology>> {
+        self.local.watch_topology()
     }
 
-    /// Returns the group that holds the directory.
+    /// Returns the group that holds the topology.
     pub fn system(&self) -> Group {
         self.system.clone()
     }

@@ -68,7 +68,7 @@ impl Peers {
 
     /// Returns the name of a node, for logs.
     pub fn name_of(&self, node: NodeId) -> String {
-        self.local.directory().name_of(node)
+        self.local.topology().name_of(node)
     }
 
     /// Handles the status of an ended call. A peer that rejects this node's messages may know that it was removed,

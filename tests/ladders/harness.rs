@@ -8,14 +8,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use placement::{NodeId, PresentityKey};
 use presence::time::Timestamp;
-use presence_agent::auth::{Authorisation, AuthorisationRequest, Invalidated, AuthorisationPriority, Proof, Subject};
+use presence_agent::auth::{
+    Authorisation, AuthorisationPriority, AuthorisationRequest, Invalidated, Proof, Subject,
+};
 use presence_agent::config::AgentSettings;
 use presence_agent::driver::Shell;
-use presence_agent::{Agent, AgentConfig, LeaderView, LinkId, LogEntry, Now, AgentOutput, Silence, Ticket};
+use presence_agent::{Agent, AgentConfig, AgentOutput, LeaderView, LinkId, LogEntry, Now, Silence, Ticket};
 use prost::Message as _;
 use proto::v1;
 use sip::digest::Algorithm;
-use sip::{Instant, MessageLimits, Message};
+use sip::{Instant, Message, MessageLimits};
 
 pub struct Harness {
     managers: Vec<Manager>,

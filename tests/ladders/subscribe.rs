@@ -58,7 +58,12 @@ pub fn credentials(nonce: &str) -> (String, String) {
 /// An HA1 for the agent to verify the digest, valid for a minute.
 pub fn verifies(ha1: &str) -> Authorisation {
     let cache = Duration::from_secs(60);
-    Authorisation { decision: BillingDecision::Verify, ha1_md5: ha1.into(), cache, ..Authorisation::allowed() }
+    Authorisation {
+        decision: BillingDecision::Verify,
+        ha1_md5: ha1.into(),
+        cache,
+        ..Authorisation::allowed()
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@ use call_rules::Decision;
 use facts::Fact;
 use placement::PresentityKey;
 use presence::position::Position;
-use presence::repeat::RepeatKey;
+use presence::repeat::IdempotencyKey;
 use presence::status::Status;
 use presence::time::Timestamp;
 use presence_agent::AgentConfig;
@@ -87,7 +87,7 @@ fn message_with(server: &mut Server, from: &str, to: &str, body: &str) -> String
     text(&logged_in(server, PHONE, from, &request)[0]).lines().next().unwrap().to_owned()
 }
 
-/// Gives further addresses to users; a change of the map is a change at billing.
+/// Gives aliases to users; a change of the map is a change at billing.
 fn with_numbers(
     server: &mut Server,
     numbers: &[(&str, &str)],
@@ -384,7 +384,7 @@ fn a_caller_rings_through_under_each_of_its_addresses() {
 }
 
 #[test]
-fn a_feature_code_to_a_further_address_of_the_sender_sets_the_status() {
+fn a_feature_code_to_an_alias_of_the_sender_sets_the_status() {
     let mut server = Server::with_settings(false, |settings| settings.feature_code = "*48".into());
     with_numbers(&mut server, &[("201", "alice")]);
 
@@ -449,7 +449,7 @@ fn a_call_does_not_wait_for_billing_and_goes_by_the_last_known_owner() {
 }
 
 #[test]
-fn a_rule_that_names_a_further_address_applies_to_its_present_owner() {
+fn a_rule_that_names_an_alias_applies_to_its_present_owner() {
     let mut server = Server::with_digest();
     let owners = with_numbers(&mut server, &[("202", "bob")]);
     server.store("alice@lab.test", "pres-rules", &rules(&[(&one("202"), "block", "")]));
@@ -466,7 +466,7 @@ fn a_rule_that_names_a_further_address_applies_to_its_present_owner() {
 }
 
 #[test]
-fn a_rule_finds_the_owner_of_an_address_although_billing_names_no_further_addresses() {
+fn a_rule_finds_the_owner_of_an_address_although_billing_names_no_aliases() {
     let mut server = Server::with_digest();
     server.billing = Box::new(|subject, answer| {
         let main = |address: &str| address.starts_with("202@").then(|| key("bob"));
@@ -557,7 +557,7 @@ fn a_write_that_reaches_the_log_after_its_deadline_is_not_stored() {
 fn a_late_copy_of_a_stored_write_is_reported_as_stored() {
     let mut server = Server::with_digest();
     let write = Write {
-        repeat_key: Some(RepeatKey([7; 16])),
+        idempotency_key: Some(IdempotencyKey([7; 16])),
         deadline: Some(Timestamp(1_003_500)),
         ..Write::internal()
     };
@@ -568,7 +568,7 @@ fn a_late_copy_of_a_stored_write_is_reported_as_stored() {
 }
 
 #[test]
-fn while_billing_is_down_nothing_is_stored_under_what_may_be_a_further_address() {
+fn while_billing_is_down_nothing_is_stored_under_what_may_be_an_alias() {
     let mut server = Server::with_digest();
     with_numbers(&mut server, &[("201", "bob")]);
     assert_eq!(owner(&mut server, "201"), key("bob"));
@@ -584,8 +584,10 @@ fn while_billing_is_down_nothing_is_stored_under_what_may_be_a_further_address()
 
 #[test]
 fn a_repeated_write_does_not_undo_a_later_one() {
-    let (mut server, write) =
-        (Server::with_digest(), Write { repeat_key: Some(RepeatKey([7; 16])), ..Write::internal() });
+    let (mut server, write) = (
+        Server::with_digest(),
+        Write { idempotency_key: Some(IdempotencyKey([7; 16])), ..Write::internal() },
+    );
     let list = |document: &'static str, write| SetDocument {
         key: key("team"),
         fact: Fact::List,
@@ -595,7 +597,7 @@ fn a_repeated_write_does_not_undo_a_later_one() {
     };
     set_status(&mut server, Status::DoNotDisturb, write.clone());
     set_status(&mut server, Status::Away, Write::internal());
-    let other = Write { repeat_key: Some(RepeatKey([8; 16])), ..write.clone() };
+    let other = Write { idempotency_key: Some(IdempotencyKey([8; 16])), ..write.clone() };
     server.ask(ApiRequest::SetDocument(list("bob@lab.test", other.clone())));
     server.store("team@lab.test", "list", "");
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use placement::{ClusterId, Topology, GroupId, NodeId, PresentityKey, SlotTable};
-use presence::format::resource_lists::{self, ResourceEntry, OwnList};
+use placement::{ClusterId, GroupId, NodeId, PresentityKey, SlotTable, Topology};
+use presence::format::resource_lists::{self, OwnList, ResourceEntry};
 use presence_agent::AgentConfig;
 use presence_agent::api::{ApiReply, ApiRequest};
 use presence_agent::auth::BillingDecision;

@@ -17,7 +17,7 @@ use crate::server::{Server, config, udp};
 const LIST: &str = "Event: presence\nExpires: 600\nSupported: eventlist\n";
 
 #[test]
-fn the_directory_has_the_accounts_and_their_further_addresses() {
+fn the_directory_has_the_accounts_and_their_aliases() {
     let mut server = Server::with(AgentConfig { has_accounts: true, ..config(false) });
     let number = Some(Addresses { addresses: vec!["101".into()] });
     set(&mut server, PersonFields { addresses: number, ..person("anna", "Anna", "") });
@@ -177,7 +177,7 @@ fn an_erased_person_leaves_nothing_and_the_watchers_of_the_address_stay() {
     server.exchange(&watch("anna", "carol", 1, "", PRESENCE));
     server.exchange(&watch("carol", "anna", 1, "", PRESENCE));
 
-    let anna = server.roster.served.roster.person("anna@lab.test").unwrap();
+    let anna = server.catalogue.served.catalogue.person("anna@lab.test").unwrap();
     let sent = change(&mut server, Kind::SetPerson(Person { erasure: 1, ..anna }));
 
     let last = |call: &str| sent.iter().rfind(|notify| notify.call_id() == call).unwrap();
@@ -193,7 +193,7 @@ fn an_erased_person_leaves_nothing_and_the_watchers_of_the_address_stay() {
     );
     let of_bob = stored(&mut server, "bob", Fact::Rules);
     assert!(
-        of_bob.contains("eve@") && !of_bob.contains("anna@") && server.roster.served.roster.is_empty(),
+        of_bob.contains("eve@") && !of_bob.contains("anna@") && server.catalogue.served.catalogue.is_empty(),
         "{of_bob}"
     );
 }
@@ -203,10 +203,10 @@ fn the_directory_is_in_a_snapshot() {
     let mut server = Server::open();
     set(&mut server, person("anna", "Anna", "Sales"));
 
-    server.roster = Default::default();
+    server.catalogue = Default::default();
     server.restart(AgentConfig { incarnation: 2, ..config(true) });
 
-    assert_eq!(server.roster.served.roster.name_of("anna@lab.test").as_deref(), Some("Anna"));
+    assert_eq!(server.catalogue.served.catalogue.name_of("anna@lab.test").as_deref(), Some("Anna"));
 }
 
 /// The SIP password is the user name followed by `pw`.
@@ -224,7 +224,7 @@ fn person(user: &str, name: &str, department: &str) -> PersonFields {
 
 fn set(server: &mut Server, fields: PersonFields) -> Vec<Message> {
     let rights = ConnectorRights { is_operator: true, domains: Vec::new() };
-    let (_, person) = Editor { served: &server.roster.served, rights: &rights, has_accounts: true }
+    let (_, person) = Editor { served: &server.catalogue.served, rights: &rights, has_accounts: true }
         .edit(&fields, 1)
         .unwrap();
     change(server, Kind::SetPerson(person))
@@ -234,7 +234,7 @@ fn set(server: &mut Server, fields: PersonFields) -> Vec<Message> {
 fn change(server: &mut Server, kind: Kind) -> Vec<Message> {
     let request = ApiRequest::ChangeRoster(ChangeRoster::one(&Write::internal(), kind, None));
     let sent = server.handle(Input::Api(ApiTicket(1), request));
-    assert!(matches!(server.reply.take(), Some(ApiReply::RosterAt(_))));
+    assert!(matches!(server.reply.take(), Some(ApiReply::CatalogueAt(_))));
     let mut notifies = server.accept(sent);
     for _ in 0..10 {
         let sent = server.advance(100);

@@ -346,7 +346,8 @@ fn a_list_shows_what_only_its_owner_may_watch_to_the_owner_alone() {
 #[test]
 fn an_inner_list_of_another_tenant_does_not_show_its_entries() {
     let tenant = Tenant { name: "acme".into(), domains: vec!["acme.test".into()], ..Tenant::default() };
-    let mut server = Server::with(AgentConfig { configured_tenants: Tenants::new(vec![tenant]), ..config(true) });
+    let mut server =
+        Server::with(AgentConfig { configured_tenants: Tenants::new(vec![tenant]), ..config(true) });
     server.store("board@acme.test", "list", "chief@acme.test");
     server.store("eve@lab.test", "own-lists", "mine@lab.test board@acme.test");
 

@@ -10,18 +10,20 @@ use facts::Fact;
 use placement::PresentityKey;
 use presence::position::Position;
 use presence::time::Timestamp;
-use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, RosterState, SetDocument, Write};
-use presence_agent::auth::{Authorisation, AuthorisationRequest, BillingDecision, AuthorisationPriority, Subject};
+use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, CatalogueState, SetDocument, Write};
+use presence_agent::auth::{
+    Authorisation, AuthorisationPriority, AuthorisationRequest, BillingDecision, Subject,
+};
 use presence_agent::config::AgentSettings;
 use presence_agent::driver::{Input, Shell};
 use presence_agent::exchange::ToRouter;
-use presence_agent::{Agent, AgentConfig, LeaderView, LinkId, LogEntry, Now, AgentOutput, Ticket};
+use presence_agent::{Agent, AgentConfig, AgentOutput, LeaderView, LinkId, LogEntry, Now, Ticket};
 use proxy::deliver::Deliverer;
 use proxy::forward::{self, Forwarder};
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use sip::control::Offer;
 use sip::digest::{self, Algorithm};
-use sip::{Edit, Instant, MessageLimits, Message, Method, OwnRequests, ResponseWriter, Secret, Transport};
+use sip::{Edit, Instant, Message, MessageLimits, Method, OwnRequests, ResponseWriter, Secret, Transport};
 
 use crate::phone::{PHONE, to_tag};
 
@@ -60,8 +62,8 @@ pub struct Lab {
     pub is_billing_silent: bool,
     /// The last reply to the API.
     pub reply: Option<ApiReply>,
-    /// The last roster of the agent.
-    pub roster: RosterState,
+    /// The last catalogue of the agent.
+    pub catalogue: CatalogueState,
     /// The kinds of documents that were reported as unreadable.
     pub unreadable: BTreeSet<Fact>,
     /// What the agent has passed to its router.
@@ -116,7 +118,7 @@ impl Server {
             billing: Box::new(|_, _| {}),
             is_billing_silent: false,
             reply: None,
-            roster: RosterState::default(),
+            catalogue: CatalogueState::default(),
             unreadable: BTreeSet::new(),
             routed: Vec::new(),
             unanswered: None,
@@ -428,7 +430,7 @@ impl Shell for Lab {
                 }
             }
             AgentOutput::Reply { reply, .. } => self.reply = Some(reply),
-            AgentOutput::Roster(roster) => self.roster = *roster,
+            AgentOutput::Roster(catalogue) => self.catalogue = *catalogue,
             AgentOutput::Unreadable(_, fact) => drop(self.unreadable.insert(fact)),
             AgentOutput::LoginRefused(_) => self.refused_logins += 1,
             AgentOutput::Diverged { .. } | AgentOutput::Stop(_) => {
@@ -482,7 +484,8 @@ impl DerefMut for Server {
 }
 
 pub fn config(open: bool) -> AgentConfig {
-    let settings = AgentSettings { algorithms: vec![Algorithm::Sha256, Algorithm::Md5], ..AgentSettings::for_tests() };
+    let settings =
+        AgentSettings { algorithms: vec![Algorithm::Sha256, Algorithm::Md5], ..AgentSettings::for_tests() };
     AgentConfig { open, settings, ..AgentConfig::for_tests(SECRET) }
 }
 

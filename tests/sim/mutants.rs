@@ -176,7 +176,7 @@ fn a_write_that_is_acknowledged_without_a_majority_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_late_change_of_a_person_over_a_newer_change_is_found() {
-    is_found(Mutant::RosterDeadlineRenewed, directory, Rule::NoLateWrite, 47);
+    is_found(Mutant::CatalogueDeadlineRenewed, directory, Rule::NoLateWrite, 47);
 }
 
 #[test]

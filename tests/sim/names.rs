@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use bytes::Bytes;
 use placement::{ClusterId, GroupId, NodeId, PresentityKey, rendezvous};
-use sip::{MessageLimits, Message, Name, Secret};
+use sip::{Message, MessageLimits, Name, Secret};
 
 pub const DOMAIN: &str = "lab.test";
 pub const SECRET: &str = "the secret of the simulation";

@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
-use placement::{Topology, GroupId};
+use placement::{GroupId, Topology};
 use proto::v1::{BackupEntry, BackupFilePiece, BackupGroup};
 
 use super::format::BackupPart;
@@ -39,11 +39,11 @@ type Parts = Box<dyn Iterator<Item = io::Result<BackupPart>> + Send>;
 
 impl Contents {
     /// Returns a group whose slots are missing: the snapshot of its parent is from after the split, and the group itself is not there.
-    pub fn missing_child(&self, directory: &Topology) -> Option<GroupId> {
+    pub fn missing_child(&self, topology: &Topology) -> Option<GroupId> {
         let split_off = self.groups.iter().flat_map(|group| {
             let last = group.snapshot.as_ref().map_or(0, |snapshot| snapshot.header.last_child);
             let earlier =
-                directory.children().filter(move |(child, parent)| *parent == group.id && child.0 < last);
+                topology.children().filter(move |(child, parent)| *parent == group.id && child.0 < last);
             earlier.map(|(child, _)| child).chain((last > 0).then_some(GroupId(last)))
         });
         split_off.into_iter().find(|child| self.groups.iter().all(|group| group.id != *child))

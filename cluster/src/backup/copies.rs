@@ -1,4 +1,4 @@
-//! The state of one group for a backup: from the copy at this node, or from another holder.
+//! The state of one group for a backup: from the copy at this node, or from another replica.
 //!
 //! `reached` is the entry up to which the snapshot must reach. Without it the state is the present snapshot and all entries after it.
 
@@ -71,16 +71,15 @@ pub async fn pieces(
     Ok(parts.map(|part: io::Result<_>| Ok(CopyPiece { part: Some(part?) })).boxed())
 }
 
-/// Reads the group from the first other holder that answers; without `reached`, from the one with the longest log, which may be `own`.
-pub async fn of_holders(
+/// Reads the group from the first other replica that answers; without `reached`, from the one with the longest log, which may be `own`.
+pub async fn of_replicas(
     peers: &Peers,
     (id, own): (GroupId, Option<RaftGroup>),
     reached: Option<u64>,
     folder: &Path,
 ) -> Result<GroupContents, String> {
-    let (directory, me) = (peers.local.directory(), peers.local.identity().id);
-    let others: Vec<_> =
-        directory.active().filter(|node| *node != me && directory.holds(*node, id)).collect();
+    let (topology, me) = (peers.local.topology(), peers.local.identity().id);
+    let others: Vec<_> = topology.active().filter(|node| *node != me && topology.holds(*node, id)).collect();
     let mut offers = Vec::new();
     for nodes in others.chunks(if reached.is_some() { 1 } else { others.len().max(1) }) {
         offers.extend(
@@ -103,7 +102,7 @@ pub async fn of_holders(
             format!("group {id} could not be read from another manager: {error}; take the backup again")
         }),
         (None, None) => {
-            let names: Vec<_> = others.iter().map(|node| directory.name_of(*node)).collect();
+            let names: Vec<_> = others.iter().map(|node| topology.name_of(*node)).collect();
             Err(format!("no manager with a copy of group {id} answers: start one of {}", names.join(", ")))
         }
     }

@@ -8,11 +8,11 @@
 use std::collections::BTreeSet;
 
 use bytes::{Buf, Bytes, BytesMut};
-use placement::{Topology, GroupId};
+use placement::{GroupId, Topology};
 use prost::Message;
 use proto::v1::{self, BackupEnd, BackupEntry, BackupFilePiece, BackupGroup, backup_part::Kind};
 
-use crate::directory::wire;
+use crate::topology::wire;
 
 /// The magic word; its last byte is the version of the format.
 const MAGIC: &[u8; 8] = b"VEDBACK1";
@@ -31,7 +31,7 @@ const EMPTY_CHUNK: Bytes = Bytes::from_static(&[0x0a, 0]);
 /// The first part of a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BackupBegin {
-    pub directory: Topology,
+    pub topology: Topology,
     /// By the clock of the manager that wrote it, in milliseconds since the Unix epoch.
     pub taken_at: u64,
     /// The release of that manager.
@@ -85,7 +85,7 @@ impl BackupEncoder {
     pub fn part(&mut self, part: BackupPart) -> Bytes {
         let kind = match part {
             BackupPart::Begin(begin) => Kind::Begin(v1::BackupBegin {
-                directory: Some(wire::record(&begin.directory)),
+                directory: Some(wire::record(&begin.topology)),
                 taken_at_ms: begin.taken_at,
                 release: begin.release,
                 without_majority: begin.without_majority,
@@ -223,11 +223,11 @@ impl BackupDecoder {
         let kind = part.kind.ok_or(BadBackup::AnotherVersion)?;
         match (kind, &mut self.groups) {
             (Kind::Begin(begin), groups @ None) => {
-                let directory =
+                let topology =
                     begin.directory.and_then(|record| wire::read_record(record).ok()).ok_or(damaged)?;
-                *groups = Some(directory.slots.groups());
+                *groups = Some(topology.slots.groups());
                 Ok(BackupPart::Begin(BackupBegin {
-                    directory,
+                    topology,
                     taken_at: begin.taken_at_ms,
                     release: begin.release,
                     without_majority: begin.without_majority,

@@ -1,19 +1,19 @@
 //! Backups of a whole cluster, and the restore of a backup as a new cluster.
 //!
-//! A backup is one file (`format`): the directory, the files of the record of changes, and for each presence group a
+//! A backup is one file (`format`): the topology, the files of the record of changes, and for each presence group a
 //! snapshot at a position of its log.
 //! Any manager writes it (`take`) from the same snapshots that it writes for itself, so a backup costs the service as
 //! much as a snapshot. It contains every change that was acknowledged before it was requested. The groups are at
 //! different positions; that is harmless, since no group depends on another, except while names move that level 1
 //! stored as they were typed.
 //!
-//! It reads the groups that it does not hold from their holders (`copies`).
+//! It reads the groups that it does not hold from their replicas (`copies`).
 //!
 //! A manager without a majority cannot apply its log, so its backup has the entries after each snapshot too, and the restore
 //! applies them. The data folder of a stopped manager is read as such a backup (`survivor`).
 //!
 //! `restore` writes the data folder of one manager, the only founder of a new cluster: an identity, an initial
-//! directory with this member only, and the snapshots. At its start it completes the bootstrap like any founder; the
+//! topology with this member only, and the snapshots. At its start it completes the bootstrap like any founder; the
 //! other managers join it.
 //!
 //! # Why no identifier is used twice

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::directory::Member;
-use placement::{ClusterId, Topology, GroupId, NodeId, Slot, Split};
+use placement::topology::Member;
+use placement::{ClusterId, GroupId, NodeId, Slot, Split, Topology};
 use proto::v1::{BackupFilePiece, BackupGroup, LogId, Members, SnapshotHeader, StoredMembers, VoterSet};
 
 use super::format::{BackupBegin, BackupDecoder, BackupPart, BadBackup};
@@ -20,7 +20,6 @@ use super::survivor::{self, Survivor};
 use crate::atomic_file::{FileError, existing};
 use crate::clocks::Stamp;
 use crate::config::{LEVEL, is_name};
-use crate::directory::copy;
 use crate::disk_space::release_reserve;
 use crate::entry;
 use crate::events::{CommittedEntry, SnapshotChunks};
@@ -28,6 +27,7 @@ use crate::membership::data_folder::{self, Identity, RECORD, STAGING};
 use crate::membership::succession;
 use crate::snapshots::format::{self, SnapshotError};
 use crate::snapshots::path_of;
+use crate::topology::copy;
 
 /// Bytes that are read from the file at a time.
 const PIECE: usize = 256 * 1024;
@@ -248,24 +248,23 @@ fn write_folder<E: Display>(
 ) -> Result<Founded, NotRestored> {
     let Founder { data, name, now, .. } = founder;
     watch(&BackupPart::Begin(backup.clone()));
-    let directory = &backup.directory;
-    if directory.level > LEVEL {
-        return Err(NotRestored::Newer { release: backup.release, level: directory.level });
+    let topology = &backup.topology;
+    if topology.level > LEVEL {
+        return Err(NotRestored::Newer { release: backup.release, level: topology.level });
     }
     let moments = Moments::new(backup.taken_at, now).unwrap_or_else(|| {
         backup.lacks.push(DATED_AHEAD.to_owned());
         Moments::of_unknown_age(now)
     });
-    let first = || directory.members.values().map(|member| member.name.as_str()).min();
+    let first = || topology.members.values().map(|member| member.name.as_str()).min();
     let name = name.or_else(first).unwrap_or_default().to_owned();
     if !is_name(&name) {
         return Err(NotRestored::BadName(name));
     }
 
     // The backup may be from before an earlier restore, whose managers must join this cluster too.
-    let latest =
-        replaced.filter(|replaced| replaced.succeeds(directory.cluster)).unwrap_or(directory.cluster);
-    let restores = latest.restores_since(directory.cluster);
+    let latest = replaced.filter(|replaced| replaced.succeeds(topology.cluster)).unwrap_or(topology.cluster);
+    let restores = latest.restores_since(topology.cluster);
     let moments = moments.after_restores(restores);
     let (id, cluster) = (data_folder::fresh_id(), succession::successor_id(latest));
     let unfinished = Unfinished::begin(data)?;
@@ -279,7 +278,7 @@ fn write_folder<E: Display>(
                 if backup.without_majority { moments.since(read.stamp.calendar_time()) } else { moments };
             let last = read.lost.entries.last().map_or(read.lost.index, |(entry, _)| entry.index);
             let start = GroupStart {
-                lost: directory.cluster,
+                lost: topology.cluster,
                 cluster,
                 record: record.sync()?,
                 founder: id,
@@ -291,7 +290,7 @@ fn write_folder<E: Display>(
             read.write(data, &start, &mut convert)?;
         }
         match (part, &mut group) {
-            (BackupPart::Group(next), _) => group = Some(ReadGroup::begin(&next, directory)),
+            (BackupPart::Group(next), _) => group = Some(ReadGroup::begin(&next, topology)),
             (BackupPart::File(piece), _) => record.append(&piece).map_err(unwritten(&record.path))?,
             (BackupPart::Chunk(chunk), Some(group)) => group.lost.chunks.push(chunk),
             (BackupPart::Entry(next), Some(ReadGroup { lost, stamp })) => {
@@ -299,8 +298,7 @@ fn write_folder<E: Display>(
                 let (entry, split) = entry
                     .map_err(|error| NotRestored::State { group: lost.id, reason: error.to_string() })?;
                 *stamp = entry.stamp;
-                lost.entries
-                    .push((entry, split.filter(|split| directory.parents.contains_key(&split.child))));
+                lost.entries.push((entry, split.filter(|split| topology.parents.contains_key(&split.child))));
             }
             _ => {}
         }
@@ -308,14 +306,14 @@ fn write_folder<E: Display>(
     let snapshots = data.join("snapshots");
     File::open(&snapshots).and_then(|folder| folder.sync_all()).map_err(unwritten(&snapshots))?;
 
-    copy::write(data, &initial(cluster, id, &name, directory))?;
+    copy::write(data, &initial(cluster, id, &name, topology))?;
     Identity { id, name: name.clone(), incarnation: 0, cluster: Some(cluster), set_aside: false }
         .save(data)?;
     unfinished.keep();
     Ok(Founded { cluster, name, backup, has_record: record.last.is_some(), set_aside: None })
 }
 
-/// Returns the directory with the founder only, which adds its address when it starts. Its level is the highest one:
+/// Returns the topology with the founder only, which adds its address when it starts. Its level is the highest one:
 /// there is no member of an older release, and below level 2 no member could join.
 fn initial(cluster: ClusterId, id: NodeId, name: &str, lost: &Topology) -> Topology {
     let founder = Member { name: name.to_owned(), level: LEVEL, ..Member::default() };
@@ -354,13 +352,13 @@ struct ReadGroup {
 }
 
 impl ReadGroup {
-    fn begin(group: &BackupGroup, directory: &Topology) -> ReadGroup {
+    fn begin(group: &BackupGroup, topology: &Topology) -> ReadGroup {
         let lost = LostGroup {
             id: GroupId(group.group),
             index: group.index,
             chunks: Vec::new(),
             entries: Vec::new(),
-            moved: directory.moved_from(GroupId(group.group)).collect(),
+            moved: topology.moved_from(GroupId(group.group)).collect(),
         };
         ReadGroup { lost, stamp: Stamp::new(group.stamp_ms, group.calendar) }
     }

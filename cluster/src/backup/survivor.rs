@@ -9,13 +9,12 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use placement::{Topology, GroupId};
+use placement::{GroupId, Topology};
 
 use super::contents::{Contents, GroupContents, HistoryFile};
 use super::format::{BackupBegin, is_file_name};
 use super::restore::NotRestored;
 use crate::atomic_file::existing;
-use crate::directory::copy;
 use crate::membership::data_folder::{self, Identity, RECORD};
 use crate::raft::disk::Disk;
 use crate::raft::log_files::LogFiles;
@@ -23,6 +22,7 @@ use crate::raft::tail;
 use crate::raft::watermark::Watermark;
 use crate::snapshots::format::{Snapshot, SnapshotError, SnapshotReader, io_error};
 use crate::snapshots::path_of;
+use crate::topology::copy;
 
 pub struct Survivor {
     /// The manager that wrote the folder.
@@ -46,10 +46,10 @@ pub fn lock(folder: &Path) -> Result<Option<File>, NotRestored> {
 /// Opening a log writes to it, so a copy is opened in `scratch`, which must be an empty folder.
 pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
     let known = copy::read(folder)?.ok_or(NotRestored::NoCluster)?;
-    let directory = known.clone().with_states(|group| path_of(&folder.join("snapshots"), group).exists());
+    let topology = known.clone().with_states(|group| path_of(&folder.join("snapshots"), group).exists());
     let Identity { id, name, .. } = data_folder::identity(folder)?.ok_or(NotRestored::NoCluster)?;
     if let Some(group) = known
-        .holders
+        .replicas
         .keys()
         .copied()
         .find(|group| !known.holds(id, *group) || is_arriving(&known, folder, *group))
@@ -58,13 +58,13 @@ pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
     }
     let log = open_log(folder, scratch).map_err(NotRestored::Unread)?;
 
-    let mut lacks = Vec::from_iter((directory.members.len() > 1).then(|| super::lack_of_majority(&name)));
+    let mut lacks = Vec::from_iter((topology.members.len() > 1).then(|| super::lack_of_majority(&name)));
     let marks = Watermark::read_marks(folder).unwrap_or_else(|error| {
         lacks.push(format!("its watermark cannot be read ({error}), so a log that was cut is not noticed"));
         BTreeMap::new()
     });
     let mut groups = Vec::new();
-    for id in directory.slots.groups() {
+    for id in topology.slots.groups() {
         let snapshot = open_snapshot(folder, id)?;
         let tail = tail::read(&*log, id, snapshot.as_ref()).map_err(NotRestored::Unread)?;
         let written = marks.get(&id).and_then(|mark| mark.last).map_or(0, |last| last.index);
@@ -83,7 +83,7 @@ pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
     let record = open_record(&folder.join(RECORD)).map_err(NotRestored::Unread)?;
     let taken_at = groups.iter().map(GroupContents::last_time).max().filter(|stamp| *stamp > 0);
     let taken_at = taken_at.ok_or(NotRestored::NoCluster)?;
-    let begin = BackupBegin { directory, taken_at, release: String::new(), without_majority: true, lacks };
+    let begin = BackupBegin { topology, taken_at, release: String::new(), without_majority: true, lacks };
     let contents = Contents { record, groups };
     match contents.missing_child(&known) {
         Some(group) => Err(NotRestored::State {
@@ -104,8 +104,8 @@ fn open_log(folder: &Path, scratch: &Path) -> io::Result<Arc<dyn Disk>> {
     Ok(Arc::new(LogFiles::open_copy(&folder.join("log"), &scratch.join("log"))?))
 }
 
-fn is_arriving(directory: &Topology, folder: &Path, group: GroupId) -> bool {
-    directory.is_moving(group) && !path_of(&folder.join("snapshots"), group).exists()
+fn is_arriving(topology: &Topology, folder: &Path, group: GroupId) -> bool {
+    topology.is_moving(group) && !path_of(&folder.join("snapshots"), group).exists()
 }
 
 fn open_snapshot(folder: &Path, group: GroupId) -> Result<Option<Snapshot>, SnapshotError> {

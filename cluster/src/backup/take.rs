@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::{Topology, GroupId};
+use placement::{GroupId, Topology};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
 use tokio::time::timeout;
@@ -116,7 +116,7 @@ impl Backups {
     async fn write(&self, order: BackupOrder, output: &mut Output) -> Result<Vec<String>, Ended> {
         let BackupOrder { reached, release, mut lacks, open_record } = order;
         let without_majority = reached.is_none();
-        let known = self.peers.local.directory();
+        let known = self.peers.local.topology();
         if without_majority {
             let source = if known.is_placed() {
                 "the furthest running holder of each group"
@@ -127,14 +127,14 @@ impl Backups {
         }
         let has_state = |id| match &reached {
             Some(reached) => reached.contains_key(&id),
-            None if known.holders.contains_key(&id) => true,
+            None if known.replicas.contains_key(&id) => true,
             None => self.groups.get(id).is_some_and(|group| group.snapshots().current().is_some()),
         };
-        let directory = Topology::clone(&known).with_states(has_state);
+        let topology = Topology::clone(&known).with_states(has_state);
         let taken_at =
             self.groups.get(GroupId::SYSTEM).map_or_else(machine::wall, |system| system.clock().wall_time());
-        let ids = directory.slots.groups();
-        let begin = BackupBegin { directory, taken_at, release, without_majority, lacks: lacks.clone() };
+        let ids = topology.slots.groups();
+        let begin = BackupBegin { topology, taken_at, release, without_majority, lacks: lacks.clone() };
         output.part(BackupPart::Begin(begin)).await?;
 
         let mut groups = Vec::new();
@@ -143,7 +143,7 @@ impl Backups {
             groups.push(output.while_waiting(self.contents(id, reached)).await?.map_err(Ended::Failed)?);
         }
         let contents = Contents { record: blocking(open_record).await?, groups };
-        if let Some(child) = contents.missing_child(&self.peers.local.directory()) {
+        if let Some(child) = contents.missing_child(&self.peers.local.topology()) {
             return Err(Ended::Failed(format!(
                 "a split has made group {child}, and this manager did not have it when the backup began; take the backup again"
             )));
@@ -158,14 +158,14 @@ impl Backups {
     }
 
     async fn contents(&self, id: GroupId, reached: Option<u64>) -> Result<GroupContents, String> {
-        let directory = self.peers.local.directory();
-        let own = self.groups.settled(&directory).into_iter().find(|group| group.id() == id);
-        match (directory.holders_of(id), own) {
+        let topology = self.peers.local.topology();
+        let own = self.groups.settled(&topology).into_iter().find(|group| group.id() == id);
+        match (topology.replicas_of(id), own) {
             (None, Some(group)) => copies::of_own(&group, reached).await,
             (Some(_), Some(group)) if reached.is_some() || group.is_standby() => {
                 copies::of_own(&group, reached).await
             }
-            _ => copies::of_holders(&self.peers, (id, self.groups.get(id)), reached, &self.folder).await,
+            _ => copies::of_replicas(&self.peers, (id, self.groups.get(id)), reached, &self.folder).await,
         }
     }
 }

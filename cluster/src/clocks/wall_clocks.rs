@@ -5,15 +5,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use placement::directory::MAX_MEMBERS;
-use placement::{Topology, NodeId};
+use placement::topology::MAX_MEMBERS;
+use placement::{NodeId, Topology};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::{MINUTE, PRECISION, TOLERANCE, millis};
 use crate::planted::Planted;
 
-/// Changed when the directory changes and after each reading.
+/// Changed when the topology changes and after each reading.
 pub type SharedWallClocks = watch::Sender<WallClocks>;
 
 #[derive(Debug, Default)]
@@ -55,10 +55,10 @@ const CONFIRMED_FOR: u64 = 10_000;
 const REPORTED_FOR: u64 = MINUTE / 2;
 
 impl WallClocks {
-    pub fn set_members(&mut self, me: NodeId, directory: &Topology, now: Instant) {
+    pub fn set_members(&mut self, me: NodeId, topology: &Topology, now: Instant) {
         self.me = Some(me);
-        self.level = directory.level;
-        self.voters = directory.active().collect();
+        self.level = topology.level;
+        self.voters = topology.active().collect();
         self.find_majority(now);
     }
 

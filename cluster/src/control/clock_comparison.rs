@@ -79,12 +79,12 @@ impl Clocks {
         // The system group dates nothing, and a restore begins its log by the clock of one machine.
         let with_users = self.groups.all().into_iter().filter(|group| group.id() != GroupId::SYSTEM);
         let stamps: Vec<_> = with_users.filter_map(|group| group.clock().synced()).collect();
-        let directory = self.local.directory();
+        let topology = self.local.topology();
         let time = self.wall_time();
         let walls = self.local.wall_clocks().borrow();
         let wrong = walls.differing_from(time, Instant::now());
         let wrong =
-            wrong.filter_map(|(node, ahead)| Some((directory.members.get(&node)?.name.clone(), ahead)));
+            wrong.filter_map(|(node, ahead)| Some((topology.members.get(&node)?.name.clone(), ahead)));
         let date =
             |stamp: &Stamp| if walls.level < TWO_CLOCKS_LEVEL { stamp.log } else { stamp.calendar_time() };
         let ahead = stamps.iter().map(|stamp| date(stamp).saturating_sub(time));

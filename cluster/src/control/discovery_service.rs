@@ -11,8 +11,8 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use placement::directory::{TopologyChange, Member, MembersVersion};
-use placement::{ClusterId, Topology, NodeId, host_port};
+use placement::topology::{Member, MembersVersion, TopologyChange};
+use placement::{ClusterId, NodeId, Topology, host_port};
 use proto::v1::membership_server::{Membership, MembershipServer};
 use proto::v1::{self, DirectoryRecord, HelloRequest, JoinRequest};
 use tokio::sync::Semaphore;
@@ -21,11 +21,11 @@ use tracing::info;
 
 use crate::control::keeper::{self, ChangeOutcome};
 use crate::control::members::Members;
-use crate::directory::wire;
 use crate::membership::local_node::LocalNode;
 use crate::membership::member_changes::member_to_replace;
 use crate::membership::node_info::introduce;
 use crate::secrets::Nonce;
+use crate::topology::wire;
 
 /// Concurrent join requests; another one is refused and has to be repeated.
 const JOINING: usize = 8;
@@ -105,22 +105,22 @@ impl Membership for DiscoveryService {
             );
             return Err(Status::unauthenticated(text));
         }
-        let directory = members.admit(node, member).await?;
-        Ok(Response::new(wire::record(&directory)))
+        let topology = members.admit(node, member).await?;
+        Ok(Response::new(wire::record(&topology)))
     }
 }
 
 const COMMIT_WAIT: Duration = Duration::from_secs(5);
 
 impl Members {
-    /// Admits the node. Returns the committed directory that lists the node.
+    /// Admits the node. Returns the committed topology that lists the node.
     async fn admit(&self, node: NodeId, member: Member) -> Result<Topology, Status> {
-        let directory = self.local.directory();
-        if directory.members.get(&node).is_some_and(|known| known.name == member.name) {
-            return Ok(Topology::clone(&directory));
+        let topology = self.local.topology();
+        if topology.members.get(&node).is_some_and(|known| known.name == member.name) {
+            return Ok(Topology::clone(&topology));
         }
-        let old = self.replaced_id(&directory, node, &member).await?;
-        let (seen, name) = (MembersVersion(directory.members_version), member.name.clone());
+        let old = self.replaced_id(&topology, node, &member).await?;
+        let (seen, name) = (MembersVersion(topology.members_version), member.name.clone());
         let change = match old {
             Some(old) => TopologyChange::MemberReplaced { seen, old, new: node, member },
             None => TopologyChange::MemberAdded { seen, node, member },
@@ -129,7 +129,7 @@ impl Members {
             ChangeOutcome::Committed(Ok(())) => {
                 let replaced = old.map(|old| old.to_string());
                 info!(name, id = %node, replaced, "Admitted a new member");
-                self.directory_with(node).await
+                self.topology_with(node).await
             }
             ChangeOutcome::Committed(Err(refused)) => Err(Status::aborted(refused.to_string())),
             ChangeOutcome::Unknown => {
@@ -141,16 +141,16 @@ impl Members {
     /// Returns the id that the node replaces; `None` if its name is new.
     async fn replaced_id(
         &self,
-        directory: &Topology,
+        topology: &Topology,
         node: NodeId,
         member: &Member,
     ) -> Result<Option<NodeId>, Status> {
-        let groups: Vec<_> = self.groups.members(directory);
-        let old = member_to_replace(directory, &groups, node, &member.name);
+        let groups: Vec<_> = self.groups.members(topology);
+        let old = member_to_replace(topology, &groups, node, &member.name);
         let old = old.map_err(|reason| Status::unavailable(reason.to_string()))?;
         let Some(old) = old else { return Ok(None) };
         // The declared address may already lead to the new node; elsewhere the old node may still run.
-        let address = &directory.members[&old].grpc;
+        let address = &topology.members[&old].grpc;
         match self.discovery.ask_node(&self.local, &member.name, address).await {
             Ok(said) if said.id == old => {
                 let text = format!("{} is still running at {address}, with id {old}", member.name);
@@ -160,12 +160,12 @@ impl Members {
         }
     }
 
-    /// Waits until the committed directory is published.
-    async fn directory_with(&self, node: NodeId) -> Result<Topology, Status> {
-        let mut watch = self.local.watch_directory();
-        let wait = watch.wait_for(|directory| directory.members.contains_key(&node));
+    /// Waits until the committed topology is published.
+    async fn topology_with(&self, node: NodeId) -> Result<Topology, Status> {
+        let mut watch = self.local.watch_topology();
+        let wait = watch.wait_for(|topology| topology.members.contains_key(&node));
         match tokio::time::timeout(COMMIT_WAIT, wait).await {
-            Ok(Ok(directory)) => Ok(Topology::clone(&directory)),
+            Ok(Ok(topology)) => Ok(Topology::clone(&topology)),
             _ => Err(Status::unavailable("the members changed again")),
         }
     }

@@ -1,7 +1,7 @@
-//! The directory of the cluster's members: `DirectoryKeeper` is the consumer of the system group, whose log holds it.
+//! The topology of the cluster's members: `TopologyKeeper` is the consumer of the system group, whose log holds it.
 //!
-//! The keeper applies the committed changes, saves a copy, and publishes the directory on this node. It proposes the
-//! bootstrap and this node's present start, and repeats that until the directory has them. The published directory is
+//! The keeper applies the committed changes, saves a copy, and publishes the topology on this node. It proposes the
+//! bootstrap and this node's present start, and repeats that until the topology has them. The published topology is
 //! never older than the copy on the disk.
 
 use std::collections::BTreeMap;
@@ -11,20 +11,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::directory::{ChangeRefused, TopologyChange};
-use placement::{Topology, NodeId, secrets};
+use placement::topology::{ChangeRefused, TopologyChange};
+use placement::{NodeId, Topology, secrets};
 use prost::Message;
 use proto::v1::DirectoryRecord;
 use tokio::sync::{mpsc, oneshot};
 use tracing::{debug, error, info, warn};
 
-use crate::directory::{copy, wire};
 use crate::events::{CaptureReply, CommittedEntry, GroupEvent, GroupEvents};
 use crate::groups::Group;
 use crate::membership::local_node::LocalNode;
-use crate::metrics::{DIRECTORY_REFUSED, DIRECTORY_VERSION, LEVEL, MEMBERS};
+use crate::metrics::{LEVEL, MEMBERS, TOPOLOGY_REFUSED, TOPOLOGY_VERSION};
 use crate::raft::group::RaftGroup;
 use crate::start_error::blocking;
+use crate::topology::{copy, wire};
 
 const TICK: Duration = Duration::from_millis(100);
 /// Changes that wait for the keeper.
@@ -37,22 +37,22 @@ const PLACES: u64 = 1024;
 pub struct AppliedPosition(Arc<AtomicU64>);
 
 impl AppliedPosition {
-    /// Returns whether the published directory is at most a lease old.
+    /// Returns whether the published topology is at most a lease old.
     pub fn is_current(&self, system: &RaftGroup) -> bool {
         let applied = self.0.load(Ordering::Relaxed);
         system.leader_state().lease_until(applied).is_some() && applied >= system.status().committed
     }
 }
 
-pub struct DirectoryKeeper {
+pub struct TopologyKeeper {
     group: Group,
     events: GroupEvents,
     requests: mpsc::Receiver<ChangeRequest>,
     local: LocalNode,
     data: PathBuf,
-    /// The directory according to the log.
+    /// The topology according to the log.
     state: Topology,
-    /// The last applied entry. Copied to `read` once the directory is published.
+    /// The last applied entry. Copied to `read` once the topology is published.
     applied: u64,
     read: AppliedPosition,
     next_ticket: u64,
@@ -90,16 +90,16 @@ pub async fn commit(
     }
 }
 
-impl DirectoryKeeper {
+impl TopologyKeeper {
     /// Returns the keeper and the sender for change requests.
     pub fn new(
         group: Group,
         events: GroupEvents,
         local: LocalNode,
         data: PathBuf,
-    ) -> (DirectoryKeeper, mpsc::Sender<ChangeRequest>) {
+    ) -> (TopologyKeeper, mpsc::Sender<ChangeRequest>) {
         let (sender, requests) = mpsc::channel(REQUESTS);
-        let keeper = DirectoryKeeper {
+        let keeper = TopologyKeeper {
             group,
             events,
             requests,
@@ -119,7 +119,7 @@ impl DirectoryKeeper {
         self.read.clone()
     }
 
-    /// Ends when the group does, or with the reason why the directory cannot be kept.
+    /// Ends when the group does, or with the reason why the topology cannot be kept.
     pub async fn run(mut self) -> Option<String> {
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -146,7 +146,9 @@ impl DirectoryKeeper {
     fn take(&mut self, event: GroupEvent) -> Result<(), wire::BadRecord> {
         match event {
             GroupEvent::Committed(entry) => self.perform(entry)?,
-            GroupEvent::Failed { ticket } | GroupEvent::Lost { ticket } => self.finish(ticket, ChangeOutcome::Unknown),
+            GroupEvent::Failed { ticket } | GroupEvent::Lost { ticket } => {
+                self.finish(ticket, ChangeOutcome::Unknown)
+            }
             GroupEvent::Restore { index, chunks, .. } => {
                 self.state = restored(chunks)?;
                 self.applied = index;
@@ -181,24 +183,24 @@ impl DirectoryKeeper {
         }
     }
 
-    /// Proposes what the directory lacks: the bootstrap, if this node leads, or this node's present start.
+    /// Proposes what the topology lacks: the bootstrap, if this node leads, or this node's present start.
     fn announce(&mut self) {
         if self.announcing.is_some() {
             return;
         }
-        let published = self.local.directory();
+        let published = self.local.topology();
         let change = if !self.state.is_bootstrapped() {
             if published.is_bootstrapped() || !self.group.is_leader() {
                 return;
             }
             let (cluster, slots) = (published.cluster, published.slots.clone());
             let mut members = published.members.clone();
-            // The initial directory may have an older address of this node; after a restore it has none.
-            members.insert(self.group.node(), self.local.directory_entry());
+            // The initial topology may have an older address of this node; after a restore it has none.
+            members.insert(self.group.node(), self.local.topology_entry());
             TopologyChange::Bootstrapped { cluster, slots, members }
         } else {
             let node = self.group.node();
-            let member = self.local.directory_entry();
+            let member = self.local.topology_entry();
             match self.state.members.get(&node) {
                 Some(known) if *known != member && known.incarnation <= member.incarnation => {
                     TopologyChange::NodeUp { node, member }
@@ -216,41 +218,41 @@ impl DirectoryKeeper {
     }
 
     async fn publish(&mut self) {
-        let known = self.local.directory();
+        let known = self.local.topology();
         if self.state.version <= known.version {
             return;
         }
-        let directory = self.state.clone();
+        let topology = self.state.clone();
         info!(
-            cluster = %directory.cluster,
-            version = directory.version,
-            level = directory.level,
-            members = directory.members.len(),
+            cluster = %topology.cluster,
+            version = topology.version,
+            level = topology.level,
+            members = topology.members.len(),
             "The directory changed"
         );
-        if known.is_bootstrapped() && directory.level > known.level {
+        if known.is_bootstrapped() && topology.level > known.level {
             info!(
-                level = directory.level,
+                level = topology.level,
                 "The cluster's level was raised: older releases cannot take part from now on"
             );
         }
         let (node, own) = (self.group.node(), self.local.member().secrets);
-        let others = directory.members.iter().filter(|(id, _)| **id != node);
+        let others = topology.members.iter().filter(|(id, _)| **id != node);
         let members = others.map(|(_, member)| (member.name.as_str(), member.secrets.as_slice()));
         if let Some(conflict) = secrets::conflict(&own, members) {
             error!(%conflict, "Members do not accept each other's signatures: watchers miss NOTIFYs");
         }
-        metrics::gauge!(DIRECTORY_VERSION).set(directory.version as f64);
-        let is_standby = directory.standby.contains(&node);
-        let of_site = if is_standby { directory.standby.len() } else { directory.active().count() };
+        metrics::gauge!(TOPOLOGY_VERSION).set(topology.version as f64);
+        let is_standby = topology.standby.contains(&node);
+        let of_site = if is_standby { topology.standby.len() } else { topology.active().count() };
         metrics::gauge!(MEMBERS).set(of_site as f64);
-        metrics::gauge!(LEVEL).set(f64::from(directory.level));
-        let (data, copied) = (self.data.clone(), directory.clone());
+        metrics::gauge!(LEVEL).set(f64::from(topology.level));
+        let (data, copied) = (self.data.clone(), topology.clone());
         // An older copy remains valid.
         if let Err(error) = blocking(move || Ok(copy::write(&data, &copied)?)).await {
             error!(%error, "Cannot keep a copy of the directory");
         }
-        self.local.set_directory(directory);
+        self.local.set_topology(topology);
     }
 
     fn capture(&self, reply: CaptureReply) {
@@ -271,14 +273,14 @@ fn perform(
         Ok(change) => change,
         Err(wire::BadRecord::UnknownKind) => return Err(wire::BadRecord::UnknownKind),
         Err(unreadable) => {
-            metrics::counter!(DIRECTORY_REFUSED, "reason" => "unreadable").increment(1);
+            metrics::counter!(TOPOLOGY_REFUSED, "reason" => "unreadable").increment(1);
             warn!(%origin, %unreadable, "Refused an invalid change of the directory");
             return Ok(ChangeOutcome::Unknown);
         }
     };
     let done = state.apply(at, change);
     if let Err(refused) = &done {
-        metrics::counter!(DIRECTORY_REFUSED, "reason" => "invalid").increment(1);
+        metrics::counter!(TOPOLOGY_REFUSED, "reason" => "invalid").increment(1);
         debug!(%origin, %refused, "A change of the directory was refused");
     }
     Ok(ChangeOutcome::Committed(done))

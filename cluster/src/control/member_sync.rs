@@ -1,8 +1,8 @@
-//! Keeps the members of each Raft group in line with the directory. A withdrawn leader transfers its leadership first.
+//! Keeps the members of each Raft group in line with the topology. A withdrawn leader transfers its leadership first.
 
 use std::time::Duration;
 
-use placement::{Topology, GroupId, NodeId};
+use placement::{GroupId, NodeId, Topology};
 use tokio::time::Instant;
 use tracing::{debug, info};
 
@@ -28,7 +28,7 @@ pub struct MemberSync {
     pub leave_grace: Duration,
 }
 
-/// Changes the members of a group to match the directory while this node leads the group.
+/// Changes the members of a group to match the topology while this node leads the group.
 pub async fn sync_members(
     group: RaftGroup,
     MemberSync { local, system, groups, read, leave_grace }: MemberSync,
@@ -37,21 +37,21 @@ pub async fn sync_members(
     let (mut leave_deadlines, mut lead_until) = (LeaveDeadlines::default(), Instant::now());
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
-        let (directory, members, leads) = (local.directory(), group.members(), group.is_leader());
+        let (topology, members, leads) = (local.topology(), group.members(), group.is_leader());
         // Only a leader knows which members are silent.
-        let live = if leads { members.live.clone() } else { directory.members.keys().copied().collect() };
-        let wanted = match directory.holders_of(group.id()) {
-            Some(holders) => leave_deadlines.wanted_holders(
-                (&directory, holders),
+        let live = if leads { members.live.clone() } else { topology.members.keys().copied().collect() };
+        let wanted = match topology.replicas_of(group.id()) {
+            Some(replicas) => leave_deadlines.wanted_replicas(
+                (&topology, replicas),
                 &members,
                 &live,
                 leave_grace / 2,
                 Instant::now(),
             ),
-            None => leave_deadlines.wanted_voters(&directory, &live, leave_grace, Instant::now()),
+            None => leave_deadlines.wanted_voters(&topology, &live, leave_grace, Instant::now()),
         };
-        // An outdated directory could add a removed voter again.
-        if !leads || !directory.is_bootstrapped() || !read.is_current(&system) {
+        // An outdated topology could add a removed voter again.
+        if !leads || !topology.is_bootstrapped() || !read.is_current(&system) {
             continue;
         }
         if !group.may_lead(me) && Instant::now() >= lead_until {
@@ -66,14 +66,14 @@ pub async fn sync_members(
         }
         let wanted = match group.id() {
             GroupId::SYSTEM if !wanted.leaving.is_empty() => {
-                wanted.keep_until_left(&groups.certain_members(&directory))
+                wanted.keep_until_left(&groups.certain_members(&topology))
             }
             _ => wanted,
         };
         let Some(step) = members.next_step(&wanted.with_leader(me)) else {
             continue;
         };
-        let text = describe(&step, &directory);
+        let text = describe(&step, &topology);
         match group.apply_step(step).await {
             Ok(()) => info!(group = name, step = text, "Changed the members of a group"),
             Err(reason) => {
@@ -83,8 +83,8 @@ pub async fn sync_members(
     }
 }
 
-fn describe(step: &MemberStep, directory: &Topology) -> String {
-    let name = |node: &NodeId| directory.name_of(*node);
+fn describe(step: &MemberStep, topology: &Topology) -> String {
+    let name = |node: &NodeId| topology.name_of(*node);
     match step {
         MemberStep::AddLearner(node) => format!("{} becomes a learner", name(node)),
         MemberStep::RemoveLearner(node) => format!("{} is no longer a learner", name(node)),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use placement::directory::{ChangeRefused, TopologyChange, MembersVersion};
+use placement::topology::{ChangeRefused, MembersVersion, TopologyChange};
 use placement::{GroupId, NodeId};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -86,27 +86,27 @@ impl Members {
 
     /// Asks every member; takes as long as the slowest answer, at most 0.5 s, or 1.5 s with a second site.
     pub async fn status(&self) -> MembersStatus {
-        let (me, directory) = (self.local.identity().id, self.local.directory());
+        let (me, topology) = (self.local.identity().id, self.local.topology());
         let answers = self.discovery.ask_members(&self.local).await;
-        let common = self.groups.all().into_iter().filter(|group| directory.holders_of(group.id()).is_none());
+        let common = self.groups.all().into_iter().filter(|group| topology.replicas_of(group.id()).is_none());
         let voters: Vec<_> = common.map(|group| group.members().voters).collect();
         // During a change of voters, a member must be in both sets.
         let votes = |node: &NodeId| voters.iter().flatten().all(|set| set.contains(node));
-        let members = directory.members.iter().map(|(node, member)| MemberStatus {
+        let members = topology.members.iter().map(|(node, member)| MemberStatus {
             node: *node,
             name: member.name.clone(),
             grpc: member.grpc.clone(),
             sip: member.sip.clone(),
-            state: match directory.withdrawn.contains_key(node) {
-                _ if directory.is_leaving(*node) => MemberState::Leaving,
-                _ if directory.standby.contains(node) => MemberState::Standby,
+            state: match topology.withdrawn.contains_key(node) {
+                _ if topology.is_leaving(*node) => MemberState::Leaving,
+                _ if topology.standby.contains(node) => MemberState::Standby,
                 _ if !votes(node) => MemberState::Learner,
                 true => MemberState::Drained,
                 false => MemberState::Voter,
             },
             error: if *node == me { None } else { answer_by(&answers, *node, &member.name).err() },
         });
-        MembersStatus { members: members.collect(), removed: directory.barred.keys().cloned().collect() }
+        MembersStatus { members: members.collect(), removed: topology.barred.keys().cloned().collect() }
     }
 
     /// Returns a connection to another member for services besides those of this crate. It opens when it is used. `None`
@@ -124,9 +124,9 @@ impl Members {
 
     /// Returns the groups of presentities that need the copy of this node.
     pub fn needed_groups(&self) -> Vec<GroupId> {
-        let (me, directory) = (self.local.identity().id, self.local.directory());
-        let groups = directory.slots.groups().into_iter();
-        groups.filter(|group| directory.needs(me, *group)).collect()
+        let (me, topology) = (self.local.identity().id, self.local.topology());
+        let groups = topology.slots.groups().into_iter();
+        groups.filter(|group| topology.needs(me, *group)).collect()
     }
 
     pub fn is_standby(&self) -> bool {
@@ -142,12 +142,12 @@ impl Members {
                 Err(format!("this standby has no copy of group {} yet", group.id()))
             });
         }
-        let directory = self.local.directory();
+        let topology = self.local.topology();
         match self
             .groups
             .all()
             .into_iter()
-            .find(|group| directory.needs(me, group.id()) && !group.members().votes(me))
+            .find(|group| topology.needs(me, group.id()) && !group.members().votes(me))
         {
             None => Ok(()),
             Some(_) if self.local.is_leaving() => Err("this manager leaves the cluster".to_owned()),
@@ -155,15 +155,15 @@ impl Members {
         }
     }
 
-    /// Commits the action to the directory. A member to be removed leaves the directory some seconds later.
+    /// Commits the action to the topology. A member to be removed leaves the topology some seconds later.
     pub async fn change(&self, name: &str, action: MemberAction) -> Result<(), NotChanged> {
         // Once for all attempts, because a silent member makes it slow.
         let status = self.status().await;
         let silent = status.members.iter().filter(|member| member.error.is_some());
         let silent: BTreeSet<_> = silent.map(|member| member.node).collect();
         for _ in 0..TRIES {
-            let directory = self.local.directory();
-            let Some(change) = decide(&directory, name, action, &silent)? else { return Ok(()) };
+            let topology = self.local.topology();
+            let Some(change) = decide(&topology, name, action, &silent)? else { return Ok(()) };
             let result = match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
                 ChangeOutcome::Committed(Err(ChangeRefused::LastMember)) => {
                     return Err(NotChanged::Last(name.to_owned()));
@@ -172,8 +172,8 @@ impl Members {
                 ChangeOutcome::Unknown => return Err(NotChanged::NotCommitted),
             };
             // This change, or the one that came first, is published a moment after the commit. The next attempt or request must see it.
-            let mut published = self.local.watch_directory();
-            let changed = published.wait_for(|now| now.version > directory.version);
+            let mut published = self.local.watch_topology();
+            let changed = published.wait_for(|now| now.version > topology.version);
             let is_published = tokio::time::timeout(COMMIT_WAIT, changed).await.is_ok();
             if result.is_ok() {
                 info!(name, ?action, "Changed a member");
@@ -186,7 +186,7 @@ impl Members {
         Err(NotChanged::Overtaken)
     }
 
-    /// Leaves the cluster. Returns once another member's directory shows the removal, or the reason why not: after `wait`,
+    /// Leaves the cluster. Returns once another member's topology shows the removal, or the reason why not: after `wait`,
     /// which begins again while this node has groups that must move first.
     pub async fn leave(&self, wait: Duration) -> Result<(), String> {
         self.local.start_leaving();
@@ -195,15 +195,15 @@ impl Members {
         while Instant::now() < deadline {
             // After losing its vote this node receives no more log entries, so it has to ask.
             let answers = self.discovery.ask_members(&self.local).await;
-            let directories = answers.iter().filter_map(|answer| answer.expected()?.directory.as_ref());
-            if directories.into_iter().any(|directory| directory.gone.contains_key(&me.id)) {
+            let topologies = answers.iter().filter_map(|answer| answer.expected()?.topology.as_ref());
+            if topologies.into_iter().any(|topology| topology.gone.contains_key(&me.id)) {
                 return Ok(());
             }
-            let directory = self.local.directory();
-            if directory.is_leaving(me.id) && directory.holds_placed(me.id) {
+            let topology = self.local.topology();
+            if topology.is_leaving(me.id) && topology.holds_placed(me.id) {
                 deadline = Instant::now() + wait;
             }
-            reason = match directory.is_leaving(me.id) {
+            reason = match topology.is_leaving(me.id) {
                 true => "its groups still count its vote".to_owned(),
                 false => match self.change(&me.name, MemberAction::Leave).await {
                     Ok(()) => continue,
@@ -215,23 +215,23 @@ impl Members {
         Err(reason)
     }
 
-    /// Removes members from the directory that have left every group, while this node leads the system group. Never
+    /// Removes members from the topology that have left every group, while this node leads the system group. Never
     /// returns.
     pub(crate) async fn remove_departed(self, system: RaftGroup, read: AppliedPosition) {
         let mut pending_removals = PendingRemovals::default();
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
-            let directory = self.local.directory();
-            if directory.withdrawn.is_empty() || !system.is_leader() || !read.is_current(&system) {
+            let topology = self.local.topology();
+            if topology.withdrawn.is_empty() || !system.is_leader() || !read.is_current(&system) {
                 pending_removals.forget();
                 continue;
             }
-            let mut groups = self.groups.certain_members(&directory);
+            let mut groups = self.groups.certain_members(&topology);
             groups.push(system.certain_members());
-            let Some(node) = pending_removals.removable(&directory, &groups, Instant::now()) else {
+            let Some(node) = pending_removals.removable(&topology, &groups, Instant::now()) else {
                 continue;
             };
-            let (seen, name) = (MembersVersion(directory.members_version), directory.name_of(node));
+            let (seen, name) = (MembersVersion(topology.members_version), topology.name_of(node));
             let change = TopologyChange::MemberRemoved { seen, node };
             match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
                 ChangeOutcome::Committed(Ok(())) => info!(name, id = %node, "A member has left the cluster"),

@@ -1,9 +1,9 @@
 //! Spreads the groups over the members.
 //!
-//! 1. The leader of the system group commits the next step of [`placement::plan`] to the directory.
-//! 2. A new holder starts the group with an empty log (`opener`). The leader of the group makes it a learner and then a voter, and removes the
-//!    former holder some seconds later (`raft/member_sync`).
-//! 3. That leader settles the move in the directory, and the former holder removes its copy (`raft/removal`).
+//! 1. The leader of the system group commits the next step of [`placement::plan`] to the topology.
+//! 2. A new replica starts the group with an empty log (`opener`). The leader of the group makes it a learner and then a voter, and removes the
+//!    former replica some seconds later (`raft/member_sync`).
+//! 3. That leader settles the move in the topology, and the former replica removes its copy (`raft/removal`).
 //!
 //! So a group never has fewer copies than before, and any node continues after a failure.
 
@@ -11,9 +11,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use metrics::gauge;
-use placement::directory::{TopologyChange, SPLIT_LEVEL};
 use placement::plan::{Planner, Step};
-use placement::{Topology, NodeId};
+use placement::topology::{SPLIT_LEVEL, TopologyChange};
+use placement::{NodeId, Topology};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
@@ -42,22 +42,22 @@ impl Moves {
     /// Steps are a tenth of `settle` apart, and wait for three tenths after a change of the members, who often come or go together. A split is
     /// followed by a pause of its own length, up to `settle`, for the requests that have waited. Never returns.
     pub async fn run(self, settle: Duration) {
-        let (mut known, mut not_before) = (self.splits.local.directory(), Instant::now());
+        let (mut known, mut not_before) = (self.splits.local.topology(), Instant::now());
         let first = if known.is_bootstrapped() { 0 } else { self.spread.initial_copies };
         let (mut counted, mut changed_at, mut led_term) = (None, Instant::now(), None);
         self.show(&known);
         loop {
             sleep(LOOK_EVERY).await;
-            let directory = self.splits.local.directory();
-            if directory.version != known.version {
-                let pause = if directory.members_version == known.members_version { 1 } else { 3 };
+            let topology = self.splits.local.topology();
+            if topology.version != known.version {
+                let pause = if topology.members_version == known.members_version { 1 } else { 3 };
                 let split =
                     known.splitting.as_ref().map_or(Duration::ZERO, |_| changed_at.elapsed().min(settle));
-                (known, changed_at) = (directory.clone(), Instant::now());
+                (known, changed_at) = (topology.clone(), Instant::now());
                 not_before = not_before.max(changed_at + split.max(settle * pause / 10));
-                self.show(&directory);
+                self.show(&topology);
             }
-            let copies = [self.spread.copies, directory.copies, first]
+            let copies = [self.spread.copies, topology.copies, first]
                 .into_iter()
                 .find(|copies| *copies > 0)
                 .unwrap_or(0);
@@ -67,42 +67,42 @@ impl Moves {
                 not_before = not_before.max(Instant::now() + SILENT);
             }
             let is_due = Instant::now() >= not_before;
-            let leading = leading.filter(|_| directory.is_placed());
-            let absent = leading.map(|leading| self.absent(&directory, &leading.silences));
+            let leading = leading.filter(|_| topology.is_placed());
+            let absent = leading.map(|leading| self.absent(&topology, &leading.silences));
             let planner = absent.as_ref().map(|[silent, away]| Planner {
-                directory: &directory,
+                topology: &topology,
                 common: self.spread.common,
                 piece: self.spread.piece,
                 silent,
                 away,
             });
-            if counted.replace((directory.version, absent.clone())) != counted {
+            if counted.replace((topology.version, absent.clone())) != counted {
                 self.steps_left.send_replace(planner.as_ref().map_or(0, Planner::steps_left));
             }
             if copies == 0 || !self.read.is_current(self.system.raft()) {
                 continue;
             }
-            self.settle(&directory).await;
+            self.settle(&topology).await;
             if !self.system.is_leader() {
                 continue;
             }
-            if copies != directory.copies && directory.level >= SPLIT_LEVEL {
-                if self.commit(TopologyChange::CopiesSet(copies)).await && directory.copies > 0 {
+            if copies != topology.copies && topology.level >= SPLIT_LEVEL {
+                if self.commit(TopologyChange::CopiesSet(copies)).await && topology.copies > 0 {
                     warn!(
                         copies,
-                        before = directory.copies,
+                        before = topology.copies,
                         "Changed the number of copies. Set the same `manager.copies` at every manager, or the next leader changes it back"
                     );
                 }
             } else if is_due && let Some(step) = planner.and_then(|planner| planner.next_step()) {
-                self.take_step(&directory, step).await;
+                self.take_step(&topology, step).await;
             }
         }
     }
 
     /// Ends the moves of the groups that this node leads, if their logs have the planned voters.
-    async fn settle(&self, directory: &Topology) {
-        for (id, holders) in directory.holders.iter().filter(|(_, holders)| holders.is_moving()) {
+    async fn settle(&self, topology: &Topology) {
+        for (id, replicas) in topology.replicas.iter().filter(|(_, replicas)| replicas.is_moving()) {
             let members = self
                 .splits
                 .groups
@@ -110,20 +110,20 @@ impl Moves {
                 .filter(|group| group.is_leader())
                 .and_then(|group| group.certain_members());
             if members
-                .is_some_and(|members| members.has_only(&holders.voters.iter().copied().collect(), directory))
+                .is_some_and(|members| members.has_only(&replicas.voters.iter().copied().collect(), topology))
                 && self
-                    .commit(TopologyChange::MoveSettled { group: *id, moving_since: holders.moving_since })
+                    .commit(TopologyChange::MoveSettled { group: *id, moving_since: replicas.moving_since })
                     .await
             {
-                info!(group = %id, managers = names(directory, &holders.voters), "A move has ended");
+                info!(group = %id, managers = names(topology, &replicas.voters), "A move has ended");
             }
         }
     }
 
     /// Returns the members that are silent, and those of them that are away.
-    fn absent(&self, directory: &Topology, silences: &[(NodeId, Duration)]) -> [BTreeSet<NodeId>; 2] {
+    fn absent(&self, topology: &Topology, silences: &[(NodeId, Duration)]) -> [BTreeSet<NodeId>; 2] {
         let silence = |node: NodeId| silences.iter().find(|(of, _)| *of == node).map(|(_, lasted)| *lasted);
-        let others = || directory.active().filter(|node| *node != self.system.node());
+        let others = || topology.active().filter(|node| *node != self.system.node());
         let silent: BTreeSet<_> =
             others().filter(|node| silence(*node).is_none_or(|lasted| lasted >= SILENT)).collect();
         let is_away = |node: &NodeId| {
@@ -132,7 +132,7 @@ impl Moves {
         [silent, others().filter(is_away).collect()]
     }
 
-    async fn take_step(&self, directory: &Topology, step: Step) {
+    async fn take_step(&self, topology: &Topology, step: Step) {
         match step {
             Step::Split(split) => {
                 if let Err(reason) = self.splits.begin(split).await {
@@ -140,10 +140,8 @@ impl Moves {
                 }
             }
             Step::Place(group, voters) => {
-                let managers = if voters.is_empty() { "all".to_owned() } else { names(directory, &voters) };
-                if self
-                    .commit(TopologyChange::GroupPlaced { version: directory.version, group, voters })
-                    .await
+                let managers = if voters.is_empty() { "all".to_owned() } else { names(topology, &voters) };
+                if self.commit(TopologyChange::GroupPlaced { version: topology.version, group, voters }).await
                 {
                     info!(%group, managers, "Placed a group; the first manager should lead it");
                 }
@@ -158,14 +156,14 @@ impl Moves {
         )
     }
 
-    fn show(&self, directory: &Topology) {
-        let own = directory.slots.iter().filter(|group| directory.holds(self.system.node(), *group));
+    fn show(&self, topology: &Topology) {
+        let own = topology.slots.iter().filter(|group| topology.holds(self.system.node(), *group));
         gauge!(SLOTS_HELD).set(own.count() as f64);
         gauge!(GROUPS_MOVING)
-            .set(directory.holders.values().filter(|holders| holders.is_moving()).count() as f64);
+            .set(topology.replicas.values().filter(|replicas| replicas.is_moving()).count() as f64);
     }
 }
 
-fn names(directory: &Topology, nodes: &[NodeId]) -> String {
-    nodes.iter().map(|node| directory.name_of(*node)).collect::<Vec<_>>().join(", ")
+fn names(topology: &Topology, nodes: &[NodeId]) -> String {
+    nodes.iter().map(|node| topology.name_of(*node)).collect::<Vec<_>>().join(", ")
 }

@@ -47,30 +47,30 @@ impl Members {
 
     /// Agrees that `founder`, this node or another standby, founds the next cluster.
     pub async fn agree_to_promotion(&self, founder: NodeId) -> Result<(), NotPromoted> {
-        let (me, directory) = (self.local.identity().id, self.local.directory());
-        if let Some(other) = [me, founder].into_iter().find(|node| !directory.standby.contains(node)) {
-            return Err(NotPromoted::NoStandby(directory.name_of(other)));
+        let (me, topology) = (self.local.identity().id, self.local.topology());
+        if let Some(other) = [me, founder].into_iter().find(|node| !topology.standby.contains(node)) {
+            return Err(NotPromoted::NoStandby(topology.name_of(other)));
         }
         if me == founder {
             self.votes_here().map_err(NotPromoted::NoCopy)?;
             let time = machine::wall();
             let majority = self.local.wall_clocks().borrow().majority(Instant::now());
             if majority.is_some_and(|majority| majority.nearest(time).abs_diff(time) > MAX_CLOCK_ERROR) {
-                return Err(NotPromoted::WrongClock(directory.name_of(me)));
+                return Err(NotPromoted::WrongClock(topology.name_of(me)));
             }
         }
         let answers = self.discovery.ask_members(&self.local).await;
-        if successor(directory.cluster, &answers).is_some() {
+        if successor(topology.cluster, &answers).is_some() {
             return Err(NotPromoted::Done);
         }
-        if has_majority(&directory, &answers) {
+        if has_majority(&topology, &answers) {
             return Err(NotPromoted::StillServes);
         }
         let (mut agreed, now) = (self.agreed.lock(), Instant::now());
         match agreed
-            .filter(|(other, until)| *other != founder && now < *until && directory.standby.contains(other))
+            .filter(|(other, until)| *other != founder && now < *until && topology.standby.contains(other))
         {
-            Some((other, _)) => Err(NotPromoted::OtherFounder(directory.name_of(other))),
+            Some((other, _)) => Err(NotPromoted::OtherFounder(topology.name_of(other))),
             None => {
                 *agreed = Some((founder, now + AGREEMENT));
                 Ok(())
@@ -86,6 +86,6 @@ impl Members {
     /// An agreement also ends when its founder has joined the serving site again, which it does under a new id.
     pub fn agreed_founder(&self) -> Option<NodeId> {
         let (founder, until) = (*self.agreed.lock())?;
-        (Instant::now() < until && self.local.directory().standby.contains(&founder)).then_some(founder)
+        (Instant::now() < until && self.local.topology().standby.contains(&founder)).then_some(founder)
     }
 }

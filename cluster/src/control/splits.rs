@@ -1,18 +1,18 @@
 //! Splits a group while it serves.
 //!
-//! 1. The directory announces the split.
+//! 1. The topology announces the split.
 //! 2. The leader of the parent writes it into the parent's log. Each member makes the first snapshot of the child from its own state at that
 //!    entry, and starts the child with the members of the parent. So no state travels, and the child's positions continue those of the parent.
 //!    The child's first election waits for all members or for one lease, so no node still acts on these slots for the parent.
-//! 3. When the child has committed an entry, a majority has its state, and the directory ends the split.
+//! 3. When the child has committed an entry, a majority has its state, and the topology ends the split.
 //!
 //! Each step follows from the logs, so any node continues after a failure. A member that gets a snapshot of the parent instead of the entry
 //! starts the child with an empty log. That is safe: it has never voted or acknowledged anything there.
 
 use std::time::Duration;
 
-use placement::directory::{ChangeRefused, TopologyChange};
-use placement::{Topology, Split};
+use placement::topology::{ChangeRefused, TopologyChange};
+use placement::{Split, Topology};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tracing::info;
@@ -49,16 +49,16 @@ pub enum NotSplit {
 }
 
 impl Splits {
-    /// Commits the split to the directory. The split ends some seconds later.
+    /// Commits the split to the topology. The split ends some seconds later.
     pub async fn begin(&self, split: Split) -> Result<(), NotSplit> {
-        let directory = self.local.directory();
-        let is_leaving = directory.members.keys().any(|node| directory.is_leaving(*node));
-        let is_steady = || self.groups.members(&directory).iter().all(|group| group.is_steady(&directory));
-        if directory.splitting.is_none() && (is_leaving || !is_steady()) {
+        let topology = self.local.topology();
+        let is_leaving = topology.members.keys().any(|node| topology.is_leaving(*node));
+        let is_steady = || self.groups.members(&topology).iter().all(|group| group.is_steady(&topology));
+        if topology.splitting.is_none() && (is_leaving || !is_steady()) {
             return Err(NotSplit::MembersChange);
         }
         // Older builds stop at a change that they do not know.
-        directory.check_split(&split)?;
+        topology.check_split(&split)?;
         let (group, child) = (split.parent, split.child);
         match keeper::commit(&self.requests, TopologyChange::SplitBegun(split), COMMIT_WAIT).await {
             ChangeOutcome::Committed(outcome) => outcome?,
@@ -66,8 +66,8 @@ impl Splits {
         }
         info!(%group, %child, "A split has begun");
         // The caller's next request must see it.
-        let mut published = self.local.watch_directory();
-        let _ = timeout(COMMIT_WAIT, published.wait_for(|now| now.version > directory.version)).await;
+        let mut published = self.local.watch_topology();
+        let _ = timeout(COMMIT_WAIT, published.wait_for(|now| now.version > topology.version)).await;
         Ok(())
     }
 
@@ -75,9 +75,9 @@ impl Splits {
     pub(crate) async fn perform(self) {
         loop {
             sleep(LOOK_EVERY).await;
-            let directory = self.local.directory();
-            self.erase_moved_state(&directory);
-            let Some(split) = &directory.splitting else { continue };
+            let topology = self.local.topology();
+            self.erase_moved_state(&topology);
+            let Some(split) = &topology.splitting else { continue };
             let parent = self.groups.with_queue(split.parent);
             if let Some((_, queue)) =
                 parent.filter(|(parent, _)| !parent.progress().has_split_off(split.child))
@@ -95,8 +95,8 @@ impl Splits {
     }
 
     /// Removes the moved slots from the files of their former groups, where a later deletion of their data would not reach them.
-    fn erase_moved_state(&self, directory: &Topology) {
-        for parent in directory.parents.values().filter_map(|parent| self.groups.get(*parent)) {
+    fn erase_moved_state(&self, topology: &Topology) {
+        for parent in topology.parents.values().filter_map(|parent| self.groups.get(*parent)) {
             parent.erase(parent.progress().split_index());
         }
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use placement::NodeId;
-use placement::directory::{ChangeRefused, TopologyChange};
+use placement::topology::{ChangeRefused, TopologyChange};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -34,7 +34,7 @@ pub struct Upgrade {
 pub struct UpgradeStatus {
     /// The cluster's present level.
     pub level: u32,
-    /// Version of the directory with these members.
+    /// Version of the topology with these members.
     version: u64,
     pub members: Vec<MemberSupport>,
 }
@@ -64,7 +64,7 @@ struct Trial {
     since: Option<Instant>,
 }
 
-/// For the commit, and again for the new directory. The HTTP request waits 5 s in all.
+/// For the commit, and again for the new topology. The HTTP request waits 5 s in all.
 const COMMIT_WAIT: Duration = Duration::from_millis(1500);
 /// Interval at which the members are asked during a trial period.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
@@ -80,16 +80,16 @@ impl Upgrade {
 
     /// Asks every member; takes as long as the slowest answer, at most 0.5 s.
     pub async fn status(&self) -> UpgradeStatus {
-        let (me, directory) = (self.local.info(), self.local.directory());
+        let (me, topology) = (self.local.info(), self.local.topology());
         let answers = self.discovery.ask_members(&self.local).await;
-        let members = directory.members.iter().map(|(node, member)| {
+        let members = topology.members.iter().map(|(node, member)| {
             let supports = match *node == me.id {
                 true => Ok(me.supports),
                 false => answer_by(&answers, *node, &member.name).map(|info| info.supports),
             };
             MemberSupport { node: *node, name: member.name.clone(), supports }
         });
-        UpgradeStatus { level: directory.level, version: directory.version, members: members.collect() }
+        UpgradeStatus { level: topology.level, version: topology.version, members: members.collect() }
     }
 
     /// Raises the level to the highest one that every member supports. Returns the cluster's level afterwards.
@@ -102,11 +102,11 @@ impl Upgrade {
             ChangeOutcome::Committed(Err(ChangeRefused::Overtaken)) => return Err(NotRaised::Overtaken),
             _ => return Err(NotRaised::NotCommitted),
         }
-        // The directory is published a moment after the commit.
-        let mut directory = self.local.watch_directory();
-        let raised = directory.wait_for(|directory| directory.level >= level);
+        // The topology is published a moment after the commit.
+        let mut topology = self.local.watch_topology();
+        let raised = topology.wait_for(|topology| topology.level >= level);
         match tokio::time::timeout(COMMIT_WAIT, raised).await {
-            Ok(Ok(directory)) => Ok(directory.level),
+            Ok(Ok(topology)) => Ok(topology.level),
             _ => Err(NotRaised::NotCommitted),
         }
     }
@@ -166,12 +166,11 @@ impl Trial {
 /// measures the period, so a new leader does not start it again; the leader of the system group raises the level.
 /// Never returns.
 pub async fn raise_in_time(upgrade: Upgrade, system: Group, levels: Levels) {
-    let (Levels { supports, raise_after }, mut directory) = (levels, upgrade.local.watch_directory());
+    let (Levels { supports, raise_after }, mut topology) = (levels, upgrade.local.watch_topology());
     let (mut trial, length) = (Trial::default(), raise_after.unwrap_or(Duration::MAX));
     loop {
         // It cannot be closed: `upgrade` holds its sender.
-        let _ =
-            directory.wait_for(|directory| directory.is_bootstrapped() && directory.level < supports).await;
+        let _ = topology.wait_for(|topology| topology.is_bootstrapped() && topology.level < supports).await;
         tokio::time::sleep(LOOK_EVERY.min(length)).await;
         let status = upgrade.status().await;
         let is_first = trial.since.is_none();

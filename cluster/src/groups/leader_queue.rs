@@ -30,11 +30,11 @@ use tokio::time::timeout;
 use tracing::debug;
 
 use crate::clocks::{SharedClock, Stamp};
-use crate::config::{NodeLimits, MAX_UNPACKED_BYTES};
-use crate::directory::wire;
+use crate::config::{MAX_UNPACKED_BYTES, NodeLimits};
 use crate::entry::{self, ITEM_OVERHEAD};
 use crate::propose::Proposals;
 use crate::raft::group::{InFlight, Leadership, LeadershipWatch, RaftGroup};
+use crate::topology::wire;
 
 const ROOM_WAIT: Duration = Duration::from_millis(300);
 

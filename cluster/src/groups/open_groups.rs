@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::RwLock;
-use placement::{Topology, GroupId};
+use placement::{GroupId, Topology};
 use proto::v1::{AppendRequest, SnapshotHeader};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -66,21 +66,21 @@ impl OpenGroups {
     }
 
     /// Returns the groups that this node holds, without those that are moving.
-    pub fn settled(&self, directory: &Topology) -> Vec<RaftGroup> {
+    pub fn settled(&self, topology: &Topology) -> Vec<RaftGroup> {
         let is_settled =
-            |group: &RaftGroup| directory.holds(group.node(), group.id()) && !directory.is_moving(group.id());
+            |group: &RaftGroup| topology.holds(group.node(), group.id()) && !topology.is_moving(group.id());
         self.all().into_iter().filter(is_settled).collect()
     }
 
     /// Returns the members of the groups that every member holds. A group that is not open here has none.
-    pub fn members(&self, directory: &Topology) -> Vec<GroupMembers> {
-        let ids = common_groups(directory).chain([GroupId::SYSTEM]);
+    pub fn members(&self, topology: &Topology) -> Vec<GroupMembers> {
+        let ids = common_groups(topology).chain([GroupId::SYSTEM]);
         ids.map(|id| self.get(id).map(|group| group.members()).unwrap_or_default()).collect()
     }
 
     /// Returns [`RaftGroup::certain_members`] of these groups, without the system group.
-    pub fn certain_members(&self, directory: &Topology) -> Vec<Option<GroupMembers>> {
-        common_groups(directory).map(|id| self.get(id)?.certain_members()).collect()
+    pub fn certain_members(&self, topology: &Topology) -> Vec<Option<GroupMembers>> {
+        common_groups(topology).map(|id| self.get(id)?.certain_members()).collect()
     }
 }
 
@@ -100,7 +100,7 @@ impl GroupStarter {
             counted_start: 0,
             forward: ProposalClient::new(local.header(), peers.clone()),
             appends: Calls::new(peers.clone(), config.timings.append_wait()),
-            splits: SplitLink { children, directory: local.watch_directory() },
+            splits: SplitLink { children, topology: local.watch_topology() },
             peers,
             config,
             local,
@@ -111,20 +111,19 @@ impl GroupStarter {
 
     /// Returns the groups to start with the node. A group that a split has made waits for its parent if the disk has nothing of it.
     pub fn stored_groups(&self) -> Vec<GroupId> {
-        let directory = self.local.directory();
-        let is_child = |id: &GroupId| directory.children().any(|(child, _)| child == *id);
-        let held = presence_groups(&directory)
-            .into_iter()
-            .filter(|id| directory.holds(self.local.identity().id, *id));
+        let topology = self.local.topology();
+        let is_child = |id: &GroupId| topology.children().any(|(child, _)| child == *id);
+        let held =
+            presence_groups(&topology).into_iter().filter(|id| topology.holds(self.local.identity().id, *id));
         held.filter(|id| !is_child(id) || self.has_snapshot(*id)).collect()
     }
 
     /// Removes what the disk has of groups that have moved away, and completes removals that a crash has interrupted.
     pub async fn remove_leftovers(&mut self) -> Result<(), StartError> {
-        let directory = self.local.directory();
-        for id in presence_groups(&directory) {
+        let topology = self.local.topology();
+        for id in presence_groups(&topology) {
             let mark = self.store.marks.get(&id).copied().unwrap_or_default();
-            let is_left = !directory.holds(self.local.identity().id, id)
+            let is_left = !topology.holds(self.local.identity().id, id)
                 && (mark.last.is_some() || self.has_snapshot(id));
             if is_left || self.store.is_being_removed(id)? {
                 self.store.remove(id).await?;
@@ -297,19 +296,19 @@ impl GroupStarter {
 
     /// Gives a new group its first voters. Every founder does this with the same voters, which Raft allows.
     async fn bootstrap(&self, raft: &RaftGroup) -> Result<(), String> {
-        let directory = self.local.directory();
-        match directory.is_bootstrapped() {
+        let topology = self.local.topology();
+        match topology.is_bootstrapped() {
             true => Ok(()),
-            false => raft.initialise(directory.members.keys().copied()).await,
+            false => raft.initialise(topology.members.keys().copied()).await,
         }
     }
 }
 
 /// Includes the group that a split is making.
-pub fn presence_groups(directory: &Topology) -> BTreeSet<GroupId> {
-    directory.slots.iter().chain(directory.splitting.iter().map(|split| split.child)).collect()
+pub fn presence_groups(topology: &Topology) -> BTreeSet<GroupId> {
+    topology.slots.iter().chain(topology.splitting.iter().map(|split| split.child)).collect()
 }
 
-fn common_groups(directory: &Topology) -> impl Iterator<Item = GroupId> {
-    presence_groups(directory).into_iter().filter(|group| directory.holders_of(*group).is_none())
+fn common_groups(topology: &Topology) -> impl Iterator<Item = GroupId> {
+    presence_groups(topology).into_iter().filter(|group| topology.replicas_of(*group).is_none())
 }

@@ -2,14 +2,14 @@
 //!
 //! A cluster is founded when all declared members answer, none belongs to a cluster, and those of the first site have
 //! the same list of founders. The founders are the members of the first site. The one with the lowest id writes the
-//! initial directory: a cluster id, the founders, and the group of each slot. The others adopt it. Each founder saves
+//! initial topology: a cluster id, the founders, and the group of each slot. The others adopt it. Each founder saves
 //! it before it takes part in anything and starts the same groups with the same members, so any majority of the
 //! founders can complete the bootstrap.
 //!
 //! A node whose id an existing cluster does not list asks to join it. A node that is not a declared member waits for
 //! a cluster to join.
 //!
-//! A node without a cluster has never voted, so it may adopt any directory that lists its id.
+//! A node without a cluster has never voted, so it may adopt any topology that lists its id.
 //!
 //! If a declared member has quarantined data of a cluster, no cluster is founded: an empty cluster in place of the
 //! lost one would look healthy, and the data might never be recovered.
@@ -19,13 +19,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use placement::directory::{Member, SITE_LEVEL};
 use placement::secrets::SecretConflict;
-use placement::{ClusterId, Topology, NodeId};
+use placement::topology::{Member, SITE_LEVEL};
+use placement::{ClusterId, NodeId, Topology};
 
 use crate::config::Declared;
 use crate::membership::member_changes::NotAdmitted;
-use crate::membership::node_info::{Answer, NodeInfo, info_of, newest_directory};
+use crate::membership::node_info::{Answer, NodeInfo, info_of, newest_topology};
 use crate::membership::releases::{self, ReleaseTooOld};
 use crate::membership::succession::without_lost;
 
@@ -35,7 +35,7 @@ pub enum BootstrapAction {
     Wait(WaitReason),
     /// Found a cluster with these members.
     Found(BTreeMap<NodeId, Member>),
-    /// Use this directory, which lists this node.
+    /// Use this topology, which lists this node.
     Adopt(Topology),
     /// Ask one of these addresses for admission.
     Join {
@@ -130,23 +130,23 @@ pub fn decide(me: &NodeInfo, declared: &Declared, answers: &[Answer]) -> Bootstr
     if let Some(refusal) = conflict(me, answers) {
         return BootstrapAction::Refuse(refusal);
     }
-    let directory = match clusters(answers) {
-        Ok(directory) => directory,
+    let topology = match clusters(answers) {
+        Ok(topology) => topology,
         Err(refusal) => return BootstrapAction::Refuse(refusal),
     };
-    if let Err(old) = releases::check(me.supports, directory, answers.iter().filter_map(Answer::expected)) {
+    if let Err(old) = releases::check(me.supports, topology, answers.iter().filter_map(Answer::expected)) {
         return BootstrapAction::Refuse(StartRefusal::OldMember(old));
     }
-    match directory {
+    match topology {
         None => found_cluster(me, declared, answers),
-        Some(directory) => join_existing(me, declared, directory, answers),
+        Some(topology) => join_existing(me, declared, topology, answers),
     }
 }
 
-/// Returns why a node may not continue whose id was removed from the directory.
-pub fn removal(me: &NodeInfo, directory: &Topology) -> Option<StartRefusal> {
-    let is_gone = directory.gone.contains_key(&me.id);
-    is_gone.then(|| match directory.barred.contains_key(&me.name) {
+/// Returns why a node may not continue whose id was removed from the topology.
+pub fn removal(me: &NodeInfo, topology: &Topology) -> Option<StartRefusal> {
+    let is_gone = topology.gone.contains_key(&me.id);
+    is_gone.then(|| match topology.barred.contains_key(&me.name) {
         true => StartRefusal::Removed(me.name.clone()),
         false => StartRefusal::Gone { name: me.name.clone(), id: me.id },
     })
@@ -168,54 +168,50 @@ pub fn conflict(me: &NodeInfo, answers: &[Answer]) -> Option<StartRefusal> {
     })
 }
 
-/// Returns the newest directory of the cluster. After an interrupted bootstrap, initial directories of two clusters
+/// Returns the newest topology of the cluster. After an interrupted bootstrap, initial topologies of two clusters
 /// may exist; at most one of them gets bootstrapped, and that one counts.
 fn clusters(answers: &[Answer]) -> Result<Option<&Topology>, StartRefusal> {
     let names: BTreeSet<_> =
         answers.iter().filter_map(Answer::expected).filter_map(NodeInfo::cluster).collect();
-    let directories: Vec<_> =
-        names.iter().filter_map(|cluster| newest_directory(answers, *cluster)).collect();
-    let bootstrapped: Vec<_> = directories.iter().filter(|directory| directory.is_bootstrapped()).collect();
+    let topologies: Vec<_> = names.iter().filter_map(|cluster| newest_topology(answers, *cluster)).collect();
+    let bootstrapped: Vec<_> = topologies.iter().filter(|topology| topology.is_bootstrapped()).collect();
     match bootstrapped[..] {
         [one, other, ..] => Err(StartRefusal::TwoClusters(one.cluster, other.cluster)),
         [one] => Ok(Some(one)),
-        [] => Ok(directories.first().copied()),
+        [] => Ok(topologies.first().copied()),
     }
 }
 
 fn join_existing(
     me: &NodeInfo,
     declared: &Declared,
-    directory: &Topology,
+    topology: &Topology,
     answers: &[Answer],
 ) -> BootstrapAction {
-    let cluster = directory.cluster;
-    if directory.barred.contains_key(&me.name) {
+    let cluster = topology.cluster;
+    if topology.barred.contains_key(&me.name) {
         return BootstrapAction::Wait(WaitReason::NameRemoved(me.name.clone()));
     }
-    if let Some(refusal) = removal(me, directory) {
+    if let Some(refusal) = removal(me, topology) {
         return BootstrapAction::UseNewId(refusal);
     }
-    if directory.level > me.supports {
-        return BootstrapAction::Refuse(StartRefusal::OldBuild {
-            needed: directory.level,
-            ours: me.supports,
-        });
+    if topology.level > me.supports {
+        return BootstrapAction::Refuse(StartRefusal::OldBuild { needed: topology.level, ours: me.supports });
     }
-    if directory.members.contains_key(&me.id) {
-        return BootstrapAction::Adopt(directory.clone());
+    if topology.members.contains_key(&me.id) {
+        return BootstrapAction::Adopt(topology.clone());
     }
-    if !directory.is_bootstrapped() {
+    if !topology.is_bootstrapped() {
         return BootstrapAction::Wait(WaitReason::Bootstrap(cluster));
     }
-    // The directory of a lower level has no sites, so this node would become a voter.
-    if directory.level < SITE_LEVEL && me.site != declared.first_site() {
-        return BootstrapAction::Wait(WaitReason::Admission(NotAdmitted::Site(directory.level).to_string()));
+    // The topology of a lower level has no sites, so this node would become a voter.
+    if topology.level < SITE_LEVEL && me.site != declared.first_site() {
+        return BootstrapAction::Wait(WaitReason::Admission(NotAdmitted::Site(topology.level).to_string()));
     }
     let at =
         answers.iter().filter(|answer| answer.expected().is_some_and(|info| info.cluster() == Some(cluster)));
     let at = at.map(|answer| answer.address.clone()).collect();
-    BootstrapAction::Join { cluster, level: directory.level, at }
+    BootstrapAction::Join { cluster, level: topology.level, at }
 }
 
 fn found_cluster(me: &NodeInfo, declared: &Declared, answers: &[Answer]) -> BootstrapAction {

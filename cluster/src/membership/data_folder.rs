@@ -15,11 +15,11 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use placement::{ClusterId, Topology, NodeId};
+use placement::{ClusterId, NodeId, Topology};
 
 use crate::atomic_file::{self, FileError};
-use crate::directory::copy;
 use crate::disk_space;
+use crate::topology::copy;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
@@ -163,8 +163,8 @@ pub fn last_quarantine(data: &Path) -> io::Result<Option<PathBuf>> {
     Ok(numbers(data)?.last().map(|number| data.join(format!("{PREFIX}{number}"))))
 }
 
-/// Returns the directory in the newest quarantine folder, if it can be read.
-pub fn former_directory(data: &Path) -> Option<Topology> {
+/// Returns the topology in the newest quarantine folder, if it can be read.
+pub fn former_topology(data: &Path) -> Option<Topology> {
     copy::read(&last_quarantine(data).ok()??).ok()?
 }
 
@@ -203,7 +203,7 @@ pub fn empty_folder(data: &Path) -> io::Result<()> {
 /// data; an unreadable folder counts as data.
 pub fn holds_a_member(data: &Path) -> io::Result<bool> {
     let has_data = |folder: PathBuf| match copy::read(&folder) {
-        Ok(Some(directory)) => directory.is_bootstrapped(),
+        Ok(Some(topology)) => topology.is_bootstrapped(),
         Ok(None) => folder.join("log").exists(),
         Err(_) => true,
     };
@@ -222,7 +222,7 @@ pub fn fresh_id() -> NodeId {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use placement::{ClusterId, Topology, SlotTable};
+    use placement::{ClusterId, SlotTable, Topology};
 
     #[test]
     fn an_empty_folder_gets_an_id_and_each_saved_start_a_new_incarnation() {

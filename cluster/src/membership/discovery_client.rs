@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use placement::{Topology, NodeId};
+use placement::{NodeId, Topology};
 use proto::v1::membership_client::MembershipClient;
 use proto::v1::{self, HelloRequest, JoinRequest};
 use tokio::time::Instant;
@@ -14,17 +14,17 @@ use tonic::Request;
 use tonic::transport::Channel;
 
 use crate::config::{Declared, FAR_WAIT};
-use crate::directory::wire;
 use crate::machine;
 use crate::membership::local_node::LocalNode;
 use crate::membership::node_info::{self, Answer, NodeInfo};
 use crate::secrets::Nonce;
+use crate::topology::wire;
 
 /// A node of the same site that takes longer counts as silent.
 const ANSWER_WAIT: Duration = Duration::from_millis(500);
 /// The system group commits an admission before it is answered.
 const ADMISSION_WAIT: Duration = Duration::from_secs(8);
-/// Above the size of a directory of 64 members with the longest names and addresses.
+/// Above the size of a topology of 64 members with the longest names and addresses.
 const MESSAGE_LIMIT: usize = 256 * 1024;
 
 /// The connections to other nodes, by dialled address.
@@ -38,11 +38,11 @@ struct Connection {
 }
 
 impl DiscoveryClient {
-    /// Asks all declared members, and all members of the directories that this node and the answers contain.
+    /// Asks all declared members, and all members of the topologies that this node and the answers contain.
     pub async fn ask_known_nodes(&self, local: &LocalNode, declared: &Declared) -> Vec<Answer> {
         let first = places(local, declared, &[]);
         let mut answers = self.ask_all(local, &first).await;
-        // A directory may have addresses that are not in the configuration.
+        // A topology may have addresses that are not in the configuration.
         let mut more = places(local, declared, &answers);
         more.retain(|place| !first.contains(place));
         answers.extend(self.ask_all(local, &more).await);
@@ -72,10 +72,10 @@ impl DiscoveryClient {
         answers
     }
 
-    /// Asks every other member of the directory at its latest known address.
+    /// Asks every other member of the topology at its latest known address.
     pub async fn ask_members(&self, local: &LocalNode) -> Vec<Answer> {
-        let (me, directory) = (local.header().node, local.directory());
-        let others = directory.members.iter().filter(|(node, _)| **node != me);
+        let (me, topology) = (local.header().node, local.topology());
+        let others = topology.members.iter().filter(|(node, _)| **node != me);
         let places: Vec<_> = others
             .map(|(node, member)| (member.name.clone(), local.address_of(*node).unwrap_or_default()))
             .collect();
@@ -84,7 +84,7 @@ impl DiscoveryClient {
         answers
     }
 
-    /// Asks for admission to the cluster, with a proof of its secret. Returns the directory that lists this node.
+    /// Asks for admission to the cluster, with a proof of its secret. Returns the topology that lists this node.
     pub async fn join(
         &self,
         local: &LocalNode,
@@ -223,9 +223,9 @@ fn places(local: &LocalNode, declared: &Declared, answers: &[Answer]) -> Vec<(St
         .filter(|member| member.name != me)
         .map(|member| (member.name.clone(), member.grpc.clone()))
         .collect();
-    let directories = answers.iter().filter_map(|answer| answer.expected()?.directory.as_ref());
-    for directory in directories.chain([&*local.directory()]) {
-        for member in directory.members.values() {
+    let topologies = answers.iter().filter_map(|answer| answer.expected()?.topology.as_ref());
+    for topology in topologies.chain([&*local.topology()]) {
+        for member in topology.members.values() {
             let place = (member.name.clone(), member.grpc.clone());
             if member.grpc != own && !places.contains(&place) {
                 places.push(place);

@@ -1,12 +1,12 @@
-//! What this node tells others about itself, and what it knows about them: addresses, nonces, the directory.
+//! What this node tells others about itself, and what it knows about them: addresses, nonces, the topology.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Mutex, RwLock};
-use placement::directory::Member;
-use placement::{ClusterId, Topology, GroupId, NodeId, host_port};
+use placement::topology::Member;
+use placement::{ClusterId, GroupId, NodeId, Topology, host_port};
 use proto::v1::Envelope;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -45,8 +45,8 @@ struct Shared {
     nonce: Nonce,
     nonces: RwLock<BTreeMap<NodeId, Nonce>>,
     /// Empty until this node belongs to a cluster.
-    directory: watch::Sender<Arc<Topology>>,
-    /// Addresses that members reported and that the directory does not have yet.
+    topology: watch::Sender<Arc<Topology>>,
+    /// Addresses that members reported and that the topology does not have yet.
     moved: RwLock<BTreeMap<NodeId, Member>>,
     /// Starts of members whose advertised address another node answered at.
     distrusted: Mutex<BTreeSet<(NodeId, u64)>>,
@@ -79,7 +79,7 @@ impl EnvelopeHeader {
 }
 
 impl LocalNode {
-    pub fn new(config: &NodeConfig, identity: Identity, directory: Option<Topology>) -> LocalNode {
+    pub fn new(config: &NodeConfig, identity: Identity, topology: Option<Topology>) -> LocalNode {
         let declared = config.declared.members.iter();
         let local = LocalNode(Arc::new(Shared {
             identity: RwLock::new(identity),
@@ -97,7 +97,7 @@ impl LocalNode {
             keys: config.keys.clone(),
             nonce: rand::random(),
             nonces: RwLock::default(),
-            directory: watch::Sender::new(Arc::new(directory.unwrap_or_default())),
+            topology: watch::Sender::new(Arc::new(topology.unwrap_or_default())),
             moved: RwLock::default(),
             distrusted: Mutex::default(),
             wall_clocks: SharedWallClocks::default(),
@@ -105,7 +105,7 @@ impl LocalNode {
             leaving: AtomicBool::new(false),
             replaced: AtomicBool::new(false),
         }));
-        local.follow_directory();
+        local.follow_topology();
         local
     }
 
@@ -114,17 +114,17 @@ impl LocalNode {
     }
 
     /// Replaces the identity: the node got a new id, or belongs to a cluster now.
-    pub fn set_identity(&self, identity: Identity, directory: Option<Topology>) {
+    pub fn set_identity(&self, identity: Identity, topology: Option<Topology>) {
         *self.0.identity.write() = identity;
-        self.0.directory.send_replace(Arc::new(directory.unwrap_or_default()));
-        self.follow_directory();
+        self.0.topology.send_replace(Arc::new(topology.unwrap_or_default()));
+        self.follow_topology();
     }
 
     pub fn info(&self) -> NodeInfo {
         let Identity { id, name, incarnation, cluster, set_aside } = self.identity();
-        let directory = cluster.map(|_| Topology::clone(&self.directory()));
+        let topology = cluster.map(|_| Topology::clone(&self.topology()));
         let (declared, supports, sip) = (self.0.declared, self.0.supports, self.0.sip.clone());
-        let level = directory.as_ref().map_or(supports, |directory| directory.level);
+        let level = topology.as_ref().map_or(supports, |topology| topology.level);
         let moved = self.0.moved.read().clone();
         NodeInfo {
             name,
@@ -138,7 +138,7 @@ impl LocalNode {
             supports,
             secrets: self.0.secrets.clone(),
             set_aside,
-            directory,
+            topology,
             moved: moved.into_iter().collect(),
         }
     }
@@ -148,8 +148,8 @@ impl LocalNode {
         self.info().member(&self.0.grpc)
     }
 
-    /// Returns this node's entry for the directory.
-    pub fn directory_entry(&self) -> Member {
+    /// Returns this node's entry for the topology.
+    pub fn topology_entry(&self) -> Member {
         let member = Member { zone: self.0.zone.clone(), ..self.member() };
         let level = member.level;
         member.at_level(level)
@@ -160,43 +160,43 @@ impl LocalNode {
         EnvelopeHeader { cluster: cluster.unwrap_or_default(), node: id, incarnation }
     }
 
-    pub fn directory(&self) -> Arc<Topology> {
-        self.0.directory.borrow().clone()
+    pub fn topology(&self) -> Arc<Topology> {
+        self.0.topology.borrow().clone()
     }
 
     pub fn is_standby(&self, node: NodeId) -> bool {
-        self.0.directory.borrow().standby.contains(&node)
+        self.0.topology.borrow().standby.contains(&node)
     }
 
-    /// Returns whether the node with this name is at the other site, according to the directory or the configuration.
+    /// Returns whether the node with this name is at the other site, according to the topology or the configuration.
     pub fn is_far(&self, name: &str) -> bool {
-        let directory = self.directory();
-        let listed = directory.members.values().find(|member| member.name == name).map(|member| &member.site);
+        let topology = self.topology();
+        let listed = topology.members.values().find(|member| member.name == name).map(|member| &member.site);
         listed
             .or(self.0.members.get(name).map(|member| &member.site))
             .is_some_and(|site| *site != self.0.site)
     }
 
-    pub fn watch_directory(&self) -> watch::Receiver<Arc<Topology>> {
-        self.0.directory.subscribe()
+    pub fn watch_topology(&self) -> watch::Receiver<Arc<Topology>> {
+        self.0.topology.subscribe()
     }
 
-    /// Stores a newer directory of the same cluster; an older one changes nothing.
-    pub fn set_directory(&self, directory: Topology) {
-        self.0.directory.send_if_modified(|known| {
-            let newer = known.cluster == directory.cluster && known.version < directory.version;
+    /// Stores a newer topology of the same cluster; an older one changes nothing.
+    pub fn set_topology(&self, topology: Topology) {
+        self.0.topology.send_if_modified(|known| {
+            let newer = known.cluster == topology.cluster && known.version < topology.version;
             if newer {
-                *known = Arc::new(directory);
+                *known = Arc::new(topology);
             }
             newer
         });
-        self.follow_directory();
+        self.follow_topology();
     }
 
-    fn follow_directory(&self) {
+    fn follow_topology(&self) {
         let me = self.header().node;
-        let directory = self.directory();
-        self.0.wall_clocks.send_modify(|clocks| clocks.set_members(me, &directory, Instant::now()));
+        let topology = self.topology();
+        self.0.wall_clocks.send_modify(|clocks| clocks.set_members(me, &topology, Instant::now()));
         self.read_own_clock();
         self.update_dial_addresses();
     }
@@ -214,16 +214,16 @@ impl LocalNode {
         self.0.wall_clocks.send_modify(|clocks| clocks.record(node, time, Instant::now()));
     }
 
-    /// Stores the address that a node reported. All members may have moved while they were stopped, and the directory
-    /// can only be updated once they reach each other. Until then a start later than the one in the directory counts.
+    /// Stores the address that a node reported. All members may have moved while they were stopped, and the topology
+    /// can only be updated once they reach each other. Until then a start later than the one in the topology counts.
     pub fn record_member(&self, cluster: ClusterId, node: NodeId, member: Member) {
         if !member.advertise.is_empty() && !host_port::is_valid(&member.advertise) {
             return;
         }
-        let directory = self.directory();
+        let topology = self.topology();
         let mut moved = self.0.moved.write();
-        moved.retain(|node, report| self.is_newer(&directory, *node, report));
-        if cluster == directory.cluster && self.is_newer(&directory, node, &member) {
+        moved.retain(|node, report| self.is_newer(&topology, *node, report));
+        if cluster == topology.cluster && self.is_newer(&topology, node, &member) {
             // Ids are not fixed before the bootstrap: the name identifies a member.
             moved.retain(|_, report| report.name != member.name);
             moved.insert(node, member);
@@ -260,12 +260,12 @@ impl LocalNode {
         self.0.internal_tls.advertised().replace(members.into_values().map(address).collect());
     }
 
-    /// Members with an advertised address; before there is a directory, all nodes that reported one.
+    /// Members with an advertised address; before there is a topology, all nodes that reported one.
     fn advertising(&self) -> BTreeMap<NodeId, Member> {
-        let (directory, moved) = (self.directory(), self.0.moved.read());
-        let report = moved.iter().filter(|(node, report)| self.is_newer(&directory, **node, report));
-        let members = directory.members.iter().chain(report).map(|(node, member)| (*node, member.clone()));
-        // A reported address replaces the one in the directory.
+        let (topology, moved) = (self.topology(), self.0.moved.read());
+        let report = moved.iter().filter(|(node, report)| self.is_newer(&topology, **node, report));
+        let members = topology.members.iter().chain(report).map(|(node, member)| (*node, member.clone()));
+        // A reported address replaces the one in the topology.
         let members: BTreeMap<_, _> = members.collect();
         members.into_iter().filter(|(_, member)| !member.advertise.is_empty()).collect()
     }
@@ -295,18 +295,18 @@ impl LocalNode {
     pub fn record_nonce(&self, node: NodeId, nonce: Nonce) {
         let mut nonces = self.0.nonces.write();
         if nonces.len() >= NONCES {
-            let directory = self.directory();
-            nonces.retain(|node, _| directory.members.contains_key(node));
+            let topology = self.topology();
+            nonces.retain(|node, _| topology.members.contains_key(node));
         }
         nonces.insert(node, nonce);
     }
 
     /// Returns the gRPC address of a member.
     pub fn address_of(&self, node: NodeId) -> Option<String> {
-        let directory = self.directory();
-        let known = directory.members.get(&node)?;
+        let topology = self.topology();
+        let known = topology.members.get(&node)?;
         let moved = self.0.moved.read();
-        let report = moved.get(&node).filter(|report| self.is_newer(&directory, node, report));
+        let report = moved.get(&node).filter(|report| self.is_newer(&topology, node, report));
         Some(report.unwrap_or(known).grpc.clone())
     }
 
@@ -352,18 +352,18 @@ impl LocalNode {
         self.0.recheck.notified().await;
     }
 
-    /// Returns whether a report is newer than the directory's entry. Before there is a directory, only declared
+    /// Returns whether a report is newer than the topology's entry. Before there is a topology, only declared
     /// members count.
-    fn is_newer(&self, directory: &Topology, node: NodeId, report: &Member) -> bool {
+    fn is_newer(&self, topology: &Topology, node: NodeId, report: &Member) -> bool {
         let is_advertised = !report.advertise.is_empty();
-        match directory.members.get(&node) {
+        match topology.members.get(&node) {
             Some(known) if report.incarnation == known.incarnation => {
                 known.advertise.is_empty() && is_advertised
             }
             Some(known) => report.incarnation > known.incarnation,
             None => {
                 let declared = self.0.members.get(&report.name).map(|member| &member.grpc);
-                directory.members.is_empty() && is_advertised && declared == Some(&report.grpc)
+                topology.members.is_empty() && is_advertised && declared == Some(&report.grpc)
             }
         }
     }

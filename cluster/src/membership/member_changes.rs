@@ -1,10 +1,10 @@
 //! Rules for adding, replacing, draining and removing members.
 //!
 //! `member_to_replace` decides whether a node may join. `decide` turns a `MemberAction` of an operator, or of a
-//! leaving member itself, into a change of the directory that marks the member as withdrawn, unless too few of the
+//! leaving member itself, into a change of the topology that marks the member as withdrawn, unless too few of the
 //! others are left. A withdrawn member leads no group and sends no NOTIFYs; if it leaves, the leaders remove it from
-//! their groups (`reconfiguration`). It is removed from the directory last, when no group has counted its vote for a
-//! while (`PendingRemovals`): messages of a voter that is not in the directory are rejected, and a group of two would
+//! their groups (`reconfiguration`). It is removed from the topology last, when no group has counted its vote for a
+//! while (`PendingRemovals`): messages of a voter that is not in the topology are rejected, and a group of two would
 //! lose its majority for good.
 //!
 //! Values: reachable members, the groups' voters and the time are arguments.
@@ -12,8 +12,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use placement::directory::{TopologyChange, MEMBER_CHANGE_LEVEL, MembersVersion, Withdrawal};
-use placement::{Topology, NodeId};
+use placement::topology::{MEMBER_CHANGE_LEVEL, MembersVersion, TopologyChange, Withdrawal};
+use placement::{NodeId, Topology};
 use tokio::time::Instant;
 
 use crate::membership::reconfiguration::GroupMembers;
@@ -79,27 +79,27 @@ pub enum NotAdmitted {
 /// Returns the id that a joining node with this name replaces, or `None` if it is an additional member. `groups`: those
 /// that every member holds, as this node knows them.
 pub fn member_to_replace(
-    directory: &Topology,
+    topology: &Topology,
     groups: &[GroupMembers],
     node: NodeId,
     name: &str,
 ) -> Result<Option<NodeId>, NotAdmitted> {
-    if !directory.is_bootstrapped() {
+    if !topology.is_bootstrapped() {
         return Err(NotAdmitted::Unborn);
     }
-    if directory.gone.contains_key(&node) {
+    if topology.gone.contains_key(&node) {
         return Err(NotAdmitted::Gone(node));
     }
-    let (old, staying) = (directory.id_of(name), directory.staying());
+    let (old, staying) = (topology.id_of(name), topology.staying());
     let is_free = match old {
         // It is removed first; its name is free or barred afterwards.
-        Some(old) if directory.is_leaving(old) => false,
+        Some(old) if topology.is_leaving(old) => false,
         // Other leaving members are no reason to wait: they may need this node's vote to leave.
         Some(old) => groups.iter().all(|group| group.may_replace(old, &staying)),
-        None if directory.level < MEMBER_CHANGE_LEVEL => return Err(NotAdmitted::Level(directory.level)),
+        None if topology.level < MEMBER_CHANGE_LEVEL => return Err(NotAdmitted::Level(topology.level)),
         None => {
-            let is_steady = |group: &GroupMembers| group.is_steady(directory);
-            !directory.members.keys().any(|node| directory.is_leaving(*node)) && groups.iter().all(is_steady)
+            let is_steady = |group: &GroupMembers| group.is_steady(topology);
+            !topology.members.keys().any(|node| topology.is_leaving(*node)) && groups.iter().all(is_steady)
         }
     };
     if is_free { Ok(old) } else { Err(NotAdmitted::Busy) }
@@ -108,23 +108,23 @@ pub fn member_to_replace(
 /// Returns the change for the action, or `None` if there is nothing to change. `silent`: members that do not answer
 /// now.
 pub fn decide(
-    directory: &Topology,
+    topology: &Topology,
     name: &str,
     action: MemberAction,
     silent: &BTreeSet<NodeId>,
 ) -> Result<Option<TopologyChange>, NotChanged> {
-    if directory.level < MEMBER_CHANGE_LEVEL {
-        return Err(NotChanged::Level(directory.level));
+    if topology.level < MEMBER_CHANGE_LEVEL {
+        return Err(NotChanged::Level(topology.level));
     }
-    let Some(node) = directory.id_of(name) else {
-        return match (action, directory.barred.contains_key(name)) {
+    let Some(node) = topology.id_of(name) else {
+        return match (action, topology.barred.contains_key(name)) {
             (MemberAction::Add, true) => Ok(Some(TopologyChange::NameAllowed { name: name.to_owned() })),
             // A new name joins without permission, and a barred one is removed already.
             (MemberAction::Add, false) | (MemberAction::Remove, true) => Ok(None),
-            _ => Err(unknown(directory, name)),
+            _ => Err(unknown(topology, name)),
         };
     };
-    let present = directory.withdrawn.get(&node).copied();
+    let present = topology.withdrawn.get(&node).copied();
     let wanted = match (action, present) {
         (MemberAction::Add, _) => None,
         (MemberAction::Drain, Some(Withdrawal::Leaving | Withdrawal::Removed)) => {
@@ -140,60 +140,60 @@ pub fn decide(
         return Ok(None);
     }
     if let Some(wanted) = wanted {
-        check_withdrawal(directory, node, wanted, silent)?;
+        check_withdrawal(topology, node, wanted, silent)?;
     }
-    let seen = MembersVersion(directory.members_version);
+    let seen = MembersVersion(topology.members_version);
     Ok(Some(TopologyChange::MemberWithdrawn { seen, node, withdrawal: wanted }))
 }
 
 /// Checks that the others can do without the member: one of them serves, and a majority of the remaining voters
 /// answers. A drained member keeps its vote but is about to be stopped.
 fn check_withdrawal(
-    directory: &Topology,
+    topology: &Topology,
     node: NodeId,
     wanted: Withdrawal,
     silent: &BTreeSet<NodeId>,
 ) -> Result<(), NotChanged> {
-    let (name, mut rest) = (directory.name_of(node), directory.staying());
+    let (name, mut rest) = (topology.name_of(node), topology.staying());
     let voters = if wanted == Withdrawal::Drained {
         rest.len()
     } else {
         rest.len() - usize::from(rest.contains(&node))
     };
     rest.remove(&node);
-    if rest.iter().all(|other| directory.withdrawn.contains_key(other)) {
+    if rest.iter().all(|other| topology.withdrawn.contains_key(other)) {
         return Err(NotChanged::Last(name));
     }
     let is_missing = |other: &&NodeId| {
-        silent.contains(other) || wanted == Withdrawal::Drained && directory.withdrawn.contains_key(other)
+        silent.contains(other) || wanted == Withdrawal::Drained && topology.withdrawn.contains_key(other)
     };
-    let missing: Vec<_> = rest.iter().filter(is_missing).map(|other| directory.name_of(*other)).collect();
+    let missing: Vec<_> = rest.iter().filter(is_missing).map(|other| topology.name_of(*other)).collect();
     if (rest.len() - missing.len()) * 2 <= voters {
         return Err(NotChanged::NoMajority { name, missing });
     }
     // A member that leaves keeps its copies until they have moved.
-    for holders in directory
-        .holders
+    for replicas in topology
+        .replicas
         .values()
-        .filter(|holders| wanted == Withdrawal::Drained && holders.voters.contains(&node))
+        .filter(|replicas| wanted == Withdrawal::Drained && replicas.voters.contains(&node))
     {
-        let others = holders.voters.iter().filter(|other| **other != node);
-        let missing: Vec<_> = others.filter(is_missing).map(|other| directory.name_of(*other)).collect();
-        if (holders.voters.len() - 1 - missing.len()) * 2 <= holders.voters.len() {
+        let others = replicas.voters.iter().filter(|other| **other != node);
+        let missing: Vec<_> = others.filter(is_missing).map(|other| topology.name_of(*other)).collect();
+        if (replicas.voters.len() - 1 - missing.len()) * 2 <= replicas.voters.len() {
             return Err(NotChanged::NoMajority { name, missing });
         }
     }
     Ok(())
 }
 
-fn unknown(directory: &Topology, name: &str) -> NotChanged {
-    let mut there: Vec<_> = directory.members.values().map(|member| member.name.as_str()).collect();
+fn unknown(topology: &Topology, name: &str) -> NotChanged {
+    let mut there: Vec<_> = topology.members.values().map(|member| member.name.as_str()).collect();
     there.sort_unstable();
     NotChanged::Unknown { name: name.to_owned(), there: there.join(", ") }
 }
 
-/// How long no group may have counted a vote before its member is removed from the directory. A leader with an
-/// outdated directory could add the vote again, but it changes members only while its directory is younger than a
+/// How long no group may have counted a vote before its member is removed from the topology. A leader with an
+/// outdated topology could add the vote again, but it changes members only while its topology is younger than a
 /// lease.
 const UNCOUNTED: Duration = Duration::from_secs(1);
 
@@ -202,21 +202,21 @@ const UNCOUNTED: Duration = Duration::from_secs(1);
 pub struct PendingRemovals(BTreeMap<NodeId, Instant>);
 
 impl PendingRemovals {
-    /// Returns the member to remove from the directory now. A group is `None` while this node does not know its
+    /// Returns the member to remove from the topology now. A group is `None` while this node does not know its
     /// voters for certain.
     pub fn removable(
         &mut self,
-        directory: &Topology,
+        topology: &Topology,
         groups: &[Option<GroupMembers>],
         now: Instant,
     ) -> Option<NodeId> {
         let is_out = |node: &NodeId| {
             let without =
                 |group: &Option<GroupMembers>| group.as_ref().is_some_and(|group| group.excludes(*node));
-            directory.is_leaving(*node) && groups.iter().all(without)
+            topology.is_leaving(*node) && groups.iter().all(without)
         };
         self.0.retain(|node, _| is_out(node));
-        for node in directory.withdrawn.keys().filter(|node| is_out(node)) {
+        for node in topology.withdrawn.keys().filter(|node| is_out(node)) {
             self.0.entry(*node).or_insert(now);
         }
         self.0.iter().find(|(_, since)| now >= **since + UNCOUNTED).map(|(node, _)| *node)
@@ -232,14 +232,14 @@ impl PendingRemovals {
 mod model;
 #[cfg(test)]
 mod tests {
-    use placement::directory::Member;
+    use placement::topology::Member;
 
     use super::*;
 
     #[test]
     fn a_member_is_withdrawn_while_a_majority_of_the_others_answers() {
-        let directory = directory(&[]);
-        let marks = |action, silent: &[u64]| decide(&directory, "m3", action, &ids(silent));
+        let topology = topology(&[]);
+        let marks = |action, silent: &[u64]| decide(&topology, "m3", action, &ids(silent));
         let withdrawn = |withdrawal| {
             Ok(Some(TopologyChange::MemberWithdrawn {
                 seen: MembersVersion(10),
@@ -261,7 +261,7 @@ mod tests {
 
     #[test]
     fn members_are_drained_one_at_a_time_so_that_each_can_be_stopped() {
-        let drained = directory(&[(2, Withdrawal::Drained)]);
+        let drained = topology(&[(2, Withdrawal::Drained)]);
 
         let refused = decide(&drained, "m3", MemberAction::Drain, &ids(&[])).unwrap_err();
 
@@ -271,7 +271,7 @@ mod tests {
 
     #[test]
     fn the_last_serving_member_stays() {
-        let drained = directory(&[(1, Withdrawal::Drained), (2, Withdrawal::Removed)]);
+        let drained = topology(&[(1, Withdrawal::Drained), (2, Withdrawal::Removed)]);
 
         for action in [MemberAction::Drain, MemberAction::Leave, MemberAction::Remove] {
             assert_eq!(decide(&drained, "m3", action, &ids(&[])), Err(NotChanged::Last("m3".into())));
@@ -280,11 +280,11 @@ mod tests {
 
     #[test]
     fn an_action_without_effect_changes_nothing_and_an_unknown_name_is_refused() {
-        let directory = Topology {
+        let topology = Topology {
             barred: [("m4".into(), 5)].into(),
-            ..directory(&[(2, Withdrawal::Drained), (3, Withdrawal::Removed)])
+            ..topology(&[(2, Withdrawal::Drained), (3, Withdrawal::Removed)])
         };
-        let action = |name, action| decide(&directory, name, action, &ids(&[]));
+        let action = |name, action| decide(&topology, name, action, &ids(&[]));
 
         for (name, kind) in [
             ("m2", MemberAction::Drain),
@@ -303,12 +303,11 @@ mod tests {
 
     #[test]
     fn drained_leaving_and_removed_members_can_be_added_again() {
-        let directory = Topology {
+        let topology = Topology {
             barred: [("m4".into(), 5)].into(),
-            ..directory(&[(2, Withdrawal::Drained), (3, Withdrawal::Removed)])
+            ..topology(&[(2, Withdrawal::Drained), (3, Withdrawal::Removed)])
         };
-        let add =
-            |name: &str| decide(&directory, name, MemberAction::Add, &ids(&[1, 2, 3])).unwrap().unwrap();
+        let add = |name: &str| decide(&topology, name, MemberAction::Add, &ids(&[1, 2, 3])).unwrap().unwrap();
 
         for node in [2, 3] {
             let taken_back = TopologyChange::MemberWithdrawn {
@@ -323,21 +322,21 @@ mod tests {
 
     #[test]
     fn nothing_is_withdrawn_at_level_1() {
-        let directory = Topology { level: 1, ..directory(&[]) };
+        let topology = Topology { level: 1, ..topology(&[]) };
 
-        let refused = decide(&directory, "m3", MemberAction::Remove, &ids(&[])).unwrap_err();
+        let refused = decide(&topology, "m3", MemberAction::Remove, &ids(&[])).unwrap_err();
 
         assert_eq!(refused, NotChanged::Level(1));
     }
 
     #[test]
     fn a_member_is_removed_when_no_group_has_counted_its_vote_for_a_while() {
-        let directory = directory(&[(3, Withdrawal::Leaving)]);
+        let topology = topology(&[(3, Withdrawal::Leaving)]);
         let (with, without) = (Some(votes(&[1, 2, 3])), Some(votes(&[1, 2])));
         let (start, mut pending_removals) = (Instant::now(), PendingRemovals::default());
         let mut look = |groups: &[&Option<GroupMembers>], millis| {
             let groups: Vec<_> = groups.iter().map(|group| (*group).clone()).collect();
-            pending_removals.removable(&directory, &groups, start + Duration::from_millis(millis))
+            pending_removals.removable(&topology, &groups, start + Duration::from_millis(millis))
         };
 
         assert_eq!(look(&[&without, &with], 0), None);
@@ -348,7 +347,7 @@ mod tests {
         assert_eq!(look(&[&without, &without], 1_700), Some(NodeId(3)));
     }
 
-    fn directory(withdrawn: &[(u64, Withdrawal)]) -> Topology {
+    fn topology(withdrawn: &[(u64, Withdrawal)]) -> Topology {
         let member = |node: u64| (NodeId(node), Member { name: format!("m{node}"), ..Member::default() });
         Topology {
             version: 10,

@@ -2,13 +2,13 @@
 //! neither removed nor an old copy.
 //!
 //! A cluster's id is no secret, so a sender must also prove that it knows the cluster's secret. An unknown sender
-//! with a valid proof is accepted, since the directory may be behind.
+//! with a valid proof is accepted, since the topology may be behind.
 //!
-//! A value: the directory is an argument.
+//! A value: the topology is an argument.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use placement::{ClusterId, Topology, NodeId};
+use placement::{ClusterId, NodeId, Topology};
 use proto::v1::Envelope;
 
 /// Limit of the remembered sources, and of the reported ones. Beyond it only members are remembered, and no rejection
@@ -81,10 +81,10 @@ impl MessageFilter {
         &mut self,
         envelope: &Envelope,
         proven: Option<NodeId>,
-        directory: &Topology,
+        topology: &Topology,
     ) -> Result<(), Rejected> {
         let source = NodeId(envelope.source);
-        self.check_sender(source, envelope, proven, directory).map_err(|reason| {
+        self.check_sender(source, envelope, proven, topology).map_err(|reason| {
             let room = self.reported.len() < REMEMBERED;
             let is_lasting =
                 reason == Rejection::Unproven && self.unproven.get(&source) == Some(&UNPROVEN_IN_A_ROW);
@@ -97,7 +97,7 @@ impl MessageFilter {
         source: NodeId,
         envelope: &Envelope,
         proven: Option<NodeId>,
-        directory: &Topology,
+        topology: &Topology,
     ) -> Result<(), Rejection> {
         if envelope.cluster != self.cluster.0 {
             return Err(Rejection::Cluster);
@@ -105,10 +105,10 @@ impl MessageFilter {
         if envelope.target != self.me.0 {
             return Err(Rejection::Target);
         }
-        if directory.gone.contains_key(&source) {
+        if topology.gone.contains_key(&source) {
             return Err(Rejection::Gone);
         }
-        let member = directory.members.get(&source);
+        let member = topology.members.get(&source);
         let seen = self.starts.get(&source).copied().unwrap_or(0);
         if envelope.incarnation < seen.max(member.map_or(0, |member| member.incarnation)) {
             return Err(Rejection::OldCopy);
@@ -129,7 +129,7 @@ impl MessageFilter {
 
 #[cfg(test)]
 mod tests {
-    use placement::directory::Member;
+    use placement::topology::Member;
 
     use super::*;
 
@@ -195,7 +195,7 @@ mod tests {
     #[test]
     fn a_sender_has_proven_who_it_is() {
         let mut filter = filter();
-        let mut check = |proven| filter.check(&OURS, proven, &directory()).map_err(|refused| refused.reason);
+        let mut check = |proven| filter.check(&OURS, proven, &topology()).map_err(|refused| refused.reason);
 
         assert_eq!(check(Some(NodeId(2))), Ok(()));
         assert_eq!([check(None), check(Some(NodeId(3)))], [Err(Rejection::Unproven); 2]);
@@ -205,8 +205,8 @@ mod tests {
     fn a_member_that_continues_without_a_proof_is_reported_once() {
         let mut filter = filter();
         let mut reports = |messages| {
-            filter.check(&OURS, Some(NodeId(2)), &directory()).unwrap();
-            (0..messages).filter(|_| filter.check(&OURS, None, &directory()).unwrap_err().is_lasting).count()
+            filter.check(&OURS, Some(NodeId(2)), &topology()).unwrap();
+            (0..messages).filter(|_| filter.check(&OURS, None, &topology()).unwrap_err().is_lasting).count()
         };
 
         assert_eq!([reports(UNPROVEN_IN_A_ROW - 1), reports(1), reports(3 * UNPROVEN_IN_A_ROW)], [0, 0, 1]);
@@ -217,14 +217,14 @@ mod tests {
     }
 
     fn check_proven(filter: &mut MessageFilter, envelope: Envelope) -> Result<(), Rejected> {
-        filter.check(&envelope, Some(NodeId(envelope.source)), &directory())
+        filter.check(&envelope, Some(NodeId(envelope.source)), &topology())
     }
 
     fn filter() -> MessageFilter {
         MessageFilter::new(ClusterId(7), NodeId(1))
     }
 
-    fn directory() -> Topology {
+    fn topology() -> Topology {
         let member = Member { name: "b".into(), incarnation: 3, ..Member::default() };
         Topology {
             cluster: ClusterId(7),

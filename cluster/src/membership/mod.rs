@@ -9,7 +9,7 @@
 //! | `local_node` | what this node tells others about itself, and what it knows about them |
 //! | `message_filter` | rejects messages of other clusters, removed nodes and old copies |
 //! | `member_changes` | the rules to add, replace, drain and remove members |
-//! | `reconfiguration` | changes the voters of each Raft group to match the directory |
+//! | `reconfiguration` | changes the voters of each Raft group to match the topology |
 //! | `succession` | relates a restored or promoted cluster to the lost one |
 //! | `releases` | refuses to run beside a release before the previous one |
 

@@ -1,13 +1,13 @@
 //! What a node tells others about itself, and the answers of the nodes that were asked.
 
 use bytes::Bytes;
-use placement::directory::{MAX_MEMBERS, Member};
-use placement::{ClusterId, Topology, NodeId};
+use placement::topology::{MAX_MEMBERS, Member};
+use placement::{ClusterId, NodeId, Topology};
 use proto::v1;
 
-use crate::directory::wire;
 use crate::machine;
 use crate::secrets::Nonce;
+use crate::topology::wire;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeInfo {
@@ -28,9 +28,9 @@ pub struct NodeInfo {
     pub secrets: Vec<u64>,
     /// Its data folder holds a quarantined store that may contain data of a cluster.
     pub set_aside: bool,
-    /// The newest directory that it knows; `None` while it belongs to no cluster.
-    pub directory: Option<Topology>,
-    /// Members that reported a newer address to it than its directory has.
+    /// The newest topology that it knows; `None` while it belongs to no cluster.
+    pub topology: Option<Topology>,
+    /// Members that reported a newer address to it than its topology has.
     pub moved: Vec<(NodeId, Member)>,
 }
 
@@ -45,10 +45,10 @@ pub struct Answer {
 
 impl NodeInfo {
     pub fn cluster(&self) -> Option<ClusterId> {
-        self.directory.as_ref().map(|directory| directory.cluster)
+        self.topology.as_ref().map(|topology| topology.cluster)
     }
 
-    /// Returns the directory entry of this node at the given address.
+    /// Returns the topology entry of this node at the given address.
     pub fn member(&self, grpc: &str) -> Member {
         Member {
             name: self.name.clone(),
@@ -96,16 +96,16 @@ pub fn answer_by<'a>(answers: &'a [Answer], node: NodeId, name: &str) -> Result<
     }
 }
 
-/// Returns the newest directory of a cluster among the answers.
-pub fn newest_directory(answers: &[Answer], cluster: ClusterId) -> Option<&Topology> {
-    let directories = answers.iter().filter_map(Answer::expected).filter_map(|info| info.directory.as_ref());
-    directories.filter(|directory| directory.cluster == cluster).max_by_key(|directory| directory.version)
+/// Returns the newest topology of a cluster among the answers.
+pub fn newest_topology(answers: &[Answer], cluster: ClusterId) -> Option<&Topology> {
+    let topologies = answers.iter().filter_map(Answer::expected).filter_map(|info| info.topology.as_ref());
+    topologies.filter(|topology| topology.cluster == cluster).max_by_key(|topology| topology.version)
 }
 
 pub fn introduce(info: NodeInfo, nonce: &Nonce) -> v1::Introduction {
     v1::Introduction {
         cluster: info.cluster().unwrap_or_default().0,
-        directory: info.directory.as_ref().map(wire::record),
+        directory: info.topology.as_ref().map(wire::record),
         name: info.name,
         node: info.id.0,
         incarnation: info.incarnation,
@@ -124,7 +124,7 @@ pub fn introduce(info: NodeInfo, nonce: &Nonce) -> v1::Introduction {
 }
 
 pub fn read(info: v1::Introduction) -> Result<NodeInfo, wire::BadRecord> {
-    let directory = match info.cluster {
+    let topology = match info.cluster {
         0 => None,
         _ => Some(wire::read_record(info.directory.ok_or(wire::BadRecord::Part("the record"))?)?),
     };
@@ -139,7 +139,7 @@ pub fn read(info: v1::Introduction) -> Result<NodeInfo, wire::BadRecord> {
         supports: info.supports.max(info.level),
         secrets: info.secrets,
         set_aside: info.set_aside,
-        directory,
+        topology,
         advertise: info.advertise,
         site: info.site,
         moved: info.heard.into_iter().take(MAX_MEMBERS).map(wire::read_member).collect(),

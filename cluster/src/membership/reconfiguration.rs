@@ -1,10 +1,10 @@
-//! Changes the members of a Raft group, one step at a time, until they match the directory.
+//! Changes the members of a Raft group, one step at a time, until they match the topology.
 //!
 //! The leader of each group derives the next step from the group's log, so a new leader continues where the last one
 //! stopped. A new member is a learner first and becomes a voter when it has caught up, in place of the member that it
 //! replaces. Only one voter changes at a time, and only if a majority of the new set is reachable.
 //!
-//! A leaving member keeps its vote for `leave_grace`, so that it serves until others have taken over. A former holder of the group does the
+//! A leaving member keeps its vote for `leave_grace`, so that it serves until others have taken over. A former replica of the group does the
 //! same from the moment at which its successors vote. A standby stays a learner.
 //!
 //! Values: the state of the group is an argument, the step is returned.
@@ -12,8 +12,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use placement::directory::GroupReplicas;
-use placement::{Topology, NodeId};
+use placement::topology::GroupReplicas;
+use placement::{NodeId, Topology};
 use tokio::time::Instant;
 
 /// A learner that lacks at most this many records becomes a voter.
@@ -60,41 +60,41 @@ impl LeaveDeadlines {
     /// until `leave_grace` is over or it becomes unreachable.
     pub fn wanted_voters(
         &mut self,
-        directory: &Topology,
+        topology: &Topology,
         live: &BTreeSet<NodeId>,
         leave_grace: Duration,
         now: Instant,
     ) -> WantedVoters {
         let leaving: BTreeSet<_> =
-            directory.members.keys().copied().filter(|node| directory.is_leaving(*node)).collect();
+            topology.members.keys().copied().filter(|node| topology.is_leaving(*node)).collect();
         self.0.retain(|node, _| leaving.contains(node));
-        let mut voters = directory.staying();
+        let mut voters = topology.staying();
         voters.extend(
-            leaving.iter().filter(|node| {
-                directory.holds_placed(**node) || self.lingers(**node, live, leave_grace, now)
-            }),
+            leaving
+                .iter()
+                .filter(|node| topology.holds_placed(**node) || self.lingers(**node, live, leave_grace, now)),
         );
-        WantedVoters { voters, leaving, standby: staying_standby(directory) }
+        WantedVoters { voters, leaving, standby: staying_standby(topology) }
     }
 
-    /// Does the same for a group with these holders and these present members.
-    pub fn wanted_holders(
+    /// Does the same for a group with these replicas and these present members.
+    pub fn wanted_replicas(
         &mut self,
-        (directory, holders): (&Topology, &GroupReplicas),
+        (topology, replicas): (&Topology, &GroupReplicas),
         members: &GroupMembers,
         live: &BTreeSet<NodeId>,
         leave_grace: Duration,
         now: Instant,
     ) -> WantedVoters {
-        let mut voters: BTreeSet<_> = holders.voters.iter().copied().collect();
+        let mut voters: BTreeSet<_> = replicas.voters.iter().copied().collect();
         let have_arrived = voters.iter().all(|node| members.votes(*node));
-        self.0.retain(|node, _| have_arrived && holders.former.contains(node));
-        voters.extend(holders.former.iter().filter(|node| match have_arrived {
+        self.0.retain(|node, _| have_arrived && replicas.former.contains(node));
+        voters.extend(replicas.former.iter().filter(|node| match have_arrived {
             _ if !members.votes(**node) => false,
             true => self.lingers(**node, live, leave_grace, now),
             false => live.contains(node),
         }));
-        WantedVoters { voters, leaving: BTreeSet::new(), standby: staying_standby(directory) }
+        WantedVoters { voters, leaving: BTreeSet::new(), standby: staying_standby(topology) }
     }
 
     fn lingers(
@@ -112,13 +112,13 @@ impl LeaveDeadlines {
     }
 }
 
-fn staying_standby(directory: &Topology) -> BTreeSet<NodeId> {
-    directory.standby.iter().copied().filter(|node| !directory.is_leaving(*node)).collect()
+fn staying_standby(topology: &Topology) -> BTreeSet<NodeId> {
+    topology.standby.iter().copied().filter(|node| !topology.is_leaving(*node)).collect()
 }
 
 impl WantedVoters {
     /// Keeps a leaving member in the system group until it has left all others: it may lead one of them, and learns
-    /// from the directory that it leaves. An element of `others` is `None` while this node does not know that group's
+    /// from the topology that it leaves. An element of `others` is `None` while this node does not know that group's
     /// voters for certain.
     pub fn keep_until_left(mut self, others: &[Option<GroupMembers>]) -> WantedVoters {
         let without =
@@ -174,14 +174,14 @@ impl GroupMembers {
     }
 
     /// Returns whether exactly the staying members vote and no change is in progress.
-    pub fn is_steady(&self, directory: &Topology) -> bool {
-        self.has_only(&directory.staying(), directory)
+    pub fn is_steady(&self, topology: &Topology) -> bool {
+        self.has_only(&topology.staying(), topology)
     }
 
     /// Returns whether exactly these members vote and no change is in progress.
-    pub fn has_only(&self, wanted: &BTreeSet<NodeId>, directory: &Topology) -> bool {
+    pub fn has_only(&self, wanted: &BTreeSet<NodeId>, topology: &Topology) -> bool {
         self.committed
-            && self.learners.is_subset(&directory.standby)
+            && self.learners.is_subset(&topology.standby)
             && matches!(&self.voters[..], [voters] if voters == wanted)
     }
 
@@ -211,7 +211,7 @@ impl GroupMembers {
 
 #[cfg(test)]
 mod tests {
-    use placement::directory::Withdrawal;
+    use placement::topology::Withdrawal;
 
     use super::*;
 
@@ -341,7 +341,7 @@ mod tests {
     #[test]
     fn a_leaving_member_keeps_its_vote_for_a_while_if_it_is_reachable() {
         let (start, leave_grace) = (Instant::now(), Duration::from_secs(5));
-        let directory = Topology {
+        let topology = Topology {
             members: ids(&[1, 2, 3]).into_iter().map(|node| (node, Default::default())).collect(),
             withdrawn: [(NodeId(2), Withdrawal::Drained), (NodeId(3), Withdrawal::Leaving)].into(),
             ..Topology::default()
@@ -350,7 +350,7 @@ mod tests {
             let mut leave_deadlines = LeaveDeadlines::default();
             let mut look = |(live, seconds): &(&[u64], u64)| {
                 let now = start + Duration::from_secs(*seconds);
-                leave_deadlines.wanted_voters(&directory, &ids(live), leave_grace, now).voters.len()
+                leave_deadlines.wanted_voters(&topology, &ids(live), leave_grace, now).voters.len()
             };
             looks.iter().map(&mut look).collect::<Vec<_>>()
         };

@@ -14,12 +14,12 @@
 
 use std::time::Duration;
 
-use placement::directory::SITE_LEVEL;
+use placement::topology::SITE_LEVEL;
 use placement::{ClusterId, Topology};
 
 use crate::config::Declared;
 use crate::membership::bootstrap::{StartRefusal, WaitReason, conflict, missing, removal};
-use crate::membership::node_info::{Answer, NodeInfo, info_of, newest_directory};
+use crate::membership::node_info::{Answer, NodeInfo, info_of, newest_topology};
 use crate::membership::releases;
 use crate::membership::succession::{has_majority, successor, without_lost};
 
@@ -44,7 +44,7 @@ pub enum Phase {
     Running,
 }
 
-/// Decides from the answers; `own` is the newest directory on this node's disk.
+/// Decides from the answers; `own` is the newest topology on this node's disk.
 pub fn decide(
     me: &NodeInfo,
     own: &Topology,
@@ -57,7 +57,7 @@ pub fn decide(
     }
     let answers = &without_lost(answers, Some(own.cluster));
     let newest =
-        newest_directory(answers, own.cluster).filter(|info| info.version > own.version).unwrap_or(own);
+        newest_topology(answers, own.cluster).filter(|info| info.version > own.version).unwrap_or(own);
     if let Some(refusal) = conflict(me, answers) {
         return RejoinAction::Refuse(refusal);
     }
@@ -114,7 +114,7 @@ fn after_restore(me: &NodeInfo, own: &Topology, answers: &[Answer], phase: Phase
     }
     let infos = || answers.iter().filter_map(Answer::expected);
     let lost = infos().filter_map(NodeInfo::cluster).find(|theirs| own.cluster.succeeds(*theirs))?;
-    let theirs = newest_directory(answers, lost).filter(|theirs| has_majority(theirs, answers))?;
+    let theirs = newest_topology(answers, lost).filter(|theirs| has_majority(theirs, answers))?;
     // A founder that only exited would be started again and again, and replace the cluster with old data at the site's next outage.
     Some(match theirs.standby.iter().any(|node| theirs.name_of(*node) == me.name) {
         true => RejoinAction::UseNewId(StartRefusal::SiteReturned(lost)),
@@ -122,7 +122,7 @@ fn after_restore(me: &NodeInfo, own: &Topology, answers: &[Answer], phase: Phase
     })
 }
 
-/// Returns why the directory excludes this start, if it does.
+/// Returns why the topology excludes this start, if it does.
 fn outdated(me: &NodeInfo, newest: &Topology, phase: Phase) -> Option<StartRefusal> {
     let name = me.name.clone();
     if newest.level > me.supports {
@@ -210,23 +210,23 @@ mod tests {
 
     #[test]
     fn a_member_starts_without_answers() {
-        let directory = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3), &node("c", 9)]));
+        let topology = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3), &node("c", 9)]));
 
-        assert_eq!(at_start("a", 7, &directory, &[no_answer("b"), no_answer("c")]), RejoinAction::Continue);
+        assert_eq!(at_start("a", 7, &topology, &[no_answer("b"), no_answer("c")]), RejoinAction::Continue);
     }
 
     #[test]
     fn a_voter_waits_some_seconds_for_a_silent_standby_and_not_for_another_voter() {
-        let mut directory = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3), &node("c", 9)]));
-        directory.standby.insert(NodeId(9));
+        let mut topology = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3), &node("c", 9)]));
+        topology.standby.insert(NodeId(9));
         let waits = |of_standby, seconds| {
             let answers = [no_answer("b"), of_standby];
-            wait_for_standbys(&node("a", 7), &directory, &answers, Duration::from_secs(seconds)).is_some()
+            wait_for_standbys(&node("a", 7), &topology, &answers, Duration::from_secs(seconds)).is_some()
         };
 
         assert!(waits(no_answer("c"), 5));
         assert!(!waits(no_answer("c"), 6));
-        assert!(!waits(answer_of(&with(&node("c", 9), &directory)), 0));
+        assert!(!waits(answer_of(&with(&node("c", 9), &topology)), 0));
     }
 
     #[test]
@@ -245,16 +245,16 @@ mod tests {
 
     #[test]
     fn a_site_can_be_renamed_but_a_member_does_not_start_at_the_other_site() {
-        let mut directory = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3), &node("c", 9)]));
-        directory.level = SITE_LEVEL;
-        directory.standby.insert(NodeId(9));
-        directory.members.get_mut(&NodeId(9)).unwrap().site = "far".into();
-        directory.members.values_mut().for_each(|member| member.incarnation = 1);
+        let mut topology = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3), &node("c", 9)]));
+        topology.level = SITE_LEVEL;
+        topology.standby.insert(NodeId(9));
+        topology.members.get_mut(&NodeId(9)).unwrap().site = "far".into();
+        topology.members.values_mut().for_each(|member| member.incarnation = 1);
         let starts = |site: &str, listed: &str| {
             let me = NodeInfo { site: site.into(), incarnation: 2, supports: SITE_LEVEL, ..node("a", 7) };
             let mut declared = declared();
             declared.members.iter_mut().for_each(|member| member.site = listed.into());
-            decide(&me, &directory, &declared, &[], Phase::Start) == RejoinAction::Continue
+            decide(&me, &topology, &declared, &[], Phase::Start) == RejoinAction::Continue
         };
 
         assert!(starts("", "") && starts("renamed", "renamed"));
@@ -264,13 +264,13 @@ mod tests {
 
     #[test]
     fn a_replaced_member_uses_a_new_id_at_its_start_and_stops_while_it_runs() {
-        let directory = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3), &node("c", 9)]));
-        let mut newer = directory.clone();
+        let topology = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3), &node("c", 9)]));
+        let mut newer = topology.clone();
         newer.version = 20;
         newer.gone.insert(NodeId(7), 20);
         let tenure = |newer: &Topology, phase| {
             let answers = [answer_of(&with(&node("b", 3), newer)), no_answer("c")];
-            decide(&with(&node("a", 7), &directory), &directory, &declared(), &answers, phase)
+            decide(&with(&node("a", 7), &topology), &topology, &declared(), &answers, phase)
         };
         let gone = StartRefusal::Gone { name: "a".into(), id: NodeId(7) };
 
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_directory_than_our_own_does_not_count() {
+    fn an_older_topology_than_our_own_does_not_count() {
         let older = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3), &node("c", 9)]));
         let mut own = bootstrapped(&initial(1, &[&node("a", 8), &node("b", 3), &node("c", 9)]));
         (own.version, own.gone) = (20, [(NodeId(7), 20)].into());
@@ -295,13 +295,13 @@ mod tests {
 
     #[test]
     fn an_old_copy_of_a_folder_is_refused() {
-        let mut directory = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3)]));
-        let own = directory.clone();
-        if let Some(member) = directory.members.get_mut(&NodeId(7)) {
+        let mut topology = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3)]));
+        let own = topology.clone();
+        if let Some(member) = topology.members.get_mut(&NodeId(7)) {
             member.incarnation = 4;
         }
-        directory.version = 30;
-        let answers = [answer_of(&with(&node("b", 3), &directory))];
+        topology.version = 30;
+        let answers = [answer_of(&with(&node("b", 3), &topology))];
         let decide = |incarnation, phase| {
             let me = NodeInfo { incarnation, ..node("a", 7) };
             decide(&me, &own, &declared(), &answers, phase)
@@ -319,15 +319,15 @@ mod tests {
 
     #[test]
     fn a_build_below_the_clusters_level_is_refused() {
-        let directory =
+        let topology =
             |level| Topology { level, ..bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3)])) };
-        let newer = |level| Topology { version: 30, ..directory(level) };
+        let newer = |level| Topology { version: 30, ..topology(level) };
         let answers = |level| [answer_of(&with(&node("b", 3), &newer(level)))];
 
         let refused = RejoinAction::Refuse(StartRefusal::OldBuild { needed: 2, ours: 1 });
-        assert_eq!(at_start("a", 7, &directory(2), &[no_answer("b")]), refused);
-        assert_eq!(at_start("a", 7, &directory(1), &answers(2)), refused);
-        assert_eq!(at_start("a", 7, &directory(1), &answers(1)), RejoinAction::Continue);
+        assert_eq!(at_start("a", 7, &topology(2), &[no_answer("b")]), refused);
+        assert_eq!(at_start("a", 7, &topology(1), &answers(2)), refused);
+        assert_eq!(at_start("a", 7, &topology(1), &answers(1)), RejoinAction::Continue);
     }
 
     #[test]

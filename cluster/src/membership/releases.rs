@@ -40,23 +40,22 @@ pub async fn check_releases(
 ) -> Result<(), ReleaseTooOld> {
     let answers = join_all(addresses.iter().map(|address| ask_anonymously(address, internal_tls))).await;
     let nodes = answers.iter().flatten();
-    let directories = nodes.clone().filter_map(|node| node.directory.as_ref());
-    let newest = directories.max_by_key(|directory| (directory.level, directory.version));
+    let topologies = nodes.clone().filter_map(|node| node.topology.as_ref());
+    let newest = topologies.max_by_key(|topology| (topology.level, topology.version));
     check(LEVEL, newest, nodes)
 }
 
-/// Checks the nodes that can take part in the cluster of `directory`; without a directory, all nodes.
+/// Checks the nodes that can take part in the cluster of `topology`; without a topology, all nodes.
 ///
 /// A removed node, and a build below the cluster's level, answer until they refuse their own start. They must not stop the cluster.
 pub fn check<'a>(
     ours: u32,
-    directory: Option<&Topology>,
+    topology: Option<&Topology>,
     nodes: impl Iterator<Item = &'a NodeInfo>,
 ) -> Result<(), ReleaseTooOld> {
     let takes_part = |node: &&NodeInfo| {
-        directory.is_none_or(|directory| {
-            directory.members.contains_key(&node.id) && node.supports >= directory.level
-        })
+        topology
+            .is_none_or(|topology| topology.members.contains_key(&node.id) && node.supports >= topology.level)
     };
     let refusal =
         nodes.filter(takes_part).find_map(|node| ReleaseTooOld::of(&node.name, node.supports, ours));

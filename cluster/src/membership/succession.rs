@@ -11,17 +11,16 @@ pub fn successor_id(lost: ClusterId) -> ClusterId {
 
 /// Returns a successor of the cluster that has begun to serve.
 pub fn successor(cluster: ClusterId, answers: &[Answer]) -> Option<ClusterId> {
-    let directories = answers.iter().filter_map(|answer| answer.expected()?.directory.as_ref());
-    let serving = directories.filter(|directory| directory.is_bootstrapped());
-    serving.map(|directory| directory.cluster).find(|other| other.succeeds(cluster))
+    let topologies = answers.iter().filter_map(|answer| answer.expected()?.topology.as_ref());
+    let serving = topologies.filter(|topology| topology.is_bootstrapped());
+    serving.map(|topology| topology.cluster).find(|other| other.succeeds(cluster))
 }
 
 /// Returns whether most members of the site that serves are among the answers.
-pub fn has_majority(directory: &Topology, answers: &[Answer]) -> bool {
-    let running = directory
-        .active()
-        .filter(|id| answers.iter().filter_map(Answer::expected).any(|info| info.id == *id));
-    running.count() > directory.active().count() / 2
+pub fn has_majority(topology: &Topology, answers: &[Answer]) -> bool {
+    let running =
+        topology.active().filter(|id| answers.iter().filter_map(Answer::expected).any(|info| info.id == *id));
+    running.count() > topology.active().count() / 2
 }
 
 /// Returns the answers as if the members of lost clusters were silent. `own`: the cluster of this node.

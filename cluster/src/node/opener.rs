@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use placement::{Topology, GroupId};
+use placement::{GroupId, Topology};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tracing::info;
@@ -36,7 +36,7 @@ impl Opener {
     pub async fn next(&mut self) -> Change {
         loop {
             // A parent sends its child before it reports the split, so the channel is read second.
-            let due = self.due(&self.guide.local.directory());
+            let due = self.due(&self.guide.local.topology());
             match (self.made.try_recv(), due) {
                 (Ok(made), _) => return Change::Made(Box::new(made)),
                 (_, Some(change)) => return change,
@@ -48,22 +48,22 @@ impl Opener {
         }
     }
 
-    fn due(&self, directory: &Topology) -> Option<Change> {
-        if directory.children().next().is_none() && directory.copies == 0 {
+    fn due(&self, topology: &Topology) -> Option<Change> {
+        if topology.children().next().is_none() && topology.copies == 0 {
             return None;
         }
         let (me, groups) = (self.guide.local.identity().id, &self.guide.groups);
         let awaits_parent = |group: GroupId| {
-            let parent = directory.children().find(|(child, _)| *child == group).map(|(_, parent)| parent);
+            let parent = topology.children().find(|(child, _)| *child == group).map(|(_, parent)| parent);
             parent.is_some_and(|parent| match groups.get(parent) {
                 Some(parent) => !parent.progress().has_split_off(group),
-                None => directory.holds(me, parent),
+                None => topology.holds(me, parent),
             })
         };
-        presence_groups(directory).into_iter().find_map(|group| {
-            match (groups.get(group), directory.holds(me, group)) {
+        presence_groups(topology).into_iter().find_map(|group| {
+            match (groups.get(group), topology.holds(me, group)) {
                 (Some(_), false) => Some(Change::Left(group)),
-                (None, true) if directory.is_moving(group) || !awaits_parent(group) => {
+                (None, true) if topology.is_moving(group) || !awaits_parent(group) => {
                     Some(Change::Missing(group))
                 }
                 _ => None,
@@ -89,10 +89,10 @@ impl Opener {
                 parent.leader_state().split_performed(id);
                 // After a start or a move the parent may apply the split again.
                 let local = &self.guide.local;
-                if starter.groups.get(id).is_some() || !local.directory().holds(local.identity().id, id) {
+                if starter.groups.get(id).is_some() || !local.topology().holds(local.identity().id, id) {
                     return Ok(());
                 }
-                // The copy of the directory may be older than the snapshot.
+                // The copy of the topology may be older than the snapshot.
                 if !starter.has_snapshot(id) {
                     starter.write_first_snapshot(header, chunks).await?;
                 }

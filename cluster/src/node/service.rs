@@ -103,20 +103,20 @@ impl Service {
     }
 
     fn admit(&self, serving: &Serving, to: &Envelope, proven: Option<NodeId>) -> Result<(), Status> {
-        let directory = self.0.local.directory();
-        let Err(rejected) = serving.filter.lock().check(to, proven, &directory) else {
+        let topology = self.0.local.topology();
+        let Err(rejected) = serving.filter.lock().check(to, proven, &topology) else {
             return Ok(());
         };
         let why = rejected.reason;
         metrics::counter!(MESSAGES_REFUSED, "reason" => why.label()).increment(1);
         if rejected.is_first || rejected.is_lasting {
-            let source = directory.name_of(NodeId(to.source));
+            let source = topology.name_of(NodeId(to.source));
             match why {
                 // Usual at a removal: the sender learns of it after the others.
                 Rejection::Gone => info!(source, %why, "Refused a message"),
                 // Usual after a start: the sender learns the nonce for its proof from this refusal.
                 Rejection::Unproven
-                    if !rejected.is_lasting && directory.members.contains_key(&NodeId(to.source)) =>
+                    if !rejected.is_lasting && topology.members.contains_key(&NodeId(to.source)) =>
                 {
                     info!(source, "Asked a member to prove that it knows the secret")
                 }
@@ -138,7 +138,7 @@ impl Service {
         message: v1::AppendRequest,
         proven: Option<NodeId>,
     ) -> Result<v1::AppendReply, Status> {
-        let is_placed = message.placed_in == 0 || message.placed_in <= self.0.local.directory().version;
+        let is_placed = message.placed_in == 0 || message.placed_in <= self.0.local.topology().version;
         match self.group(message.to, proven) {
             Ok((group, ..)) if is_placed => append_to(&group, message).await,
             Err(status) if status.code() != Code::NotFound => Err(status),

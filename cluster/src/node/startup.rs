@@ -1,7 +1,7 @@
 //! The start of a node: opens its data folder, answers other nodes, and waits until the node belongs to a cluster.
 //!
 //! `bootstrap` and `rejoin_check` decide what to do, `Startup` does it. Each decision is on the disk before other
-//! nodes can learn of it, and the directory is written before the identity that names its cluster. So a node that
+//! nodes can learn of it, and the topology is written before the identity that names its cluster. So a node that
 //! stops in between decides again, and a node whose identity names a cluster has all it needs to start in it.
 //!
 //! A damaged store is set aside and the node joins with a new id. A process does this once: if the new store is
@@ -10,7 +10,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use placement::{ClusterId, Topology, SlotTable};
+use placement::{ClusterId, SlotTable, Topology};
 use proto::v1::JoinRequest;
 use tokio::sync::watch;
 use tonic::service::Routes;
@@ -19,7 +19,6 @@ use tracing::{error, info, warn};
 use crate::atomic_file::FileError;
 use crate::config::NodeConfig;
 use crate::control::discovery_service::DiscoveryService;
-use crate::directory::{copy, wire};
 use crate::disk_space::release_reserve;
 use crate::events::GroupEvents;
 use crate::groups::Group;
@@ -27,7 +26,7 @@ use crate::membership::bootstrap::{self, BootstrapAction, StartRefusal, WaitReas
 use crate::membership::data_folder::{self, Identity, fresh_id};
 use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
-use crate::membership::node_info::{Answer, NodeInfo, newest_directory};
+use crate::membership::node_info::{Answer, NodeInfo, newest_topology};
 use crate::membership::rejoin_check::{self, Phase, RejoinAction};
 use crate::membership::secret_check;
 use crate::membership::succession::without_lost;
@@ -35,6 +34,7 @@ use crate::node::Node;
 use crate::node::follow::Follow;
 use crate::node::service::Service;
 use crate::start_error::{StartError, blocking};
+use crate::topology::{copy, wire};
 
 /// Pause between two rounds of discovery requests.
 const ASK_EVERY: Duration = Duration::from_millis(200);
@@ -57,9 +57,9 @@ impl Startup {
     pub async fn open(config: NodeConfig) -> Result<Startup, StartError> {
         config.check()?;
         config.timings.check()?;
-        let OpenedFolder { identity, directory, was_reset } = open_folder(&config).await?;
+        let OpenedFolder { identity, topology, was_reset } = open_folder(&config).await?;
         info!(name = identity.name, id = %identity.id, incarnation = identity.incarnation, "This node");
-        let local = LocalNode::new(&config, identity, directory);
+        let local = LocalNode::new(&config, identity, topology);
         Ok(Startup {
             service: Service::new(local.clone(), config.limits.standby_bytes),
             discovery_service: DiscoveryService::new(local.clone()),
@@ -102,13 +102,13 @@ impl Startup {
         loop {
             let mut answers = self.discovery.ask_known_nodes(&self.local, &self.config.declared).await;
             let me = self.local.info();
-            if me.set_aside && me.directory.is_none() {
+            if me.set_aside && me.topology.is_none() {
                 let data = self.config.data.clone();
-                if let Some(former) = blocking(move || Ok(data_folder::former_directory(&data))).await? {
+                if let Some(former) = blocking(move || Ok(data_folder::former_topology(&data))).await? {
                     answers.extend(self.discovery.ask_former_members(&self.local, &former, &answers).await);
                 }
             }
-            let next = match (secret_check::check(&me, &without_lost(&answers, me.cluster()))?, &me.directory)
+            let next = match (secret_check::check(&me, &without_lost(&answers, me.cluster()))?, &me.topology)
             {
                 (Some(waiting), _) => Some(waiting),
                 (None, Some(own)) => self.rejoin(&me, own, &answers, begun.elapsed()).await?,
@@ -135,8 +135,8 @@ impl Startup {
                 if let Some(waiting) = rejoin_check::wait_for_standbys(me, own, answers, waited) {
                     return Ok(Some(waiting));
                 }
-                if let Some(newer) = newest_directory(answers, own.cluster) {
-                    self.local.set_directory(newer.clone());
+                if let Some(newer) = newest_topology(answers, own.cluster) {
+                    self.local.set_topology(newer.clone());
                 }
                 self.save_incarnation().await?;
                 Ok(None)
@@ -173,23 +173,23 @@ impl Startup {
         me: &NodeInfo,
         answers: &[Answer],
     ) -> Result<Option<WaitReason>, StartError> {
-        let directory = match bootstrap::decide(me, &self.config.declared, answers) {
+        let topology = match bootstrap::decide(me, &self.config.declared, answers) {
             BootstrapAction::Found(founders) => {
                 let cluster = ClusterId(rand::random_range(1..=u64::MAX));
                 info!(%cluster, members = founders.len(), "Founding a cluster");
                 Topology::initial(cluster, SlotTable::round_robin(self.config.declared.groups), founders)
             }
-            BootstrapAction::Adopt(directory) => directory,
+            BootstrapAction::Adopt(topology) => topology,
             BootstrapAction::Join { cluster, level, at } => match self.ask_to_join(cluster, level, &at).await
             {
-                Ok(directory) => directory,
+                Ok(topology) => topology,
                 Err(reason) => return Ok(Some(WaitReason::Admission(reason))),
             },
             BootstrapAction::Wait(waiting) => return Ok(Some(waiting)),
             BootstrapAction::UseNewId(refusal) => return self.use_new_id(refusal).await.map(Some),
             BootstrapAction::Refuse(refusal) => return Err(refusal.into()),
         };
-        self.save_membership(directory).await?;
+        self.save_membership(topology).await?;
         Ok(None)
     }
 
@@ -200,8 +200,8 @@ impl Startup {
             let member = Some(wire::member(me, &self.local.member().at_level(level)));
             let request = JoinRequest { cluster: cluster.0, member, ..JoinRequest::default() };
             match self.discovery.join(&self.local, address, request).await {
-                Ok(directory) if directory.cluster == cluster && directory.members.contains_key(&me) => {
-                    return Ok(directory);
+                Ok(topology) if topology.cluster == cluster && topology.members.contains_key(&me) => {
+                    return Ok(topology);
                 }
                 Ok(_) => reason = format!("{address} returned a directory without this node"),
                 Err(refused) => reason = refused,
@@ -216,17 +216,17 @@ impl Startup {
         blocking(move || Ok(identity.save(&data)?)).await
     }
 
-    async fn save_membership(&self, directory: Topology) -> Result<(), StartError> {
-        let cluster = directory.cluster;
+    async fn save_membership(&self, topology: Topology) -> Result<(), StartError> {
+        let cluster = topology.cluster;
         let identity = Identity { cluster: Some(cluster), ..self.local.identity() };
-        let (data, kept, known) = (self.config.data.clone(), directory.clone(), identity.clone());
+        let (data, kept, known) = (self.config.data.clone(), topology.clone(), identity.clone());
         blocking(move || {
             copy::write(&data, &kept)?;
             Ok(known.save(&data)?)
         })
         .await?;
-        info!(%cluster, members = directory.members.len(), "This node belongs to a cluster");
-        self.local.set_identity(identity, Some(directory));
+        info!(%cluster, members = topology.members.len(), "This node belongs to a cluster");
+        self.local.set_identity(identity, Some(topology));
         Ok(())
     }
 
@@ -266,7 +266,7 @@ impl Startup {
 struct OpenedFolder {
     identity: Identity,
     /// `None` if the node belongs to no cluster.
-    directory: Option<Topology>,
+    topology: Option<Topology>,
     /// An earlier store was damaged and has been set aside.
     was_reset: bool,
 }
@@ -289,14 +289,14 @@ async fn open_folder(config: &NodeConfig) -> Result<OpenedFolder, StartError> {
 fn read_folder(config: &NodeConfig) -> Result<OpenedFolder, StartError> {
     let identity = data_folder::open(&config.data, &config.name, fresh_id())?;
     let Some(cluster) = identity.cluster else {
-        return Ok(OpenedFolder { identity, directory: None, was_reset: false });
+        return Ok(OpenedFolder { identity, topology: None, was_reset: false });
     };
     let damaged = |reason| FileError::damaged(&config.data.join("directory"), reason);
-    let directory = copy::read(&config.data)?.ok_or_else(|| damaged("it is missing"))?;
-    if directory.cluster != cluster {
+    let topology = copy::read(&config.data)?.ok_or_else(|| damaged("it is missing"))?;
+    if topology.cluster != cluster {
         return Err(damaged("it belongs to another cluster").into());
     }
-    Ok(OpenedFolder { identity, directory: Some(directory), was_reset: false })
+    Ok(OpenedFolder { identity, topology: Some(topology), was_reset: false })
 }
 
 /// Logs damage as an error, because a store is also set aside as planned: after a removal, a promotion or a restore.

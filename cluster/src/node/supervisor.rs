@@ -1,7 +1,7 @@
-//! Ends this node, with a reason, when it must not continue: its directory cannot be kept, one of its tasks ended, or
+//! Ends this node, with a reason, when it must not continue: its topology cannot be kept, one of its tasks ended, or
 //! the other members report that it was removed or is an old copy, or a member runs a release that is too old.
 //!
-//! The other members are asked when the directory changes and when one of them rejects a message of this node.
+//! The other members are asked when the topology changes and when one of them rejects a message of this node.
 //!
 //! It also warns an operator when this node cannot reach a majority of the managers; that does not end the node.
 
@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::config::{Declared, FAR_WAIT};
-use crate::control::keeper::DirectoryKeeper;
+use crate::control::keeper::TopologyKeeper;
 use crate::control::members::Members;
 use crate::groups::open_groups::{GroupStarter, OpenGroups};
 use crate::membership::bootstrap::StartRefusal;
@@ -34,7 +34,7 @@ const ASK_UNPROMPTED: Duration = Duration::from_secs(3);
 /// Interval at which the leases of all groups are checked.
 const LOOK: Duration = Duration::from_millis(250);
 
-pub async fn run_directory(keeper: DirectoryKeeper, ended: watch::Sender<Option<String>>) {
+pub async fn run_topology(keeper: TopologyKeeper, ended: watch::Sender<Option<String>>) {
     let reason = keeper.run().await.unwrap_or_else(|| "the log of the system group has failed".to_owned());
     ended.send_replace(Some(reason));
 }
@@ -101,9 +101,9 @@ fn end(ended: &watch::Sender<Option<String>>, reason: String) {
 
 pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: watch::Sender<Option<String>>) {
     let discovery = DiscoveryClient::default();
-    let (mut changes, mut was_listed) = (local.watch_directory(), true);
+    let (mut changes, mut was_listed) = (local.watch_topology(), true);
     loop {
-        let is_listed = declared.lists_any_of(&local.directory());
+        let is_listed = declared.lists_any_of(&local.topology());
         if std::mem::replace(&mut was_listed, is_listed) && !is_listed {
             warn!(
                 "No manager of `manager.members` is a member. Write the present members into the settings of all roles: \
@@ -111,16 +111,16 @@ pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: wat
             );
         }
         // A promoted site may have new addresses, so that no message is rejected.
-        let has_other_site = !local.directory().standby.is_empty();
+        let has_other_site = !local.topology().standby.is_empty();
         // At this level a member can return with a build that is too old.
-        let admits_old_builds = releases::is_too_old(local.directory().level, local.info().supports);
+        let admits_old_builds = releases::is_too_old(local.topology().level, local.info().supports);
         tokio::select! {
             () = local.recheck_requested() => {}
             () = tokio::time::sleep(ASK_UNPROMPTED), if has_other_site || admits_old_builds => {}
             changed = changes.changed() => if changed.is_err() { return },
         }
         let answers = discovery.ask_known_nodes(&local, &declared).await;
-        let (me, own) = (local.info(), local.directory());
+        let (me, own) = (local.info(), local.topology());
         let action = rejoin_check::decide(&me, &own, &declared, &answers, Phase::Running);
         if matches!(action, RejoinAction::Refuse(StartRefusal::Replaced { .. })) {
             local.set_replaced();
@@ -150,9 +150,9 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers, members: Members)
     loop {
         tokio::time::sleep(LOOK).await;
         groups.all().iter().for_each(RaftGroup::show);
-        let (directory, me) = (peers.local.directory(), peers.local.identity().id);
-        let has_handed_over = directory.is_leaving(me) && !directory.holds_placed(me);
-        let groups = groups.settled(&directory);
+        let (topology, me) = (peers.local.topology(), peers.local.identity().id);
+        let has_handed_over = topology.is_leaving(me) && !topology.holds_placed(me);
+        let groups = groups.settled(&topology);
         let is_standby = groups.iter().any(RaftGroup::is_standby);
         let is_led = |group: &RaftGroup| match is_standby {
             true => group.leader_state().last_append().is_some_and(|at| at.elapsed() < FAR_WAIT),

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use openraft::storage::{RaftStateMachine, Snapshot as RaftSnapshot};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder, StorageIOError};
 use parking_lot::Mutex;
-use placement::{Topology, GroupId, Split};
+use placement::{GroupId, Split, Topology};
 use proto::v1::SnapshotHeader;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -59,7 +59,7 @@ pub struct Applier {
 pub struct SplitLink {
     /// Has at most one element for each group.
     pub children: mpsc::UnboundedSender<NewChild>,
-    pub directory: watch::Receiver<Arc<Topology>>,
+    pub topology: watch::Receiver<Arc<Topology>>,
 }
 
 /// A group that a split has made, as its first snapshot.
@@ -112,7 +112,7 @@ pub struct SnapshotBuilder {
     snapshots: Arc<Snapshots>,
     position: Position,
     capture: oneshot::Receiver<SnapshotChunks>,
-    directory: watch::Receiver<Arc<Topology>>,
+    topology: watch::Receiver<Arc<Topology>>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -341,7 +341,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
             snapshots: self.snapshots.clone(),
             position: self.position.clone(),
             capture,
-            directory: self.splits.directory.clone(),
+            topology: self.splits.topology.clone(),
         }
     }
 
@@ -414,9 +414,9 @@ impl SnapshotBuilder {
     async fn build(&mut self) -> Result<Snapshot, NotBuilt> {
         let chunks = (&mut self.capture).await.map_err(|_| NotBuilt::NoSnapshot)?;
         let child = GroupId(self.position.last_child);
-        let has_ended = |directory: &Arc<Topology>| directory.parents.contains_key(&child);
+        let has_ended = |topology: &Arc<Topology>| topology.parents.contains_key(&child);
         if child.0 > 0 {
-            self.directory.wait_for(has_ended).await.map_err(|_| NotBuilt::NoSnapshot)?;
+            self.topology.wait_for(has_ended).await.map_err(|_| NotBuilt::NoSnapshot)?;
         }
         let (snapshots, header) = (self.snapshots.clone(), self.position.header(self.proposals.group.0));
         let (done, written) = oneshot::channel();
@@ -456,7 +456,7 @@ impl Position {
 impl SplitLink {
     /// For a log without a node.
     pub fn unused() -> SplitLink {
-        SplitLink { children: mpsc::unbounded_channel().0, directory: watch::channel(Arc::default()).1 }
+        SplitLink { children: mpsc::unbounded_channel().0, topology: watch::channel(Arc::default()).1 }
     }
 }
 

@@ -86,8 +86,8 @@ impl RaftGroup {
     /// Returns the health of the group, if this node leads it, all reachable members have the whole log, and no
     /// change of members is in progress.
     pub fn health(&self) -> Option<GroupHealth> {
-        let (members, directory) = (self.members(), self.0.network.peers.local.directory());
-        let is_steady = members.committed && members.learners.is_subset(&directory.standby);
+        let (members, topology) = (self.members(), self.0.network.peers.local.topology());
+        let is_steady = members.committed && members.learners.is_subset(&topology.standby);
         let ([voters], true) = (&members.voters[..], is_steady) else {
             return None;
         };
@@ -98,9 +98,9 @@ impl RaftGroup {
         let is_well = leads && live.iter().all(|voter| members.has_caught_up(*voter));
         live.insert(self.0.network.header.node);
         live.retain(|node| self.may_lead(*node));
-        if let Some(planned) = directory
-            .holders_of(self.id())
-            .map(|holders| holders.voters[0])
+        if let Some(planned) = topology
+            .replicas_of(self.id())
+            .map(|replicas| replicas.voters[0])
             .filter(|node| live.contains(node))
         {
             live = BTreeSet::from([planned]);
@@ -188,9 +188,9 @@ impl RaftGroup {
         node == self.0.network.header.node || last_heard.is_some_and(|at| at.elapsed() < PATIENCE)
     }
 
-    /// Returns whether the member may lead; a drained or leaving one may not, nor a former holder.
+    /// Returns whether the member may lead; a drained or leaving one may not, nor a former replica.
     pub fn may_lead(&self, node: NodeId) -> bool {
-        self.0.network.peers.local.directory().withdrawn_from(self.id()).all(|withdrawn| withdrawn != node)
+        self.0.network.peers.local.topology().withdrawn_from(self.id()).all(|withdrawn| withdrawn != node)
     }
 
     /// The reachable voters with the whole log: a voter without it would not be elected, and its candidacy would depose this leader.

@@ -87,13 +87,14 @@ impl Network {
         }
     }
 
-    /// Returns the version of the directory that moves the group to this node, unless the node votes already. openraft makes new links at
+    /// Returns the version of the topology that moves the group to this node, unless the node votes already. openraft makes new links at
     /// each change of the members.
     fn placed_in(&self, target: NodeId) -> Option<u64> {
-        let directory = self.peers.local.directory();
-        let holders = directory.holders_of(self.group).filter(|holders| holders.voters.contains(&target))?;
+        let topology = self.peers.local.topology();
+        let replicas =
+            topology.replicas_of(self.group).filter(|replicas| replicas.voters.contains(&target))?;
         let votes = self.progress.members_if_applied(0)?.voter_ids().any(|voter| voter == target.0);
-        (!votes).then_some(holders.moving_since)
+        (!votes).then_some(replicas.moving_since)
     }
 }
 

@@ -157,14 +157,14 @@ impl History {
     }
 
     pub fn end_leases(&self, host: usize) {
-        self.0.lock().leases.values_mut().for_each(|holders| _ = holders.remove(&host));
+        self.0.lock().leases.values_mut().for_each(|replicas| _ = replicas.remove(&host));
     }
 
     /// Checks what must hold at any time. All hosts must have run until `now`.
     pub fn check(&self, now: u64) -> Result<(), String> {
         let state = self.0.lock();
-        for ((group, kind), holders) in &state.leases {
-            let mut hosts = holders.iter().filter(|(_, until)| now < **until);
+        for ((group, kind), replicas) in &state.leases {
+            let mut hosts = replicas.iter().filter(|(_, until)| now < **until);
             if let (Some((one, _)), Some((other, _))) = (hosts.next(), hosts.next()) {
                 return Err(format!(
                     "the hosts {one} and {other} both have the lease of the {kind:?} of group {group}"

@@ -82,7 +82,7 @@ struct MachineState {
 pub struct Serving {
     pub members: Members,
     pub splits: Splits,
-    pub directory: watch::Receiver<Arc<Topology>>,
+    pub topology: watch::Receiver<Arc<Topology>>,
     /// Also the system group.
     pub groups: Vec<Group>,
     pub replicas: Vec<Replica>,
@@ -246,10 +246,10 @@ impl Host {
 impl Serving {
     /// Returns whether no split or move is in progress, and this node has exactly its groups.
     pub fn has_all_groups(&self) -> bool {
-        let directory = self.directory.borrow();
+        let topology = self.topology.borrow();
         let own: BTreeSet<_> = self.replicas.iter().map(|replica| replica.group.id()).collect();
-        let is_moving = directory.holders.values().any(|holders| holders.is_moving());
-        directory.splitting.is_none() && !is_moving && own.into_iter().eq(self.members.needed_groups())
+        let is_moving = topology.replicas.values().any(|replicas| replicas.is_moving());
+        topology.splitting.is_none() && !is_moving && own.into_iter().eq(self.members.needed_groups())
     }
 }
 
@@ -338,8 +338,8 @@ impl Machine {
             groups.into_iter().map(|(group, events)| Replica::start(self.clone(), group, events)).collect();
         let groups: Vec<_> =
             replicas.iter().map(|replica| replica.group.clone()).chain([node.system()]).collect();
-        let (members, splits, directory) = (node.members(), node.splits(), node.directory());
-        self.0.state.lock().node = Some(Serving { members, splits, directory, groups, replicas });
+        let (members, splits, topology) = (node.members(), node.splits(), node.topology());
+        self.0.state.lock().node = Some(Serving { members, splits, topology, groups, replicas });
         loop {
             tokio::select! {
                 reason = node.ended() => return Ok(reason),

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::history::LeaseKind;
 use super::host::Machine;
-use crate::{CommittedEntry, GroupEvent, Group, GroupEvents, LostGroup, SnapshotChunks};
+use crate::{CommittedEntry, Group, GroupEvent, GroupEvents, LostGroup, SnapshotChunks};
 
 /// As in a manager: the silence after which an owner is replaced, and the longest silence of its successor.
 const SILENT: Duration = Duration::from_millis(750);

@@ -14,7 +14,7 @@ use super::network::Network;
 use super::replica::Replica;
 use crate::random::SeededRandom;
 use crate::{
-    Declared, DeclaredMember, Group, Keys, Levels, NodeLimits, MemberAction, NodeConfig, Spread, RaftTimings,
+    Declared, DeclaredMember, Group, Keys, Levels, MemberAction, NodeConfig, NodeLimits, RaftTimings, Spread,
 };
 
 /// All times are milliseconds. A message arrives at the start of a step.
@@ -220,10 +220,10 @@ impl World {
     /// An operator asks any host to split any group. Runs on for a part of the time that a split takes.
     fn split(&mut self) -> Result<(), String> {
         let host = self.random.position(self.hosts.len());
-        let Some(Serving { splits, directory, .. }) = self.hosts[host].serving(self.now) else {
+        let Some(Serving { splits, topology, .. }) = self.hosts[host].serving(self.now) else {
             return Ok(());
         };
-        let slots = directory.borrow().slots.clone();
+        let slots = topology.borrow().slots.clone();
         let groups = Vec::from_iter(slots.groups());
         let split = slots.halve(groups[self.random.position(groups.len())], Slot::new(0).expect("a slot"));
         let Some(split) = split.filter(|_| groups.len() < MAX_GROUPS) else { return Ok(()) };
@@ -292,9 +292,9 @@ impl World {
                 .collect();
             nodes.iter().all(Serving::has_all_groups)
                 && nodes.iter().all(|node| {
-                    let directory = node.directory.borrow();
-                    node.groups.iter().all(|group| match directory.holders_of(group.id()) {
-                        Some(holders) => holders.voters.iter().all(|voter| ids.contains(voter)),
+                    let topology = node.topology.borrow();
+                    node.groups.iter().all(|group| match topology.replicas_of(group.id()) {
+                        Some(replicas) => replicas.voters.iter().all(|voter| ids.contains(voter)),
                         None => group.voters().iter().eq(&ids),
                     })
                 })
@@ -320,7 +320,7 @@ impl World {
     fn is_member(&self, host: usize) -> bool {
         self.hosts[0]
             .serving(self.now)
-            .is_some_and(|node| node.directory.borrow().id_of(&name(host)).is_some())
+            .is_some_and(|node| node.topology.borrow().id_of(&name(host)).is_some())
     }
 
     fn staying(&self) -> impl Iterator<Item = usize> + use<'_> {
@@ -376,7 +376,7 @@ impl World {
                 self.removed.iter().copied().filter(|host| self.moves_groups && self.is_member(*host));
             let copies: Option<Vec<_>> = self.staying().chain(refused).map(orders).collect();
             let copies: Option<BTreeSet<_>> = copies.map(|copies| copies.into_iter().flatten().collect());
-            let groups = self.hosts[0].serving(self.now).map(|node| node.directory.borrow().slots.groups());
+            let groups = self.hosts[0].serving(self.now).map(|node| node.topology.borrow().slots.groups());
             match copies.zip(groups) {
                 Some((copies, groups)) if copies.iter().map(|(group, _)| group).eq(&groups) => break copies,
                 _ if self.now > deadline => return Err("the state differs between the hosts".to_owned()),

@@ -42,7 +42,7 @@ fn moved_members_find_each_other_before_their_names_lead_to_the_new_addresses() 
         cluster.run(at);
         let (id, address) = (cluster.id(at), cluster.nodes[at].advertise.unwrap().to_string());
         until("all have the new address", || {
-            (0..3).all(|of| cluster.directory(of).members[&id].advertise == address)
+            (0..3).all(|of| cluster.topology(of).members[&id].advertise == address)
         });
     }
 
@@ -61,7 +61,7 @@ fn at_level_1_a_member_is_reached_at_the_address_in_its_answers() {
     cluster.run(1);
 
     all_take_part(&cluster, 0..5);
-    assert!(cluster.directory(1).members.values().all(|member| member.advertise.is_empty()));
+    assert!(cluster.topology(1).members.values().all(|member| member.advertise.is_empty()));
 }
 
 #[test]

@@ -28,8 +28,8 @@ fn a_restored_cluster_has_everything_committed_before_the_backup_and_continues_a
         let page = new.ledger(0, GROUP).until("a new command", |page| page.state.len() == 50 + start);
         assert_eq!(page.state[..50], before.state);
         assert!(page.entries.last().unwrap().0 > reached + 1_000_000_000);
-        until("the birth", || new.directory(0).is_bootstrapped());
-        assert_eq!(new.directory(0).members.values().next().unwrap().grpc, new.nodes[0].address.to_string());
+        until("the birth", || new.topology(0).is_bootstrapped());
+        assert_eq!(new.topology(0).members.values().next().unwrap().grpc, new.nodes[0].address.to_string());
         new.stop(0);
         new.run(0);
     }
@@ -51,7 +51,7 @@ fn a_former_member_joins_a_founder_that_is_not_in_its_settings() {
     restore(&backup[..], founder, unchanged, |_| {}).unwrap();
 
     cluster.run(undeclared);
-    until("the birth", || cluster.directory(undeclared).is_bootstrapped());
+    until("the birth", || cluster.topology(undeclared).is_bootstrapped());
     cluster.run(0);
 
     cluster.until_voters(&[0, undeclared]);

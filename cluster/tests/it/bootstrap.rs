@@ -25,15 +25,15 @@ fn three_empty_nodes_found_one_cluster_in_whatever_order_they_start() {
             cluster.entered(at).unwrap();
         }
 
-        until("all know of the birth", || (0..3).all(|at| cluster.directory(at).is_bootstrapped()));
+        until("all know of the birth", || (0..3).all(|at| cluster.topology(at).is_bootstrapped()));
 
-        let clusters: BTreeSet<_> = (0..3).map(|at| cluster.directory(at).cluster).collect();
+        let clusters: BTreeSet<_> = (0..3).map(|at| cluster.topology(at).cluster).collect();
         let ids: BTreeSet<_> = (0..3).map(|at| cluster.id(at)).collect();
         assert_eq!((clusters.len(), ids.len()), (1, 3), "{order:?}");
-        let directory = cluster.directory(0);
-        assert_eq!(directory.members.keys().copied().collect::<BTreeSet<_>>(), ids);
-        assert_eq!(directory.slots.groups(), BTreeSet::from([GroupId(1), GroupId(2)]));
-        assert_eq!(directory.level, cluster::LEVEL);
+        let topology = cluster.topology(0);
+        assert_eq!(topology.members.keys().copied().collect::<BTreeSet<_>>(), ids);
+        assert_eq!(topology.slots.groups(), BTreeSet::from([GroupId(1), GroupId(2)]));
+        assert_eq!(topology.level, cluster::LEVEL);
         for group in [GroupId(1), GroupId(2)] {
             cluster.commit(order[2], group, 0..5);
         }
@@ -97,8 +97,8 @@ fn restarted_members_recover_alone_and_find_each_other_at_new_addresses() {
 
     until("all know the new addresses", || {
         (0..3).all(|at| {
-            let directory = cluster.directory(at);
-            (0..3).all(|of| directory.members[&cluster.id(of)].grpc == moved[of].to_string())
+            let topology = cluster.topology(at);
+            (0..3).all(|of| topology.members[&cluster.id(of)].grpc == moved[of].to_string())
         })
     });
     cluster.commit(2, GROUP, 0..5);

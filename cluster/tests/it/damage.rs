@@ -27,7 +27,7 @@ fn a_node_with_a_truncated_log_joins_as_a_new_member() {
 }
 
 #[test]
-fn a_node_with_a_damaged_identity_or_directory_joins_as_a_new_member() {
+fn a_node_with_a_damaged_identity_or_topology_joins_as_a_new_member() {
     comes_back_as_new(|data| flip_middle(&data.join("node")));
     comes_back_as_new(|data| fs::remove_file(data.join("node")).unwrap());
     comes_back_as_new(|data| flip_middle(&data.join("directory")));

@@ -72,7 +72,7 @@ fn leaders_are_spread_over_the_members_and_again_after_one_has_stopped() {
     cluster.settle = cluster::RaftTimings::default().lease + Duration::from_millis(250);
     cluster.be_born();
     let leads = |cluster: &Cluster, at: usize| {
-        let groups = cluster.directory(at).slots.groups().into_iter().map(|id| cluster.group(at, id));
+        let groups = cluster.topology(at).slots.groups().into_iter().map(|id| cluster.group(at, id));
         groups.chain([cluster.node(at).system()]).filter(cluster::Group::is_leader).count()
     };
 

@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cluster::{
-    BackupInProgress, Declared, DeclaredMember, Group, Keys, Levels, NodeLimits, MemberAction, MemberState,
-    MembersStatus, Node, NodeConfig, NotChanged, NotRaised, StartError, Startup, RaftTimings,
+    BackupInProgress, Declared, DeclaredMember, Group, Keys, Levels, MemberAction, MemberState,
+    MembersStatus, Node, NodeConfig, NodeLimits, NotChanged, NotRaised, RaftTimings, StartError, Startup,
 };
-use placement::{Topology, GroupId, NodeId};
+use placement::{GroupId, NodeId, Topology};
 use proto::v1::raft_client::RaftClient;
 use proto::v1::{Ballot, Envelope, VoteReply, VoteRequest};
 use tempfile::TempDir;
@@ -109,7 +109,7 @@ impl Cluster {
         for at in 0..self.count {
             self.entered(at).unwrap();
         }
-        until("all know of the birth", || (0..self.count).all(|at| self.directory(at).is_bootstrapped()));
+        until("all know of the birth", || (0..self.count).all(|at| self.topology(at).is_bootstrapped()));
     }
 
     /// Prepares three nodes without starting them.
@@ -364,14 +364,14 @@ impl Cluster {
         &self.running(at).node
     }
 
-    pub fn directory(&self, at: usize) -> Arc<Topology> {
-        self.node(at).directory().borrow().clone()
+    pub fn topology(&self, at: usize) -> Arc<Topology> {
+        self.node(at).topology().borrow().clone()
     }
 
     /// Requests the vote of a node with this id, in the name of a member.
     pub fn asks_for_vote(&self, member: usize, at: usize, id: NodeId) -> Result<VoteReply, Status> {
         let source = self.id(member).0;
-        let (cluster, target) = (self.directory(member).cluster.0, id.0);
+        let (cluster, target) = (self.topology(member).cluster.0, id.0);
         let to = Some(Envelope { group: GROUP.0, source, target, cluster, incarnation: u64::MAX });
         let vote = Some(Ballot { term: 99, node: source, committed: false });
         let endpoint = Endpoint::from_shared(format!("http://{}", self.nodes[at].address)).unwrap();
@@ -399,14 +399,14 @@ impl Cluster {
         ids.sort_unstable();
         let at = nodes[0];
         let mut groups = vec![self.node(at).system()];
-        groups.extend(self.directory(at).slots.groups().into_iter().map(|id| self.group(at, id)));
+        groups.extend(self.topology(at).slots.groups().into_iter().map(|id| self.group(at, id)));
         until("the voters are these", || groups.iter().all(|group| group.voters() == ids));
     }
 
-    /// Returns whether the directory at `at` has the present start of the node `of`.
+    /// Returns whether the topology at `at` has the present start of the node `of`.
     pub fn knows_start_of(&self, at: usize, of: usize) -> bool {
         let start = self.group(of, GROUP).incarnation();
-        self.directory(at).members.get(&self.id(of)).is_some_and(|member| member.incarnation == start)
+        self.topology(at).members.get(&self.id(of)).is_some_and(|member| member.incarnation == start)
     }
 
     /// Returns why a started node does not take part yet.

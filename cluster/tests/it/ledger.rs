@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use cluster::{GroupEvent, Group, GroupEvents};
+use cluster::{Group, GroupEvent, GroupEvents};
 use parking_lot::{Condvar, Mutex};
 use placement::NodeId;
 use tokio::sync::watch;

@@ -1,6 +1,6 @@
 //! Members are added and removed while the others serve.
 
-use cluster::{Keys, NodeLimits, MemberAction, MemberState, NotChanged};
+use cluster::{Keys, MemberAction, MemberState, NodeLimits, NotChanged};
 use placement::GroupId;
 
 use crate::harness::{Cluster, GROUP, patient, until};
@@ -36,7 +36,7 @@ fn a_cluster_grows_from_one_to_three_members_and_back() {
     cluster.until_members(&[2]);
 
     cluster.commit(2, GROUP, 0..20);
-    assert_eq!(cluster.directory(2).members.len(), 1);
+    assert_eq!(cluster.topology(2).members.len(), 1);
     let last = cluster.wish(2, MemberAction::Remove, 2).unwrap_err();
     assert_eq!(last, NotChanged::Last(cluster.nodes[2].name.clone()));
 }
@@ -76,7 +76,7 @@ fn a_removed_leader_transfers_its_groups_and_joins_again_only_with_permission() 
     // A process supervisor restarts it.
     cluster.begin(removed).unwrap();
     until("it waits", || cluster.waiting(removed).contains(&format!("vedette ctl member add {name}")));
-    assert_eq!(cluster.directory(others[0]).members.len(), 2);
+    assert_eq!(cluster.topology(others[0]).members.len(), 2);
 
     cluster.wish_at_last(others[1], MemberAction::Add, removed);
 
@@ -154,5 +154,5 @@ fn a_node_with_another_secret_is_refused_with_its_name() {
     cluster.nodes[stranger].keys = Some(Keys::new([[2; 32]]));
     cluster.begin(stranger).unwrap();
     until("its reason to wait", || cluster.waiting(stranger).contains("another `secret` than the cluster"));
-    assert_eq!(cluster.directory(0).members.len(), 3);
+    assert_eq!(cluster.topology(0).members.len(), 3);
 }

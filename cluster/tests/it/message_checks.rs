@@ -50,8 +50,8 @@ fn a_sender_must_prove_the_secret_also_at_level_1() {
 fn a_start_of_a_member_before_the_latest_known_one_is_refused() {
     let (cluster, _, right) = one_node();
     let (member, known) = {
-        let directory = cluster.directory(0);
-        let (id, member) = directory.members.iter().find(|(id, _)| id.0 != right.target).unwrap();
+        let topology = cluster.topology(0);
+        let (id, member) = topology.members.iter().find(|(id, _)| id.0 != right.target).unwrap();
         (id.0, member.incarnation)
     };
     let mut client = client_of(&cluster, member);
@@ -145,7 +145,7 @@ fn one_node() -> (Cluster, Client, Envelope) {
         cluster.stop(at);
     }
     cluster.run(0);
-    let (target, of) = (cluster.id(0).0, cluster.directory(0).cluster.0);
+    let (target, of) = (cluster.id(0).0, cluster.topology(0).cluster.0);
     let right = Envelope { group: GROUP.0, source: 2, target, cluster: of, incarnation: 1 };
     let client = client_of(&cluster, right.source);
     (cluster, client, right)

@@ -24,8 +24,8 @@ fn a_node_with_an_empty_disk_replaces_its_old_id_and_commands_continue() {
     let page = cluster.ledger(lost, GROUP).until("the old commands", |page| page.state.len() >= state.len());
     assert_eq!(page.state, state);
     cluster.until_voters(&[0, 1, 2]);
-    let directory = cluster.directory(lost);
-    assert!(directory.gone.contains_key(&old) && directory.id_of(&cluster.nodes[lost].name) == Some(new));
+    let topology = cluster.topology(lost);
+    assert!(topology.gone.contains_key(&old) && topology.id_of(&cluster.nodes[lost].name) == Some(new));
     // Its vote counts now, so another one of the three may stop.
     cluster.kill(others[1]);
     cluster.commit(lost, GROUP, 0..50);
@@ -65,7 +65,7 @@ fn a_node_with_an_empty_disk_never_votes_with_its_old_id() {
     cluster.begin(lost).unwrap();
     cluster.run(others[0]);
     until("the new node asks for admission", || cluster.waiting(lost).starts_with("waiting to be admitted"));
-    assert!(cluster.directory(others[0]).members.contains_key(&old));
+    assert!(cluster.topology(others[0]).members.contains_key(&old));
     assert!(cluster.group(others[0], GROUP).voters().contains(&old));
 
     cluster.run(others[1]);
@@ -88,7 +88,7 @@ fn a_new_member_with_a_lost_disk_is_replaced_too() {
 
     cluster.until_voters(&[0, 1, 2]);
 
-    assert_eq!(cluster.directory(lost).gone.len(), 2);
+    assert_eq!(cluster.topology(lost).gone.len(), 2);
     cluster.commit(lost, GROUP, 0..5);
 }
 
@@ -106,7 +106,7 @@ fn a_node_that_was_replaced_while_it_was_stopped_joins_with_a_new_id() {
     cluster.run(lost);
 
     cluster.until_voters(&[0, 1, 2]);
-    assert_eq!(cluster.directory(lost).gone.len(), 2);
+    assert_eq!(cluster.topology(lost).gone.len(), 2);
     assert!(cluster.nodes[lost].folder.path().join("data/quarantine-1/log").exists());
 }
 
@@ -140,7 +140,7 @@ fn a_second_node_with_the_name_of_a_running_one_is_not_admitted() {
 
     let name = cluster.nodes[at].name.clone();
     until("its reason to wait", || cluster.waiting(twin).contains(&format!("{name} is still running at")));
-    assert!(cluster.directory(at).gone.is_empty());
+    assert!(cluster.topology(at).gone.is_empty());
 }
 
 #[test]

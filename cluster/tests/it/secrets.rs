@@ -13,9 +13,9 @@ fn restart(cluster: &mut Cluster, at: usize, secrets: &[u64]) -> Result<(), Stri
     cluster.try_run(at).map_err(|refused| refused.to_string())
 }
 
-/// Returns the secrets of all members according to the directory of every node.
+/// Returns the secrets of all members according to the topology of every node.
 fn all_have(cluster: &Cluster, secrets: &[u64]) -> bool {
-    let has = |at: usize| cluster.directory(at).members.values().all(|member| member.secrets == secrets);
+    let has = |at: usize| cluster.topology(at).members.values().all(|member| member.secrets == secrets);
     (0..3).all(has)
 }
 
@@ -37,7 +37,7 @@ fn a_secret_is_replaced_in_three_steps_and_not_in_fewer() {
 }
 
 #[test]
-fn at_level_1_no_directory_entry_names_secrets() {
+fn at_level_1_no_topology_entry_names_secrets() {
     let mut cluster = Cluster::prepare(1, NodeLimits::default());
     cluster.nodes.iter_mut().for_each(|place| place.levels.supports = 1);
     cluster.be_born();

@@ -10,7 +10,7 @@ use crate::harness::{Cluster, until};
 fn the_level_rises_after_the_last_upgrade_and_excludes_the_older_release() {
     let mut cluster = cluster_of(3, LEVEL - 1);
     cluster.be_born();
-    assert_eq!(cluster.directory(0).level, LEVEL - 1);
+    assert_eq!(cluster.topology(0).level, LEVEL - 1);
 
     // Two are upgraded, one of them is downgraded, and then all three are upgraded.
     for (at, supports) in [(0, LEVEL), (1, LEVEL), (1, LEVEL - 1)] {
@@ -21,7 +21,7 @@ fn the_level_rises_after_the_last_upgrade_and_excludes_the_older_release() {
         cluster.change_release(at, LEVEL).unwrap();
     }
     until("the restarts are known", || (0..3).all(|at| (0..3).all(|of| cluster.knows_start_of(at, of))));
-    let level_before = cluster.directory(2).level;
+    let level_before = cluster.topology(2).level;
     until("it is raised", || match cluster.finish_upgrade(2) {
         Ok(level) => level == LEVEL,
         // A start may just have changed the log, or a leader is being elected.
@@ -32,7 +32,7 @@ fn the_level_rises_after_the_last_upgrade_and_excludes_the_older_release() {
     assert!(refused.contains("manager-2 runs an older release"), "{refused}");
     assert!(refused.contains("manager-3 runs an older release"), "{refused}");
     assert_eq!(level_before, LEVEL - 1);
-    until("all follow", || (0..3).all(|at| cluster.directory(at).level == LEVEL));
+    until("all follow", || (0..3).all(|at| cluster.topology(at).level == LEVEL));
     assert_eq!(cluster.finish_upgrade(1), Ok(LEVEL));
     let too_old = cluster.change_release(1, LEVEL - 1).unwrap_err().to_string();
     assert!(too_old.contains("start the newer release"), "{too_old}");
@@ -49,7 +49,7 @@ fn the_level_rises_after_the_trial_period() {
     cluster.nodes[0].levels.raise_after = Some(Duration::from_millis(50));
     cluster.change_release(0, LEVEL).unwrap();
 
-    until("it is raised", || cluster.directory(0).level == LEVEL);
+    until("it is raised", || cluster.topology(0).level == LEVEL);
 }
 
 #[test]

@@ -12,7 +12,7 @@ use presence::format::pidf;
 use presence::package;
 use sip::digest::{self, Challenge, ClientAccount, Nonces};
 use sip::remote::{RemoteServer, SubscriberTag};
-use sip::{FlowToken, Frame, MessageLimits, Message, NameAddr, NotSip, Secret, StreamFramer, Uri};
+use sip::{FlowToken, Frame, Message, MessageLimits, NameAddr, NotSip, Secret, StreamFramer, Uri};
 
 // The file instead of its crate, whose gRPC dependencies would make a fuzz build take many minutes.
 #[allow(dead_code)]

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use presence::repeat::RepeatKey;
+use presence::repeat::IdempotencyKey;
 use presence_agent::DialogTags;
 use presence_agent::shard::Level;
 use proto::v1::command::Kind;
@@ -19,7 +19,7 @@ use crate::workloads::presence::phone::{Draft, Purpose};
 #[derive(Default)]
 pub struct Answers {
     requests: BTreeMap<(String, u32), Request>,
-    by_key: BTreeMap<RepeatKey, (String, u32)>,
+    by_key: BTreeMap<IdempotencyKey, (String, u32)>,
     /// The last CSeq of each Call-ID.
     latest: BTreeMap<String, u32>,
     /// The run upgrades the cluster. A fetch, a query or a refusal leaves nothing in the log by which a later copy is recognised.
@@ -28,8 +28,8 @@ pub struct Answers {
 
 pub struct Request {
     pub draft: Draft,
-    /// Its repeat key in the log, by the rules of each feature level.
-    pub keys: [RepeatKey; 2],
+    /// Its idempotency key in the log, by the rules of each feature level.
+    pub keys: [IdempotencyKey; 2],
     sent_at: u64,
     /// A dispatcher answered 503, and no copy has arrived since.
     refused: bool,
@@ -194,13 +194,13 @@ fn name(message: &Message) -> Option<(String, u32)> {
     Some((message.call_id().to_owned(), message.cseq().ok()?.number))
 }
 
-/// Returns the repeat key of a phone's request.
-pub fn key_of(command: &Kind) -> Option<RepeatKey> {
+/// Returns the idempotency key of a phone's request.
+pub fn key_of(command: &Kind) -> Option<IdempotencyKey> {
     let key = match command {
-        Kind::Publish(publish) => &publish.repeat_key,
-        Kind::Subscribe(subscribe) => &subscribe.repeat_key,
-        Kind::Register(register) => &register.repeat_key,
+        Kind::Publish(publish) => &publish.idempotency_key,
+        Kind::Subscribe(subscribe) => &subscribe.idempotency_key,
+        Kind::Register(register) => &register.idempotency_key,
         _ => return None,
     };
-    Some(RepeatKey::from_bytes(key))
+    Some(IdempotencyKey::from_bytes(key))
 }

@@ -18,7 +18,7 @@ const ERASED_WITHIN: u64 = 10_000;
 impl World {
     /// Returns the committed catalogue.
     pub fn catalogue(&self) -> &Catalogue {
-        self.groups[self.topology.group_of(&people::roster_key())].committed.shard().roster()
+        self.groups[self.topology.group_of(&people::catalogue_key())].committed.shard().catalogue()
     }
 
     /// `since`: the time of the last action.

@@ -90,7 +90,7 @@ impl World {
 
         if let Some(first) = self.invariants.effects.delivered.insert((marker, user), identity.clone()) {
             self.seen.count(Seen::MessageRepeated);
-            // Below level 3 a removed message leaves no repeat key, so a late copy of its request is a new message.
+            // Below level 3 a removed message leaves no idempotency key, so a late copy of its request is a new message.
             if first != identity && has_level_3 {
                 self.violated(Rule::MessageOnce, format!("{marker} arrives as {first} and as {identity}"));
             }

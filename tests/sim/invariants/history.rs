@@ -10,7 +10,7 @@ use presence::compositor::{Contribution, SourceOrigin, View, compose};
 use presence::package::{self, Facts};
 use presence::policy::{self, Handling, Ruleset};
 use presence::position::Position;
-use presence::repeat::RepeatKey;
+use presence::repeat::IdempotencyKey;
 use presence::time::Timestamp;
 use presence_agent::shard::{CommandRefusal, Ended, Outcome, Presentity, Shard, SubscriptionId};
 use proto::v1::command::Kind;
@@ -30,7 +30,7 @@ pub struct History {
     /// The last stamp, and when it was committed.
     stamped: (u64, u64),
     /// The log indices of each request.
-    requests: BTreeMap<RepeatKey, Vec<u64>>,
+    requests: BTreeMap<IdempotencyKey, Vec<u64>>,
     /// The documents of each presentity, oldest first.
     documents: BTreeMap<String, Vec<Document>>,
     /// By the local tag of the dialog.
@@ -101,7 +101,7 @@ impl History {
         let changes = if expires { self.changes() } else { 0 };
         let key = key_of(&kind);
         let applied = self.shard.apply(kind, position, Timestamp(entry.stamp));
-        self.catalogues.entry(self.shard.catalogue().version).or_insert(now);
+        self.catalogues.entry(self.shard.recorded_rights().version).or_insert(now);
         self.levels.entry(self.shard.level().number()).or_insert(entry.index);
         if applied.outcome == Outcome::Refused(CommandRefusal::Late) {
             seen.count(Seen::CommandLate);
@@ -162,7 +162,7 @@ impl History {
 
     /// Returns the documents of a domain in the catalogue.
     pub fn catalogued(&self, key: &PresentityKey) -> impl Iterator<Item = Stored<'_>> {
-        let of_key = self.shard.roster().documents().iter().filter(move |(of, ..)| *of == key);
+        let of_key = self.shard.catalogue().documents().iter().filter(move |(of, ..)| *of == key);
         of_key.map(|(_, fact, stored)| Stored {
             name: fact.name(),
             document: &stored.document,
@@ -194,7 +194,7 @@ impl History {
     }
 
     /// Returns whether a request was in the log at index `at`.
-    pub fn contains(&self, request: &[RepeatKey], at: u64) -> bool {
+    pub fn contains(&self, request: &[IdempotencyKey], at: u64) -> bool {
         let mut found = request.iter().filter_map(|key| self.requests.get(key));
         found.any(|indices| indices.first().is_some_and(|first| *first <= at))
     }
@@ -224,9 +224,9 @@ impl History {
 
     fn record(&mut self, kind: &Kind, index: u64, seen: &mut Coverage) {
         match kind {
-            Kind::Publish(publish) => self.record_request(&publish.repeat_key, index, seen),
-            Kind::Subscribe(subscribe) => self.record_request(&subscribe.repeat_key, index, seen),
-            Kind::Register(register) => self.record_request(&register.repeat_key, index, seen),
+            Kind::Publish(publish) => self.record_request(&publish.idempotency_key, index, seen),
+            Kind::Subscribe(subscribe) => self.record_request(&subscribe.idempotency_key, index, seen),
+            Kind::Register(register) => self.record_request(&register.idempotency_key, index, seen),
             Kind::Boot(boot) => {
                 self.boots.entry(NodeId(boot.node)).or_default().push((index, boot.incarnation));
             }
@@ -256,7 +256,7 @@ impl History {
     }
 
     fn record_request(&mut self, key: &[u8], index: u64, seen: &mut Coverage) {
-        let indices = self.requests.entry(RepeatKey::from_bytes(key)).or_default();
+        let indices = self.requests.entry(IdempotencyKey::from_bytes(key)).or_default();
         indices.push(index);
         if indices.len() > 1 {
             seen.count(Seen::RepeatInLog);
@@ -325,12 +325,8 @@ fn composed(key: &PresentityKey, presentity: &Presentity) -> Bytes {
     let facts = Facts { entity: &key.uri(), contributions, is_reachable, ..Facts::default() };
     let rules = presentity.documents.get(Fact::Rules);
     let rules = rules.map(|held| Ruleset::parse(&held.document).expect("a program has stored valid rules"));
-    let watcher = policy::Watcher {
-        address: "watcher@lab.test",
-        further_addresses: &[],
-        sphere: None,
-        now: Timestamp(0),
-    };
+    let watcher =
+        policy::Watcher { address: "watcher@lab.test", aliases: &[], sphere: None, now: Timestamp(0) };
     match rules.as_ref().and_then(|rules| rules.decide(&watcher)) {
         Some(verdict) if verdict.handling == Handling::PoliteBlock => nothing(key).body,
         Some(verdict) if !verdict.shows.is_everything() => {

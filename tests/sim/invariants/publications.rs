@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use placement::{PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::position::Position;
-use presence::repeat::RepeatKey;
+use presence::repeat::IdempotencyKey;
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::{Message, Name};
@@ -18,7 +18,7 @@ use crate::service::log::{self, Entry};
 pub struct Publications {
     live: BTreeMap<String, Live>,
     /// The outcome of each request, at each of its log indices.
-    outcomes: BTreeMap<RepeatKey, Vec<(u64, Outcome)>>,
+    outcomes: BTreeMap<IdempotencyKey, Vec<(u64, Outcome)>>,
     is_level_2: bool,
 }
 
@@ -26,8 +26,8 @@ pub struct Publications {
 #[derive(Clone, Debug)]
 struct Live {
     presentity: String,
-    made_by: RepeatKey,
-    changed_by: RepeatKey,
+    made_by: IdempotencyKey,
+    changed_by: IdempotencyKey,
     source: String,
     document: bytes::Bytes,
     expires_at: u64,
@@ -63,7 +63,7 @@ impl Publications {
     }
 
     /// Checks that a node's answer is the outcome at a log index that the node has applied.
-    pub fn responded(&self, answer: &Message, keys: &[RepeatKey], applied: u64) -> Check {
+    pub fn responded(&self, answer: &Message, keys: &[IdempotencyKey], applied: u64) -> Check {
         let answered = match answer.status() {
             Some(200) => Outcome::Granted(answer.text(Name::SipEtag).unwrap_or_default().to_owned()),
             Some(412) => Outcome::Refused,
@@ -86,7 +86,7 @@ impl Publications {
     }
 
     fn publish(&mut self, publish: v1::Publish, at: Position, stamp: u64) {
-        let key = RepeatKey::from_bytes(&publish.repeat_key);
+        let key = IdempotencyKey::from_bytes(&publish.idempotency_key);
         // Identified before the level rose: its manager identifies it again.
         if self.is_level_2 && publish.call == 0 && !self.outcomes.contains_key(&key) {
             return;
@@ -98,7 +98,7 @@ impl Publications {
         self.outcomes.entry(key).or_default().push((at.entry(), outcome));
     }
 
-    fn repeated(&self, key: RepeatKey) -> Outcome {
+    fn repeated(&self, key: IdempotencyKey) -> Outcome {
         let held = self.live.iter().find(|(_, held)| held.made_by == key || held.changed_by == key);
         match held {
             Some((tag, _)) => Outcome::Granted(tag.clone()),
@@ -107,7 +107,7 @@ impl Publications {
         }
     }
 
-    fn first(&mut self, publish: v1::Publish, key: RepeatKey, at: Position, stamp: u64) -> Outcome {
+    fn first(&mut self, publish: v1::Publish, key: IdempotencyKey, at: Position, stamp: u64) -> Outcome {
         let slot = Slot::of(&PresentityKey::restored(&publish.presentity));
         let tag = EntityTag::minted(slot, at).to_string();
         if publish.if_match.is_empty() && publish.call != 0 {

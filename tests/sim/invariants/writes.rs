@@ -213,7 +213,7 @@ impl World {
     pub fn observe_stored(&mut self, group: usize) {
         let mut changes = Vec::new();
         let moved = self.invariants.versions.moved.map(|(origin, _)| Register::DomainRules(origin));
-        let has_catalogue = group == self.topology.group_of(&people::roster_key());
+        let has_catalogue = group == self.topology.group_of(&people::catalogue_key());
         let committed = &self.groups[group].committed;
         let is_frozen = committed.index_of_level(4).is_some();
         for (&register, contents) in &mut self.invariants.writes.registers {
@@ -276,7 +276,7 @@ impl World {
         if matches!(answer, Some(Answer::Unknown | Answer::Open)) {
             self.seen.count(Seen::UnknownStored);
         }
-        // Below level 3 only sources have repeat keys.
+        // Below level 3 only sources have idempotency keys.
         let is_repeat = write.effects.len() > 1
             && (has_level_3 || matches!(register, Register::Status(_) | Register::Dialled(_)));
         let later = writes

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use placement::PresentityKey;
 use presence::position::Position;
-use presence::repeat::RepeatKey;
+use presence::repeat::IdempotencyKey;
 use presence::time::Timestamp;
 use presence_agent::api::Write;
 
@@ -63,7 +63,7 @@ impl World {
         self.api.last_request += 1;
         let request = self.api.last_request;
         let write = Write {
-            repeat_key: Some(RepeatKey(u128::from(request).to_be_bytes())),
+            idempotency_key: Some(IdempotencyKey(u128::from(request).to_be_bytes())),
             deadline: Some(Timestamp(self.now + WRITE_TIME)),
             ..Write::internal()
         };

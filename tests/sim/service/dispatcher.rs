@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use placement::Topology;
-use placement::directory::GroupReplicas;
+use placement::topology::GroupReplicas;
 use presence_agent::LinkId;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::managers::{ManagerId, Placement, Pong};
 use proxy::upstream::servers::{Server, ServerList, Service};
-use proxy::{ProxyEvent, Path, Proxy, ProxySettings, ServerAddress, ProxyTimings, Unsent};
+use proxy::{Path, Proxy, ProxyEvent, ProxySettings, ProxyTimings, ServerAddress, Unsent};
 use router::SipRoute;
 use sip::remote::RemoteServer;
 use sip::{Instant, Message, RequestWriter, Transport};
@@ -88,8 +88,9 @@ impl Dispatcher {
         self.proxy.set_level(*level);
         self.proxy
             .set_managers(members.iter().map(|(node, member)| (member.name.as_str(), ManagerId(node.0))));
-        let ranks =
-            |replicas: &GroupReplicas| replicas.voters.iter().map(|node| names::rank(node_number(*node))).collect();
+        let ranks = |replicas: &GroupReplicas| {
+            replicas.voters.iter().map(|node| names::rank(node_number(*node))).collect()
+        };
         let holders = holders.iter().map(|(group, replicas)| (*group, ranks(replicas))).collect();
         self.proxy
             .set_placement(self.topology.is_placed().then(|| Placement { slots: slots.clone(), holders }));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use call_rules::Decision;
 use facts::Fact;
-use people::{BadChange, Editor, RosterRefusal};
+use people::{BadChange, CatalogueRefusal, Editor};
 use placement::Slot;
 use presence_agent::api::{
     ApiReply, ApiRequest, ApiTicket, Cause, ChangeRoster, PersonEdit, SetDocument, SetSource, SourceState,
@@ -171,7 +171,7 @@ impl World {
     }
 
     fn set_in_catalogue(&mut self, attempt: Attempt, change: SetDocument) {
-        let group = self.topology.group_of(&people::roster_key());
+        let group = self.topology.group_of(&people::catalogue_key());
         self.ask(group, attempt, ApiRequest::SetInCatalogue(change), |world, attempt, reply| {
             if let (ApiReply::Done(_), Some(marker)) = (&reply, attempt.marker) {
                 world.check_recorded(attempt.node, marker);
@@ -185,7 +185,7 @@ impl World {
     }
 
     fn has_moved(&self, attempt: &Attempt) -> bool {
-        let documents = self.managers[attempt.node].catalogue.roster.documents();
+        let documents = self.managers[attempt.node].catalogue.catalogue.documents();
         self.is_for_catalogue(attempt) && documents.has_moved(&attempt.address, Fact::Rules)
     }
 
@@ -201,12 +201,12 @@ impl World {
 
     /// Plans a change on the newest catalogue, and again if another change comes between.
     fn edit_catalogue(&mut self, attempt: Attempt, plans_left: usize) {
-        let group = self.topology.group_of(&people::roster_key());
+        let group = self.topology.group_of(&people::catalogue_key());
         self.catch_up(group, attempt, move |world, attempt| match world.plan(&attempt) {
             Ok(Some(change)) => {
                 world.ask(group, attempt, ApiRequest::ChangeRoster(change), move |world, attempt, reply| {
                     let is_overtaken =
-                        matches!(reply, ApiReply::Refused(CommandRefusal::Roster(RosterRefusal::Changed)));
+                        matches!(reply, ApiReply::Refused(CommandRefusal::Roster(CatalogueRefusal::Changed)));
                     if is_overtaken && plans_left > 1 {
                         world.seen.count(Seen::PlannedAgain);
                         world.edit_catalogue(attempt, plans_left - 1);
@@ -230,7 +230,7 @@ impl World {
             let erasure = |person| {
                 ChangeRoster::one(&attempt.write, Kind::SetPerson(Person { erasure: 1, ..person }), None)
             };
-            return Ok(served.roster.present(attempt.address.as_str()).map(erasure));
+            return Ok(served.catalogue.present(attempt.address.as_str()).map(erasure));
         };
         let rights = ConnectorRights { is_operator: true, domains: Vec::new() };
         let edit = PersonEdit { fields, is_new: *is_new, new_id: self.rng.next(), needs_account: false };
@@ -250,7 +250,7 @@ impl World {
             _ => {}
         }
         let outcome = match reply {
-            ApiReply::Done(_) | ApiReply::RosterAt(_) | ApiReply::Viewed(..) | ApiReply::Decided(_) => {
+            ApiReply::Done(_) | ApiReply::CatalogueAt(_) | ApiReply::Viewed(..) | ApiReply::Decided(_) => {
                 Outcome::Done(success)
             }
             ApiReply::Unknown => Outcome::Unknown,
@@ -295,7 +295,7 @@ impl World {
 
     fn group_for(&self, attempt: &Attempt) -> usize {
         match attempt.operation {
-            _ if self.has_moved(attempt) => self.topology.group_of(&people::roster_key()),
+            _ if self.has_moved(attempt) => self.topology.group_of(&people::catalogue_key()),
             Operation::SetDocument { copy_in: Some(group), .. } => group,
             _ => group_number(
                 self.managers[attempt.node].router.routes().slots.group_of(Slot::of(&attempt.address)),

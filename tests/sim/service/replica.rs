@@ -6,11 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use placement::GroupId;
 use presence::time::Timestamp;
-use presence_agent::auth::{Authorisation, AuthorisationRequest, AuthorisationPriority};
-use presence_agent::config::{AgentLimits, Expires, AgentSettings};
+use presence_agent::auth::{Authorisation, AuthorisationPriority, AuthorisationRequest};
+use presence_agent::config::{AgentLimits, AgentSettings, Expires};
 use presence_agent::driver::{Input, Shell};
 use presence_agent::exchange::{FromRouter, RoutedCall, ToRouter};
-use presence_agent::{Agent, AgentConfig, LeaderView, LogEntry, MetricEvent, Now, AgentOutput, Silence, Ticket};
+use presence_agent::{
+    Agent, AgentConfig, AgentOutput, LeaderView, LogEntry, MetricEvent, Now, Silence, Ticket,
+};
 use router::{AgentStatus, Router};
 use sip::Instant;
 
@@ -319,7 +321,9 @@ impl World {
                 self.perform_job(place, output, has_lease)
             }
             AgentOutput::Roster(state) => self.managers[node].catalogue = state.served,
-            AgentOutput::SlotsMoved(slots) => self.with_router(node, |router, now| router.set_slots(&slots, now)),
+            AgentOutput::SlotsMoved(slots) => {
+                self.with_router(node, |router, now| router.set_slots(&slots, now))
+            }
             AgentOutput::Metric(MetricEvent::Pending) => self.seen.count(Seen::AwaitsApproval),
             AgentOutput::Metric(MetricEvent::QuotaUsedUp) => self.seen.count(Seen::OverQuota),
             AgentOutput::Metric(MetricEvent::Rejected) => self.seen.count(Seen::Rejected),

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use placement::directory::{GroupReplicas, Member, Withdrawal};
-use placement::{Topology, GroupId, PresentityKey, Slot, SlotTable, Split};
+use placement::topology::{GroupReplicas, Member, Withdrawal};
+use placement::{GroupId, PresentityKey, Slot, SlotTable, Split, Topology};
 use presence_agent::shard::Level;
 
 use super::replica::Place;
@@ -65,7 +65,7 @@ impl SystemGroup {
             changes: VecDeque::new(),
             leaves_at: None,
         };
-        let of_catalogue = topology.group_of(&people::roster_key());
+        let of_catalogue = topology.group_of(&people::catalogue_key());
         for group in (0..shape.groups).filter(|group| shape.is_placed && *group != of_catalogue) {
             let first = rng.index(shape.founders());
             let voters = (first..first + COPIES).map(|node| node_id(node % shape.founders())).collect();

@@ -18,7 +18,7 @@ use crate::world::{ACTIONS, FAULTS, World};
 
 const LEAVERS: usize = 3;
 
-/// Whether the committed roster marks each of them.
+/// Whether the committed catalogue marks each of them.
 #[derive(Default)]
 pub struct Leavers([bool; LEAVERS]);
 
@@ -64,18 +64,18 @@ impl World {
                     audit: Vec::new(),
                     write: Write::internal(),
                 };
-                self.ask_any(&people::roster_key(), ApiRequest::ChangeRoster(change));
+                self.ask_any(&people::catalogue_key(), ApiRequest::ChangeRoster(change));
             }
         }
     }
 
     /// Checks the erasures that the last command has ended.
     pub fn observe_leavers(&mut self) {
-        let home = self.topology.group_of(&people::roster_key());
+        let home = self.topology.group_of(&people::catalogue_key());
         for leaver in 0..LEAVERS {
             let key = address(leaver);
             let list = list_of(leaver);
-            let is_leaving = self.groups[home].committed.shard().roster().is_leaving(key.as_str());
+            let is_leaving = self.groups[home].committed.shard().catalogue().is_leaving(key.as_str());
             if !std::mem::replace(&mut self.leavers.0[leaver], is_leaving) || is_leaving {
                 continue;
             }

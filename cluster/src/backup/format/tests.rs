@@ -1,4 +1,4 @@
-use placement::directory::Member;
+use placement::topology::Member;
 use placement::{ClusterId, NodeId, SlotTable};
 use proptest::prelude::*;
 
@@ -134,10 +134,10 @@ fn parts(groups: &[&[&'static str]]) -> Vec<BackupPart> {
     let slots = SlotTable::round_robin(groups.len() as u32);
     let ids = slots.groups();
     let member = Member { name: "manager-1".into(), grpc: "h:1".into(), ..Member::default() };
-    let directory =
+    let topology =
         Topology { version: 9, ..Topology::initial(ClusterId(7), slots, [(NodeId(3), member)].into()) };
     let mut parts = vec![BackupPart::Begin(BackupBegin {
-        directory,
+        topology,
         taken_at: 1_000,
         release: "0.1.0".into(),
         ..BackupBegin::default()

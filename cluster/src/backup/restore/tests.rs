@@ -20,12 +20,12 @@ fn the_new_cluster_has_all_groups_above_their_earlier_positions_and_a_single_mem
     let identity = fs::read_to_string(data.path().join("node")).unwrap();
     assert!(identity.contains("name manager-7\nincarnation 0\n"), "{identity}");
     assert!(identity.contains(&format!("cluster {}\n", founded.cluster)) && founded.cluster != ClusterId(7));
-    let directory = copy::read(data.path()).unwrap().unwrap();
+    let topology = copy::read(data.path()).unwrap().unwrap();
     assert_eq!(
-        (directory.cluster, directory.level, directory.is_bootstrapped()),
+        (topology.cluster, topology.level, topology.is_bootstrapped()),
         (founded.cluster, LEVEL, false)
     );
-    assert_eq!(directory.members.values().map(|member| &member.name).collect::<Vec<_>>(), ["manager-7"]);
+    assert_eq!(topology.members.values().map(|member| &member.name).collect::<Vec<_>>(), ["manager-7"]);
     for (group, chunk) in [(1, "1 in the new cluster"), (2, "2 in the new cluster")] {
         let path = path_of(&data.path().join("snapshots"), GroupId(group));
         let (snapshot, chunks) = check(File::open(&path).unwrap(), &path, GroupId(group)).unwrap();
@@ -202,11 +202,11 @@ fn carry_over(lost: LostGroup, _: &GroupStart<'_>) -> Result<SnapshotChunks, Inf
 fn backup(level: u32) -> Vec<u8> {
     let member = |id, name: &str| (NodeId(id), Member { name: name.into(), level, ..Member::default() });
     let members = [member(5, "manager-2"), member(6, "manager-1")].into();
-    let directory =
+    let topology =
         Topology { version: 9, ..Topology::initial(ClusterId(7), SlotTable::round_robin(2), members) };
     let mut encoder = BackupEncoder::default();
     let begin =
-        BackupBegin { directory, taken_at: NOW - HOUR, release: "9.9.9".into(), ..BackupBegin::default() };
+        BackupBegin { topology, taken_at: NOW - HOUR, release: "9.9.9".into(), ..BackupBegin::default() };
     let mut bytes = encoder.part(BackupPart::Begin(begin)).to_vec();
     for group in [1, 2] {
         let begin = BackupGroup {

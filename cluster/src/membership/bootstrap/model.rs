@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use placement::directory::{TopologyChange, MembersVersion};
+use placement::topology::{MembersVersion, TopologyChange};
 
 use super::tests::{answer_of, declared, no_answer};
 use super::*;
@@ -16,11 +16,11 @@ struct World {
     nodes: [Node; 3],
     wipes: usize,
     clusters: u64,
-    /// The first cluster whose bootstrap was committed, and its directory.
+    /// The first cluster whose bootstrap was committed, and its topology.
     bootstrapped: Option<Record>,
 }
 
-/// A directory that can be ordered.
+/// A topology that can be ordered.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Record {
     cluster: u64,
@@ -77,7 +77,7 @@ impl World {
                     world.wipes += 1;
                     let Node { name, record, set_aside, .. } = &self.nodes[at];
                     let set_aside =
-                        *set_aside || record.as_ref().is_some_and(|it| it.directory().is_bootstrapped());
+                        *set_aside || record.as_ref().is_some_and(|it| it.topology().is_bootstrapped());
                     world.nodes[at] = Node { name, id: new, record: None, set_aside, decided: None };
                     worlds.push(world);
                 }
@@ -92,7 +92,7 @@ impl World {
             return;
         }
         let (me, answers) = self.ask(at, unheard);
-        match &me.directory {
+        match &me.topology {
             None => match decide(&me, &declared(), &answers) {
                 BootstrapAction::Found(members) => {
                     self.clusters += 1;
@@ -100,7 +100,7 @@ impl World {
                     let (cluster, gone) = (self.clusters, Vec::new());
                     self.nodes[at].decided = Some(Record { cluster, version: 0, members, gone });
                 }
-                BootstrapAction::Adopt(directory) => self.nodes[at].record = Some(Record::of(&directory)),
+                BootstrapAction::Adopt(topology) => self.nodes[at].record = Some(Record::of(&topology)),
                 BootstrapAction::Join { .. } => self.join(at),
                 BootstrapAction::Wait(_) => {}
                 BootstrapAction::UseNewId(refusal) | BootstrapAction::Refuse(refusal) => {
@@ -158,13 +158,13 @@ impl World {
             return;
         }
         let (name, id) = (self.nodes[at].name, self.nodes[at].id);
-        let mut directory = bootstrapped.directory();
-        let old = directory.id_of(name).expect("every name is a member's");
+        let mut topology = bootstrapped.topology();
+        let old = topology.id_of(name).expect("every name is a member's");
         let member = super::tests::node(name, id).member("x:1");
-        let (new, seen) = (NodeId(id), MembersVersion(directory.members_version));
-        let position = directory.version + 1;
-        directory.apply(position, TopologyChange::MemberReplaced { seen, old, new, member }).unwrap();
-        self.bootstrapped = Some(Record::of(&directory));
+        let (new, seen) = (NodeId(id), MembersVersion(topology.members_version));
+        let position = topology.version + 1;
+        topology.apply(position, TopologyChange::MemberReplaced { seen, old, new, member }).unwrap();
+        self.bootstrapped = Some(Record::of(&topology));
         self.nodes[at].record = self.bootstrapped.clone();
     }
 
@@ -210,27 +210,27 @@ impl World {
 
 impl Node {
     fn info(&self) -> NodeInfo {
-        let directory = self.record.as_ref().map(Record::directory);
-        NodeInfo { directory, set_aside: self.set_aside, ..super::tests::node(self.name, self.id) }
+        let topology = self.record.as_ref().map(Record::topology);
+        NodeInfo { topology, set_aside: self.set_aside, ..super::tests::node(self.name, self.id) }
     }
 }
 
 impl Record {
-    fn of(directory: &Topology) -> Record {
+    fn of(topology: &Topology) -> Record {
         Record {
-            cluster: directory.cluster.0,
-            version: directory.version,
-            members: directory.members.iter().map(|(id, member)| (id.0, member.name.clone())).collect(),
-            gone: directory.gone.keys().map(|id| id.0).collect(),
+            cluster: topology.cluster.0,
+            version: topology.version,
+            members: topology.members.iter().map(|(id, member)| (id.0, member.name.clone())).collect(),
+            gone: topology.gone.keys().map(|id| id.0).collect(),
         }
     }
 
-    fn directory(&self) -> Topology {
+    fn topology(&self) -> Topology {
         let nodes: Vec<_> = self.members.iter().map(|(id, name)| super::tests::node(name, *id)).collect();
-        let mut directory = super::tests::initial(self.cluster, &nodes.iter().collect::<Vec<_>>());
-        (directory.version, directory.members_version) = (self.version, self.version);
-        directory.gone = self.gone.iter().map(|id| (NodeId(*id), 1)).collect();
-        directory
+        let mut topology = super::tests::initial(self.cluster, &nodes.iter().collect::<Vec<_>>());
+        (topology.version, topology.members_version) = (self.version, self.version);
+        topology.gone = self.gone.iter().map(|id| (NodeId(*id), 1)).collect();
+        topology
     }
 
     fn has(&self, id: u64) -> bool {

@@ -113,10 +113,10 @@ fn duplicate_ids_and_names_are_refused() {
 }
 
 #[test]
-fn an_initial_directory_that_lists_this_node_is_adopted_though_members_are_silent() {
+fn an_initial_topology_that_lists_this_node_is_adopted_though_members_are_silent() {
     let (a, b, c) = (node("a", 7), node("b", 3), node("c", 9));
     let initial = initial(1, &[&a, &b, &c]);
-    let founder = NodeInfo { directory: Some(initial.clone()), ..b };
+    let founder = NodeInfo { topology: Some(initial.clone()), ..b };
 
     assert_eq!(
         decide(&c, &declared(), &[no_answer("a"), answer_of(&founder)]),
@@ -172,9 +172,9 @@ fn an_undeclared_node_waits_for_the_cluster_and_joins_it() {
 #[test]
 fn a_removed_name_waits_until_an_operator_allows_it() {
     let (a, b) = (node("a", 7), node("b", 3));
-    let directory = Topology { barred: [("c".into(), 9)].into(), ..bootstrapped(&initial(1, &[&a, &b])) };
+    let topology = Topology { barred: [("c".into(), 9)].into(), ..bootstrapped(&initial(1, &[&a, &b])) };
 
-    let verdict = decide(&node("c", 5), &declared(), &[answer_of(&with(&a, &directory))]);
+    let verdict = decide(&node("c", 5), &declared(), &[answer_of(&with(&a, &topology))]);
 
     let BootstrapAction::Wait(waiting) = verdict else { panic!("{verdict:?}") };
     assert!(waiting.to_string().ends_with("it joins again after `vedette ctl member add c`"), "{waiting}");
@@ -183,10 +183,10 @@ fn a_removed_name_waits_until_an_operator_allows_it() {
 #[test]
 fn an_id_that_was_replaced_before_it_adopted_is_not_used_again() {
     let (a, b, c) = (node("a", 7), node("b", 3), node("c", 9));
-    let mut directory = bootstrapped(&initial(1, &[&a, &b]));
-    directory.gone.insert(c.id, 20);
+    let mut topology = bootstrapped(&initial(1, &[&a, &b]));
+    topology.gone.insert(c.id, 20);
 
-    let verdict = decide(&c, &declared(), &[answer_of(&with(&a, &directory))]);
+    let verdict = decide(&c, &declared(), &[answer_of(&with(&a, &topology))]);
 
     assert_eq!(verdict, BootstrapAction::UseNewId(StartRefusal::Gone { name: "c".into(), id: c.id }));
 }
@@ -194,9 +194,9 @@ fn an_id_that_was_replaced_before_it_adopted_is_not_used_again() {
 #[test]
 fn a_build_below_the_clusters_level_does_not_join() {
     let (a, b) = (node("a", 7), node("b", 3));
-    let directory = Topology { level: 5, ..bootstrapped(&initial(1, &[&a, &b])) };
+    let topology = Topology { level: 5, ..bootstrapped(&initial(1, &[&a, &b])) };
 
-    let verdict = decide(&b, &declared(), &[answer_of(&with(&a, &directory))]);
+    let verdict = decide(&b, &declared(), &[answer_of(&with(&a, &topology))]);
 
     assert_eq!(verdict, BootstrapAction::Refuse(StartRefusal::OldBuild { needed: 5, ours: 1 }));
 }
@@ -249,7 +249,7 @@ pub fn node(name: &str, id: u64) -> NodeInfo {
         supports: 1,
         secrets: Vec::new(),
         set_aside: false,
-        directory: None,
+        topology: None,
         moved: Vec::new(),
         site: String::new(),
     }
@@ -259,8 +259,8 @@ fn set_aside(name: &str, id: u64) -> NodeInfo {
     NodeInfo { set_aside: true, ..node(name, id) }
 }
 
-pub fn with(node: &NodeInfo, directory: &Topology) -> NodeInfo {
-    NodeInfo { directory: Some(directory.clone()), ..node.clone() }
+pub fn with(node: &NodeInfo, topology: &Topology) -> NodeInfo {
+    NodeInfo { topology: Some(topology.clone()), ..node.clone() }
 }
 
 pub fn initial(cluster: u64, nodes: &[&NodeInfo]) -> Topology {

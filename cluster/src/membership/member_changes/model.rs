@@ -1,5 +1,5 @@
 //! Random histories of members that join, leave, fail and are drained or removed, to check the rules of joining,
-//! `reconfiguration` and `PendingRemovals` together. Directories are read late, answers are lost, leaders fail in the
+//! `reconfiguration` and `PendingRemovals` together. Topologies are read late, answers are lost, leaders fail in the
 //! middle of a change, and two operators act at once.
 //!
 //! Raft is modelled by its contract: a group has a leader among its voters while a majority of them runs, and an
@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use placement::GroupId;
-use placement::directory::Member;
+use placement::topology::Member;
 use tokio::time::Instant;
 
 use super::*;
@@ -30,8 +30,8 @@ struct World {
     random: SeededRandom,
     start: Instant,
     now: Duration,
-    /// Each committed state of the directory with its time.
-    directories: Vec<(Duration, Rc<Topology>)>,
+    /// Each committed state of the topology with its time.
+    topologies: Vec<(Duration, Rc<Topology>)>,
     /// Proposed and not yet committed; some are lost.
     proposals: Vec<TopologyChange>,
     groups: [Group; 2],
@@ -45,7 +45,7 @@ struct Process {
     id: NodeId,
     name: String,
     runs: bool,
-    /// How many directories it has read.
+    /// How many topologies it has read.
     read: usize,
     leave_deadlines: [LeaveDeadlines; 2],
     pending_removals: PendingRemovals,
@@ -74,7 +74,7 @@ fn no_change_loses_a_majority_no_removed_member_votes_and_all_changes_complete()
             }
         }
         assert_eq!(world.unfinished(), None, "seed {seed}: {:#?}", world.trace);
-        seen.insert((world.directory().members.len(), !world.directory().barred.is_empty()));
+        seen.insert((world.topology().members.len(), !world.topology().barred.is_empty()));
     }
     println!("members that are left, and whether a name is barred: {seen:?}");
     assert!(seen.contains(&(1, true)) && seen.iter().any(|(members, _)| *members > 4), "{seen:?}");
@@ -85,7 +85,7 @@ impl World {
         let count = 1 + seed % 3;
         let founders: BTreeSet<_> = (1..=count).map(NodeId).collect();
         let member = |node: &NodeId| (*node, Member { name: format!("m{node}"), ..Member::default() });
-        let directory = Topology {
+        let topology = Topology {
             version: 1,
             members_version: 1,
             level: MEMBER_CHANGE_LEVEL,
@@ -97,7 +97,7 @@ impl World {
             random: SeededRandom::new(seed),
             start: Instant::now(),
             now: Duration::ZERO,
-            directories: vec![(Duration::ZERO, directory.into())],
+            topologies: vec![(Duration::ZERO, topology.into())],
             proposals: Vec::new(),
             groups: [group.clone(), group],
             processes: Vec::new(),
@@ -158,7 +158,7 @@ impl World {
         for process in &mut self.processes {
             let known = self.groups[SYSTEM].voters.iter().flatten().chain(&self.groups[SYSTEM].learners);
             if process.runs && known.into_iter().any(|node| *node == process.id) && self.random.one_in(4) {
-                process.read = self.directories.len();
+                process.read = self.topologies.len();
             }
         }
         for group in &mut self.groups {
@@ -190,7 +190,7 @@ impl World {
 
     /// Replaces a process by one with a new id, if all others run.
     fn lose_disk(&mut self, at: usize) {
-        let all_run = self.directory().members.keys().all(|node| self.runs(*node));
+        let all_run = self.topology().members.keys().all(|node| self.runs(*node));
         self.stop(at);
         if all_run && !self.processes[at].runs {
             let (id, name) = (self.fresh_id(), self.processes[at].name.clone());
@@ -225,10 +225,10 @@ impl World {
         let (id, name, runs) =
             (self.processes[at].id, self.processes[at].name.clone(), self.processes[at].runs);
         let (is_member, is_gone) = {
-            let directory = self.directory();
-            (directory.members.contains_key(&id), directory.gone.contains_key(&id))
+            let topology = self.topology();
+            (topology.members.contains_key(&id), topology.gone.contains_key(&id))
         };
-        if !runs || is_member || self.directory().barred.contains_key(&name) {
+        if !runs || is_member || self.topology().barred.contains_key(&name) {
             return;
         }
         if is_gone {
@@ -282,15 +282,14 @@ impl World {
         if self.draw(8) == 0 {
             return;
         }
-        let (position, mut directory) =
-            (self.directories.len() as u64 + 1, Topology::clone(self.directory()));
-        if let Ok(()) = directory.apply(position, change.clone()) {
+        let (position, mut topology) = (self.topologies.len() as u64 + 1, Topology::clone(self.topology()));
+        if let Ok(()) = topology.apply(position, change.clone()) {
             self.trace.push(format!("{:?} {change:?}", self.now));
             if let TopologyChange::MemberRemoved { node, .. } = change {
                 let counts = |group: &Group| group.voters.iter().flatten().any(|voter| *voter == node);
                 assert!(!self.groups.iter().any(counts), "{node} votes and is removed: {:#?}", self.trace);
             }
-            self.directories.push((self.now, directory.into()));
+            self.topologies.push((self.now, topology.into()));
         }
     }
 
@@ -308,17 +307,17 @@ impl World {
             return;
         }
         let (me, now) = (self.processes[at].id, self.start + self.now);
-        let directory = self.known_by(at).clone();
+        let topology = self.known_by(at).clone();
         // It has read all that was committed longer than a lease ago.
         let is_current =
-            self.directories.get(self.processes[at].read).is_none_or(|(since, _)| self.now < *since + LEASE);
+            self.topologies.get(self.processes[at].read).is_none_or(|(since, _)| self.now < *since + LEASE);
         for number in 0..2 {
             let leads = self.groups[number].leader == Some(me);
             let members = leads.then(|| self.members(&self.groups[number]));
-            let all = || directory.members.keys().copied().collect();
+            let all = || topology.members.keys().copied().collect();
             let live = members.as_ref().map_or_else(all, |members| members.live.clone());
             let wanted =
-                self.processes[at].leave_deadlines[number].wanted_voters(&directory, &live, LEAVE_GRACE, now);
+                self.processes[at].leave_deadlines[number].wanted_voters(&topology, &live, LEAVE_GRACE, now);
             let Some(members) = members.filter(|_| is_current && self.has_quorum(&self.groups[number]))
             else {
                 continue;
@@ -328,11 +327,11 @@ impl World {
                 _ => wanted,
             };
             let can_lead =
-                |node: NodeId| members.live.contains(&node) && !directory.withdrawn.contains_key(&node);
+                |node: NodeId| members.live.contains(&node) && !topology.withdrawn.contains_key(&node);
             let successor =
                 members.voters.last().and_then(|voters| preferred_leader(GroupId(1), voters, can_lead));
             match successor {
-                Some(successor) if directory.withdrawn.contains_key(&me) => {
+                Some(successor) if topology.withdrawn.contains_key(&me) => {
                     self.groups[number].leader = Some(successor)
                 }
                 _ => {
@@ -346,21 +345,19 @@ impl World {
             return self.processes[at].pending_removals.forget();
         }
         let groups: Vec<_> = self.groups.iter().map(|group| Some(self.members(group))).collect();
-        if let Some(node) = self.processes[at].pending_removals.removable(&directory, &groups, now) {
-            self.proposals.push(TopologyChange::MemberRemoved {
-                seen: MembersVersion(directory.members_version),
-                node,
-            });
+        if let Some(node) = self.processes[at].pending_removals.removable(&topology, &groups, now) {
+            self.proposals
+                .push(TopologyChange::MemberRemoved { seen: MembersVersion(topology.members_version), node });
         }
     }
 
     fn take(&mut self, number: usize, step: MemberStep) {
         self.trace.push(format!("{:?} group {number}: {step:?}", self.now));
-        let directory = self.directory().clone();
+        let topology = self.topology().clone();
         if let MemberStep::SetVoters(next) = &step {
             assert!(self.is_majority(next), "a majority of {next:?} is away: {:#?}", self.trace);
             let votes = |node| self.groups[number].voters.iter().any(|set| set.contains(node));
-            let returns = next.iter().find(|node| !votes(node) && directory.gone.contains_key(node));
+            let returns = next.iter().find(|node| !votes(node) && topology.gone.contains_key(node));
             assert_eq!(returns, None, "votes again: {:#?}", self.trace);
         }
         let group = &mut self.groups[number];
@@ -383,14 +380,14 @@ impl World {
 
     /// Returns what is not complete although all processes run and no operator acts.
     fn unfinished(&self) -> Option<String> {
-        let (directory, members) = (self.directory(), self.directory().staying());
+        let (topology, members) = (self.topology(), self.topology().staying());
         let joins =
-            |process: &Process| members.contains(&process.id) || directory.barred.contains_key(&process.name);
-        let is_done = directory.members.len() == members.len()
-            && self.groups.iter().all(|group| self.members(group).is_steady(directory))
+            |process: &Process| members.contains(&process.id) || topology.barred.contains_key(&process.name);
+        let is_done = topology.members.len() == members.len()
+            && self.groups.iter().all(|group| self.members(group).is_steady(topology))
             && self.processes.iter().all(joins);
         let groups: Vec<_> = self.groups.iter().map(|group| (group.leader, &group.voters)).collect();
-        let Topology { members, withdrawn, barred, .. } = &**directory;
+        let Topology { members, withdrawn, barred, .. } = &**topology;
         (!is_done).then(|| format!("{:?} {withdrawn:?} {barred:?} {groups:?}", members.keys()))
     }
 
@@ -406,12 +403,12 @@ impl World {
         }
     }
 
-    fn directory(&self) -> &Rc<Topology> {
-        &self.directories.last().expect("there is a first one").1
+    fn topology(&self) -> &Rc<Topology> {
+        &self.topologies.last().expect("there is a first one").1
     }
 
     fn known_by(&self, at: usize) -> &Rc<Topology> {
-        &self.directories[self.processes[at].read - 1].1
+        &self.topologies[self.processes[at].read - 1].1
     }
 
     fn runs(&self, node: NodeId) -> bool {

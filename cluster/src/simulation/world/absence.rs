@@ -18,13 +18,13 @@ impl World {
         let leads =
             |host: &usize| self.hosts[*host].serving(self.now).is_some_and(|node| node.groups[0].is_leader());
         let leader = self.staying().find(leads);
-        if let Some(leader) = leader.filter(|_| !self.is_holder(node)) {
+        if let Some(leader) = leader.filter(|_| !self.is_replica(node)) {
             println!("{:6} host {lost} is away without copies, and the leader is stopped", self.now);
             self.hosts[leader].stop();
             let until = self.now + PLANNING;
             while self.now < until {
                 self.step()?;
-                if self.is_holder(node) {
+                if self.is_replica(node) {
                     return Err(format!("host {lost} is away, and is given a copy"));
                 }
             }
@@ -34,8 +34,8 @@ impl World {
         self.until_all_serve()
     }
 
-    fn is_holder(&self, node: NodeId) -> bool {
+    fn is_replica(&self, node: NodeId) -> bool {
         let mut nodes = self.staying().filter_map(|host| self.hosts[host].serving(self.now));
-        nodes.any(|at| at.directory.borrow().holders.values().any(|holders| holders.voters.contains(&node)))
+        nodes.any(|at| at.topology.borrow().replicas.values().any(|replicas| replicas.voters.contains(&node)))
     }
 }

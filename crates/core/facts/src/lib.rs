@@ -37,7 +37,7 @@ pub enum Fact {
     Connector,
     /// The PBX of a domain that came through the API, under the key [`pbx_key`]. It is stored from level 3.
     Pbx,
-    /// A copy of billing's answer: the main address of the user who has this further address.
+    /// A copy of billing's answer: the main address of the user who has this alias.
     AddressOf,
     /// The history before the position of this document was deleted. The document stays, so that managers that are down delete
     /// their record later. Its content differs each time.
@@ -76,7 +76,7 @@ type Check = fn(Bytes, &DocumentSubject<'_>) -> Result<Bytes, String>;
 #[derive(Clone, Copy, Debug)]
 pub struct DocumentSubject<'a> {
     pub key: &'a PresentityKey,
-    /// The further addresses of the user.
+    /// The aliases of the user.
     pub addresses: &'a [PresentityKey],
 }
 
@@ -250,9 +250,9 @@ pub fn rules_with_lists(rules: &[u8], resource_lists: &[u8]) -> Option<Ruleset> 
     Some(rules)
 }
 
-/// Returns the name of the message that the request with this repeat key brings.
-pub fn message_name(repeat_key: [u8; 16]) -> String {
-    format!("{}{:032x}", Fact::Message.name(), u128::from_be_bytes(repeat_key))
+/// Returns the name of the message that the request with this idempotency key brings.
+pub fn message_name(idempotency_key: [u8; 16]) -> String {
+    format!("{}{:032x}", Fact::Message.name(), u128::from_be_bytes(idempotency_key))
 }
 
 /// Returns the key of the connector with this name. No address has the key, because the key has no domain.

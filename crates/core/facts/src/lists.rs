@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use placement::PresentityKey;
-use presence::format::resource_lists::{self, ResourceEntry, MAX_ENTRIES, OwnList};
+use presence::format::resource_lists::{self, MAX_ENTRIES, OwnList, ResourceEntry};
 use xcap::XcapRefusal;
 
 use crate::DocumentSubject;
@@ -48,14 +48,19 @@ pub fn list(entries: &[ResourceEntry], domain: &str) -> String {
 }
 
 /// Returns the lists to which `owner` can subscribe (RFC 4826 section 4.5), from its two stored documents.
-pub fn own(rls_services: &[u8], resource_lists: &[u8], owner: &DocumentSubject<'_>) -> Result<OwnLists, XcapRefusal> {
+pub fn own(
+    rls_services: &[u8],
+    resource_lists: &[u8],
+    owner: &DocumentSubject<'_>,
+) -> Result<OwnLists, XcapRefusal> {
     let domain = owner.key.domain();
     let services = match rls_services.is_empty() {
         true => Vec::new(),
         false => xcap::services_of(&owner.all_addresses(), rls_services, resource_lists)?,
     };
     // Other kinds of URIs cannot be subscribed to.
-    let entry = |xcap::ServiceEntry { uri, name }| normalised(ResourceEntry { uri, name }, domain, Form::Xml).ok();
+    let entry =
+        |xcap::ServiceEntry { uri, name }| normalised(ResourceEntry { uri, name }, domain, Form::Xml).ok();
     let list = |service: xcap::ListService| {
         let entries = service.entries.into_iter().filter_map(entry).collect();
         Some(OwnList { address: key(&service.uri, domain)?.to_string(), entries })
@@ -109,7 +114,12 @@ pub(crate) fn own_without(
     (lists.iter_mut().map(remove).sum::<usize>() > 0).then(|| write_own(&lists, domain))
 }
 
-fn checked(address: &str, entries: Vec<ResourceEntry>, domain: &str, form: Form) -> Result<Vec<ResourceEntry>, String> {
+fn checked(
+    address: &str,
+    entries: Vec<ResourceEntry>,
+    domain: &str,
+    form: Form,
+) -> Result<Vec<ResourceEntry>, String> {
     match entries.len() {
         0..=MAX_ENTRIES => entries.into_iter().map(|entry| normalised(entry, domain, form)).collect(),
         count => Err(format!("the list {address} has {count} entries; the limit is {MAX_ENTRIES}")),
@@ -164,7 +174,8 @@ mod tests {
         let numbers = |count: usize| {
             (0..count).map(|number| format!("{number}@lab.test")).collect::<Vec<_>>().join(" ")
         };
-        let named = resource_lists::write(&[ResourceEntry { uri: "bob@lab.test".into(), name: "Bob".into() }]);
+        let named =
+            resource_lists::write(&[ResourceEntry { uri: "bob@lab.test".into(), name: "Bob".into() }]);
         let is_xml = |document: &str| check(Fact::List, document).unwrap().starts_with(b"<");
 
         assert_eq!(check(Fact::List, "sip:a@LAB.test  b@lab.test").unwrap(), "a@lab.test b@lab.test");

@@ -33,7 +33,7 @@ pub(crate) fn is_same_name(before: &str, after: &str) -> bool {
 
 /// Returns whether a row of an import may describe another person than the stored one, who has a way into the pages.
 pub(crate) fn may_be_other_than_stored(
-    roster: &Catalogue,
+    catalogue: &Catalogue,
     stored: &Person,
     fields: &PersonFields,
     imported: &Person,
@@ -41,8 +41,9 @@ pub(crate) fn may_be_other_than_stored(
     // Single sign-on finds a person by the mail address.
     let keeps_mail = !stored.email.is_empty() && stored.email == imported.email;
     let has_login = keeps_mail || !stored.password_hash.is_empty() || stored.identity.is_some();
-    let has_rights =
-        has_login || stored.role() != Role::User || roster.passes_of(&stored.address).next().is_some();
+    let has_rights = has_login
+        || stored.role() != Role::User
+        || catalogue.credentials_of(&stored.address).next().is_some();
     let is_confirmed = keeps_mail && fields.email.is_some() || has_id_of(fields, stored);
     has_rights && is_renamed(stored, imported) && !is_confirmed
 }

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::{ImportRow, Person, PersonFields, PlannedRow, Role};
 
+use crate::catalogue::names;
 use crate::holders::{
     for_new_holder, has_id_of, has_other_holder, id_key, is_name, is_renamed, is_same_name,
     may_be_other_than_stored, words,
 };
 use crate::person::changed;
-use crate::roster::names;
 use crate::texts::PERSON_TEXTS;
 use crate::words::fold;
-use crate::{BadChange, Editor, PeopleQuery, Catalogue, covers, domain_of};
+use crate::{BadChange, Catalogue, Editor, PeopleQuery, covers, domain_of};
 
 /// The lines that the warnings of one kind name.
 const MAX_WARNINGS: usize = 10;
@@ -29,7 +29,7 @@ pub struct ImportPlan {
     pub rows: Vec<PlannedRow>,
     /// The records to store, each with the fields that change; none for a new person.
     pub changes: Vec<(Person, Vec<&'static str>)>,
-    /// People who take further addresses from others, with all their further addresses. These are stored after `changes`.
+    /// People who take aliases from others, with all their aliases. These are stored after `changes`.
     pub moves: Vec<(String, Vec<String>)>,
     pub refused: usize,
     /// Possible mistakes in rows that are accepted.
@@ -89,7 +89,7 @@ impl RowAction {
 }
 
 impl ImportPlan {
-    /// Skips the new people at addresses that are further addresses of accounts. `owners` has the main address of each.
+    /// Skips the new people at addresses that are aliases of accounts. `owners` has the main address of each.
     pub fn skip_further(&mut self, owners: &BTreeMap<String, String>) {
         self.changes.retain(|(person, _)| !owners.contains_key(&person.address));
         let mut warnings = Vec::new();
@@ -125,7 +125,7 @@ impl Editor<'_> {
         self.edit(fields, new_id).map(changed)
     }
 
-    /// Checks all rows against the roster and against each other. `are_accounts`: the rows come from billing or the accounts file, so the
+    /// Checks all rows against the catalogue and against each other. `are_accounts`: the rows come from billing or the accounts file, so the
     /// people in them hold their addresses already. `new_id` returns random numbers.
     pub fn plan(
         &self,
@@ -153,14 +153,14 @@ impl Editor<'_> {
     }
 
     /// If a row is skipped, skips every row that gives an address to another name, or that adds one of the people who so stay. Otherwise a
-    /// change of desks would leave one person at two addresses, and another at none. A skipped row frees no further address either.
+    /// change of desks would leave one person at two addresses, and another at none. A skipped row frees no alias either.
     fn skip_movers(&self, plan: &mut ImportPlan, freed: &BTreeSet<String>) {
         if plan.rows.iter().all(|row| RowAction::named(&row.action) != Some(RowAction::Skipped)) {
             return;
         }
         let former = |row: &PlannedRow| {
             self.served
-                .roster
+                .catalogue
                 .name_of(&row.address)
                 .filter(|name| is_name(name) && !is_same_name(name, &row.name))
         };
@@ -185,12 +185,15 @@ impl Editor<'_> {
         plan.changes.retain(|(person, _)| !skipped.contains(&person.address));
     }
 
-    /// Returns the further addresses that rows remove from their owners, and that other rows may therefore give to other people.
+    /// Returns the aliases that rows remove from their owners, and that other rows may therefore give to other people.
     fn freed_by(&self, rows: &[ImportRow]) -> BTreeSet<String> {
         let lost = |fields: &PersonFields| {
             let (typed, main) = (&fields.addresses.as_ref()?.addresses, self.address(&fields.address).ok()?);
-            let before =
-                self.served.roster.person(main.as_str()).filter(|person| person.address == main.as_str())?;
+            let before = self
+                .served
+                .catalogue
+                .person(main.as_str())
+                .filter(|person| person.address == main.as_str())?;
             let kept = self.further(&main, typed).ok()?;
             Some(before.addresses.into_iter().filter(move |address| !kept.contains(address)))
         };
@@ -210,7 +213,7 @@ impl Editor<'_> {
         }
         let in_lower_case =
             Some(person.address.to_lowercase()).filter(|lower| before.is_none() && *lower != person.address);
-        if let Some(other) = in_lower_case.and_then(|address| self.served.roster.person(&address)) {
+        if let Some(other) = in_lower_case.and_then(|address| self.served.catalogue.person(&address)) {
             return Some(format!(
                 "{} is a second person beside {}, because capitals differ",
                 person.address, other.address
@@ -219,7 +222,7 @@ impl Editor<'_> {
         let is_colleague = |other: &Person| domain_of(&other.address) == domain_of(&person.address);
         if let Some(other) = self
             .served
-            .roster
+            .catalogue
             .with_mail(&person.email)
             .take(MAX_WARNINGS)
             .find(is_colleague)
@@ -248,7 +251,7 @@ impl Editor<'_> {
             .collect();
         let people = self
             .served
-            .roster
+            .catalogue
             .find(PeopleQuery { domains: &domains, ..PeopleQuery::default() })
             .map(|found| found.person());
         people
@@ -257,11 +260,11 @@ impl Editor<'_> {
             .collect()
     }
 
-    /// The export of a PBX has a row for each extension. A row for a further address describes its owner, unless it has another
+    /// The export of a PBX has a row for each extension. A row for an alias describes its owner, unless it has another
     /// name. Its account and its addresses are those of the extension, so they are left out.
     fn of_owner(&self, fields: &PersonFields) -> Option<PersonFields> {
         let (address, name) = (self.address(&fields.address).ok()?, fields.name().trim());
-        let owner = self.served.roster.present(address.as_str()).filter(|owner| {
+        let owner = self.served.catalogue.present(address.as_str()).filter(|owner| {
             owner.address != address.as_str()
                 && (name.is_empty() || owner.name.is_empty() || fold(name) == fold(&owner.name))
         })?;
@@ -302,7 +305,7 @@ impl Planner<'_> {
             false => Err(problem),
         };
         if let Ok((Some(before), person)) = &mut edited {
-            if may_be_other_than_stored(&editor.served.roster, before, &fields, person) {
+            if may_be_other_than_stored(&editor.served.catalogue, before, &fields, person) {
                 let (address, former, name) = (&person.address, &before.name, &person.name);
                 if !self.are_accounts {
                     let detail = format!(
@@ -342,7 +345,7 @@ impl Planner<'_> {
         PlannedRow { action: action.name().to_owned(), detail, ..same }
     }
 
-    /// Returns the fields for the owner, if the row has a further address that stays with its owner.
+    /// Returns the fields for the owner, if the row has an alias that stays with its owner.
     fn owner_described_by(&mut self, line: u32, typed: &PersonFields) -> Option<PersonFields> {
         let owner = self.editor.of_owner(typed)?;
         if self.editor.address(&typed.address).is_ok_and(|address| self.freed.contains(address.as_str())) {
@@ -371,7 +374,7 @@ impl Planner<'_> {
         Ok((before, person))
     }
 
-    /// Orders the changes so that a further address is free before it is taken, and writes the warnings.
+    /// Orders the changes so that an alias is free before it is taken, and writes the warnings.
     fn finish(self) -> ImportPlan {
         let Planner { editor, freed, handovers, doubts, mut plan, .. } = self;
         editor.skip_movers(&mut plan, &freed);
@@ -430,7 +433,8 @@ mod tests {
 
     #[test]
     fn no_row_takes_a_further_number_that_a_skipped_row_would_have_freed() {
-        let bob = Person { role: Role::Reception.into(), ..company().roster.person("bob@lab.test").unwrap() };
+        let bob =
+            Person { role: Role::Reception.into(), ..company().catalogue.person("bob@lab.test").unwrap() };
         let rows = [
             PersonFields { name: Some("Yan Li".into()), addresses: texts(&[]), ..fields("bob@lab.test") },
             fields("102@lab.test"),
@@ -455,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_person_at_a_further_address_of_an_account_is_skipped() {
+    fn a_new_person_at_an_alias_of_an_account_is_skipped() {
         let rows = ["hugo@lab.test", "177@lab.test"].map(|address| ImportRow {
             line: 2,
             fields: Some(fields(address)),
@@ -478,7 +482,8 @@ mod tests {
 
     #[test]
     fn a_change_of_desks_is_skipped_as_a_whole() {
-        let bob = Person { role: Role::Reception.into(), ..company().roster.person("bob@lab.test").unwrap() };
+        let bob =
+            Person { role: Role::Reception.into(), ..company().catalogue.person("bob@lab.test").unwrap() };
         let rows =
             [("carol@lab.test", "Zoe Quandt"), ("bob@lab.test", "Carol Ng"), ("200@lab.test", "Stone, Bob")]
                 .map(|(address, name)| ImportRow {
@@ -494,7 +499,7 @@ mod tests {
 
     #[test]
     fn an_open_invitation_or_a_mail_address_does_not_pass_to_another_name() {
-        let bob = company().roster.person("bob@lab.test").unwrap();
+        let bob = company().catalogue.person("bob@lab.test").unwrap();
         let invitation = proto::v1::Pass {
             key: b"key"[..].into(),
             address: bob.address.clone(),
@@ -516,7 +521,7 @@ mod tests {
 
     #[test]
     fn no_row_gives_the_role_of_a_person_to_another_name() {
-        let bob = company().roster.person("bob@lab.test").unwrap();
+        let bob = company().catalogue.person("bob@lab.test").unwrap();
         let served = applied(&company(), Kind::SetPerson(Person { role: Role::Administrator.into(), ..bob }));
         let imported = |name: &str, are_accounts| {
             let fields = Some(PersonFields { name: Some(name.into()), ..fields("bob@lab.test") });
@@ -547,7 +552,7 @@ mod tests {
             .into_iter()
             .fold(company(), |served, (person, _)| applied(&served, Kind::SetPerson(person)));
 
-        assert_eq!(served.roster.person("102@lab.test").unwrap().address, "102@lab.test");
+        assert_eq!(served.catalogue.person("102@lab.test").unwrap().address, "102@lab.test");
     }
 
     #[test]
@@ -560,14 +565,14 @@ mod tests {
             let plan = editor(&served).plan(rows.iter().copied().map(row).collect(), false, || 9);
             let store = |served, (person, _)| applied(&served, Kind::SetPerson(person));
             let served = plan.changes.into_iter().fold(served, store);
-            served.roster.with_addresses(plan.moves).into_iter().fold(served, store)
+            served.catalogue.with_addresses(plan.moves).into_iter().fold(served, store)
         };
         let served = imported(company(), &[("zoe@lab.test", "119")]);
 
         let served = imported(served, &[("zoe@lab.test", "102"), ("bob@lab.test", "119")]);
 
         let owners =
-            ["102@lab.test", "119@lab.test"].map(|number| served.roster.person(number).unwrap().address);
+            ["102@lab.test", "119@lab.test"].map(|number| served.catalogue.person(number).unwrap().address);
         assert_eq!(owners, ["zoe@lab.test", "bob@lab.test"]);
     }
 
@@ -598,7 +603,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_for_a_further_address_describes_its_owner_unless_it_has_another_name() {
+    fn a_row_for_an_alias_describes_its_owner_unless_it_has_another_name() {
         let action = |name: &str| {
             let fields = PersonFields {
                 name: Some(name.into()),

@@ -1,36 +1,36 @@
 //! The directory of people: tenants with their domains, people, and the tokens, invitations and sessions that identify them.
 //!
-//! The type is called [`Catalogue`], because `Directory` has the members of the cluster. One group stores the whole roster, so one log
+//! The type is called [`Catalogue`], because `Directory` has the members of the cluster. One group stores the whole catalogue, so one log
 //! decides who has an address.
 //!
 //! | file | what |
 //! |---|---|
-//! | `roster` | the replicated records, and the changes of them |
+//! | `catalogue` | the replicated records, and the changes of them |
 //! | `documents` | the rules of domains, the connectors and the PBXs, which the catalogue has beside the people |
 //! | `layered` | the rule that the settings win over the catalogue |
-//! | `roster/search`, `naming` | people by name and department, and the lists that follow from them |
+//! | `catalogue/search`, `naming` | people by name and department, and the lists that follow from them |
 //! | `words` | when a name or a number matches a search |
-//! | `served` | the tenants and domains of the roster together with those of the settings |
+//! | `served` | the tenants and domains of the catalogue together with those of the settings |
 //! | `person`, `account` | from what was typed to a record; the HA1s of phones |
 //! | `texts` | the table of the texts that describe a person |
 //! | `import`, `supply` | what an import or a list of accounts would change |
 //! | `audit` | what the audit log says about a change of a person |
 //! | `holders` | whether an address has another holder than before |
-//! | `passes` | tokens, invitations and sessions, and the rights of their holders |
+//! | `credentials` | tokens, invitations and sessions, and the rights of their holders |
 //! | `makers` | who made a token or an invitation, and what ends with that maker |
 
 mod account;
 mod audit;
+mod catalogue;
+mod credentials;
 mod documents;
 mod holders;
 mod import;
 mod layered;
 mod makers;
 mod naming;
-mod passes;
 mod person;
 mod roles;
-mod roster;
 mod served;
 mod supply;
 #[cfg(test)]
@@ -40,17 +40,17 @@ mod words;
 
 pub use account::{ha1s, has_lost_account, has_lost_sip_password, is_blocked};
 pub use audit::{PersonChange, audit_entry};
+pub use catalogue::search::{LIST_PREFIXES, PeopleQuery, is_list_name, list_address, slug};
+pub use catalogue::{Catalogue, CatalogueNews, CatalogueRefusal, RightsVersion, names};
+pub use credentials::credential_id;
 pub use documents::CatalogueDocuments;
 pub use import::{ImportPlan, RowAction};
 pub use layered::Layered;
 pub use makers::Maker;
-pub use passes::pass_id;
 pub use person::{Editor, number, shown};
 use placement::PresentityKey;
 use proto::v1;
 pub use roles::{role_name, role_of};
-pub use roster::search::{LIST_PREFIXES, PeopleQuery, is_list_name, list_address, slug};
-pub use roster::{RightsVersion, Catalogue, RosterNews, RosterRefusal, names};
 pub use served::{Configured, Served};
 pub use supply::Supply;
 pub use texts::{PERSON_TEXTS, PersonText, PersonTextKind};
@@ -86,8 +86,8 @@ impl BadChangeKind {
     }
 }
 
-/// Returns the key whose group stores the roster. No address has the key, because the key has no `@`.
-pub fn roster_key() -> PresentityKey {
+/// Returns the key whose group stores the catalogue. No address has the key, because the key has no `@`.
+pub fn catalogue_key() -> PresentityKey {
     PresentityKey::restored("roster:")
 }
 

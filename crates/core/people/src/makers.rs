@@ -6,8 +6,10 @@
 use proto::v1::roster_change::Kind;
 use proto::v1::{Pass, PassKind, Role, RosterChange};
 
-use crate::roster::has_lost_page_login;
-use crate::{Catalogue, RosterNews, RosterRefusal, Served, domain_of, has_lost_sip_password, is_blocked};
+use crate::catalogue::has_lost_page_login;
+use crate::{
+    Catalogue, CatalogueNews, CatalogueRefusal, Served, domain_of, has_lost_sip_password, is_blocked,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Maker<'a> {
@@ -19,12 +21,12 @@ pub enum Maker<'a> {
 
 impl Maker<'_> {
     /// Returns `None` for a token of the settings, and for a stored token below level 4.
-    pub fn of(pass: &Pass) -> Option<Maker<'_>> {
-        if !pass.maker_token.is_empty() {
-            return Some(Maker::Token(&pass.maker_token));
+    pub fn of(credential: &Pass) -> Option<Maker<'_>> {
+        if !credential.maker_token.is_empty() {
+            return Some(Maker::Token(&credential.maker_token));
         }
         // The name of a token has no @.
-        pass.origin.contains('@').then_some(Maker::Person(&pass.origin))
+        credential.origin.contains('@').then_some(Maker::Person(&credential.origin))
     }
 }
 
@@ -33,10 +35,12 @@ impl Served {
     pub(crate) fn has_maker(&self, invitation: &Pass, now: u64) -> bool {
         let Some(maker) = Maker::of(invitation) else { return true };
         let holder = match maker {
-            Maker::Person(address) => self.roster.present(address).and_then(|person| self.holder_of(&person)),
+            Maker::Person(address) => {
+                self.catalogue.present(address).and_then(|person| self.holder_of(&person))
+            }
             Maker::Token(key) => self.holder(PassKind::Token, key, now),
         };
-        let Some(holder) = holder.filter(|_| self.roster.may_invite(maker)) else { return false };
+        let Some(holder) = holder.filter(|_| self.catalogue.may_invite(maker)) else { return false };
         holder.role() == Role::Operator
             || holder.domains.iter().any(|domain| domain == domain_of(&invitation.address))
     }
@@ -50,7 +54,7 @@ impl Catalogue {
         &mut self,
         changes: Vec<RosterChange>,
         now: u64,
-    ) -> Result<RosterNews, RosterRefusal> {
+    ) -> Result<CatalogueNews, CatalogueRefusal> {
         let concerns_maker = changes.iter().any(|change| match &change.kind {
             Some(Kind::SetPerson(person)) => self.may_invite(Maker::Person(&person.address)),
             Some(Kind::RemovePass(key)) => self.may_invite(Maker::Token(key)),
@@ -59,11 +63,12 @@ impl Catalogue {
         let before = self.clone();
         let news = self.apply(changes, now)?;
         if concerns_maker {
-            let invitations = self.passes(0).filter(|pass| pass.kind() == PassKind::Invitation);
+            let invitations =
+                self.credentials(0).filter(|credential| credential.kind() == PassKind::Invitation);
             let has_ended = |maker: Maker<'_>| !self.may_invite(maker) || self.has_lost_login(&before, maker);
-            let ended = invitations.filter(|pass| Maker::of(pass).is_some_and(has_ended));
-            for key in ended.map(|pass| pass.key.clone()).collect::<Vec<_>>() {
-                self.remove_pass(&key);
+            let ended = invitations.filter(|credential| Maker::of(credential).is_some_and(has_ended));
+            for key in ended.map(|credential| credential.key.clone()).collect::<Vec<_>>() {
+                self.remove_credential(&key);
             }
         }
         Ok(news)
@@ -82,7 +87,7 @@ impl Catalogue {
                     self.present(address).filter(|person| person.address == address && !is_blocked(person));
                 person.map(|person| person.role())
             }
-            Maker::Token(key) => self.pass(key, 0).map(Pass::role),
+            Maker::Token(key) => self.credential(key, 0).map(Pass::role),
         };
         matches!(role, Some(Role::Administrator | Role::Operator))
     }
@@ -101,11 +106,11 @@ mod tests {
 
     #[test]
     fn an_invitation_ends_when_its_maker_is_erased_hidden_demoted_or_blocked() {
-        let carol = company().roster.person(CAROL).unwrap();
+        let carol = company().catalogue.person(CAROL).unwrap();
         let served =
             applied(&company(), Kind::SetPerson(Person { role: Role::Administrator.into(), ..carol }));
         let served = applied(&served, Kind::AddPass(Pass { origin: CAROL.into(), ..invitation() }));
-        let carol = || served.roster.person(CAROL).unwrap();
+        let carol = || served.catalogue.person(CAROL).unwrap();
         let account = Some(SipAccount { is_blocked: true, ..SipAccount::default() });
 
         for (changed, lasts) in [
@@ -131,10 +136,10 @@ mod tests {
     #[test]
     fn no_token_or_invitation_ends_later_than_the_token_that_made_it() {
         let served = with_token();
-        for pass in [user_token(), invitation()] {
+        for credential in [user_token(), invitation()] {
             let end = |ends, now| {
-                let pass = Pass { ends, maker_token: "maker".into(), ..pass.clone() };
-                editor(&served).new_pass(pass, now).ok().map(|pass| pass.ends)
+                let credential = Pass { ends, maker_token: "maker".into(), ..credential.clone() };
+                editor(&served).new_credential(credential, now).ok().map(|credential| credential.ends)
             };
 
             assert_eq!([end(0, 1), end(9_000, 1), end(500, 1)], [Some(8_000), Some(8_000), Some(500)]);
@@ -152,7 +157,7 @@ mod tests {
         ] {
             let editor = Editor { rights: &rights, ..editor(&served) };
 
-            let token = editor.new_pass(Pass { origin: origin.into(), ..user_token() }, 1).unwrap();
+            let token = editor.new_credential(Pass { origin: origin.into(), ..user_token() }, 1).unwrap();
 
             assert_eq!(!token.starts_no_calls, starts_calls, "{origin}");
         }
@@ -162,13 +167,13 @@ mod tests {
     fn assert_invitation(served: &Served, kind: Kind, lasts: bool) {
         let holder = applied(served, kind.clone()).holder(PassKind::Invitation, b"code", 1);
         assert_eq!(holder.is_some(), lasts, "{kind:?}");
-        let mut roster = served.roster.clone();
-        roster.apply_with_makers(vec![change(kind.clone())], 0).unwrap();
-        assert_eq!(roster.pass(b"code", 1).is_some(), lasts, "{kind:?}");
+        let mut catalogue = served.catalogue.clone();
+        catalogue.apply_with_makers(vec![change(kind.clone())], 0).unwrap();
+        assert_eq!(catalogue.credential(b"code", 1).is_some(), lasts, "{kind:?}");
     }
 
     fn invitation() -> Pass {
-        let person = company().roster.person(BOB).unwrap().id;
+        let person = company().catalogue.person(BOB).unwrap().id;
         Pass {
             key: "code".into(),
             kind: PassKind::Invitation.into(),

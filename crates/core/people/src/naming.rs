@@ -3,7 +3,7 @@
 use placement::PresentityKey;
 use proto::v1::{self, Person};
 
-use crate::roster::search::{DEPARTMENT, EVERYBODY, LIST_PREFIXES, PeopleQuery, are_colleagues, slug};
+use crate::catalogue::search::{DEPARTMENT, EVERYBODY, LIST_PREFIXES, PeopleQuery, are_colleagues, slug};
 use crate::words::fold;
 use crate::{BadChange, BadChangeKind, Served, covers, domain_of};
 
@@ -15,7 +15,7 @@ impl Served {
     /// watcher belongs to another tenant.
     pub fn list(&self, address: &str, watcher: &str, max: usize) -> Option<Vec<PresentityKey>> {
         if !LIST_PREFIXES.iter().any(|prefix| address.starts_with(prefix))
-            || self.roster.person(address).is_some()
+            || self.catalogue.person(address).is_some()
         {
             return None;
         }
@@ -25,27 +25,31 @@ impl Served {
             user => Some(slug(user.strip_prefix(DEPARTMENT)?)).filter(|slug| !slug.is_empty())?,
         };
         let domains = self.domains_of(self.tenant_of(key.domain())?);
-        let billing_tenant = self.roster.person(watcher).unwrap_or_default().billing_tenant;
+        let billing_tenant = self.catalogue.person(watcher).unwrap_or_default().billing_tenant;
         let query = PeopleQuery {
             domains: &domains,
             department: &department,
             billing_tenant: &billing_tenant,
             ..PeopleQuery::default()
         };
-        let people: Vec<_> =
-            self.roster.find(query).take(max).map(|found| PresentityKey::restored(found.address())).collect();
+        let people: Vec<_> = self
+            .catalogue
+            .find(query)
+            .take(max)
+            .map(|found| PresentityKey::restored(found.address()))
+            .collect();
         (!people.is_empty() && domains.iter().any(|own| own == domain_of(watcher))).then_some(people)
     }
 
     /// Returns the name of a person for a watcher of the same tenant.
     pub fn name_for(&self, watcher: &str, address: &str) -> Option<String> {
-        let person = self.roster.present(address).filter(|person| !person.name.is_empty())?;
+        let person = self.catalogue.present(address).filter(|person| !person.name.is_empty())?;
         self.is_colleague(watcher, &person).then_some(person.name)
     }
 
     /// Returns whether a watcher and a person have the same tenant, here and at billing.
     pub fn is_colleague(&self, watcher: &str, person: &v1::Person) -> bool {
-        let own = self.roster.person(watcher).unwrap_or_default().billing_tenant;
+        let own = self.catalogue.person(watcher).unwrap_or_default().billing_tenant;
         let has_tenant = self.tenant_of(domain_of(watcher)) == self.tenant_of(domain_of(&person.address));
         has_tenant && are_colleagues(&own, &person.billing_tenant)
     }
@@ -60,11 +64,11 @@ impl Served {
             .iter()
             .filter_map(|domain| PresentityKey::read(&format!("{name}@{domain}")).ok())
             .collect();
-        let mut meant: Vec<_> = keys.iter().filter_map(|key| self.roster.person(key.as_str())).collect();
+        let mut meant: Vec<_> = keys.iter().filter_map(|key| self.catalogue.person(key.as_str())).collect();
         let (all, wanted) = (PeopleQuery { domains: &domains, ..PeopleQuery::default() }, fold(name.trim()));
         if meant.is_empty() {
             let named = self
-                .roster
+                .catalogue
                 .find(PeopleQuery { search: name, has_hidden: true, ..all })
                 .map(|found| found.person());
             meant = named.filter(|person| fold(&person.name) == wanted).collect();
@@ -81,7 +85,7 @@ impl Served {
         }
         let is_similar = |word: &str| strsim::jaro_winkler(word, &wanted) >= SIMILAR;
         let similar = self
-            .roster
+            .catalogue
             .find(PeopleQuery { has_hidden: true, ..all })
             .filter(|found| found.text().starts_with(&wanted) || found.text().split(' ').any(is_similar));
         let has_digits_only = wanted.chars().all(|letter| letter.is_ascii_digit() || letter == '+');

@@ -7,8 +7,8 @@ use proto::v1::{self, ConnectorRights, Person, PersonFields, Role};
 
 use crate::BadChangeKind::{Conflict, Forbidden, Invalid};
 use crate::account::is_blocked;
+use crate::catalogue::names;
 use crate::holders::{for_new_holder, has_id_of, is_name, is_same_name};
-use crate::roster::names;
 use crate::texts::{PERSON_TEXTS, text};
 use crate::{BadChange, Served, account, covers, domain_of, role_of};
 
@@ -20,7 +20,7 @@ const MAX_ADDRESSES: usize = 32;
 pub struct Editor<'a> {
     pub served: &'a Served,
     pub rights: &'a ConnectorRights,
-    /// Whether the roster has the accounts of phones. Otherwise SIP passwords are refused.
+    /// Whether the catalogue has the accounts of phones. Otherwise SIP passwords are refused.
     pub has_accounts: bool,
 }
 
@@ -50,7 +50,7 @@ impl Editor<'_> {
         self.edit_after(&BTreeSet::new(), fields, new_id)
     }
 
-    /// The same for a change that is stored after the further addresses in `freed` were removed from their owners.
+    /// The same for a change that is stored after the aliases in `freed` were removed from their owners.
     pub(crate) fn edit_after(
         &self,
         freed: &BTreeSet<String>,
@@ -59,7 +59,7 @@ impl Editor<'_> {
     ) -> Result<(Option<Person>, Person), BadChange> {
         let address = self.address(&fields.address)?;
         let before =
-            self.served.roster.person(address.as_str()).filter(|_| !freed.contains(address.as_str()));
+            self.served.catalogue.person(address.as_str()).filter(|_| !freed.contains(address.as_str()));
         let mut person = match before.clone() {
             Some(owner) if owner.address != address.as_str() => return Err(taken(address.as_str(), &owner)),
             Some(owner) if owner.erasure > 0 => {
@@ -109,7 +109,7 @@ impl Editor<'_> {
         if fields.resets_login {
             person.password_hash.clear();
             person.identity = None;
-            // An account of the roster is not needed for the pages, so the mark of its removal can stay.
+            // An account of the catalogue is not needed for the pages, so the mark of its removal can stay.
             person.login_needs_account &= self.has_accounts;
         }
         if self.has_accounts {
@@ -139,7 +139,7 @@ impl Editor<'_> {
             )?;
         }
         let other = |name| {
-            Some((name, self.served.roster.person(name).filter(|owner| owner.address != person.address)?))
+            Some((name, self.served.catalogue.person(name).filter(|owner| owner.address != person.address)?))
         };
         if let Some((name, owner)) = names(&person).filter(|name| !freed.contains(*name)).find_map(other) {
             return Err(taken(name, &owner));
@@ -153,7 +153,7 @@ impl Editor<'_> {
     /// Removes a name that is none, such as `101`, from the fields for a person who has a name. The next holder is known by that name.
     pub(crate) fn drop_placeholder(&self, fields: &mut PersonFields) {
         let address = self.address(&fields.address).ok();
-        let stored = || self.served.roster.person(address?.as_str());
+        let stored = || self.served.catalogue.person(address?.as_str());
         fields.name.take_if(|name| {
             !name.trim().is_empty() && !is_name(name) && stored().is_some_and(|stored| is_name(&stored.name))
         });
@@ -298,7 +298,7 @@ mod tests {
             role: Role::Administrator.into(),
             is_supplied: true,
             is_missing: true,
-            ..company().roster.person("bob@lab.test").unwrap()
+            ..company().catalogue.person("bob@lab.test").unwrap()
         };
         let served = crate::testing::applied(&company(), v1::roster_change::Kind::SetPerson(bob));
 

@@ -1,4 +1,4 @@
-//! The tenants and domains that a cluster serves: those of the settings, and those of the roster. The settings win.
+//! The tenants and domains that a cluster serves: those of the settings, and those of the catalogue. The settings win.
 //!
 //! A domain without a tenant is a tenant of its own, with the domain as its name.
 
@@ -10,14 +10,14 @@ use proto::v1::roster_change::Kind;
 use proto::v1::{self, ConnectorRights, Person, Tenant};
 
 use crate::BadChangeKind::{Conflict, Forbidden, Invalid, Missing};
-use crate::roster::{names, since};
-use crate::{BadChange, Layered, PeopleQuery, Catalogue, covers, domain_of};
+use crate::catalogue::{names, since};
+use crate::{BadChange, Catalogue, Layered, PeopleQuery, covers, domain_of};
 
 /// Clones share their data.
 #[derive(Clone, Debug, Default)]
 pub struct Served {
     configured: Arc<Configured>,
-    pub roster: Catalogue,
+    pub catalogue: Catalogue,
     domains: Arc<[String]>,
     /// The domains that each tenant claims.
     claims: Arc<Layered<Vec<String>>>,
@@ -48,9 +48,9 @@ impl Served {
         served
     }
 
-    pub fn set_roster(&mut self, roster: Catalogue) {
-        let has_other_domains = !std::ptr::eq(roster.domains(), self.roster.domains());
-        self.roster = roster;
+    pub fn set_catalogue(&mut self, catalogue: Catalogue) {
+        let has_other_domains = !std::ptr::eq(catalogue.domains(), self.catalogue.domains());
+        self.catalogue = catalogue;
         if has_other_domains {
             self.index();
         }
@@ -93,17 +93,17 @@ impl Served {
             Kind::RemoveTenant(name) => (name, &[][..]),
             _ => return Vec::new(),
         };
-        let before = self.roster.tenants().get(name).into_iter().flat_map(|tenant| &tenant.domains);
+        let before = self.catalogue.tenants().get(name).into_iter().flat_map(|tenant| &tenant.domains);
         before
             .filter(|domain| !kept.contains(domain) && !self.configured.domains.contains(domain))
             .cloned()
             .collect()
     }
 
-    /// Returns the tenants of the roster that the settings do not hide, each with the domains that it really has.
+    /// Returns the tenants of the catalogue that the settings do not hide, each with the domains that it really has.
     pub fn added_tenants(&self) -> impl Iterator<Item = Tenant> {
         let added = self
-            .roster
+            .catalogue
             .tenants()
             .values()
             .filter(|tenant| !tenant.domains.is_empty() && !self.is_in_settings(&tenant.name));
@@ -112,7 +112,7 @@ impl Served {
 
     /// Returns the record with the issuer and the limits of targets of a domain's tenant.
     pub fn options_of(&self, domain: &str) -> Option<&Tenant> {
-        self.roster.tenants().get(self.tenant_of(domain)?)
+        self.catalogue.tenants().get(self.tenant_of(domain)?)
     }
 
     /// Returns `None` if the users of a domain may forward anywhere.
@@ -130,17 +130,19 @@ impl Served {
         let shown = covered.map(|(name, domains)| {
             let domains: Vec<_> = domains.iter().filter(|domain| covers(rights, domain)).cloned().collect();
             let people =
-                self.roster.find(PeopleQuery { domains: &domains, ..PeopleQuery::default() }).count() as u64;
+                self.catalogue.find(PeopleQuery { domains: &domains, ..PeopleQuery::default() }).count()
+                    as u64;
             let mut tenant = Tenant {
                 name: name.clone(),
                 domains,
-                ..self.roster.tenants().get(name).cloned().unwrap_or_default()
+                ..self.catalogue.tenants().get(name).cloned().unwrap_or_default()
             };
             if let Some(configured) = self.configured.tenants.iter().find(|tenant| tenant.name == *name) {
                 tenant.watched_by.clone_from(&configured.watched_by);
             }
             tenant.issuer.iter_mut().for_each(|issuer| issuer.client_secret.clear());
-            let is_added = self.roster.tenants().get(name).is_some_and(|stored| !stored.domains.is_empty());
+            let is_added =
+                self.catalogue.tenants().get(name).is_some_and(|stored| !stored.domains.is_empty());
             v1::ShownTenant {
                 tenant: Some(tenant),
                 is_in_settings: self.is_in_settings(name) || !is_added,
@@ -158,7 +160,7 @@ impl Served {
         let is_inside = |person: &Person| {
             names(person).any(|name| domains.iter().any(|domain| domain == domain_of(name)))
         };
-        match if domains.is_empty() { 0 } else { self.roster.people().filter(is_inside).count() } {
+        match if domains.is_empty() { 0 } else { self.catalogue.people().filter(is_inside).count() } {
             0 => Ok(change),
             // The people of a domain would pass to its next tenant.
             count => Err(Conflict.because(
@@ -174,7 +176,7 @@ impl Served {
 
     fn changed_tenant(&self, request: &v1::SetTenantRequest) -> Result<Kind, BadChange> {
         let (rights, name) = (request.rights.clone().unwrap_or_default(), request.name.trim());
-        let (known, stored) = (self.tenant_domains.get(name), self.roster.tenants().get(name));
+        let (known, stored) = (self.tenant_domains.get(name), self.catalogue.tenants().get(name));
         let is_structure = request.is_removal || request.domains.is_some() || request.watched_by.is_some();
         if !rights.is_operator
             && known.is_none_or(|domains| !domains.iter().all(|domain| covers(&rights, domain)))
@@ -285,14 +287,14 @@ impl Served {
             let domain = notation::domain(text).map_err(|bad| Invalid.because(bad.fault(), bad.remedy))?;
             let is_alone = |owner: &&str| {
                 *owner == domain
-                    && !self.roster.domains().contains_key(&domain)
+                    && !self.catalogue.domains().contains_key(&domain)
                     && !self.is_in_settings(owner)
             };
             if let Some(owner) = self.tenant_of(&domain).filter(|owner| *owner != name && !is_alone(owner)) {
                 return Err(Conflict
                     .because(format!("{domain} belongs to the tenant {owner}"), "remove it there first"));
             }
-            if domain != name && self.roster.tenants().contains_key(&domain) {
+            if domain != name && self.catalogue.tenants().contains_key(&domain) {
                 return Err(Conflict.because(
                     format!("{domain} has options as a tenant of its own"),
                     format!("remove the tenant {domain} first, or use that name"),
@@ -361,7 +363,7 @@ impl Served {
         let claim = |tenant: &Tenant| (tenant.name.clone(), tenant.domains.clone());
         self.claims = Arc::new(Layered {
             in_settings: self.configured.tenants.iter().map(claim).collect(),
-            stored: self.roster.tenants().values().map(claim).collect(),
+            stored: self.catalogue.tenants().values().map(claim).collect(),
         });
         let (mut names, mut domains) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
         // A domain that several tenants of the settings share belongs to the first tenant in the file.
@@ -383,7 +385,7 @@ impl Served {
         }
         let configured: BTreeSet<_> = self.configured.domains.iter().collect();
         let added = self
-            .roster
+            .catalogue
             .domains()
             .keys()
             .filter(|domain| names.contains_key(*domain) && !configured.contains(domain));

@@ -1,13 +1,13 @@
-//! What the accounts of the accounts file or of billing change in the roster.
+//! What the accounts of the accounts file or of billing change in the catalogue.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::{self, Person, PersonFields};
 
 use crate::Editor;
+use crate::catalogue::names;
 use crate::holders::{contradicts, for_new_holder, has_id_of, has_other_holder, is_name};
 use crate::person::changed;
-use crate::roster::names;
 
 /// What the accounts file or billing changes.
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ impl Supply {
 }
 
 impl Editor<'_> {
-    /// Compares accounts with the roster. `is_complete`: the supplier has no other accounts, so the people that it has supplied
+    /// Compares accounts with the catalogue. `is_complete`: the supplier has no other accounts, so the people that it has supplied
     /// before and does not list are missing. An address with another holder begins the erasure of the former holder.
     pub fn supply(
         &self,
@@ -48,13 +48,13 @@ impl Editor<'_> {
     ) -> Supply {
         let (mut supply, mut listed, mut claimed) =
             (Supply::default(), BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
-        let roster = &self.served.roster;
+        let catalogue = &self.served.catalogue;
         for account in accounts {
             // An account in a domain that is not served has no phones here.
             let Ok(address) = self.address(&account.address) else { continue };
             listed.entry(address.to_string()).or_default().push(account);
         }
-        for (address, accounts) in listed.iter().filter(|(address, _)| !roster.is_leaving(address)) {
+        for (address, accounts) in listed.iter().filter(|(address, _)| !catalogue.is_leaving(address)) {
             let id =
                 |account: &v1::ListedAccount| account.holder.as_ref().map(|holder| holder.person_id.clone());
             let account = accounts[accounts.len() - 1];
@@ -65,7 +65,7 @@ impl Editor<'_> {
             }
             let mut fields = self.fields_of(account);
             self.drop_placeholder(&mut fields);
-            let stored = roster.person(address).filter(|stored| stored.address == *address);
+            let stored = catalogue.person(address).filter(|stored| stored.address == *address);
             let next = Person {
                 address: address.clone(),
                 supplier_id: fields.supplier_id().to_owned(),
@@ -83,7 +83,9 @@ impl Editor<'_> {
             }
             // A later list enters such an address once it is free, so two accounts can swap their addresses.
             let owner = |further: &String| {
-                roster.person(self.address(further).ok()?.as_str()).filter(|owner| owner.address != *address)
+                catalogue
+                    .person(self.address(further).ok()?.as_str())
+                    .filter(|owner| owner.address != *address)
             };
             fields.addresses.get_or_insert_default().addresses.retain(|further| {
                 let problem = owner(further)
@@ -94,7 +96,7 @@ impl Editor<'_> {
                 Ok((before, mut person)) if names(&person).all(|name| claimed.insert(name.to_owned())) => {
                     let is_other =
                         before.as_ref().is_some_and(|before| contradicts(before, &fields, &person));
-                    // While an account stays, only its id shows a new holder: names are corrected, and edited in the roster too.
+                    // While an account stays, only its id shows a new holder: names are corrected, and edited in the catalogue too.
                     let is_new_holder = is_nameless || is_other && !person.is_supplied;
                     if (is_new_holder || is_other) && person.role() != v1::Role::User {
                         let outcome = if is_new_holder {
@@ -126,7 +128,7 @@ impl Editor<'_> {
                 && !listed.contains_key(&person.address)
         };
         if is_complete {
-            supply.changes.extend(roster.people().filter(is_gone).map(missing));
+            supply.changes.extend(catalogue.people().filter(is_gone).map(missing));
         }
         supply
     }
@@ -151,7 +153,7 @@ impl Editor<'_> {
     }
 }
 
-/// Hides a person. The further addresses are free for other accounts.
+/// Hides a person. The aliases are free for other accounts.
 fn missing(mut person: Person) -> (Person, Vec<&'static str>) {
     let former_addresses = std::mem::take(&mut person.addresses);
     (Person { is_missing: true, former_addresses, ..person }, vec!["supplier"])
@@ -171,8 +173,10 @@ mod tests {
             ..account("zoe", "")
         };
         let served = supplied(&company(), &[named("Zoe Quandt")]);
-        let zoe =
-            Person { role: v1::Role::Administrator.into(), ..served.roster.person("zoe@lab.test").unwrap() };
+        let zoe = Person {
+            role: v1::Role::Administrator.into(),
+            ..served.catalogue.person("zoe@lab.test").unwrap()
+        };
         let served = supplied(&applied(&served, Kind::SetPerson(zoe)), &[named("101")]);
 
         let Supply { changes, doubts, .. } = editor(&served).supply(&[named("Yan Li")], true, || 9);
@@ -204,8 +208,8 @@ mod tests {
         let erasing = supplied(&served, &moved);
         let served = supplied(&applied(&erasing, Kind::FinishErasures(u64::MAX)), &moved);
 
-        assert!(erasing.roster.is_leaving("201@lab.test"));
-        assert_eq!(served.roster.present("201@lab.test").unwrap().supplier_id, "2");
+        assert!(erasing.catalogue.is_leaving("201@lab.test"));
+        assert_eq!(served.catalogue.present("201@lab.test").unwrap().supplier_id, "2");
     }
 
     #[test]
@@ -215,16 +219,17 @@ mod tests {
             ..account("zoe", "")
         };
         let served = supplied(&company(), &[named("Zoe Quandt")]);
-        let zoe = served.roster.person("zoe@lab.test").unwrap();
+        let zoe = served.catalogue.person("zoe@lab.test").unwrap();
         let zoe = Person { role: v1::Role::Administrator.into(), password_hash: "hash".into(), id: 1, ..zoe };
         let hidden = supplied(&applied(&served, Kind::SetPerson(zoe)), &[]);
 
         let [same, other] = ["Zoe Quandt", "Yan Li"]
-            .map(|name| supplied(&hidden, &[named(name)]).roster.present("zoe@lab.test").unwrap());
+            .map(|name| supplied(&hidden, &[named(name)]).catalogue.present("zoe@lab.test").unwrap());
 
         assert_eq!((same.role(), &*same.password_hash, same.id), (v1::Role::Administrator, "hash", 1));
         assert_eq!((other.role(), &*other.password_hash, other.id), (v1::Role::User, "", 9));
-        let with_first_id = supplied(&hidden, &[account("zoe", "7")]).roster.present("zoe@lab.test").unwrap();
+        let with_first_id =
+            supplied(&hidden, &[account("zoe", "7")]).catalogue.present("zoe@lab.test").unwrap();
         let renamed = PersonFields { name: Some("Yan Li".into()), ..fields("zoe@lab.test") };
         assert_eq!(
             [with_first_id.role(), editor(&hidden).edit(&renamed, 9).unwrap().1.role()],
@@ -233,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn two_accounts_swap_their_further_addresses() {
+    fn two_accounts_swap_their_aliases() {
         let with = |user, number| v1::ListedAccount {
             addresses: vec![format!("sip:{number}@lab.test")],
             ..account(user, user)
@@ -243,7 +248,7 @@ mod tests {
 
         let served = supplied(&supplied(&served, &swapped), &swapped);
 
-        assert_eq!(served.roster.person("201@lab.test").unwrap().address, "yan@lab.test");
+        assert_eq!(served.catalogue.person("201@lab.test").unwrap().address, "yan@lab.test");
     }
 
     #[test]
@@ -256,7 +261,9 @@ mod tests {
 
         assert_eq!(problems, ["yan@lab.test is listed with several person ids"]);
         assert!(
-            ["zoe@lab.test", "yan@lab.test"].iter().all(|address| served.roster.present(address).is_some())
+            ["zoe@lab.test", "yan@lab.test"]
+                .iter()
+                .all(|address| served.catalogue.present(address).is_some())
         );
     }
 
@@ -267,10 +274,10 @@ mod tests {
         let served = supplied(&served, &[account("zoe", "1")]);
 
         assert!(
-            served.roster.present("zoe@lab.test").is_some()
-                && served.roster.present("bob@lab.test").is_some()
+            served.catalogue.present("zoe@lab.test").is_some()
+                && served.catalogue.present("bob@lab.test").is_some()
         );
-        assert!(served.roster.person("yan@lab.test").unwrap().is_missing);
+        assert!(served.catalogue.person("yan@lab.test").unwrap().is_missing);
         assert!(editor(&served).supply(&[account("zoe", "1")], true, || 9).changes.is_empty());
     }
 
@@ -280,21 +287,21 @@ mod tests {
 
         let served = supplied(&served, &[account("zoe", "2")]);
 
-        assert!(served.roster.is_leaving("zoe@lab.test"));
+        assert!(served.catalogue.is_leaving("zoe@lab.test"));
         assert!(editor(&served).supply(&[account("zoe", "2")], true, || 9).changes.is_empty());
     }
 
     #[test]
     fn the_first_account_of_a_person_who_was_entered_by_hand_gets_the_role_only_with_the_same_name_or_mail_address()
      {
-        let bob = company().roster.person("bob@lab.test").unwrap();
+        let bob = company().catalogue.person("bob@lab.test").unwrap();
         let bob = Person { role: v1::Role::Administrator.into(), email: "bob@mail.test".into(), ..bob };
         let served = applied(&company(), Kind::SetPerson(bob));
         let is_administrator = |(name, email): (&str, &str)| {
             let holder = v1::AccountHolder { name: name.into(), email: email.into(), ..Default::default() };
             let served =
                 supplied(&served, &[v1::ListedAccount { holder: Some(holder), ..account("bob", "") }]);
-            served.roster.present("bob@lab.test").unwrap().role() == v1::Role::Administrator
+            served.catalogue.present("bob@lab.test").unwrap().role() == v1::Role::Administrator
         };
 
         assert_eq!(

@@ -35,9 +35,9 @@ pub fn company() -> Served {
 }
 
 pub fn applied(served: &Served, kind: Kind) -> Served {
-    let (mut served, mut roster) = (served.clone(), served.roster.clone());
-    roster.apply(vec![change(kind)], 0).unwrap();
-    served.set_roster(roster);
+    let (mut served, mut catalogue) = (served.clone(), served.catalogue.clone());
+    catalogue.apply(vec![change(kind)], 0).unwrap();
+    served.set_catalogue(catalogue);
     served
 }
 

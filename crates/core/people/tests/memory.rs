@@ -1,8 +1,8 @@
-//! The memory of a person in the roster: the record and its indexes.
+//! The memory of a person in the catalogue: the record and its indexes.
 
 use std::alloc::System;
 
-use people::{Configured, Editor, Catalogue, Served, change};
+use people::{Catalogue, Configured, Editor, Served, change};
 use proto::v1::roster_change::Kind;
 use proto::v1::{ConnectorRights, PersonFields};
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
@@ -17,15 +17,15 @@ fn a_person_with_a_mail_address_and_a_sip_password_takes_at_most_600_bytes() {
     let served = Served::new(Configured { domains: vec!["vedette.test".into()], ..Configured::default() });
     let rights = ConnectorRights { is_operator: true, domains: Vec::new() };
     let editor = Editor { served: &served, rights: &rights, has_accounts: true };
-    let mut roster = Catalogue::default();
+    let mut catalogue = Catalogue::default();
     let before = bytes_in_use();
 
     for number in 0..PEOPLE {
         let (_, person) = editor.edit(&fields(number), u64::MAX - number as u64).unwrap();
-        roster.apply(vec![change(Kind::SetPerson(person))], 1_800_000_000_000).unwrap();
+        catalogue.apply(vec![change(Kind::SetPerson(person))], 1_800_000_000_000).unwrap();
     }
 
-    assert_eq!(roster.len(), PEOPLE);
+    assert_eq!(catalogue.len(), PEOPLE);
     let each = (bytes_in_use() - before) / PEOPLE;
     assert!(each <= 600, "{each} bytes for each person");
 }

@@ -46,7 +46,7 @@ impl ClusterId {
 }
 
 impl GroupId {
-    /// The group that replicates the directory to every member. It has no slots.
+    /// The group that replicates the topology to every member. It has no slots.
     pub const SYSTEM: GroupId = GroupId(0);
 }
 

@@ -56,13 +56,13 @@ fn presentity(n: u64) -> String {
     format!("user{n}@lab.test")
 }
 
-fn repeat_key(kind: u64, n: u64) -> bytes::Bytes {
+fn idempotency_key(kind: u64, n: u64) -> bytes::Bytes {
     [kind.to_be_bytes(), n.to_be_bytes()].concat().into()
 }
 
 fn publish(n: u64, repeat: u64, if_match: &str, document: &'static str) -> Kind {
     Kind::Publish(v1::Publish {
-        repeat_key: repeat_key(1, repeat),
+        idempotency_key: idempotency_key(1, repeat),
         presentity: presentity(n),
         event: "presence".into(),
         if_match: if_match.into(),
@@ -100,7 +100,7 @@ fn subscribe(n: u64, call: u64, cseq: u32) -> Kind {
         ..DialogFields::default()
     };
     Kind::Subscribe(v1::Subscribe {
-        repeat_key: repeat_key(2, call << 20 | u64::from(cseq)),
+        idempotency_key: idempotency_key(2, call << 20 | u64::from(cseq)),
         dialog: fields.lines(),
         cseq,
         expires: 3600,

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use placement::NodeId;
 use presence::position::Position;
 use presence::time::Timestamp;
-use presence_agent::{Agent, AgentConfig, LeaderView, LogEntry, Now, AgentOutput, Silence};
+use presence_agent::{Agent, AgentConfig, AgentOutput, LeaderView, LogEntry, Now, Silence};
 use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
-use sip::{MessageLimits, Message, ResponseWriter};
+use sip::{Message, MessageLimits, ResponseWriter};
 
 mod lab;
 
@@ -151,9 +151,11 @@ impl Manager {
             match output {
                 AgentOutput::Propose { ticket, command } => proposed.push((Some(ticket), command)),
                 AgentOutput::Send { bytes, .. } => {
-                    let notify = Message::parse(bytes, &MessageLimits::default()).expect("a NOTIFY is well-formed");
+                    let notify =
+                        Message::parse(bytes, &MessageLimits::default()).expect("a NOTIFY is well-formed");
                     let answer = ResponseWriter::new(&notify, 200).finish();
-                    let answer = Message::parse(answer, &MessageLimits::default()).expect("so is its response");
+                    let answer =
+                        Message::parse(answer, &MessageLimits::default()).expect("so is its response");
                     self.agent.handle_response(&answer, self.now);
                 }
                 _ => {}

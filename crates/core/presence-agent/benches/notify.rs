@@ -5,11 +5,11 @@ use std::cell::RefCell;
 
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use presence_agent::{Agent, LogEntry, AgentOutput};
+use presence_agent::{Agent, AgentOutput, LogEntry};
 use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
-use sip::{MessageLimits, Message, ResponseWriter};
+use sip::{Message, MessageLimits, ResponseWriter};
 
 mod lab;
 
@@ -45,7 +45,7 @@ impl Owner {
             presentity: ALICE.into(),
             source: "bench".into(),
             document: document.into(),
-            repeat_key: [self.index.to_be_bytes(); 2].concat().into(),
+            idempotency_key: [self.index.to_be_bytes(); 2].concat().into(),
             ..v1::SetSource::default()
         }));
     }

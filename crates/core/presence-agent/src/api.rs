@@ -13,7 +13,7 @@ use people::Served;
 use placement::{NodeId, PresentityKey};
 use presence::package::Package;
 use presence::position::Position;
-use presence::repeat::RepeatKey;
+use presence::repeat::IdempotencyKey;
 use presence::status::{AltContact, Status};
 use presence::time::Timestamp;
 use proto::Precondition;
@@ -34,7 +34,7 @@ pub enum ApiRequest {
     SetDocument(SetDocument),
     /// A change of a document that has moved to the catalogue or is frozen for the move. Only for the catalogue's group.
     SetInCatalogue(SetDocument),
-    /// Only for the group of [`people::roster_key`].
+    /// Only for the group of [`people::catalogue_key`].
     ChangeRoster(ChangeRoster),
     /// Billing's decision about a watch of a board. The address may be a further one.
     Admit(BoardReader, PresentityKey),
@@ -154,7 +154,7 @@ pub struct ProgramCredentials {
 /// What the first door fixes for a write; retries at other managers keep it. Every request that proposes a change has one.
 #[derive(Clone, Debug)]
 pub struct Write {
-    pub repeat_key: Option<RepeatKey>,
+    pub idempotency_key: Option<IdempotencyKey>,
     /// In the log time of the group.
     pub deadline: Option<Timestamp>,
     /// Who writes, through which door and from where. Without it the change is not audited.
@@ -169,7 +169,7 @@ impl Write {
     /// Returns a write for which no client waits. The agent chooses its idempotency key and its deadline.
     pub fn internal() -> Write {
         Write {
-            repeat_key: None,
+            idempotency_key: None,
             deadline: None,
             actor: None,
             admitted_at: None,
@@ -180,8 +180,8 @@ impl Write {
     /// Returns the write for a further command of the same request. With the same key the log would take that command for a repeat.
     pub fn part(&self, name: &str) -> Write {
         let salt = u128::from(placement::hash(name.as_bytes()));
-        let salted = |key: RepeatKey| RepeatKey((u128::from_be_bytes(key.0) ^ salt).to_be_bytes());
-        Write { repeat_key: self.repeat_key.map(salted), ..self.clone() }
+        let salted = |key: IdempotencyKey| IdempotencyKey((u128::from_be_bytes(key.0) ^ salt).to_be_bytes());
+        Write { idempotency_key: self.idempotency_key.map(salted), ..self.clone() }
     }
 
     /// Returns an entry of the audit log that has only the actor.
@@ -239,9 +239,9 @@ impl ChangeRoster {
     }
 }
 
-/// The roster of a replica, with the settings about it whose defaults depend on the age of the cluster.
+/// The catalogue of a replica, with the settings about it whose defaults depend on the age of the cluster.
 #[derive(Clone, Debug, Default)]
-pub struct RosterState {
+pub struct CatalogueState {
     pub served: Served,
     pub is_audited: bool,
     pub is_supplied: bool,
@@ -263,7 +263,7 @@ pub enum BoardReader {
 pub struct BoardAdmission {
     pub main: PresentityKey,
     pub billing: WatcherStatus,
-    /// The further addresses of the reader.
+    /// The aliases of the reader.
     pub addresses: Vec<PresentityKey>,
 }
 
@@ -355,8 +355,8 @@ pub struct ExplainedSubscription {
 #[derive(Clone, Debug, PartialEq)]
 pub enum ApiReply {
     Done(Position),
-    /// The version of the roster with the change.
-    RosterAt(u64),
+    /// The version of the catalogue with the change.
+    CatalogueAt(u64),
     Refused(CommandRefusal),
     Admitted(BoardAdmission),
     Glanced(Vec<Glance>),
@@ -422,7 +422,7 @@ pub enum Cause {
 #[derive(Clone, Debug, PartialEq)]
 pub struct AddressUser {
     pub main: PresentityKey,
-    /// The further addresses, as far as billing names them.
+    /// The aliases, as far as billing names them.
     pub addresses: Vec<PresentityKey>,
     /// Billing knows an account with the address.
     pub is_account: bool,

@@ -8,11 +8,11 @@ use sip::Instant;
 use crate::api::LogIn;
 use crate::auth::identity::Authenticator;
 use crate::auth::{
-    Authorisation, AuthorisationCache, AuthorisationRequest, BillingDecision, Invalidated, peers, roster,
+    Authorisation, AuthorisationCache, AuthorisationRequest, BillingDecision, Invalidated, catalogue, peers,
 };
 use crate::config::AgentConfig;
 use crate::context::pending::{AuthorisationPurpose, Waiting};
-use crate::context::{Context, MetricEvent, AgentOutput, TraceStep};
+use crate::context::{AgentOutput, Context, MetricEvent, TraceStep};
 use crate::notifier::RecheckQueue;
 use crate::requests::responses::Refusal;
 use crate::shard::Bound;
@@ -59,7 +59,7 @@ impl Billing {
         let instead = peers::question_for_billing(cx.config, &question);
         let asked = instead.as_ref().unwrap_or(&question);
         let cached = || self.cache.get(asked, cx.now.monotonic).cloned();
-        if let Some(authorisation) = roster::answer(cx.env, asked).or_else(cached) {
+        if let Some(authorisation) = catalogue::answer(cx.env, asked).or_else(cached) {
             return Some(Answered { purpose, question, authorisation });
         }
         let is_full = cx.outbox.pending.requests() >= cx.config.limits.pending;
@@ -100,7 +100,7 @@ impl Billing {
         }
         let instead = peers::question_for_billing(cx.config, &question);
         let asked = instead.as_ref().unwrap_or(&question);
-        if cx.env.served.roster.is_leaving(authorisation.account(asked)) {
+        if cx.env.served.catalogue.is_leaving(authorisation.account(asked)) {
             return Some(Answered { purpose, question, authorisation: Authorisation::unavailable() });
         }
         // The account changed after the question was sent, so this answer may be outdated.

@@ -7,7 +7,7 @@ use sip::{Rate, Secret};
 use crate::shard::Level;
 use crate::values::tenants::Tenants;
 
-pub use crate::settings::{Expires, LampState, Lamps, AgentSettings, SharedMailbox};
+pub use crate::settings::{AgentSettings, Expires, LampState, Lamps, SharedMailbox};
 #[derive(Clone, Debug)]
 pub struct AgentConfig {
     pub cluster: ClusterId,
@@ -19,7 +19,7 @@ pub struct AgentConfig {
     pub group: GroupId,
     /// Identifies this start of the node; higher than at every earlier start.
     pub incarnation: u64,
-    /// The domains of the settings, in lower case. Requests for others are refused, unless a tenant of the roster has them.
+    /// The domains of the settings, in lower case. Requests for others are refused, unless a tenant of the catalogue has them.
     pub domains: Vec<String>,
     /// Which users may watch which across domains, by the settings alone.
     pub configured_tenants: Tenants,
@@ -28,7 +28,7 @@ pub struct AgentConfig {
     pub secret: Secret,
     /// Disables authentication and authorisation, for load tests on closed networks.
     pub open: bool,
-    /// The roster has the accounts of phones, so billing is not asked.
+    /// The catalogue has the accounts of phones, so billing is not asked.
     pub has_accounts: bool,
     /// The groups of the presentities when the agent starts.
     pub initial_slots: SlotTable,

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use people::{Catalogue, RosterNews};
+use people::{Catalogue, CatalogueNews};
 use placement::{GroupId, PresentityKey, Slot};
 use presence::compositor::Composed;
 use proto::v1;
@@ -123,7 +123,7 @@ pub enum FeedUpdate {
     /// The feed begins again: all lists, subscriptions to lists and quotas follow, and then [`Self::Complete`].
     Begin,
     /// From the group that has the catalogue. It stays within a manager, because every manager has a replica of that group.
-    Catalogue(Box<Catalogue>, RosterNews),
+    Catalogue(Box<Catalogue>, CatalogueNews),
     /// The documents that the leader of a group offers to the catalogue. This stays within a manager too.
     Frozen(Arc<FrozenDocuments>),
     /// The lists that are stored under an address.

@@ -34,7 +34,7 @@ use voicemail::VoicemailLamps;
 use crate::auth::{Authorisation, Invalidated};
 use crate::config::AgentConfig;
 use crate::context::pending::{JobCommand, Waiting};
-use crate::context::{Context, AgentOutput};
+use crate::context::{AgentOutput, Context};
 use crate::features::messages::Mailboxes;
 use crate::features::name_migration::NameMigration;
 use crate::notifier::ListWatchers;
@@ -42,8 +42,8 @@ use crate::shard::{Capability, Effect, Outcome, Presentity};
 use crate::values::LinkId;
 
 pub use crate::values::jobs::{
-    CalendarOrder, CalendarResult, CalendarVersion, CalendarsHealth, JobInput, JobOutput, Pbx, RemoteService,
-    RemoteHealth, ConnectorReport, Room,
+    CalendarOrder, CalendarResult, CalendarVersion, CalendarsHealth, ConnectorReport, JobInput, JobOutput,
+    Pbx, RemoteHealth, RemoteService, Room,
 };
 
 pub(crate) struct Jobs {
@@ -111,7 +111,7 @@ const MAX_PROPOSED: usize = 256;
 
 /// Outputs the connectors and PBXs in this group, while the catalogue does not have those of all groups.
 pub(crate) fn report_unmoved(cx: &mut Context<'_>) {
-    if cx.env.served.roster.documents().unmoved_slots() == 0 {
+    if cx.env.served.catalogue.documents().unmoved_slots() == 0 {
         return;
     }
     let mut settings = proto::v1::StoredSettings::default();

@@ -45,7 +45,7 @@ mod values;
 
 pub use agent::{Agent, driver};
 pub use config::AgentConfig;
-pub use context::{MetricEvent, AgentOutput, TraceStep, Traced};
+pub use context::{AgentOutput, MetricEvent, TraceStep, Traced};
 pub use gate::OwnStatus;
 pub use mutants;
 pub use requests::common::{sender, slot_of_request};

@@ -39,9 +39,9 @@ pub struct AgentSettings {
     pub confirm_unlisted_watchers: Option<bool>,
     /// Whether accounts to which billing gives different tenants are refused each other's presence. `None`: as above.
     pub separate_tenants: Option<bool>,
-    /// Whether the audit log has the changes of documents and statuses, besides those of the roster. `None`: as above.
+    /// Whether the audit log has the changes of documents and statuses, besides those of the catalogue. `None`: as above.
     pub audit: Option<bool>,
-    /// Whether the roster gets its people from the accounts file or billing. `None`: as above.
+    /// Whether the catalogue gets its people from the accounts file or billing. `None`: as above.
     pub people_from_accounts: Option<bool>,
     /// Whether the quota of an account counts its subscriptions in all groups with which the cluster was founded. `None`: as above.
     pub quotas_across_groups: Option<bool>,

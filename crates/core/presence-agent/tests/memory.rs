@@ -3,11 +3,11 @@
 use std::alloc::System;
 use std::time::Duration;
 
-use presence_agent::{Agent, LogEntry, Now, AgentOutput};
+use presence_agent::{Agent, AgentOutput, LogEntry, Now};
 use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
-use sip::{MessageLimits, Message, ResponseWriter};
+use sip::{Message, MessageLimits, ResponseWriter};
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 
 #[path = "../benches/lab/mod.rs"]

@@ -7,7 +7,7 @@ use criterion::{Criterion, criterion_group, criterion_main};
 use proxy::deliver::Deliverer;
 use proxy::forward::{self, Forwarder};
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
-use sip::{Edit, FlowToken, MessageLimits, Message, ResponseWriter, Secret, Transport};
+use sip::{Edit, FlowToken, Message, MessageLimits, ResponseWriter, Secret, Transport};
 
 const PUBLIC: &str = "192.0.2.1:5060";
 const PHONE: &str = "198.51.100.7:40000";

@@ -81,7 +81,11 @@ impl Deliverer {
     }
 
     /// Returns the server that a manager at the address `source` names, and the branch that leads back to that manager.
-    pub fn to_remote(&self, request: &Message, source: IpAddr) -> Result<(RemoteServer, String), ProxyRefusal> {
+    pub fn to_remote(
+        &self,
+        request: &Message,
+        source: IpAddr,
+    ) -> Result<(RemoteServer, String), ProxyRefusal> {
         let server = RemoteServer::of(request, &self.remote_key).ok_or(ProxyRefusal::NoFlow)?;
         let address = local_addresses::address_at(&request.via()?, source);
         let branch = self.branches.seal(&ManagerVia { address, branch: manager_branch(request)?.to_owned() });

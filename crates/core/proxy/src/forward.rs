@@ -9,7 +9,8 @@ use bytes::Bytes;
 use ipnet::IpNet;
 use sip::control::Offer;
 use sip::{
-    CheckedHeaders, Edit, FlowToken, MessageLimits, Message, Method, Name, NameAddr, Scheme, Secret, Transport, Uri, Via,
+    CheckedHeaders, Edit, FlowToken, Message, MessageLimits, Method, Name, NameAddr, Scheme, Secret,
+    Transport, Uri, Via,
 };
 
 use crate::branch::{InnerBranch, Key};

@@ -135,7 +135,7 @@ impl Managers {
     }
 }
 
-/// Returns the slot that a request most likely concerns. Only managers know further addresses.
+/// Returns the slot that a request most likely concerns. Only managers know aliases.
 fn slot_of(request: &Message) -> Option<Slot> {
     let uri = match request.method() {
         Method::Subscribe if let Some(tag) = request.to().ok()?.tag() => return Slot::from_prefix(tag),

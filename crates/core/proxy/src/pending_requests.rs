@@ -224,7 +224,9 @@ impl PendingRequests {
 
     fn is_full_for(&self, priority: RequestPriority, length: usize) -> bool {
         let (requests, bytes) = match priority {
-            RequestPriority::InDialog | RequestPriority::InLocalDialog => (self.limits.window, self.limits.window_bytes),
+            RequestPriority::InDialog | RequestPriority::InLocalDialog => {
+                (self.limits.window, self.limits.window_bytes)
+            }
             RequestPriority::New => (self.limits.window / 10 * 9, self.limits.window_bytes / 10 * 9),
         };
         self.entries.len() >= requests || self.bytes + length > bytes

@@ -26,11 +26,11 @@ use crate::managers::Managers;
 use crate::network::{DropReason, Network, ProxyEvent, Queue, Unsent};
 use crate::observer::Observer;
 use crate::oversize::{self, OversizePolicy, OversizeRequests};
-use crate::pending_requests::{PendingRequests, RequestPriority, Relayed};
+use crate::pending_requests::{PendingRequests, Relayed, RequestPriority};
 use crate::refusal::{self, ProxyRefusal};
 use crate::registrations::Registrations;
 use crate::settings::ProxySettings;
-use crate::throttle::{Admission, HasCredentials, Excess, ThrottledSource, Throttle};
+use crate::throttle::{Admission, Excess, HasCredentials, Throttle, ThrottledSource};
 use crate::upstream::relay::Relay;
 use crate::upstream::routing_policy::RoutingPolicy;
 use crate::upstream::set::Upstreams;
@@ -100,7 +100,12 @@ pub struct Proxy {
 
 impl Proxy {
     /// `secret` signs flow tokens and branches; `probe_key` is random, and makes the requests of this proxy different from others.
-    pub fn new(settings: ProxySettings, local: Arc<LocalAddresses>, secret: &Secret, probe_key: u64) -> Proxy {
+    pub fn new(
+        settings: ProxySettings,
+        local: Arc<LocalAddresses>,
+        secret: &Secret,
+        probe_key: u64,
+    ) -> Proxy {
         let ProxySettings { limits, timings, .. } = &settings;
         let upstreams = Upstreams::new(&settings, probe_key);
         let has_upstream = !upstreams.is_empty();

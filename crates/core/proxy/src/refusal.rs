@@ -75,7 +75,10 @@ impl ProxyRefusal {
             ProxyRefusal::NothingToCancel => 481,
             ProxyRefusal::Unavailable(_) => 503,
             ProxyRefusal::UpstreamSilent => 504,
-            ProxyRefusal::Throttled(..) | ProxyRefusal::NoTls | ProxyRefusal::SentBack | ProxyRefusal::NoPhone => 480,
+            ProxyRefusal::Throttled(..)
+            | ProxyRefusal::NoTls
+            | ProxyRefusal::SentBack
+            | ProxyRefusal::NoPhone => 480,
             ProxyRefusal::Cancelled => 487,
             ProxyRefusal::FlowFailed => 430,
             ProxyRefusal::NoFlow | ProxyRefusal::NotOfPeer | ProxyRefusal::OtherUpstream => 403,

@@ -132,7 +132,12 @@ impl Throttle {
     }
 
     /// Returns whether a request outside a dialog is admitted.
-    pub fn check_refusals(&mut self, source: ThrottledSource, credentials: HasCredentials, now: Instant) -> Admission {
+    pub fn check_refusals(
+        &mut self,
+        source: ThrottledSource,
+        credentials: HasCredentials,
+        now: Instant,
+    ) -> Admission {
         let max = match credentials {
             HasCredentials::Absent => f64::from(self.limits.burst),
             HasCredentials::Present => self.ceiling(),

@@ -124,7 +124,11 @@ impl Upstream {
 
     /// Returns OPTIONS for the servers in turn, and the listener to send them from; `None` if no server is known. `named` is the
     /// parameter that names this dispatcher.
-    pub(crate) fn probe(&mut self, local: &LocalAddresses, named: &str) -> Option<(usize, Bytes, ServerAddress)> {
+    pub(crate) fn probe(
+        &mut self,
+        local: &LocalAddresses,
+        named: &str,
+    ) -> Option<(usize, Bytes, ServerAddress)> {
         let targets = self.servers.targets(0);
         let (key, number) = (self.probe_key, self.probes);
         self.probes = (number + 1) & 0x7fff_ffff;

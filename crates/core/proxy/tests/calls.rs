@@ -8,9 +8,9 @@ use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::managers::{ManagerId, Pong};
 
 use proxy::upstream::servers::{Server, ServerList, Service};
-use proxy::{DomainUpstream, Network, ProxyEvent, Proxy, ProxySettings, ServerAddress, Unsent};
+use proxy::{DomainUpstream, Network, Proxy, ProxyEvent, ProxySettings, ServerAddress, Unsent};
 use sip::control::{Location, Offer, Onward};
-use sip::{Edit, Instant, MessageLimits, Message, Method, Name, ResponseWriter, Secret, Transport};
+use sip::{Edit, Instant, Message, MessageLimits, Method, Name, ResponseWriter, Secret, Transport};
 
 const PBX: &str = "203.0.113.1:5060";
 const OTHER_PBX: &str = "203.0.113.2:5060";
@@ -88,7 +88,8 @@ fn a_connection_at_another_dispatcher_is_reached_in_one_hop() {
 #[test]
 fn an_upstream_gets_and_reaches_only_the_phones_of_its_domains() {
     let domain_upstreams = vec![DomainUpstream { domains: vec!["other.test".into()], has_tls: false }];
-    let mut lab = Lab::new(1, ProxySettings { has_upstream: true, domain_upstreams, ..ProxySettings::default() });
+    let mut lab =
+        Lab::new(1, ProxySettings { has_upstream: true, domain_upstreams, ..ProxySettings::default() });
     lab.proxy.set_servers_of(0, servers(PBX));
     lab.proxy.set_servers_of(1, servers(OTHER_PBX));
     let (register, _) = lab.register(udp("198.51.100.7:40000"));
@@ -566,7 +567,9 @@ impl Network for Sent {
             ProxyEvent::CallsBypass { registrations, .. } => self.bypassing += registrations,
             ProxyEvent::UpstreamSilent(_) => self.is_upstream_silent = true,
             ProxyEvent::ContactsOnConnection(_) => self.contacts_on_connection += 1,
-            ProxyEvent::UpstreamAnswers { .. } | ProxyEvent::UpstreamUnchecked(_) => self.is_upstream_silent = false,
+            ProxyEvent::UpstreamAnswers { .. } | ProxyEvent::UpstreamUnchecked(_) => {
+                self.is_upstream_silent = false
+            }
             _ => {}
         }
     }

@@ -10,7 +10,7 @@ use proxy::forward::{self, Forwarder};
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::pending_requests::RequestPriority;
 use proxy::refusal::ProxyRefusal;
-use sip::{FlowToken, MessageLimits, Message, Method, Name, ResponseWriter, Scheme, Secret, Transport};
+use sip::{FlowToken, Message, MessageLimits, Method, Name, ResponseWriter, Scheme, Secret, Transport};
 
 const INNER: &str = "10.0.0.1:7060";
 const PUBLIC: &str = "192.0.2.1:5060";
@@ -412,7 +412,8 @@ fn a_notify_larger_than_any_datagram_is_answered_513() {
     let body = "x".repeat(66_000);
     let length = format!("Content-Length: {}\r\n\r\n{body}", body.len());
     let large = notify(&udp()).replace("Content-Length: 0\r\n\r\n", &length);
-    let large = Message::parse(large.into(), &MessageLimits { message: 100_000, ..MessageLimits::default() }).unwrap();
+    let large = Message::parse(large.into(), &MessageLimits { message: 100_000, ..MessageLimits::default() })
+        .unwrap();
 
     assert_eq!(Deliverer::new(&secret()).request(&large, None, &local()), Err(ProxyRefusal::TooLarge));
 }

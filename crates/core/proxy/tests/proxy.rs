@@ -8,9 +8,10 @@ use bytes::Bytes;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::managers::{ManagerId, Pong};
 use proxy::upstream::servers::{Server, ServerList, Service};
-use proxy::{Network, ProxyEvent, Path, Proxy, ProxySettings, ServerAddress, ProxyTimings, Unsent};
+use proxy::{Network, Path, Proxy, ProxyEvent, ProxySettings, ProxyTimings, ServerAddress, Unsent};
 use sip::{
-    FlowToken, Instant, MessageLimits, Message, Method, OwnRequests, ResponseWriter, Secret, Signed, Transport,
+    FlowToken, Instant, Message, MessageLimits, Method, OwnRequests, ResponseWriter, Secret, Signed,
+    Transport,
 };
 
 const PUBLIC: &str = "192.0.2.1:5060";

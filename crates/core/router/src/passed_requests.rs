@@ -74,8 +74,9 @@ mod tests {
     fn a_request_gets_no_503_while_the_replica_of_an_earlier_stream_may_have_processed_it() {
         let [unanswered, refused, new] = [1, 2, 3].map(request);
         let now = Instant(0);
-        let refusal =
-            |request| Message::parse(presence_agent::unavailable(request), &sip::MessageLimits::default()).unwrap();
+        let refusal = |request| {
+            Message::parse(presence_agent::unavailable(request), &sip::MessageLimits::default()).unwrap()
+        };
         let mut passed = PassedRequests::new(8, now);
         passed.add(&unanswered, now);
         passed.add(&refused, now);

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::{Topology, GroupId, NodeId};
+use placement::{GroupId, NodeId, Topology};
 use presence_agent::LinkId;
 use presence_agent::exchange::{
     CallFailure, CallNumber, FeedUpdate, RoutedAnswer, RoutedCall, RoutedRequest,

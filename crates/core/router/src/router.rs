@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::directory::{MAX_GROUPS, MAX_MEMBERS};
-use placement::{Topology, GroupId, NodeId, Slot, SlotTable, Split};
+use placement::topology::{MAX_GROUPS, MAX_MEMBERS};
+use placement::{GroupId, NodeId, Slot, SlotTable, Split, Topology};
 use presence_agent::LinkId;
 use presence_agent::api::{ApiReply, ApiRequest};
 use presence_agent::exchange::{

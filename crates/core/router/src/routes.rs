@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use placement::directory::GroupReplicas;
-use placement::{Topology, GroupId, NodeId, Slot, SlotTable};
+use placement::topology::GroupReplicas;
+use placement::{GroupId, NodeId, Slot, SlotTable, Topology};
 use sip::Message;
 use sip::remote::SubscriberTag;
 
@@ -146,7 +146,8 @@ impl GroupRoutes {
         }
         // New managers serve only once they have the catalogue, so a leaving manager serves until a manager that stays holds the group.
         let stays = |node: &NodeId| !topology.withdrawn.contains_key(node);
-        let is_handed_over = |replicas: &GroupReplicas| !replicas.is_moving() && replicas.voters.iter().any(stays);
+        let is_handed_over =
+            |replicas: &GroupReplicas| !replicas.is_moving() && replicas.voters.iter().any(stays);
         !stays(&node) && replicas.is_none_or(is_handed_over)
     }
 
@@ -169,7 +170,7 @@ impl GroupRoutes {
     }
 
     fn catalogue_group(&self) -> GroupId {
-        self.slots.group_of(Slot::of(&people::roster_key()))
+        self.slots.group_of(Slot::of(&people::catalogue_key()))
     }
 
     fn catalogue_agent(&self) -> Option<AgentState> {
@@ -186,7 +187,7 @@ fn group_of_branch(branch: &str) -> Option<GroupId> {
 #[cfg(test)]
 mod tests {
     use placement::ClusterId;
-    use placement::directory::Withdrawal;
+    use placement::topology::Withdrawal;
 
     use super::*;
 
@@ -214,7 +215,8 @@ mod tests {
         let here = GroupLocation::Here(AgentState { is_ready: true, ..AgentState::default() });
         let routes = GroupRoutes { slots, locations: [(GroupId(1), here)].into(), is_placed: true };
         let mut withdraws = |voters: [u64; 3], moving_since| {
-            let replicas = GroupReplicas { voters: voters.map(NodeId).into(), moving_since, ..GroupReplicas::default() };
+            let replicas =
+                GroupReplicas { voters: voters.map(NodeId).into(), moving_since, ..GroupReplicas::default() };
             topology.holders.insert(GroupId(1), replicas);
             routes.is_withdrawn(&topology, NodeId(1), GroupId(1))
         };

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use placement::directory::{GroupReplicas, Member, Withdrawal};
-use placement::{ClusterId, Topology, GroupId, NodeId, PresentityKey, SlotTable};
+use placement::topology::{GroupReplicas, Member, Withdrawal};
+use placement::{ClusterId, GroupId, NodeId, PresentityKey, SlotTable, Topology};
 use presence_agent::LinkId;
 use presence_agent::api::{ApiReply, ApiRequest};
 use presence_agent::exchange::FeedUpdate::{Begin, Changed, Complete, Lists, Quota, QuotaScope};

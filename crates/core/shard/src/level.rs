@@ -33,7 +33,7 @@ pub enum Capability {
     // Level 3
     /// A write of a program has a deadline in log time.
     Deadlines,
-    /// A change of a stored document has a repeat key, and a removed message leaves its repeat key.
+    /// A change of a stored document has an idempotency key, and a removed message leaves its idempotency key.
     DocumentRepeats,
     /// A stored document may be larger than one command.
     DocumentParts,
@@ -41,7 +41,7 @@ pub enum Capability {
     NamedLists,
     /// A dialog has extensions, the log has the watches of lists, and a watcher that waits for approval outlasts its subscription.
     Watches,
-    /// A subscription to a further address ends when the address gets another owner.
+    /// A subscription to an alias ends when the address gets another owner.
     AddressOwners,
     /// A change of the call rules is shown on the keys of phones.
     CallRulesOnKeys,

@@ -11,7 +11,7 @@ use crate::deliveries::{Delivery, DeliveryResult, DeliveryRules, Description, Ow
 use crate::graph::Graph;
 use crate::guard::{GuardedClient, normalized};
 use crate::http_service::HttpService;
-use crate::settings::{BadSettings, Flaw, ConnectorSettings, ConnectorTarget};
+use crate::settings::{BadSettings, ConnectorSettings, ConnectorTarget, Flaw};
 use crate::webhook::Webhook;
 use crate::{LIMITS, reply};
 

@@ -8,7 +8,7 @@ use ipnet::IpNet;
 use tls::{BadFiles, ExternalTls};
 
 use crate::connector::Connector;
-use crate::guard::{GuardedClient, Guard, ProxyRules, SystemLookup};
+use crate::guard::{Guard, GuardedClient, ProxyRules, SystemLookup};
 use crate::settings::{BadSettings, ConnectorSettings};
 use crate::stored::{BadRequest, StoredConnector};
 
@@ -60,7 +60,10 @@ pub enum BadConnectors {
 }
 
 impl Connectors {
-    pub fn new(settings: Vec<ConnectorSettings>, network: NetworkAccess) -> Result<Connectors, BadConnectors> {
+    pub fn new(
+        settings: Vec<ConnectorSettings>,
+        network: NetworkAccess,
+    ) -> Result<Connectors, BadConnectors> {
         let NetworkAccess { connector_networks, calendar_networks, issuer_networks, ca, proxy } = network;
         let mut names = BTreeSet::new();
         if let Some(twice) = settings.iter().find(|one| !names.insert(one.name.as_str())) {

@@ -9,7 +9,7 @@ use jiff::Timestamp as Date;
 use presence::status::Status;
 
 use crate::deliveries::DeliveryResult;
-use crate::guard::{RequestFailure, Guard, Reply};
+use crate::guard::{Guard, Reply, RequestFailure};
 use crate::reply;
 use crate::secret::ConnectorSecret;
 use crate::settings::{Flaw, HttpSettings};

@@ -36,7 +36,8 @@ use std::time::Duration;
 pub use connector::Connector;
 pub use connectors::{BadConnectors, Connectors, NetworkAccess};
 pub use deliveries::{
-    DeliveryCounts, Deliveries, Delivery, DeliveryResult, DeliveryRules, Description, DeliveriesFull, Outcomes, OwnStates,
+    Deliveries, DeliveriesFull, Delivery, DeliveryCounts, DeliveryResult, DeliveryRules, Description,
+    Outcomes, OwnStates,
 };
 pub use guard::normalized;
 pub use run::run;
@@ -45,7 +46,7 @@ pub use state::ReportedState;
 pub use stored::{Author, BadRequest, StoredConnector};
 
 pub use crate::settings::{
-    BadSettings, Flaw, GraphSettings, HttpSettings, ConnectorSettings, ConnectorTarget, WebhookSettings,
+    BadSettings, ConnectorSettings, ConnectorTarget, Flaw, GraphSettings, HttpSettings, WebhookSettings,
 };
 
 /// The limits of each request. Responses are short: a token or an error.

@@ -8,7 +8,7 @@ use jiff::Timestamp as Date;
 use jiff::fmt::rfc2822;
 
 use crate::deliveries::DeliveryResult;
-use crate::guard::{RequestFailure, Reply};
+use crate::guard::{Reply, RequestFailure};
 
 /// The longest pause that a server can request. After 410 it is requested implicitly: the receiver does not exist any more, but
 /// an operator may create it again.

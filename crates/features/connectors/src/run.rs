@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use crate::connector::Connector;
-use crate::deliveries::{Deliveries, Delivery, DeliveryResult, DeliveriesFull};
+use crate::deliveries::{Deliveries, DeliveriesFull, Delivery, DeliveryResult};
 use crate::metrics::Published;
 use crate::state::ReportedState;
 

@@ -68,7 +68,8 @@ pub(crate) mod tests {
 
     #[test]
     fn positions_are_compared_as_numbers() {
-        let at = |position: &str| ReportedState { position: position.into(), ..state("alice", Status::Away, 0) };
+        let at =
+            |position: &str| ReportedState { position: position.into(), ..state("alice", Status::Away, 0) };
 
         assert!(at("812.9").is_before(&at("812.10")) && at("99.1").is_before(&at("812.0")));
         assert!(!at("812.9").is_before(&at("812.9")) && !at("812.10").is_before(&at("812.9")));

@@ -6,7 +6,8 @@ use settings::Problem;
 
 use crate::guard::{Origin, normalized};
 use crate::settings::{
-    Flaw, GraphSettings, HttpSettings, ConnectorSettings, ConnectorTarget, WebhookSettings, connections, presentities,
+    ConnectorSettings, ConnectorTarget, Flaw, GraphSettings, HttpSettings, WebhookSettings, connections,
+    presentities,
 };
 
 /// No `Debug`, because it contains secrets.

@@ -126,7 +126,8 @@ mod tests {
     use crate::state::tests::state;
 
     fn values() -> Values {
-        let state = ReportedState { note: Some("a\"b}, {x\r\n&c=ü".into()), ..state("bob%2Fx", Status::Away, 3) };
+        let state =
+            ReportedState { note: Some("a\"b}, {x\r\n&c=ü".into()), ..state("bob%2Fx", Status::Away, 3) };
         Values::new(&state, &state.key().unwrap(), "gone")
     }
 

@@ -33,7 +33,11 @@ pub struct Webhook {
 struct SigningKey(Vec<u8>);
 
 impl Webhook {
-    pub fn new(uri: Uri, secret: &ConnectorSecret, previous: Option<&ConnectorSecret>) -> Result<Webhook, Flaw> {
+    pub fn new(
+        uri: Uri,
+        secret: &ConnectorSecret,
+        previous: Option<&ConnectorSecret>,
+    ) -> Result<Webhook, Flaw> {
         let keys = [Some(secret), previous].into_iter().flatten().map(SigningKey::parse);
         Ok(Webhook { uri, keys: keys.collect::<Result<_, _>>()? })
     }

@@ -1,6 +1,6 @@
 //! Numbers and texts as bytes. A number takes a byte for each seven bits.
 
-use crate::{SourceChange, ChangeKind};
+use crate::{ChangeKind, SourceChange};
 
 pub fn put(bytes: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {

@@ -10,7 +10,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use crate::encoding::{Reader, put, put_change};
-use crate::{SourceChange, Gap, day_of};
+use crate::{Gap, SourceChange, day_of};
 
 /// The size and the checksum of a frame.
 const HEAD: usize = 8;

@@ -1,6 +1,6 @@
 //! Selects changes.
 
-use crate::{SourceChange, Gap, day_of};
+use crate::{Gap, SourceChange, day_of};
 
 /// Which changes are read.
 #[derive(Clone, Debug, PartialEq)]

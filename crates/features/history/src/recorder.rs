@@ -16,7 +16,7 @@ use tracing::warn;
 
 use crate::metrics::{QUEUE_FULL, failed};
 use crate::store::{AppliedRange, HistoryLimits, Store};
-use crate::{SourceChange, Gap, Query, day_of};
+use crate::{Gap, Query, SourceChange, day_of};
 
 /// Messages and changes that wait to be written.
 const QUEUE: usize = 8_192;

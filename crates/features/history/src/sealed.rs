@@ -16,7 +16,7 @@ use miniz_oxide::inflate::decompress_to_vec_with_limit;
 use tempfile::TempPath;
 
 use crate::encoding::{Reader, put, put_bytes, put_kind, put_step};
-use crate::{SourceChange, DAY};
+use crate::{DAY, SourceChange};
 
 /// The extension of a file that is being written. A start removes such files.
 pub const UNFINISHED: &str = "unfinished";
@@ -277,7 +277,9 @@ fn encode(changes: &[SourceChange]) -> Vec<u8> {
     let (mut columns, mut known) = (Columns::default(), HashMap::with_capacity(changes.len()));
     let (mut name, mut entry) = ("", 0);
     let day = changes.first().map_or(0, |change| change.at - change.at % DAY);
-    let same = |one: &SourceChange, next: &SourceChange| one.presentity == next.presentity && one.group == next.group;
+    let same = |one: &SourceChange, next: &SourceChange| {
+        one.presentity == next.presentity && one.group == next.group
+    };
     for of_one in changes.chunk_by(same) {
         let presentity = &*of_one[0].presentity;
         let shared = name.bytes().zip(presentity.bytes()).take_while(|(one, other)| one == other).count();

@@ -22,7 +22,7 @@ use tracing::{info, warn};
 use crate::journal::{self, Frame, Journal, State};
 use crate::metrics::{CHANGES, DAYS_DROPPED, failed, show};
 use crate::sealed::{self, Effort, Sealed, UNFINISHED, Writer, damaged};
-use crate::{SourceChange, Gap, Query, TimeSpan, date, day_of};
+use crate::{Gap, Query, SourceChange, TimeSpan, date, day_of};
 
 /// A longer journal is sealed, so that its changes fit into memory while they are sorted.
 const JOURNAL_BYTES: u64 = 4 << 20;

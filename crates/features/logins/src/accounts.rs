@@ -10,22 +10,23 @@ use crate::{LoginRefusal, ProvenUser};
 pub fn password_holder(served: &Served, account: &str) -> Option<Person> {
     let has_password = |person: &Person| !person.password_hash.is_empty();
     let mail = account.trim().to_lowercase();
-    let by_mail = served.roster.with_mail(&mail).filter(|person| person.email == mail && served.has(person));
+    let by_mail =
+        served.catalogue.with_mail(&mail).filter(|person| person.email == mail && served.has(person));
     let by_address =
-        PresentityKey::read(account.trim()).ok().and_then(|key| served.roster.present(key.as_str()));
+        PresentityKey::read(account.trim()).ok().and_then(|key| served.catalogue.present(key.as_str()));
     by_address.filter(has_password).or(only(by_mail.filter(has_password)))
 }
 
 /// Returns the person of an invitation that is valid at `now`, in calendar time.
 pub fn invited(served: &Served, key: &[u8], now: u64) -> Result<Person, LoginRefusal> {
     let holder = served.holder(PassKind::Invitation, key, now);
-    holder.and_then(|holder| served.roster.present(&holder.address)).ok_or(LoginRefusal::InvitationGone)
+    holder.and_then(|holder| served.catalogue.present(&holder.address)).ok_or(LoginRefusal::InvitationGone)
 }
 
 /// Returns the tenant that a name, a domain, an address or a mail address means, with its issuer. An empty text means the only
 /// tenant with an issuer. Only the domain of an address counts, so the answer does not show who has an account.
 pub fn tenant_for(served: &Served, typed: &str) -> Result<(String, Issuer), LoginRefusal> {
-    let (typed, tenants) = (typed.trim(), served.roster.tenants());
+    let (typed, tenants) = (typed.trim(), served.catalogue.tenants());
     let domain = typed.rsplit('@').next().unwrap_or_default().to_lowercase();
     let name = if typed.is_empty() {
         let with_issuer = tenants.values().filter(|tenant| tenant.issuer.is_some());
@@ -35,7 +36,7 @@ pub fn tenant_for(served: &Served, typed: &str) -> Result<(String, Issuer), Logi
     } else {
         served.tenant_of(&domain).or_else(|| {
             let mails = format!("@{domain}");
-            let people = served.roster.with_mail(&mails).filter(|person| served.has(person));
+            let people = served.catalogue.with_mail(&mails).filter(|person| served.has(person));
             let mut tenants = people.filter_map(|person| served.tenant_of(domain_of(&person.address)));
             tenants.next().filter(|first| tenants.all(|other| other == *first))
         })
@@ -55,7 +56,7 @@ pub fn bind(
     // The scope of a domain that has joined another tenant is that domain.
     let is_own = |domain: &str| served.tenant_of(domain) == Some(tenant);
     let is_member = |person: &Person| served.has(person) && is_own(domain_of(&person.address));
-    let bound = served.roster.with_identity(&user.identity);
+    let bound = served.catalogue.with_identity(&user.identity);
     let is_bound = bound.is_some();
     let person = match (bound.filter(is_member), invited) {
         (_, Some(invited)) if !is_own(domain_of(&invited.address)) => {
@@ -67,7 +68,7 @@ pub fn bind(
         (None, None) => {
             let mail = user.mail.clone()?;
             let found =
-                served.roster.with_mail(&mail).filter(|person| person.email == mail && is_member(person));
+                served.catalogue.with_mail(&mail).filter(|person| person.email == mail && is_member(person));
             let person = only(found).ok_or_else(|| LoginRefusal::MailUnmatched(mail.clone()))?;
             // A mail address can pass to another employee; a subject cannot. The identity of a former provider is replaced.
             if person.identity.as_ref().is_some_and(|bound| bound.issuer == user.identity.issuer) {
@@ -76,7 +77,7 @@ pub fn bind(
             person
         }
     };
-    // The refusal of the roster would name the person of another tenant.
+    // The refusal of the catalogue would name the person of another tenant.
     if is_bound { Err(LoginRefusal::IdentityTaken) } else { Ok(person) }
 }
 
@@ -87,7 +88,7 @@ fn only<T>(all: impl IntoIterator<Item = T>) -> Option<T> {
 
 #[cfg(test)]
 mod tests {
-    use people::{Configured, Catalogue};
+    use people::{Catalogue, Configured};
     use proto::v1::roster_change::Kind;
     use proto::v1::{Identity, Pass, Tenant};
 
@@ -193,13 +194,13 @@ mod tests {
             ends: 1_000,
             ..Pass::default()
         });
-        let mut roster = Catalogue::default();
-        roster.apply(people.chain([tenant, invitation]).map(people::change).collect(), 1).unwrap();
+        let mut catalogue = Catalogue::default();
+        catalogue.apply(people.chain([tenant, invitation]).map(people::change).collect(), 1).unwrap();
         let mut served = Served::new(Configured {
             domains: vec!["a.test".into(), "b.test".into()],
             ..Configured::default()
         });
-        served.set_roster(roster);
+        served.set_catalogue(catalogue);
         served
     }
 }

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use connectors::guard::{GuardedClient, RequestFailure, Forbidden, RequestLimits};
+use connectors::guard::{Forbidden, GuardedClient, RequestFailure, RequestLimits};
 use http_client::Bytes;
 use http_client::http::{Request, header};
 use limits::Cache;
@@ -275,7 +275,11 @@ async fn read<T: DeserializeOwned>(
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.secret()));
         }
         let reply = http.send(request.body(Bytes::new()).map_err(|_| Forbidden::NotHttp)?, LIMITS).await?;
-        if reply.status.is_success() { reply.body } else { Err(RequestFailure::Status(reply.status.as_u16())) }
+        if reply.status.is_success() {
+            reply.body
+        } else {
+            Err(RequestFailure::Status(reply.status.as_u16()))
+        }
     };
     let body = fetch.await.map_err(|failure| provider_fault(format!("{what} cannot be read: {failure}")))?;
     serde_json::from_slice(&body)

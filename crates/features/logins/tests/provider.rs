@@ -9,7 +9,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use connectors::guard::{GuardedClient, Guard, SystemLookup};
+use connectors::guard::{Guard, GuardedClient, SystemLookup};
 use logins::{LoginRefusal, ProvenUser, Providers};
 use parking_lot::Mutex;
 use proto::v1::{FinishLoginRequest, Identity, Issuer};

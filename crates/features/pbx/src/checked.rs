@@ -204,7 +204,11 @@ fn is_host(text: &str) -> bool {
     matches!(Guard::default().check_host(text), Ok(()) | Err(Forbidden::Address(_)))
 }
 
-fn account(fields: (&str, &str), user: &str, password: &Option<ConnectorSecret>) -> Result<ClientAccount, BadPbx> {
+fn account(
+    fields: (&str, &str),
+    user: &str,
+    password: &Option<ConnectorSecret>,
+) -> Result<ClientAccount, BadPbx> {
     if !(1..=128).contains(&user.len()) || user.contains(|one: char| one.is_control() || "\"\\".contains(one))
     {
         return Err(invalid(

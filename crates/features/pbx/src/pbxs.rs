@@ -78,7 +78,11 @@ impl fmt::Debug for Pbxs {
     }
 }
 
-fn read_password(field: &str, password: &mut Option<ConnectorSecret>, file: &Option<PathBuf>) -> Result<(), BadPbx> {
+fn read_password(
+    field: &str,
+    password: &mut Option<ConnectorSecret>,
+    file: &Option<PathBuf>,
+) -> Result<(), BadPbx> {
     let Some(file) = file else { return Ok(()) };
     if password.is_some() {
         return Err(invalid(field, &format!("and `{field}_file` exclude each other; remove one")));

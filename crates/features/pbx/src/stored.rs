@@ -75,8 +75,10 @@ impl StoredPbx {
 
     /// Returns the settings with their passwords.
     pub fn settings(&self) -> PbxSettings {
-        let mut settings =
-            PbxSettings { password: self.password.clone().map(ConnectorSecret::from), ..self.settings.clone() };
+        let mut settings = PbxSettings {
+            password: self.password.clone().map(ConnectorSecret::from),
+            ..self.settings.clone()
+        };
         if let Some(ami) = &mut settings.ami {
             ami.password = self.ami_password.clone().map(ConnectorSecret::from);
         }

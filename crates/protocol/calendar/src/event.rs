@@ -141,7 +141,11 @@ impl EventReader {
     }
 
     /// Reads the times of a FREEBUSY property, unless they are free.
-    pub fn published(&mut self, times: &Property, line: usize) -> Option<(EventKind, Vec<(Instant, Instant)>)> {
+    pub fn published(
+        &mut self,
+        times: &Property,
+        line: usize,
+    ) -> Option<(EventKind, Vec<(Instant, Instant)>)> {
         let kind = match times.parameter("FBTYPE").map(str::to_ascii_uppercase).as_deref() {
             Some("FREE") => return None,
             // Exchange publishes this type while the owner is out of office.

@@ -9,7 +9,7 @@ use presence::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::zone::{Definitions, Zones};
-use crate::{BadCalendar, Busy, BusyQuery, Guessed, EventKind, unknown_zone};
+use crate::{BadCalendar, Busy, BusyQuery, EventKind, Guessed, unknown_zone};
 
 /// The periods of a calendar that are kept, and of these the days.
 const MAX_MEETINGS: usize = 250;

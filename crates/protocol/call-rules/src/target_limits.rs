@@ -145,8 +145,9 @@ mod tests {
     #[test]
     fn a_star_at_the_end_of_a_feature_code_stands_for_further_digits() {
         let stored = TargetLimits::read(&["*72*, #31#*, *21*0*, *97".to_owned()]).unwrap();
-        let is_forbidden =
-            |target| TargetLimits::restored("lab.test", &stored, &[]).forbid(&ForwardTarget::read(target).unwrap());
+        let is_forbidden = |target| {
+            TargetLimits::restored("lab.test", &stored, &[]).forbid(&ForwardTarget::read(target).unwrap())
+        };
 
         assert_eq!(["*720043", "#31#0043", "*21*0043#", "*97"].map(is_forbidden), [true; 4]);
         assert_eq!(["*73", "720043", "*971"].map(is_forbidden), [false; 3]);
@@ -173,7 +174,8 @@ mod tests {
             let read = |text: &str| TargetLimits::read(&[text.to_owned()]).unwrap();
             let limits = TargetLimits::restored("lab.test", &read(forbidden), &read(allowed));
 
-            let found = [refused, accepted].map(|target| limits.forbid(&ForwardTarget::read(target).unwrap()));
+            let found =
+                [refused, accepted].map(|target| limits.forbid(&ForwardTarget::read(target).unwrap()));
 
             assert_eq!(found, [true, false], "{forbidden} except {allowed}");
         }

@@ -50,7 +50,9 @@ fn normalise(value: &mut Value, path: &mut Vec<String>) -> Result<(), String> {
         "ring_through" => Callers::read(&text).map(lines).map_err(|bad| bad.to_string()),
         "hours" | "except" if text.trim().is_empty() => Ok(Value::Array(Vec::new())),
         "hours" | "except" => Hours::read(&text).map(lines).map_err(|bad| bad.to_string()),
-        "to" | "always" | "busy" | "no_answer" => ForwardTarget::read(&text).map(|target| target.as_str().into()),
+        "to" | "always" | "busy" | "no_answer" => {
+            ForwardTarget::read(&text).map(|target| target.as_str().into())
+        }
         "after" => {
             notation::duration(&text, TimeUnit::Seconds).map(Value::from).map_err(|bad| bad.to_string())
         }

@@ -272,7 +272,7 @@ impl FromIterator<(EntityTag, Publication)> for Publications {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::repeat::RepeatKey;
+    use crate::repeat::IdempotencyKey;
 
     fn publish(request: Request, repeat: u8) -> Publish {
         let (event, source) = ("presence".into(), "192.0.2.7:5060".into());
@@ -289,7 +289,7 @@ mod tests {
     }
 
     fn id(key: u8) -> RequestId {
-        RequestId::of_key(RepeatKey([key; 16]))
+        RequestId::of_key(IdempotencyKey([key; 16]))
     }
 
     fn published() -> Publications {
@@ -411,7 +411,7 @@ mod tests {
 
     /// Returns a request of the client whose Call-ID and From-tag hash to 7.
     fn sent(cseq: u32, request: Request, now: Timestamp) -> Publish {
-        let id = RequestId::new(RepeatKey([cseq as u8; 16]), u64::from(cseq) << 1).applied(now);
+        let id = RequestId::new(IdempotencyKey([cseq as u8; 16]), u64::from(cseq) << 1).applied(now);
         Publish { id, client: Some(PublishingClient { call: 7, cseq }), ..publish(request, 0) }
     }
 
@@ -426,7 +426,7 @@ mod tests {
 
         let tags: Vec<_> = publications.iter().map(|(tag, _)| tag.as_str()).collect();
         assert_eq!(tags, ["again", "first"], "another client's stays");
-        assert_eq!(accepted.forgotten[0].key, RepeatKey([1; 16]));
+        assert_eq!(accepted.forgotten[0].key, IdempotencyKey([1; 16]));
     }
 
     #[test]
@@ -434,8 +434,9 @@ mod tests {
         let mut publications = Publications::default();
         let newer = sent(3, Request::Initial { document: "closed".into() }, Timestamp(0));
         publications.apply(newer, "newer".into(), Position(1), Timestamp(0)).unwrap();
-        let overtaken =
-            |cseq, call, now| publications.is_overtaken(PublishingClient { call, cseq }, "presence", Timestamp(now));
+        let overtaken = |cseq, call, now| {
+            publications.is_overtaken(PublishingClient { call, cseq }, "presence", Timestamp(now))
+        };
 
         assert!(overtaken(2, 7, 63_999));
         assert!(!overtaken(2, 7, 64_000) && !overtaken(3, 7, 0) && !overtaken(2, 8, 0));

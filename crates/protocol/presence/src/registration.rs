@@ -252,7 +252,7 @@ impl FromIterator<Binding> for Bindings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::repeat::RepeatKey;
+    use crate::repeat::IdempotencyKey;
 
     fn contact(uri: &str, seconds: u32) -> ContactRequest {
         ContactRequest {
@@ -267,7 +267,7 @@ mod tests {
 
     fn register(cseq: u32, contacts: Vec<ContactRequest>) -> Register {
         let request = RegisterRequest::Contacts(contacts);
-        let id = RequestId::of_key(RepeatKey([cseq as u8; 16]));
+        let id = RequestId::of_key(IdempotencyKey([cseq as u8; 16]));
         Register { call_id: "call".into(), cseq, id, request }
     }
 
@@ -360,7 +360,7 @@ mod tests {
         bindings.apply(register_at(2, vec![contact("sip:a@one", 60)], 0), Timestamp(0)).unwrap();
 
         let mut same = register_at(2, vec![contact("sip:a@two", 60)], 1);
-        same.id.key = RepeatKey([9; 16]);
+        same.id.key = IdempotencyKey([9; 16]);
         let refused = bindings.apply(same.clone(), Timestamp(1));
         let expired = bindings.apply(same, Timestamp(60_000));
 
@@ -388,7 +388,7 @@ mod tests {
                 && !contacts.contains(&"sip:a@1")
         );
         assert_eq!((contacts.len(), gone.gave_way), (Bindings::MAX, true));
-        assert_eq!(gone.forgotten[0].key, RepeatKey([1; 16]));
+        assert_eq!(gone.forgotten[0].key, IdempotencyKey([1; 16]));
     }
 
     #[test]

@@ -11,12 +11,12 @@ use crate::time::{Lifetime, Timestamp};
 /// A 128-bit hash of the parts that all copies of a request have in common. Via is not included, because a copy may arrive
 /// through another dispatcher.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RepeatKey(pub [u8; 16]);
+pub struct IdempotencyKey(pub [u8; 16]);
 
 /// The identity of a request in the records that it changed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RequestId {
-    pub key: RepeatKey,
+    pub key: IdempotencyKey,
     /// 31 bits of a hash of the branch in the phone's own Via, never all 0, above [`SUPERSEDED`]. 0 without a branch:
     /// for a change that no phone requested, and for records from below level 2. These are identified by the key
     /// alone.
@@ -36,12 +36,12 @@ impl RequestId {
     pub const OTHER_BRANCH: Lifetime = Lifetime(32);
 
     /// Creates the id of a request that has not been applied yet. `branch` is a hash of its phone's branch.
-    pub fn new(key: RepeatKey, branch: u64) -> RequestId {
+    pub fn new(key: IdempotencyKey, branch: u64) -> RequestId {
         RequestId { key, branch: (branch as u32).max(1 << 1) & !SUPERSEDED, at: 0 }
     }
 
     /// Creates an id without a branch.
-    pub fn of_key(key: RepeatKey) -> RequestId {
+    pub fn of_key(key: IdempotencyKey) -> RequestId {
         RequestId { key, ..RequestId::default() }
     }
 
@@ -66,7 +66,7 @@ impl RequestId {
             let bytes = bytes.get(at..at + 4).and_then(|bytes| bytes.try_into().ok());
             bytes.map_or(0, u32::from_be_bytes)
         };
-        RequestId { key: RepeatKey::from_bytes(bytes), branch: number(16), at: number(20) }
+        RequestId { key: IdempotencyKey::from_bytes(bytes), branch: number(16), at: number(20) }
     }
 
     /// Encodes the id for a command. Without a branch it is the key alone, as level 1 expects.
@@ -125,16 +125,16 @@ fn seconds(at: Timestamp) -> u32 {
     u32::try_from(at.0 / 1_000).unwrap_or(u32::MAX)
 }
 
-impl RepeatKey {
-    pub fn from_bytes(bytes: &[u8]) -> RepeatKey {
+impl IdempotencyKey {
+    pub fn from_bytes(bytes: &[u8]) -> IdempotencyKey {
         let mut key = [0; 16];
         let length = bytes.len().min(16);
         key[..length].copy_from_slice(&bytes[..length]);
-        RepeatKey(key)
+        IdempotencyKey(key)
     }
 }
 
-impl fmt::Debug for RepeatKey {
+impl fmt::Debug for IdempotencyKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
     }
@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     fn request(branch: u64, seconds: u64) -> RequestId {
-        let key = RepeatKey([7; 16]);
+        let key = IdempotencyKey([7; 16]);
         let id = if branch == 0 { RequestId::of_key(key) } else { RequestId::new(key, branch << 1) };
         id.applied(Timestamp(seconds * 1_000))
     }
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn another_key_is_another_request_and_without_a_branch_the_key_decides() {
-        let other = RequestId { key: RepeatKey([8; 16]), ..request(1, 100) };
+        let other = RequestId { key: IdempotencyKey([8; 16]), ..request(1, 100) };
 
         assert!(!request(1, 100).is_repeated_by(&other));
         assert!(request(0, 100).is_repeated_by(&request(0, 10_000)));

@@ -4,7 +4,7 @@ use std::hint::black_box;
 
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use sip::{MessageLimits, Message};
+use sip::{Message, MessageLimits};
 
 /// A desk phone behind NAT that answers a challenge.
 const SUBSCRIBE: &str = "\

@@ -94,7 +94,8 @@ impl<'a> Document<'a> {
         let mut elements = document.root().children().flat_map(Element::children);
         // An element in exactly this place closes all that it opens.
         let element = elements.find(|element| element.range() == place);
-        let element = element.ok_or_else(|| XcapRefusal::NotFragment("there is text around it".to_owned()))?;
+        let element =
+            element.ok_or_else(|| XcapRefusal::NotFragment("there is text around it".to_owned()))?;
         Ok((element.namespace().to_owned(), element.local_name().to_owned()))
     }
 }
@@ -289,7 +290,10 @@ mod tests {
             (&long, DOCUMENT_BYTES),
         ] {
             assert!(Document::parse(&document(limit)).is_ok(), "{limit}");
-            assert!(matches!(refusal(&document(limit + 1)), XcapRefusal::Constraint(_) | XcapRefusal::TooLarge));
+            assert!(matches!(
+                refusal(&document(limit + 1)),
+                XcapRefusal::Constraint(_) | XcapRefusal::TooLarge
+            ));
         }
     }
 

@@ -154,7 +154,9 @@ fn put_element(
     let changed = Document::parse(&text)?;
     match selector.element(&changed) {
         Some(element) if element.range() == place => Ok((text, is_new)),
-        _ => Err(XcapRefusal::CannotInsert("its last step does not describe the element; make both the same")),
+        _ => {
+            Err(XcapRefusal::CannotInsert("its last step does not describe the element; make both the same"))
+        }
     }
 }
 

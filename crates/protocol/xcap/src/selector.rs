@@ -357,7 +357,11 @@ mod tests {
         for query in ["", "xmlns(b=urn:b)", "other(a=urn:a)", "xmlns(a", "a=b&c=d", "((((", "xmlns(^"] {
             let refusal = parse("a:b", query).unwrap_err();
 
-            assert_eq!((refusal.status(), refusal), (400, XcapRefusal::UndeclaredPrefix("a".into())), "{query}");
+            assert_eq!(
+                (refusal.status(), refusal),
+                (400, XcapRefusal::UndeclaredPrefix("a".into())),
+                "{query}"
+            );
         }
     }
 

@@ -25,7 +25,7 @@ pub struct Accounts {
 pub struct Account {
     /// The main address. `None`: the address in the request, because the back end does not know another one.
     pub address: Option<PresentityKey>,
-    /// Further addresses.
+    /// Aliases.
     pub addresses: BTreeSet<PresentityKey>,
     /// What managers send as account if a client uses the login name (see [`logins`]).
     pub logins: BTreeSet<PresentityKey>,
@@ -229,7 +229,7 @@ impl Accounts {
             .collect()
     }
 
-    /// Returns the main addresses of the accounts with more further addresses than `max`.
+    /// Returns the main addresses of the accounts with more aliases than `max`.
     pub(crate) fn with_more_addresses(&self, max: usize) -> impl Iterator<Item = &PresentityKey> {
         self.by_address.iter().filter(move |(_, account)| account.addresses.len() > max).map(|(main, _)| main)
     }
@@ -338,7 +338,7 @@ mod tests {
         Accounts::from_pairs(uris).unwrap()
     }
 
-    /// An account with further addresses and a login name.
+    /// An account with aliases and a login name.
     fn named(user: &str, others: &[&str], login: &str) -> Account {
         let addresses: BTreeSet<_> = others.iter().map(|user| key(user)).collect();
         let logins = logins(login, &key(user), &addresses);

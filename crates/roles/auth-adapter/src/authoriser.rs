@@ -323,7 +323,11 @@ impl CallGuard {
         }
     }
 
-    async fn call(&self, request: &AuthorisationRequest, until: Instant) -> Result<CheckedResponse, BillingFailure> {
+    async fn call(
+        &self,
+        request: &AuthorisationRequest,
+        until: Instant,
+    ) -> Result<CheckedResponse, BillingFailure> {
         let Authoriser { backend, rules, .. } = &*self.authoriser;
         let began = Instant::now();
         let called = match timeout_at(until, backend.authorise(request, rules.deadline)).await {

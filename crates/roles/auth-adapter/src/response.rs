@@ -17,7 +17,7 @@ pub const MAX_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 const MAX_REASON: usize = 128;
 /// The longest tenant. A longer one is refused, because a shortened tenant would be another one.
 const MAX_TENANT: usize = 64;
-/// The further addresses of an account that reach managers; the rest is removed.
+/// The aliases of an account that reach managers; the rest is removed.
 pub const MAX_ADDRESSES: usize = 32;
 const FORBIDDEN: u32 = 403;
 
@@ -141,7 +141,7 @@ fn grant(
     if response.addresses.iter().any(|address| PresentityKey::of(address).is_none()) {
         return Err(InvalidResponse::Address);
     }
-    response.addresses = further_addresses(&response.addresses, &response.identity, request);
+    response.addresses = aliases(&response.addresses, &response.identity, request);
     response.holder = response.holder.and_then(sheets::checked_holder);
     Ok(AuthoriseResponse { sip_status: 0, sip_reason: String::new(), unknown_account: false, ..response })
 }
@@ -164,7 +164,7 @@ fn denial(response: AuthoriseResponse, request: &AuthorisationRequest) -> Author
         unknown_account: response.unknown_account,
         unknown_presentity: response.unknown_presentity,
         presentity: other_address(&response.presentity, requested.as_ref()).unwrap_or_default(),
-        addresses: further_addresses(&response.addresses, &identity, request),
+        addresses: aliases(&response.addresses, &identity, request),
         identity,
         tenant: Some(response.tenant).filter(|tenant| is_tenant(tenant)).unwrap_or_default(),
         ..AuthoriseResponse::default()
@@ -181,7 +181,7 @@ fn other_address(main: &str, requested: Option<&PresentityKey>) -> Result<String
 }
 
 /// Returns the first [`MAX_ADDRESSES`] valid addresses, each once, without the main address.
-fn further_addresses(addresses: &[String], identity: &str, request: &AuthorisationRequest) -> Vec<String> {
+fn aliases(addresses: &[String], identity: &str, request: &AuthorisationRequest) -> Vec<String> {
     let mut seen = BTreeSet::from([PresentityKey::of(identity).unwrap_or_else(|| request.account.clone())]);
     let valid = addresses.iter().filter_map(|address| PresentityKey::of(address));
     valid
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn further_addresses_are_checked_and_limited() {
+    fn aliases_are_checked_and_limited() {
         let addresses = |decision, addresses: Vec<String>| {
             let answer = checked(AuthoriseResponse { addresses, ..with_ha1(decision) })?;
             Ok(answer.with_lifetime(MAX_LIFETIME).addresses)

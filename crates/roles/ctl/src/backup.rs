@@ -146,8 +146,8 @@ fn written(file: &Path, bytes: u64, seen: Seen, removed: Vec<String>) -> Result<
     Ok(Written {
         file: file.display().to_string(),
         bytes,
-        cluster: begin.directory.cluster.to_string(),
-        level: begin.directory.level,
+        cluster: begin.topology.cluster.to_string(),
+        level: begin.topology.level,
         groups: seen.groups,
         taken_at: taken_at(&begin).to_string(),
         record_bytes: seen.record_bytes,

@@ -36,7 +36,7 @@ impl Seen {
     }
 
     fn line(&self) -> String {
-        let all = self.begin.as_ref().map_or(0, |begin| begin.directory.slots.groups().len());
+        let all = self.begin.as_ref().map_or(0, |begin| begin.topology.slots.groups().len());
         let (done, chunks) = self.chunks;
         let percent = (100 * done).checked_div(chunks).unwrap_or(100);
         format!("group {} of {all}, {percent} %, {}", self.groups, size(self.bytes + self.record_bytes))

@@ -14,7 +14,7 @@ use std::{fmt, io};
 use bytes::Bytes;
 use serde::Serialize;
 use sip::digest::{self, Algorithm, Credentials};
-use sip::{Frame, MessageLimits, Message, Name, RequestWriter, ResponseWriter, StreamFramer, Uri};
+use sip::{Frame, Message, MessageLimits, Name, RequestWriter, ResponseWriter, StreamFramer, Uri};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket, lookup_host};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -513,7 +513,8 @@ mod tests {
             let mut buffer = vec![0; LARGEST];
             while let Ok((length, phone)) = socket.recv_from(&mut buffer).await {
                 let message =
-                    Message::parse(Bytes::copy_from_slice(&buffer[..length]), &MessageLimits::default()).unwrap();
+                    Message::parse(Bytes::copy_from_slice(&buffer[..length]), &MessageLimits::default())
+                        .unwrap();
                 if !message.is_request() {
                     continue;
                 }

@@ -11,7 +11,7 @@ use tokio::sync::{Notify, watch};
 
 #[derive(Debug, Default)]
 pub struct Cluster {
-    /// The host of each manager that the directory names by host.
+    /// The host of each manager that the topology names by host.
     hosts: RwLock<BTreeMap<String, String>>,
     id: AtomicU64,
     level: AtomicU32,
@@ -19,7 +19,7 @@ pub struct Cluster {
     unreachable: Mutex<BTreeSet<String>>,
     look_up: Notify,
     replaced: watch::Sender<Option<Replaced>>,
-    /// From the directory.
+    /// From the topology.
     members: watch::Sender<Vec<DirectoryMember>>,
     placement: watch::Sender<Option<Placement>>,
 }
@@ -77,7 +77,7 @@ impl Cluster {
         self.placement.subscribe()
     }
 
-    pub(super) fn set_directory(&self, state: &DirectoryState) {
+    pub(super) fn set_topology(&self, state: &DirectoryState) {
         let rank = |node: &u64| {
             Some(rendezvous::rank_of(&state.members.iter().find(|member| member.node == *node)?.name))
         };

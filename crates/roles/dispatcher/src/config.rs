@@ -25,9 +25,9 @@ pub struct DispatcherConfig {
     pub phone_tls: Option<tls::PhoneTls>,
     /// The listener for managers and other dispatchers. Its address is in the inner Via and Record-Route, and identifies this dispatcher.
     pub inner: Endpoint,
-    /// The members of the cluster; [`crate::directory`] updates them.
+    /// The members of the cluster; [`crate::topology`] updates them.
     pub managers: watch::Receiver<Vec<ManagerAddress>>,
-    /// Other data from the directory.
+    /// Other data from the topology.
     pub cluster: Arc<Cluster>,
     /// TLS between dispatchers and managers.
     pub internal_tls: tls::InternalTls,

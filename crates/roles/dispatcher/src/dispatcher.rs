@@ -258,7 +258,10 @@ fn known_as(endpoint: &Endpoint, bound: SocketAddr) -> SocketAddr {
 }
 
 /// Returns the default upstream, if there is one, and then the others.
-fn upstreams(config: &DispatcherConfig, local: &LocalAddresses) -> Result<Vec<UpstreamLink>, DispatcherStartError> {
+fn upstreams(
+    config: &DispatcherConfig,
+    local: &LocalAddresses,
+) -> Result<Vec<UpstreamLink>, DispatcherStartError> {
     let others =
         config.domain_upstreams.iter().zip(1..).map(|((_, upstream), number)| (upstream, Some(number)));
     let wanted = config.upstream.iter().map(|upstream| (upstream, None)).chain(others);
@@ -309,7 +312,7 @@ async fn keep_placement(receiver: Arc<Receiver>) {
 }
 
 async fn keep_domains(receiver: Arc<Receiver>) {
-    crate::directory::domains::follow(
+    crate::topology::domains::follow(
         &receiver.config.cluster,
         &receiver.local,
         &receiver.config.internal_tls,

@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::{BufMut, Bytes};
 use metrics::counter;
-use sip::{MessageLimits, Message, Method, Transport};
+use sip::{Message, MessageLimits, Method, Transport};
 use tokio::net::{UdpSocket, lookup_host};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout};

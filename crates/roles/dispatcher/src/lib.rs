@@ -2,11 +2,10 @@
 //!
 //! It stores only the phones' flows (sockets and connections) and a limited number of pending requests: any dispatcher can handle
 //! any request, and a restart loses only connections. The crate `proxy` has the rules and no I/O. [`transport`] and `link` have the
-//! sockets, [`directory`] finds the managers; `receiver` connects the proxy to them, and `tasks` runs the connections.
+//! sockets, [`topology`] finds the managers; `receiver` connects the proxy to them, and `tasks` runs the connections.
 
 pub mod cluster;
 pub mod config;
-pub mod directory;
 pub mod dispatcher;
 mod health;
 pub mod hep;
@@ -20,12 +19,15 @@ mod outbox;
 mod receiver;
 mod status;
 mod tasks;
+pub mod topology;
 mod tracer;
 pub mod transport;
 pub mod upstream;
 mod virtual_addresses;
 
-pub use config::{DispatcherConfig, Endpoint, SocketLimits, Listener, ManagerAddress, SocketTimings, UpstreamConfig};
+pub use config::{
+    DispatcherConfig, Endpoint, Listener, ManagerAddress, SocketLimits, SocketTimings, UpstreamConfig,
+};
 pub use dispatcher::Dispatcher;
 pub use proxy::local_addresses::ListenerProtocol;
 pub use status::DispatcherStatus;

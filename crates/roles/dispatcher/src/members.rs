@@ -1,6 +1,6 @@
 //! The managers of the cluster, with their addresses and connections.
 //!
-//! Replaced as a whole when the directory changes, so that reading needs no lock. A manager is identified by its name: at a new
+//! Replaced as a whole when the topology changes, so that reading needs no lock. A manager is identified by its name: at a new
 //! address it keeps its link and its pending requests.
 
 use std::net::SocketAddr;
@@ -130,7 +130,8 @@ mod tests {
     }
 
     fn changed(members: &Members, managers: &[(&str, u16)]) -> MemberChange {
-        let manager = |(name, port): &(&str, u16)| ManagerAddress { name: (*name).into(), sip: address(*port) };
+        let manager =
+            |(name, port): &(&str, u16)| ManagerAddress { name: (*name).into(), sip: address(*port) };
         members.changed_to(&managers.iter().map(manager).collect::<Vec<_>>(), 1_000)
     }
 

@@ -38,9 +38,9 @@ metric_list! {
         "Connections of phones open at present, by `transport`.";
     counter CLOSED = "vedette_dispatcher_connections_closed_total"
         "Connections of phones that the dispatcher closed, by `transport` and `reason`.";
-    gauge DIRECTORY_VERSION = "vedette_dispatcher_directory_version"
+    gauge TOPOLOGY_VERSION = "vedette_dispatcher_directory_version"
         "Version of the cluster directory in use; 0 before the first one.";
-    counter DIRECTORY_LOST = "vedette_dispatcher_directory_lost_total"
+    counter TOPOLOGY_LOST = "vedette_dispatcher_directory_lost_total"
         "Times that a manager did not send the cluster directory, or that its stream broke.";
     counter LOOKUPS = "vedette_dispatcher_dns_lookups_total"
         "DNS queries, by `result`: found, nothing or failed.";

@@ -8,7 +8,7 @@ use crate::receiver::Receiver;
 pub struct DispatcherStatus(pub(crate) Arc<Receiver>);
 
 impl DispatcherStatus {
-    /// Returns why the dispatcher should get no requests, if so. After the first directory it is ready even without managers: its
+    /// Returns why the dispatcher should get no requests, if so. After the first topology it is ready even without managers: its
     /// phones are then answered 503 with Retry-After, which is better than no response.
     pub fn ready(&self) -> Result<(), String> {
         if self.0.is_leaving() {

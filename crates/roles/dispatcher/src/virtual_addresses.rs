@@ -115,7 +115,7 @@ mod tests {
     use tokio_util::sync::CancellationToken;
 
     use super::*;
-    use crate::{DispatcherConfig, Dispatcher, ListenerProtocol};
+    use crate::{Dispatcher, DispatcherConfig, ListenerProtocol};
 
     /// Set while the test runs in a network namespace of its own.
     const INSIDE: &str = "TEST_IN_OWN_NETWORK";

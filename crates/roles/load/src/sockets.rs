@@ -13,7 +13,7 @@ use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use sip::{Frame, MessageLimits, Message, NotSip, StreamFramer, Transport};
+use sip::{Frame, Message, MessageLimits, NotSip, StreamFramer, Transport};
 use socket2::SockRef;
 
 use crate::phones::Flow;
@@ -179,7 +179,10 @@ impl Sockets {
                         if !is_keep_alive {
                             let flow =
                                 Flow { socket: index, transport: Transport::Udp, local: *local, remote };
-                            take(Message::parse(Bytes::copy_from_slice(datagram), &MessageLimits::default()), flow);
+                            take(
+                                Message::parse(Bytes::copy_from_slice(datagram), &MessageLimits::default()),
+                                flow,
+                            );
                         }
                     }
                 }

@@ -2,8 +2,8 @@
 
 pub(crate) mod addresses;
 pub(crate) mod api_link;
+pub(crate) mod catalogue_link;
 pub(crate) mod documents;
 pub(crate) mod driver;
 pub(crate) mod restore;
-pub(crate) mod roster_link;
 pub(crate) mod splits;

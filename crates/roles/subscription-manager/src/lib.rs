@@ -23,6 +23,6 @@ mod wall_clock;
 mod wire;
 
 pub use config::{Auth, ManagerConfig, PeerServer};
+pub use groups::catalogue_link::catalogue_slot;
 pub use groups::restore::GroupConverter;
-pub use groups::roster_link::roster_slot;
-pub use manager::{ManagerStartError, Manager};
+pub use manager::{Manager, ManagerStartError};

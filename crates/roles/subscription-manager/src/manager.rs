@@ -79,7 +79,8 @@ impl Manager {
             }
             Auth::Directory => None,
             Auth::Adapters(urls) => Some(
-                AuthLink::new(urls, config.limits, &config.node.internal_tls).map_err(ManagerStartError::Config)?,
+                AuthLink::new(urls, config.limits, &config.node.internal_tls)
+                    .map_err(ManagerStartError::Config)?,
             ),
         };
         let startup = Startup::open(config.node.clone()).await?;
@@ -219,15 +220,16 @@ impl ActiveManager {
         let (adopted, is_adopted) = watch::channel(false);
         let record = recorder.clone().map(|recorder| HistoryReader::new(recorder, is_adopted));
         let backup_health = BackupHealth::open(&self.config.node.data, self.node.clocks());
-        let ((rosters, roster), boards) = (watch::channel(None), Boards::new(self.config.limits.boards));
+        let ((catalogues, catalogue), boards) =
+            (watch::channel(None), Boards::new(self.config.limits.boards));
         self.services.open(&self.node, record.clone(), backup_health.clone());
         self.api.open(Api {
             name: self.config.node.name.clone(),
-            directory: self.node.directory(),
+            topology: self.node.topology(),
             system: self.node.system(),
             clocks: self.node.clocks(),
             members: self.node.members(),
-            roster,
+            catalogue,
             has_accounts: matches!(self.config.auth, Auth::Directory),
             auth: self.auth.clone(),
             boards: boards.clone(),
@@ -252,10 +254,10 @@ impl ActiveManager {
         let adopting =
             record.map(|record| tokio::spawn(crate::tasks::adoption::run(self.api.clone(), record, adopted)));
         let sharing =
-            tokio::spawn(backup_health.share(self.node.members(), self.node.directory(), self.node.id()));
+            tokio::spawn(backup_health.share(self.node.members(), self.node.topology(), self.node.id()));
         let filling = recorder.clone().map(|recorder| {
-            let (members, directory) = (self.node.members(), self.node.directory());
-            let filler = GapFiller { recorder, members, directory, me: self.node.system().node() };
+            let (members, topology) = (self.node.members(), self.node.topology());
+            let filler = GapFiller { recorder, members, topology, me: self.node.system().node() };
             tokio::spawn(filler.run())
         });
         let following = self.auth.clone().map(|auth| tokio::spawn(auth.follow(self.demux.clone())));
@@ -277,7 +279,7 @@ impl ActiveManager {
             shortage.clone(),
         ));
         let neighbours = Neighbours {
-            directory: self.node.directory(),
+            topology: self.node.topology(),
             system: self.node.system(),
             links: links.clone(),
             shortage,
@@ -285,12 +287,12 @@ impl ActiveManager {
             demux: self.demux.clone(),
             integrations,
             recorder,
-            rosters,
+            catalogues,
             boards,
         };
         let managers = Arc::new(ManagerLinks {
             demux: self.demux.clone(),
-            topology: self.node.directory(),
+            topology: self.node.topology(),
             members: self.node.members(),
             dispatchers: links.clone(),
             boards: neighbours.boards.clone(),
@@ -385,10 +387,10 @@ impl ActiveManager {
     }
 
     fn agent_config(&self, group: &Group) -> presence_agent::AgentConfig {
-        let (config, directory) = (&self.config, self.node.directory().borrow().clone());
+        let (config, topology) = (&self.config, self.node.topology().borrow().clone());
         presence_agent::AgentConfig {
-            cluster: directory.cluster,
-            level: directory.level,
+            cluster: topology.cluster,
+            level: topology.level,
             initial_slots: self.demux.slots(),
             node: group.node(),
             rank: rendezvous::rank_of(&config.node.name),
@@ -409,7 +411,7 @@ impl ActiveManager {
     /// Opens the permanent record. Without it the manager serves presence, and the changes are a gap at the next start.
     async fn open_record(&self) -> Option<Recorder> {
         let (data, mut limits) = (self.config.node.data.clone(), self.config.record);
-        let (folder, cluster) = (data.join(RECORD), self.node.directory().borrow().cluster.0);
+        let (folder, cluster) = (data.join(RECORD), self.node.topology().borrow().cluster.0);
         let opened = tokio::task::spawn_blocking(move || {
             if limits.keep_days == 0 {
                 return if folder.exists() {
@@ -444,7 +446,7 @@ fn new_demux(config: &ManagerConfig, node: &Node) -> Demux {
         domains: config.domains.clone(),
         voicemail_code: config.agent.voicemail_code.clone(),
     };
-    Demux::new(config, node.directory().borrow().clone())
+    Demux::new(config, node.topology().borrow().clone())
 }
 
 /// Serves until `stop`. If the server ends earlier, the manager shuts down, because other managers could not reach

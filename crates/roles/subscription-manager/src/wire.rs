@@ -41,7 +41,11 @@ pub trait ReplicaCodec: Sized + Send + 'static {
     fn accept(first: Self::Received) -> Result<(Self, v1::FollowGroup), WireError>;
     fn settings(settings: v1::StoredSettings) -> Self::Sent;
     fn encode(&mut self, message: FromReplica) -> Result<Vec<Self::Sent>, WireError>;
-    fn decode(&mut self, message: Self::Received, limits: &sip::MessageLimits) -> Result<Vec<ToReplica>, WireError>;
+    fn decode(
+        &mut self,
+        message: Self::Received,
+        limits: &sip::MessageLimits,
+    ) -> Result<Vec<ToReplica>, WireError>;
 }
 
 /// A message that a codec refuses.

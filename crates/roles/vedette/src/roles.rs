@@ -12,7 +12,7 @@ use subscription_manager::Manager;
 use tokio::task::{JoinError, JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
-use web::health::{RenderMetrics, Ready};
+use web::health::{Ready, RenderMetrics};
 
 use crate::config::{RoleArgs, Settings};
 use crate::kubernetes::Kubernetes;
@@ -135,7 +135,8 @@ pub async fn http(args: RoleArgs) -> anyhow::Result<()> {
         .context("`http.listen` is missing: set it to the address of the API, such as 127.0.0.1:8080")?;
     cluster::check_releases(&settings.http.managers, &settings.internal_tls).await?;
     let ready = shutdown::ready_until(&shutdown, without_warning(|| Ok(())));
-    let config = web::ApiConfig { ready, metrics, draining: shutdown.clone(), ..settings.web_config(listen)? };
+    let config =
+        web::ApiConfig { ready, metrics, draining: shutdown.clone(), ..settings.web_config(listen)? };
     let web = web::Web::bind(config).await?;
     info!(%listen, "The HTTP and gRPC API is serving");
     web.serve(shutdown::after_drain(&shutdown, settings.http.drain_time())).await;

@@ -13,12 +13,12 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
-use facts::{Fact, DocumentSubject};
+use facts::{DocumentSubject, Fact};
 use futures_util::StreamExt;
 use placement::PresentityKey;
 use proto::{Precondition, UnmetCondition, v1};
 use sha2::{Digest, Sha256};
-use xcap::{XcapRefusal, Stored, XcapTarget, Tree, Usage};
+use xcap::{Stored, Tree, Usage, XcapRefusal, XcapTarget};
 
 use crate::clients::caller::{Caller, Door};
 use crate::clients::throttle::RequestKind;
@@ -167,7 +167,11 @@ impl Exchange<'_> {
     }
 
     /// Returns the next document, which is empty if it is removed, and the status of the response.
-    fn changed(&self, present: &v1::Document, body: Option<&[u8]>) -> Result<(Vec<u8>, StatusCode), XcapRefusal> {
+    fn changed(
+        &self,
+        present: &v1::Document,
+        body: Option<&[u8]>,
+    ) -> Result<(Vec<u8>, StatusCode), XcapRefusal> {
         let stored = Stored::parse(&present.document);
         let document = if body.is_some() {
             stored.replaced_by(self.target)?
@@ -191,7 +195,12 @@ impl Exchange<'_> {
 
     /// Makes the checks of the managers, so that the client gets their refusal as a conflict report, and checks the lists that
     /// follow from the document.
-    fn check(&self, document: &Bytes, lists: Option<&Lists>, owner: &DocumentSubject<'_>) -> Result<(), XcapRefusal> {
+    fn check(
+        &self,
+        document: &Bytes,
+        lists: Option<&Lists>,
+        owner: &DocumentSubject<'_>,
+    ) -> Result<(), XcapRefusal> {
         let check = |fact: Fact, document| {
             let checked = fact.check(document, owner);
             checked.map(drop).map_err(|bad| XcapRefusal::Constraint(bad.to_string()))
@@ -204,7 +213,11 @@ impl Exchange<'_> {
 
     /// Refuses a new service at the address of another user or of a list for everybody (RFC 4826 section 4.4.5). OMA clients use
     /// their own address with a parameter.
-    async fn check_new_services(&self, body: Option<&[u8]>, owner: &DocumentSubject<'_>) -> Result<(), Failure> {
+    async fn check_new_services(
+        &self,
+        body: Option<&[u8]>,
+        owner: &DocumentSubject<'_>,
+    ) -> Result<(), Failure> {
         let present = self.service.documents.get(self.caller, self.owner, self.fact).await?;
         let [old, new] = [&present.document[..], &self.changed(&present, body)?.0]
             .map(|services| facts::lists::service_addresses(services, owner));
@@ -241,7 +254,11 @@ async fn finish_own_lists(
 }
 
 /// Stores the lists that the user can subscribe to, which follow from both of its documents about lists.
-async fn update_own_lists(service: &Service, caller: &Caller, user: &DocumentSubject<'_>) -> Result<(), Failure> {
+async fn update_own_lists(
+    service: &Service,
+    caller: &Caller,
+    user: &DocumentSubject<'_>,
+) -> Result<(), Failure> {
     // The update may be repeated for a minute, which the admission of the request does not cover.
     let caller = &service.gate.identify_again(caller).await?;
     let owner = user.key;

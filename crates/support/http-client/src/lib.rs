@@ -24,7 +24,7 @@ use hyper::header::{ACCEPT_ENCODING, HeaderValue, USER_AGENT};
 pub use hyper::{HeaderMap, Method, StatusCode, Uri, header, http};
 use hyper_util::client::legacy;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use tls::{StreamConnector, Stream};
+use tls::{Stream, StreamConnector};
 use tokio::time::{Instant, timeout_at};
 use tower_service::Service;
 

@@ -8,7 +8,7 @@ use std::{fmt, io};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::{StatusCode, Uri};
 use percent_encoding::percent_decode_str;
-use tls::{StreamConnector, Stream};
+use tls::{Stream, StreamConnector};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use url::Url;

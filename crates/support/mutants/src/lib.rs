@@ -38,7 +38,7 @@ pub enum Mutant {
     /// A write is applied after its deadline.
     NoDeadline,
     /// A change of the catalogue gets its deadline at the agent, however long ago its door sent it.
-    RosterDeadlineRenewed,
+    CatalogueDeadlineRenewed,
     /// The condition of a change of a person is left to the door.
     ConditionAtDoor,
     /// A write that was admitted before an erasure is applied after it.

@@ -17,8 +17,8 @@ use serde::de::value::StringDeserializer;
 use serde::de::{DeserializeSeed, Deserializer, Error, IntoDeserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, forward_to_deserialize_any};
 
-use crate::problem::{ValueOrigin, Problem, REST, Step, quotable};
-use crate::value::{ValueSyntax, Table, Value, unquoted};
+use crate::problem::{Problem, REST, Step, ValueOrigin, quotable};
+use crate::value::{Table, Value, ValueSyntax, unquoted};
 
 const BYTES: &str = "_bytes";
 const UNITS: [(&str, TimeUnit); 4] = [
@@ -171,8 +171,9 @@ impl<'de> Deserializer<'de> for Value {
             }
         }
         // `Entries` skips null values, so serde does not check their keys.
-        let unset =
-            entries.iter().find(|(key, value)| value.kind == ValueSyntax::Null && !fields.contains(&key.as_str()));
+        let unset = entries
+            .iter()
+            .find(|(key, value)| value.kind == ValueSyntax::Null && !fields.contains(&key.as_str()));
         if let Some((key, value)) = unset {
             let problem = Problem::unknown_field(key, fields);
             return Err(problem.at(&value.origin).under(Step::Unknown(key.clone())));

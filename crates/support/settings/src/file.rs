@@ -5,8 +5,8 @@
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Error};
 
-use crate::problem::{ValueOrigin, Problem, typing};
-use crate::value::{ValueSyntax, Table, Value};
+use crate::problem::{Problem, ValueOrigin, typing};
+use crate::value::{Table, Value, ValueSyntax};
 use crate::yaml::yaml;
 
 /// Parses a settings file in TOML, YAML or JSON. The ending of `name` decides only where the text is ambiguous.

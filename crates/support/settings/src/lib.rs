@@ -30,4 +30,4 @@ pub use home::in_home;
 pub use problem::ValueOrigin;
 pub use problem::{Problem, closest};
 pub use template::{Template, percent_encode};
-pub use value::{ValueSyntax, Table, Value};
+pub use value::{Table, Value, ValueSyntax};

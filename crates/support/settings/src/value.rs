@@ -5,7 +5,7 @@ pub mod unquoted;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::problem::{ValueOrigin, Problem, Step};
+use crate::problem::{Problem, Step, ValueOrigin};
 
 /// A value and where it stands.
 #[derive(Clone, PartialEq)]

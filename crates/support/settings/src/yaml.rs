@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, Span, StrInput, Tag};
 
-use crate::problem::{ValueOrigin, Problem, typing};
-use crate::value::{ValueSyntax, Table, Value};
+use crate::problem::{Problem, ValueOrigin, typing};
+use crate::value::{Table, Value, ValueSyntax};
 
 /// Parses a file in YAML or JSON.
 pub fn yaml(text: &str) -> Result<Value, Problem> {
@@ -151,7 +151,9 @@ impl<'a> Reader<'a> {
 
 fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<ValueSyntax, Problem> {
     match tag {
-        Some(tag) if tag.is_yaml_core_schema() && tag.suffix == "str" => return Ok(ValueSyntax::Text(text.into())),
+        Some(tag) if tag.is_yaml_core_schema() && tag.suffix == "str" => {
+            return Ok(ValueSyntax::Text(text.into()));
+        }
         Some(tag)
             if !(tag.is_yaml_core_schema() && ["int", "float", "bool", "null"].contains(&&*tag.suffix)) =>
         {

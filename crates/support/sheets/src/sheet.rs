@@ -13,7 +13,7 @@
 //! A cell with several addresses has commas, semicolons, spaces or line ends between them. One without a domain is in
 //! that of the user.
 
-use settings::{ValueSyntax, ValueOrigin, Problem, Table, Value};
+use settings::{Problem, Table, Value, ValueOrigin, ValueSyntax};
 
 use crate::cell::{self, address, damage, flag, list, number, plain, without_decimals};
 use crate::columns::{Columns, KEYS, NO_NAMES};
@@ -83,9 +83,9 @@ impl Sheet {
             for field in HolderField::ALL {
                 match columns.holder.read(&row, field) {
                     Ok(None) => {}
-                    Ok(Some(text)) => {
-                        drop(account.insert(field.key().to_owned(), Value::new(ValueSyntax::Text(text), &origin)))
-                    }
+                    Ok(Some(text)) => drop(
+                        account.insert(field.key().to_owned(), Value::new(ValueSyntax::Text(text), &origin)),
+                    ),
                     Err(reason) => passed_over.push(format!("line {} ({reason})", row.line)),
                 }
             }

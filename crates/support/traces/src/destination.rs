@@ -74,7 +74,10 @@ mod tests {
             assert!(CollectorUrl::of_setting(url).is_ok(), "{url}");
         }
         for url in ["collector:4317", "http://collector", "", "grpc://collector:4317", "http://"] {
-            assert!(CollectorUrl::of_setting(url).err().unwrap().to_string().contains("write it as"), "{url}");
+            assert!(
+                CollectorUrl::of_setting(url).err().unwrap().to_string().contains("write it as"),
+                "{url}"
+            );
         }
     }
 

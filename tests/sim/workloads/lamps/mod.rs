@@ -47,8 +47,12 @@ impl World {
     pub fn configure_pbx(&mut self, place: Place) {
         let server = RemoteServer { transport: Transport::Udp, address: PBX, host: HOST.into() };
         let account = Some(ClientAccount { username: "lamps".into(), password: "secret".into() });
-        let remote =
-            RemoteService { servers: vec![server], from: format!("sip:lamps@{HOST}"), account, per_second: 100 };
+        let remote = RemoteService {
+            servers: vec![server],
+            from: format!("sip:lamps@{HOST}"),
+            account,
+            per_second: 100,
+        };
         let pbx = jobs::Pbx {
             domain: DOMAIN.into(),
             host: HOST.into(),

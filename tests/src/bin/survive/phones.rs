@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::Context;
 use bytes::Bytes;
 use sip::transaction::{ClientOutput, ClientTransactions};
-use sip::{Instant, MessageLimits, Message, Method, ResponseWriter};
+use sip::{Instant, Message, MessageLimits, Method, ResponseWriter};
 
 use crate::publisher::Publisher;
 use crate::registrant::Registrant;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use bytes::Bytes;
-use sip::{Frame, MessageLimits, Message, Name, StreamFramer};
+use sip::{Frame, Message, MessageLimits, Name, StreamFramer};
 
 use crate::cluster::Number;
 use crate::request::{Identity, Via, retry_after};

@@ -43,7 +43,7 @@ pub struct Person {
     /// What colleagues dial: the shortest number among the addresses, or else the user of the main address.
     #[schema(required)]
     pub number: String,
-    /// The further addresses.
+    /// The aliases.
     #[schema(required)]
     pub addresses: Vec<String>,
     /// Never changes. The next holder of the address has another id.
@@ -108,7 +108,7 @@ pub struct SetPerson {
     pub email: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<PersonRole>,
-    /// Replaces the further addresses. A number or a name alone is in the domain of the main address.
+    /// Replaces the aliases. A number or a name alone is in the domain of the main address.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "typed::given_texts")]
     #[schema(max_items = 32)]
     pub addresses: Option<Vec<String>>,

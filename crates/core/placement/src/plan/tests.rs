@@ -1,10 +1,10 @@
 use super::*;
-use crate::directory::{TopologyChange, MAX_GROUPS, Member, MembersVersion, Withdrawal};
+use crate::topology::{MAX_GROUPS, Member, MembersVersion, TopologyChange, Withdrawal};
 use crate::{ClusterId, SlotTable};
 
 /// A cluster that performs each step at once.
 struct Cluster {
-    directory: Topology,
+    topology: Topology,
     silent: BTreeSet<NodeId>,
     away: BTreeSet<NodeId>,
     zones: u64,
@@ -14,7 +14,7 @@ impl Cluster {
     /// With 0 zones the members name none.
     fn found(members: u64, groups: u32, zones: u64) -> Cluster {
         let mut cluster =
-            Cluster { directory: Topology::default(), silent: [].into(), away: [].into(), zones };
+            Cluster { topology: Topology::default(), silent: [].into(), away: [].into(), zones };
         let members = (1..=members).map(|node| (NodeId(node), cluster.member(node))).collect();
         let slots = SlotTable::round_robin(groups);
         cluster.apply(TopologyChange::Bootstrapped { cluster: ClusterId(1), slots, members });
@@ -28,11 +28,11 @@ impl Cluster {
     }
 
     fn apply(&mut self, change: TopologyChange) {
-        self.directory.apply(self.directory.version + 1, change).unwrap();
+        self.topology.apply(self.topology.version + 1, change).unwrap();
     }
 
     fn seen(&self) -> MembersVersion {
-        MembersVersion(self.directory.members_version)
+        MembersVersion(self.topology.members_version)
     }
 
     fn grow_to(&mut self, members: u64) -> usize {
@@ -41,7 +41,7 @@ impl Cluster {
     }
 
     fn admit(&mut self, members: u64) {
-        for node in self.directory.members.len() as u64 + 1..=members {
+        for node in self.topology.members.len() as u64 + 1..=members {
             self.apply(TopologyChange::MemberAdded {
                 seen: self.seen(),
                 node: NodeId(node),
@@ -56,7 +56,7 @@ impl Cluster {
 
     fn planner(&self) -> Planner<'_> {
         let common = Slot::new(7).unwrap();
-        Planner { directory: &self.directory, common, piece: PIECE, silent: &self.silent, away: &self.away }
+        Planner { topology: &self.topology, common, piece: PIECE, silent: &self.silent, away: &self.away }
     }
 
     /// Returns the number of moves.
@@ -70,34 +70,30 @@ impl Cluster {
                     self.apply(TopologyChange::SplitEnded(split.child));
                 }
                 Some(Step::Place(group, voters)) => {
-                    self.apply(TopologyChange::GroupPlaced {
-                        version: self.directory.version,
-                        group,
-                        voters,
-                    });
-                    if self.directory.is_moving(group) {
+                    self.apply(TopologyChange::GroupPlaced { version: self.topology.version, group, voters });
+                    if self.topology.is_moving(group) {
                         moves += 1;
                         self.apply(TopologyChange::MoveSettled {
                             group,
-                            moving_since: self.directory.version,
+                            moving_since: self.topology.version,
                         });
                     }
                 }
             }
         }
-        panic!("the steps do not end: {:?}", self.directory.holders)
+        panic!("the steps do not end: {:?}", self.topology.replicas)
     }
 
     fn slots_at(&self, node: u64) -> usize {
-        self.directory.slots.iter().filter(|group| self.directory.holds(NodeId(node), *group)).count()
+        self.topology.slots.iter().filter(|group| self.topology.holds(NodeId(node), *group)).count()
     }
 
     fn busiest(&self) -> usize {
-        self.directory.members.keys().map(|node| self.slots_at(node.0)).max().unwrap()
+        self.topology.members.keys().map(|node| self.slots_at(node.0)).max().unwrap()
     }
 
     fn has_copies(&self, copies: usize) -> bool {
-        self.directory.holders.values().all(|holders| holders.voters.len() == copies)
+        self.topology.replicas.values().all(|replicas| replicas.voters.len() == copies)
     }
 }
 
@@ -105,7 +101,7 @@ impl Cluster {
 fn a_cluster_of_three_keeps_its_one_group() {
     let cluster = Cluster::found(3, 1, 0);
 
-    assert_eq!((cluster.next_step(), cluster.directory.is_placed()), (None, false));
+    assert_eq!((cluster.next_step(), cluster.topology.is_placed()), (None, false));
 }
 
 #[test]
@@ -114,8 +110,9 @@ fn six_members_carry_a_half_and_nine_a_third_with_the_fewest_moves() {
 
     assert_eq!((cluster.grow_to(6), cluster.busiest()), (9, 514));
     assert_eq!((cluster.grow_to(9), cluster.busiest()), (6, 343));
-    let leaders: BTreeSet<_> = cluster.directory.holders.values().map(|holders| holders.voters[0]).collect();
-    assert!(leaders.len() >= 5 && cluster.has_copies(3), "{:?}", cluster.directory.holders);
+    let leaders: BTreeSet<_> =
+        cluster.topology.replicas.values().map(|replicas| replicas.voters[0]).collect();
+    assert!(leaders.len() >= 5 && cluster.has_copies(3), "{:?}", cluster.topology.replicas);
 }
 
 #[test]
@@ -126,7 +123,7 @@ fn the_steps_that_are_left_are_those_that_follow() {
     let (left, moves) = (cluster.planner().steps_left(), cluster.run());
 
     // Each group is split off, or given to every member.
-    assert_eq!(left, moves + cluster.directory.slots.groups().len());
+    assert_eq!(left, moves + cluster.topology.slots.groups().len());
     assert_eq!(cluster.planner().steps_left(), 0);
 }
 
@@ -139,7 +136,7 @@ fn any_number_of_members_ends_near_the_average() {
         founded.run();
 
         for cluster in [grown, founded] {
-            let (average, groups) = (3 * 1024 / members as usize, cluster.directory.slots.groups().len());
+            let (average, groups) = (3 * 1024 / members as usize, cluster.topology.slots.groups().len());
             assert!(cluster.has_copies(3) && groups <= MAX_GROUPS);
             assert!(
                 100 * cluster.busiest() <= 126 * average,
@@ -157,10 +154,11 @@ fn each_group_has_a_copy_in_each_of_three_zones() {
 
         cluster.grow_to(members);
 
-        let zones =
-            |holders: &GroupReplicas| BTreeSet::from_iter(holders.voters.iter().map(|node| node.0 % 3)).len();
-        assert!(cluster.directory.holders.values().all(|holders| zones(holders) == 3), "{members}");
-        assert_eq!(cluster.directory.slots.groups().len(), 7);
+        let zones = |replicas: &GroupReplicas| {
+            BTreeSet::from_iter(replicas.voters.iter().map(|node| node.0 % 3)).len()
+        };
+        assert!(cluster.topology.replicas.values().all(|replicas| zones(replicas) == 3), "{members}");
+        assert_eq!(cluster.topology.slots.groups().len(), 7);
     }
 }
 
@@ -175,7 +173,7 @@ fn members_that_leave_give_their_groups_away() {
     }
 
     assert!(cluster.run() <= 6, "each group moves once");
-    assert!((4..=9).all(|node| !cluster.directory.holds_placed(NodeId(node))) && cluster.has_copies(3));
+    assert!((4..=9).all(|node| !cluster.topology.holds_placed(NodeId(node))) && cluster.has_copies(3));
 }
 
 #[test]
@@ -212,16 +210,16 @@ fn the_copies_of_a_silent_member_are_rebuilt_only_when_it_stays_away() {
 }
 
 #[test]
-fn a_group_without_a_majority_keeps_its_holders() {
+fn a_group_without_a_majority_keeps_its_replicas() {
     let mut cluster = Cluster::found(3, 1, 0);
     cluster.grow_to(9);
-    let (group, before) = cluster.directory.holders.clone().pop_first().unwrap();
+    let (group, before) = cluster.topology.replicas.clone().pop_first().unwrap();
 
     cluster.silent.extend(&before.voters[..2]);
     cluster.away.clone_from(&cluster.silent);
     cluster.run();
 
-    assert_eq!(cluster.directory.holders[&group], before);
+    assert_eq!(cluster.topology.replicas[&group], before);
 }
 
 #[test]
@@ -232,7 +230,7 @@ fn a_move_delays_the_next_one_unless_it_waits_for_a_silent_member() {
     let Some(Step::Place(group, voters)) = cluster.next_step() else { panic!("no move") };
     let taker = *voters.iter().find(|node| node.0 > 4).unwrap();
 
-    cluster.apply(TopologyChange::GroupPlaced { version: cluster.directory.version, group, voters });
+    cluster.apply(TopologyChange::GroupPlaced { version: cluster.topology.version, group, voters });
     assert_eq!(cluster.next_step(), None);
 
     cluster.silent.insert(taker);

@@ -10,7 +10,7 @@ use proto::v1;
 use super::splits::MOVED;
 use super::{Agent, context};
 use crate::api::{
-    ApiReply, ApiRequest, ApiTicket, BoardReader, Cause, AgentCounts, PresentityState, WatcherState,
+    AgentCounts, ApiReply, ApiRequest, ApiTicket, BoardReader, Cause, PresentityState, WatcherState,
 };
 use crate::auth::AuthorisationRequest;
 use crate::context::pending::AfterAdmission;
@@ -55,10 +55,10 @@ impl Agent {
                 );
             }
             ApiRequest::ChangeRoster(change) if change.changes.is_empty() && change.audit.is_empty() => {
-                let reply = ApiReply::RosterAt(cx.shard.roster().version());
+                let reply = ApiReply::CatalogueAt(cx.shard.catalogue().version());
                 return self.catalogue.replies.hold(cx, ticket, reply);
             }
-            ApiRequest::ChangeRoster(change) => return catalogue::change_roster(cx, ticket, change),
+            ApiRequest::ChangeRoster(change) => return catalogue::change_catalogue(cx, ticket, change),
             ApiRequest::Admit(reader, address) => {
                 return boards::admit(cx, ticket, reader, &address, AfterAdmission::Return);
             }
@@ -131,7 +131,7 @@ impl Agent {
         if fact == Fact::CallRules && !key.is_domain() {
             return decision::stored_rules(&self.shard, key);
         }
-        let stored = self.shard.current_document(&self.env.served.roster, key, fact)?;
+        let stored = self.shard.current_document(&self.env.served.catalogue, key, fact)?;
         Some((stored.document.clone(), stored.changed_at))
     }
 

@@ -1,17 +1,20 @@
-//! Connects the agent with the catalogue: the requests that wait for it, and the duties of [`crate::features::catalogue`].
+//! Connects the agent with the catalogue: what a new version means for subscriptions, the requests that wait for it, and the duties of
+//! [`crate::features::catalogue`].
 
 use std::time::Duration;
 
 use facts::Fact;
-use people::Catalogue;
+use people::{Catalogue, CatalogueNews};
 use sip::Instant;
 
 use super::driver::Input;
 use super::{Agent, context};
-use crate::api::{ApiRequest, SetDocument};
+use crate::api::{ApiRequest, CatalogueState, SetDocument};
+use crate::auth::Invalidated;
+use crate::context::AgentOutput;
 use crate::environment::Environment;
-use crate::exchange::FeedUpdate;
-use crate::shard::{Bound, Shard};
+use crate::exchange::{FeedUpdate, ToRouter};
+use crate::shard::{Bound, Capability, Shard};
 use crate::values::Now;
 
 /// The requests that wait for a newer catalogue, in their order, each with the time of its arrival.
@@ -21,6 +24,71 @@ pub(super) type DelayedRequests = Vec<(Instant, Input)>;
 const MOVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Agent {
+    pub(super) fn handle_catalogue(&mut self, catalogue: Catalogue, news: &CatalogueNews, now: Now) {
+        self.adopt_catalogue(catalogue, news, now);
+        if !self.status.booted {
+            self.begin_to_notify(now);
+        }
+    }
+
+    /// Passes on the catalogue of this group's state, if it is the group that has the catalogue. Without `news` anything may have changed.
+    pub(super) fn share_catalogue(&mut self, news: Option<CatalogueNews>, now: Now) {
+        if !self.env.holds(&people::catalogue_key()) {
+            return;
+        }
+        let (catalogue, settings, is_strict) =
+            (self.shard.catalogue().clone(), &self.env.config.settings, self.shard.is_strict());
+        let (is_audited, is_supplied) =
+            (settings.audit.unwrap_or(is_strict), settings.people_from_accounts.unwrap_or(is_strict));
+        let concerns_all =
+            self.status.has_catalogue && catalogue.version() != self.env.served.catalogue.version();
+        let news = news.unwrap_or(CatalogueNews { concerns_all, ..CatalogueNews::default() });
+        self.outbox.publish(|| FeedUpdate::Catalogue(Box::new(catalogue.clone()), news.clone()));
+        self.adopt_catalogue(catalogue, &news, now);
+        self.outbox.push(AgentOutput::Roster(Box::new(CatalogueState {
+            served: self.env.served.clone(),
+            is_audited,
+            is_supplied,
+        })));
+    }
+
+    fn adopt_catalogue(&mut self, catalogue: Catalogue, news: &CatalogueNews, now: Now) {
+        self.status.has_catalogue = true;
+        let has_same_records = std::ptr::eq(catalogue.tenants(), self.env.served.catalogue.tenants());
+        let before = self.env.served.catalogue.clone();
+        self.env.served.set_catalogue(catalogue);
+        let has_other_tenants = !has_same_records && self.env.tenants.set_added(&self.env.served);
+        if !has_same_records {
+            self.gate.set_tenants(&self.env.served);
+        }
+        if !self.status.booted {
+            return;
+        }
+        self.follow_catalogue(&before, now);
+        self.notifier.lists_mut().handle_catalogue(&self.env.served, news);
+        // Billing's answers do not depend on the people.
+        if has_other_tenants || self.env.config.has_accounts && news.concerns_all {
+            self.handle_invalidated(&Invalidated::All, now);
+        }
+        // Only a report that names an account removes its phones.
+        if self.env.config.has_accounts && !news.people.is_empty() {
+            self.notifier.note_passwords(&context!(self, now), &before, news);
+            self.handle_invalidated(&Invalidated::Accounts(news.people.iter().cloned().collect()), now);
+        }
+    }
+
+    /// Takes the subscriptions of this node once its Boot is in the log. Without the catalogue it would reject the watchers of some tenants.
+    pub(super) fn begin_to_notify(&mut self, now: Now) {
+        let has_catalogue = self.status.has_catalogue || !self.shard.level().has(Capability::People);
+        self.status.booted = self.shard.has_booted(self.env.config.node, self.env.config.incarnation)
+            && (has_catalogue || self.status.booted);
+        if self.status.booted {
+            self.notifier.scan(&mut context!(self, now));
+            crate::jobs::report_unmoved(&mut context!(self, now));
+            self.begin_feed(ToRouter::Publish, None, now);
+        }
+    }
+
     /// Keeps a request that needs a newer catalogue, which usually arrives within milliseconds. Returns any other input.
     pub(super) fn keep_for_catalogue(&mut self, input: Input, now: Now) -> Option<Input> {
         self.resume_delayed(now);
@@ -52,7 +120,7 @@ impl Agent {
 
     fn needs_catalogue(&self, input: &Input, waited: Duration) -> bool {
         let is_moving = |SetDocument { key, fact, .. }: &SetDocument| {
-            waited < MOVE_TIMEOUT && !self.shard.roster().documents().has_moved(key, *fact)
+            waited < MOVE_TIMEOUT && !self.shard.catalogue().documents().has_moved(key, *fact)
         };
         let needs_newer = match input {
             Input::Api(_, ApiRequest::Counts) => false,
@@ -65,7 +133,7 @@ impl Agent {
 
     /// Returns whether the catalogue of this manager is older than the group has recorded.
     pub(super) fn lacks_catalogue(&self) -> bool {
-        self.shard.is_ahead_of(&self.env.served.roster)
+        self.shard.is_ahead_of(&self.env.served.catalogue)
     }
 
     pub(super) fn tick_catalogue(&mut self, leads: bool, now: Now) {
@@ -84,7 +152,7 @@ impl Agent {
     /// Applies the documents and the rights of a catalogue that has replaced `before`.
     pub(super) fn follow_catalogue(&mut self, before: &Catalogue, now: Now) {
         let cx = &mut context!(self, now);
-        let catalogue = &cx.env.served.roster;
+        let catalogue = &cx.env.served.catalogue;
         if catalogue.rights() == before.rights() {
             return;
         }
@@ -106,7 +174,7 @@ impl Agent {
 
 /// Returns the clocks without the lease while the catalogue is too old, so that no feature sends anything by outdated rights.
 pub(super) fn leased(shard: &Shard, env: &Environment, now: Now) -> Now {
-    if shard.is_ahead_of(&env.served.roster) { Now { lease: Instant(0), ..now } } else { now }
+    if shard.is_ahead_of(&env.served.catalogue) { Now { lease: Instant(0), ..now } } else { now }
 }
 
 #[cfg(test)]

@@ -122,13 +122,13 @@ impl Agent {
             (Waiting::Api(ticket), Outcome::InCatalogue(position)) => {
                 self.catalogue.replies.hold(cx, ticket, ApiReply::Done(position))
             }
-            (Waiting::Api(ticket), Outcome::RosterAt(version))
-                if version == self.shard.roster().rights().version =>
+            (Waiting::Api(ticket), Outcome::CatalogueAt(version))
+                if version == self.shard.catalogue().rights().version =>
             {
-                self.catalogue.replies.hold(cx, ticket, ApiReply::RosterAt(version))
+                self.catalogue.replies.hold(cx, ticket, ApiReply::CatalogueAt(version))
             }
-            (Waiting::Api(ticket), Outcome::RosterAt(version)) => {
-                cx.outbox.reply(ticket, ApiReply::RosterAt(version))
+            (Waiting::Api(ticket), Outcome::CatalogueAt(version)) => {
+                cx.outbox.reply(ticket, ApiReply::CatalogueAt(version))
             }
             (Waiting::Api(ticket), _) => cx.outbox.reply(ticket, ApiReply::Done(position)),
             (Waiting::Upload(ticket, commands), _) => writes::propose_parts(cx, ticket, commands),
@@ -196,7 +196,7 @@ impl Agent {
             }
             _ if !self.status.booted => {}
             Effect::PhoneMoved(phone) => moved_phones::publish(&mut self.outbox, *phone),
-            Effect::RosterChanged(news) => self.share_roster(Some(news), now),
+            Effect::RosterChanged(news) => self.share_catalogue(Some(news), now),
             effect => {
                 let cx = &mut context!(self, now);
                 self.notifier.handle_effect(cx, &effect);

@@ -10,11 +10,11 @@ use sip::Message;
 
 use super::other_groups::call_of;
 use crate::api::{ApiRequest, ApiTicket};
-use crate::auth::{Authorisation, AuthorisationRequest, Invalidated, AuthorisationPriority};
+use crate::auth::{Authorisation, AuthorisationPriority, AuthorisationRequest, Invalidated};
 use crate::exchange::{FromRouter, RoutedAnswer, ToRouter};
 use crate::features::quotas;
 use crate::jobs::{JobInput, RemoteService};
-use crate::{Agent, LinkId, Now, AgentOutput, Ticket};
+use crate::{Agent, AgentOutput, LinkId, Now, Ticket};
 
 /// What an agent receives, besides its log and the time.
 #[derive(Debug)]

@@ -19,7 +19,6 @@ mod catalogue;
 mod commits;
 pub mod driver;
 mod other_groups;
-mod roster;
 mod splits;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -34,7 +33,7 @@ use sip::Message;
 
 use crate::billing::Billing;
 use crate::config::AgentConfig;
-use crate::context::{Keys, Outbox, AgentOutput, ReplicaStatus};
+use crate::context::{AgentOutput, Keys, Outbox, ReplicaStatus};
 use crate::environment::Environment;
 use crate::features::addresses::Addresses;
 use crate::features::calls::Calls;
@@ -328,7 +327,7 @@ impl Agent {
     /// Handles a Boot of this node, or a snapshot that may have one.
     fn follow_boot(&mut self, now: Now) {
         if self.shard.has_booted(self.env.config.node, self.env.config.incarnation) {
-            self.share_roster(None, now);
+            self.share_catalogue(None, now);
         }
         self.begin_to_notify(now);
     }

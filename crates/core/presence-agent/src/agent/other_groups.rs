@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use people::RosterNews;
+use people::CatalogueNews;
 use placement::{GroupId, PresentityKey};
 use presence::position::Position;
 
@@ -63,12 +63,15 @@ impl Agent {
             return;
         }
         let mut feed = vec![FeedUpdate::Begin];
-        if writes::knows_further_addresses(&context!(self, now)) {
+        if writes::knows_aliases(&context!(self, now)) {
             feed.push(FeedUpdate::HasAliases);
         }
         let cx = &mut context!(self, now);
-        if cx.env.holds(&people::roster_key()) {
-            feed.push(FeedUpdate::Catalogue(Box::new(cx.shard.roster().clone()), RosterNews::default()));
+        if cx.env.holds(&people::catalogue_key()) {
+            feed.push(FeedUpdate::Catalogue(
+                Box::new(cx.shard.catalogue().clone()),
+                CatalogueNews::default(),
+            ));
         }
         feed.extend(self.notifier.lists_mut().begin_feed(cx.env));
         feed.extend(self.account_counts.begin(cx.config, cx.shard));
@@ -101,7 +104,7 @@ impl Agent {
         self.notifier.lists_mut().handle_feed(&mut context!(self, now), source, &piece);
         for update in piece {
             match update {
-                FeedUpdate::Catalogue(roster, news) => self.handle_catalogue(*roster, &news, now),
+                FeedUpdate::Catalogue(catalogue, news) => self.handle_catalogue(*catalogue, &news, now),
                 FeedUpdate::Frozen(frozen) => {
                     self.catalogue.mover.handle_frozen(&mut context!(self, now), source, frozen)
                 }

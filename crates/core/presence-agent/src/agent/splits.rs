@@ -147,7 +147,7 @@ mod tests {
     fn a_new_group_waits_only_for_the_lists_of_groups_with_a_majority() {
         let mut config = config(true);
         config.initial_slots = SlotTable::round_robin(3);
-        config.group = config.initial_slots.group_of(Slot::of(&people::roster_key()));
+        config.group = config.initial_slots.group_of(Slot::of(&people::catalogue_key()));
         let others =
             Vec::from_iter(config.initial_slots.groups().into_iter().filter(|group| *group != config.group));
         let mut agent = Manager::start(config, None).agent;

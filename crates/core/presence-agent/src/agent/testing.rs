@@ -5,14 +5,14 @@ use placement::PresentityKey;
 use presence::status::Status;
 use presence::time::Timestamp;
 use proto::v1::command::Kind;
-use sip::{Instant, MessageLimits, Message};
+use sip::{Instant, Message, MessageLimits};
 
 use super::{Agent, context};
 use crate::api::{ApiReply, ApiRequest, ApiTicket, LiveSource, SetSource, SourceState, Write};
-use crate::auth::{Authorisation, AuthorisationRequest, AuthorisationPriority};
+use crate::auth::{Authorisation, AuthorisationPriority, AuthorisationRequest};
 use crate::config::{AgentConfig, AgentSettings};
 use crate::context::pending::Waiting;
-use crate::context::{Context, AgentOutput};
+use crate::context::{AgentOutput, Context};
 use crate::driver::Shell;
 use crate::exchange::{FromRouter, ToRouter};
 use crate::operations::reads;

@@ -4,7 +4,7 @@
 //! then, and the manager plans again.
 
 use people::BadChangeKind::{ConditionUnmet, Conflict, Missing};
-use people::{BadChange, Editor, Catalogue};
+use people::{BadChange, Catalogue, Editor};
 use placement::PresentityKey;
 use proto::UnmetCondition;
 use proto::v1::PersonFields;
@@ -30,8 +30,8 @@ impl PersonEdit<'_> {
     pub fn plan(&self, editor: Editor<'_>, write: &Write) -> Result<Option<ChangeRoster>, BadChange> {
         let address = editor.address(&self.fields.address)?;
         if !broken(Mutant::ConditionAtDoor) {
-            check_condition(write, &editor.served.roster, &address)?;
-            self.check_existence(&editor.served.roster, &address)?;
+            check_condition(write, &editor.served.catalogue, &address)?;
+            self.check_existence(&editor.served.catalogue, &address)?;
         }
         let Some(mut change) = editor.change(self.fields, self.new_id)? else { return Ok(None) };
         change.0.login_needs_account |= self.needs_account;
@@ -40,8 +40,8 @@ impl PersonEdit<'_> {
     }
 
     /// The editor itself refuses an alias of another person, and a person who is being erased.
-    fn check_existence(&self, roster: &Catalogue, address: &PresentityKey) -> Result<(), BadChange> {
-        match roster.person(address.as_str()) {
+    fn check_existence(&self, catalogue: &Catalogue, address: &PresentityKey) -> Result<(), BadChange> {
+        match catalogue.person(address.as_str()) {
             None if !self.is_new => Err(Missing.because(
                 format!("the directory has no person with the address {address}"),
                 "check the address, or add the person",
@@ -58,8 +58,12 @@ impl PersonEdit<'_> {
 }
 
 /// Compares the condition of a write with the revision of the person who has an address.
-pub fn check_condition(write: &Write, roster: &Catalogue, address: &PresentityKey) -> Result<(), BadChange> {
-    let revision = roster.person(address.as_str()).map(|person| person.revision);
+pub fn check_condition(
+    write: &Write,
+    catalogue: &Catalogue,
+    address: &PresentityKey,
+) -> Result<(), BadChange> {
+    let revision = catalogue.person(address.as_str()).map(|person| person.revision);
     let refusal =
         |unmet: UnmetCondition| ConditionUnmet.because(unmet.reason(address), UnmetCondition::REMEDY);
     write.condition.check(revision).map_err(refusal)

@@ -102,7 +102,7 @@ pub struct Authorisation {
     /// The account does not exist. The HA1s are then random, so that clients cannot distinguish this from a wrong
     /// password.
     pub is_unknown: bool,
-    /// The further addresses of the account, if billing names them.
+    /// The aliases of the account, if billing names them.
     pub addresses: Vec<PresentityKey>,
     /// No account has the requested presentity as an address.
     pub unknown_presentity: bool,
@@ -327,7 +327,9 @@ mod tests {
 
     #[test]
     fn a_digest_must_match_the_ha1_whatever_billing_decided() {
-        for decision in [BillingDecision::Allow, BillingDecision::Verify, BillingDecision::Pending, BillingDecision::Deny] {
+        for decision in
+            [BillingDecision::Allow, BillingDecision::Verify, BillingDecision::Pending, BillingDecision::Deny]
+        {
             assert_eq!(outcome(digest(), decision, "other"), Err(Refusal::WrongCredentials), "{decision:?}");
         }
         assert_eq!(outcome(digest(), BillingDecision::Verify, "right"), Ok(()));

@@ -74,7 +74,8 @@ impl AuthorisationCache {
                 [Some(Basis::Account), Some(Basis::Secret(digest))]
             }
             Proof::Digest(digest) => {
-                let is_proven = matches!(authorisation.decision, BillingDecision::Allow | BillingDecision::Pending);
+                let is_proven =
+                    matches!(authorisation.decision, BillingDecision::Allow | BillingDecision::Pending);
                 [is_proven.then_some(Basis::Account), Some(Basis::Digest(digest))]
             }
         };

@@ -10,7 +10,7 @@
 use std::time::Duration;
 
 use placement::PresentityKey;
-use presence::repeat::RepeatKey;
+use presence::repeat::IdempotencyKey;
 use sip::digest::{self, Algorithm, Credentials, NonceCounts, NonceState, Nonces};
 use sip::header::NameAddr;
 use sip::{Message, Name, Scheme};
@@ -187,7 +187,7 @@ impl Authenticator {
         &mut self,
         request: &Message,
         realm: &str,
-        repeat: RepeatKey,
+        repeat: IdempotencyKey,
         now: Now,
     ) -> Result<(), Refusal> {
         let Some(counts) = &mut self.counts else { return Ok(()) };

@@ -2,12 +2,12 @@
 
 mod authorisation;
 mod cache;
+pub(crate) mod catalogue;
 pub(crate) mod identity;
 pub(crate) mod peers;
-pub(crate) mod roster;
 
 pub use authorisation::{
-    Authorisation, AuthorisationRequest, BillingDecision, Digest, Invalidated, LoginFailure, LoginRefused, AuthorisationPriority,
-    Proof, Subject,
+    Authorisation, AuthorisationPriority, AuthorisationRequest, BillingDecision, Digest, Invalidated,
+    LoginFailure, LoginRefused, Proof, Subject,
 };
 pub(crate) use cache::AuthorisationCache;

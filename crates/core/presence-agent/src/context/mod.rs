@@ -20,7 +20,7 @@ use proto::v1::command::Kind;
 use sip::Secret;
 
 use self::branches::Branches;
-pub use self::output::{MetricEvent, AgentOutput};
+pub use self::output::{AgentOutput, MetricEvent};
 use self::pending::{AuthorisationPurpose, Pending, Waiting};
 use self::routing::Routing;
 pub(crate) use self::status::ReplicaStatus;
@@ -139,7 +139,7 @@ impl Outbox {
         match &mut command {
             Kind::SetSource(set) if level.has(Capability::Deadlines) => set.deadline = deadline.0,
             Kind::SetDocument(set) if level.has(Capability::DocumentRepeats) => set.deadline = deadline.0,
-            Kind::SetDocument(set) => set.repeat_key.clear(),
+            Kind::SetDocument(set) => set.idempotency_key.clear(),
             _ => {}
         }
         self.propose(waiting, command);

@@ -8,8 +8,8 @@ use facts::Fact;
 use placement::{NodeId, PresentityKey, SlotTable};
 use presence::position::Position;
 
-use crate::api::{ApiReply, ApiTicket, RosterState};
-use crate::auth::{AuthorisationRequest, Invalidated, LoginRefused, AuthorisationPriority};
+use crate::api::{ApiReply, ApiTicket, CatalogueState};
+use crate::auth::{AuthorisationPriority, AuthorisationRequest, Invalidated, LoginRefused};
 use crate::context::Traced;
 use crate::exchange::ToRouter;
 use crate::shard::{Bound, HistoryEntry};
@@ -54,9 +54,9 @@ pub enum AgentOutput {
     },
     /// The state of a presentity changed: send it to API followers.
     Changed(PresentityKey),
-    /// From the group that has the roster, at its start and after each change.
-    Roster(Box<RosterState>),
-    /// Billing or the roster has changed these accounts.
+    /// From the group that has the catalogue, at its start and after each change.
+    Roster(Box<CatalogueState>),
+    /// Billing or the catalogue has changed these accounts.
     Invalidated(Invalidated),
     Job(JobOutput),
     /// The subscriptions of this agent at a peer have changed. `is_news`: the peer was lost or answers.
@@ -67,7 +67,7 @@ pub enum AgentOutput {
     },
     /// A stored document cannot be parsed. To be logged and counted.
     Unreadable(PresentityKey, Fact),
-    /// An address with stored state has become a further address of a user, so that state does not apply. To be logged.
+    /// An address with stored state has become an alias of a user, so that state does not apply. To be logged.
     Hidden {
         address: PresentityKey,
         main: PresentityKey,

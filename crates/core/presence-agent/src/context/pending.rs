@@ -7,12 +7,12 @@ use limits::Cache;
 use placement::{NodeId, PresentityKey};
 use presence::package::Package;
 use presence::position::Position;
-use presence::repeat::{RepeatKey, RequestId};
+use presence::repeat::{IdempotencyKey, RequestId};
 use proto::v1::command::Kind;
 use sip::Instant;
 
 use crate::api::{ApiTicket, BoardReader, LogIn, ProgramCredentials, SetSource};
-use crate::auth::{AuthorisationRequest, AuthorisationPriority};
+use crate::auth::{AuthorisationPriority, AuthorisationRequest};
 use crate::exchange::CallNumber;
 use crate::requests::intent::{ClientRequest, Intent};
 use crate::shard::SubscriptionId;
@@ -27,10 +27,10 @@ pub(crate) struct Pending {
     /// The numbers of questions to billing among them that check subscriptions, and copies of addresses.
     rechecks: usize,
     address_checks: usize,
-    /// Client requests that wait for billing or the log, by repeat key.
-    copies: BTreeSet<(RepeatKey, Ticket)>,
+    /// Client requests that wait for billing or the log, by idempotency key.
+    copies: BTreeSet<(IdempotencyKey, Ticket)>,
     /// When the commands of requests were lost. They may still be committed.
-    lost: Cache<RepeatKey, Instant>,
+    lost: Cache<IdempotencyKey, Instant>,
 }
 
 #[derive(Debug)]
@@ -117,7 +117,7 @@ pub(crate) enum AuthorisationPurpose {
     Call(QuestionId),
     /// Whether the forwards of a user apply, ahead of a call.
     Forwards,
-    /// The owner and the further addresses of an address at a PBX.
+    /// The owner and the aliases of an address at a PBX.
     PbxName(PresentityKey),
     /// An entry of a list to which there is a subscription.
     ListEntry(EntryId),
@@ -181,7 +181,7 @@ impl Pending {
         if let Some(count) = self.count_of(&waiting) {
             *count += 1;
         }
-        self.copies.extend(waiting.repeat_key().map(|repeat| (repeat, ticket)));
+        self.copies.extend(waiting.idempotency_key().map(|repeat| (repeat, ticket)));
         self.waiting.insert(ticket, waiting);
         ticket
     }
@@ -191,29 +191,29 @@ impl Pending {
         if let Some(count) = self.count_of(&waiting) {
             *count -= 1;
         }
-        if let Some(repeat) = waiting.repeat_key() {
+        if let Some(repeat) = waiting.idempotency_key() {
             self.copies.remove(&(repeat, ticket));
         }
         Some(waiting)
     }
 
     /// Returns whether a copy of this request is proposed.
-    pub fn is_proposed(&self, repeat: RepeatKey) -> bool {
+    pub fn is_proposed(&self, repeat: IdempotencyKey) -> bool {
         self.copies_of(repeat).any(|ticket| matches!(self.waiting.get(&ticket), Some(Waiting::Commit { .. })))
     }
 
     /// Notes that the command of this request may or may not be committed.
-    pub fn note_lost(&mut self, repeat: RepeatKey, now: Instant) {
+    pub fn note_lost(&mut self, repeat: IdempotencyKey, now: Instant) {
         self.lost.insert(repeat, now);
     }
 
     /// Returns whether a copy of this request may be committed later.
-    pub fn has_copy(&self, repeat: RepeatKey, now: Instant) -> bool {
+    pub fn has_copy(&self, repeat: IdempotencyKey, now: Instant) -> bool {
         let is_recent = |at| now - at < Duration::from_secs(RequestId::SAME_BRANCH.0.into());
         self.copies_of(repeat).next().is_some() || self.lost.peek(&repeat).copied().is_some_and(is_recent)
     }
 
-    fn copies_of(&self, repeat: RepeatKey) -> impl Iterator<Item = Ticket> {
+    fn copies_of(&self, repeat: IdempotencyKey) -> impl Iterator<Item = Ticket> {
         let copies = self.copies.range((repeat, Ticket(0))..);
         copies.take_while(move |(found, _)| *found == repeat).map(|(_, ticket)| *ticket)
     }
@@ -250,7 +250,9 @@ impl AuthorisationPurpose {
     pub fn priority(&self) -> AuthorisationPriority {
         use AuthorisationPurpose::{Address, Forwards, ListEntry, PbxName, Recheck};
         match self {
-            Address(_) | Forwards | ListEntry(_) | PbxName(_) | Recheck { .. } => AuthorisationPriority::Background,
+            Address(_) | Forwards | ListEntry(_) | PbxName(_) | Recheck { .. } => {
+                AuthorisationPriority::Background
+            }
             _ => AuthorisationPriority::Request,
         }
     }
@@ -278,7 +280,7 @@ impl AuthorisationPurpose {
 
 impl Waiting {
     /// Returns the key of the client request that waits.
-    fn repeat_key(&self) -> Option<RepeatKey> {
+    fn idempotency_key(&self) -> Option<IdempotencyKey> {
         match self {
             Waiting::Authorisation {
                 purpose:
@@ -293,7 +295,7 @@ impl Waiting {
 
 #[cfg(test)]
 mod tests {
-    use sip::{MessageLimits, Message};
+    use sip::{Message, MessageLimits};
 
     use super::*;
     use crate::requests::register::RegisterRequest;
@@ -305,10 +307,10 @@ mod tests {
 
         let proposed = [0, 1].map(|at| {
             pending.take(tickets[at]);
-            pending.is_proposed(RepeatKey([7; 16]))
+            pending.is_proposed(IdempotencyKey([7; 16]))
         });
 
-        assert_eq!((proposed, pending.is_proposed(RepeatKey([6; 16]))), ([true, false], false));
+        assert_eq!((proposed, pending.is_proposed(IdempotencyKey([6; 16]))), ([true, false], false));
     }
 
     fn commit(branch: u32) -> Waiting {

@@ -4,7 +4,7 @@ use placement::GroupId;
 use proto::v1;
 
 use super::pending::Waiting;
-use super::{Outbox, AgentOutput};
+use super::{AgentOutput, Outbox};
 use crate::exchange::{CallNumber, CallResult, FeedUpdate, RoutedCall, RoutedRequest, ToRouter};
 
 #[derive(Debug, Default)]

@@ -18,9 +18,9 @@ pub(crate) struct ReplicaStatus {
     pub raised_at: Option<Instant>,
     /// When this agent last saw slots leave its group.
     pub split_at: Option<Instant>,
-    /// The Boot command of this start is in the log, so the CSeqs of the next NOTIFYs are unused. The agent has the roster.
+    /// The Boot command of this start is in the log, so the CSeqs of the next NOTIFYs are unused. The agent has the catalogue.
     pub booted: bool,
-    pub has_roster: bool,
+    pub has_catalogue: bool,
     /// The node is shutting down: new requests are refused.
     pub draining: bool,
     /// The manager is drained or leaves the cluster: dispatchers are to use other managers.
@@ -73,7 +73,7 @@ impl Context<'_> {
 
     /// Returns whether the catalogue of this manager is older than the group has recorded.
     pub fn lacks_catalogue(&self) -> bool {
-        self.shard.is_ahead_of(&self.env.served.roster)
+        self.shard.is_ahead_of(&self.env.served.catalogue)
     }
 
     fn unavailable_reason(&self) -> Option<&'static str> {

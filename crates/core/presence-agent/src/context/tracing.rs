@@ -1,21 +1,21 @@
 //! Reports the steps of traced requests. The shell adds the time and writes the spans.
 //!
-//! Sampling is a function of the repeat key in the command, so every node selects the same requests and no trace
+//! Sampling is a function of the idempotency key in the command, so every node selects the same requests and no trace
 //! context is sent.
 
 use std::collections::VecDeque;
 
 use presence::position::Position;
-use presence::repeat::RepeatKey;
+use presence::repeat::IdempotencyKey;
 use proto::v1::command::Kind;
 use sip::Sampling;
 
-use super::{Outbox, AgentOutput};
+use super::{AgentOutput, Outbox};
 
 /// A step of one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Traced {
-    pub request: RepeatKey,
+    pub request: IdempotencyKey,
     pub step: TraceStep,
 }
 
@@ -51,7 +51,7 @@ pub(crate) struct Tracing {
 #[derive(Debug)]
 struct TracedChange {
     position: Position,
-    request: RepeatKey,
+    request: IdempotencyKey,
     notified: usize,
 }
 
@@ -61,13 +61,13 @@ const CHANGES: usize = 64;
 const WATCHERS: usize = 16;
 
 impl Outbox {
-    pub(crate) fn trace_step(&mut self, request: RepeatKey, step: TraceStep) {
+    pub(crate) fn trace_step(&mut self, request: IdempotencyKey, step: TraceStep) {
         if self.tracing.sampling.takes(&request.0) {
             self.push(AgentOutput::Traced(Traced { request, step }));
         }
     }
 
-    pub(crate) fn trace_response(&mut self, request: RepeatKey, response: &[u8]) {
+    pub(crate) fn trace_response(&mut self, request: IdempotencyKey, response: &[u8]) {
         // SIP/2.0 200 OK
         let status = response.get(8..11).and_then(|status| std::str::from_utf8(status).ok());
         self.trace_step(
@@ -89,22 +89,22 @@ impl Outbox {
 
 impl Tracing {
     /// Returns the key of a command's request if it is traced.
-    pub fn request_of(&self, command: &Kind) -> Option<RepeatKey> {
+    pub fn request_of(&self, command: &Kind) -> Option<IdempotencyKey> {
         if self.sampling.is_off() {
             return None;
         }
         let key = match command {
-            Kind::Publish(command) => &command.repeat_key,
-            Kind::Subscribe(command) => &command.repeat_key,
-            Kind::Register(command) => &command.repeat_key,
-            Kind::SetSource(command) => &command.repeat_key,
+            Kind::Publish(command) => &command.idempotency_key,
+            Kind::Subscribe(command) => &command.idempotency_key,
+            Kind::Register(command) => &command.idempotency_key,
+            Kind::SetSource(command) => &command.idempotency_key,
             _ => return None,
         };
-        let key = RepeatKey::from_bytes(key);
+        let key = IdempotencyKey::from_bytes(key);
         self.sampling.takes(&key.0).then_some(key)
     }
 
-    pub fn applied(&mut self, request: RepeatKey, position: Position) {
+    pub fn applied(&mut self, request: IdempotencyKey, position: Position) {
         if self.changes.len() >= CHANGES {
             self.changes.pop_front();
         }

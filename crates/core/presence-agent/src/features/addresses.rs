@@ -1,6 +1,6 @@
 //! Users with several addresses: a number, a name, and perhaps an address in another domain. Billing knows who owns each.
 //!
-//! The state of a user is stored under the main address. The log has a copy of billing's answer for each further address that a
+//! The state of a user is stored under the main address. The log has a copy of billing's answer for each alias that a
 //! group has met. Rules find the addresses of a watcher there, and calls find their user there while billing does not answer.
 //! Each new answer corrects the copy, and a report of changed accounts causes new questions.
 //!
@@ -19,12 +19,12 @@ use presence::status::PHONE;
 use proto::v1;
 use proto::v1::command::Kind;
 
-use crate::auth::roster::is_removed;
+use crate::auth::catalogue::is_removed;
 use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision, Invalidated};
 use crate::context::pending::{AuthorisationPurpose, Waiting};
-use crate::context::{Context, AgentOutput};
+use crate::context::{AgentOutput, Context};
 use crate::features::calls::rules;
-use crate::features::new_repeat_key;
+use crate::features::new_idempotency_key;
 use crate::shard::{Capability, Presentity};
 
 /// The addresses about which billing is still to be asked.
@@ -66,7 +66,7 @@ impl Addresses {
         self.verify(cx, added.filter(|address| cx.env.serves(address.domain())));
     }
 
-    /// Finds the further address of a dialog that does not record one, because it began below level 3. Replaces `presentity` by the
+    /// Finds the alias of a dialog that does not record one, because it began below level 3. Replaces `presentity` by the
     /// address in To if that is known to be its address, and otherwise asks billing for the next refresh.
     pub fn note_refresh(&mut self, cx: &Context<'_>, presentity: &mut PresentityKey, to: &str) {
         let is_same = to.strip_prefix("sip:") == Some(presentity.as_str());
@@ -84,7 +84,7 @@ impl Addresses {
     pub fn handle_invalidated(&mut self, cx: &Context<'_>, invalidated: &Invalidated) {
         let Invalidated::Accounts(accounts) = invalidated else {
             self.with_call_rules = None;
-            return self.verify(cx, cx.shard.all_further_addresses().cloned());
+            return self.verify(cx, cx.shard.all_aliases().cloned());
         };
         for account in accounts {
             let state = cx.shard.presentity(account);
@@ -94,7 +94,7 @@ impl Addresses {
                 self.unverified.insert(account.clone());
             }
             let copied = cx.shard.main_address(account.as_str()).map(|_| account);
-            self.verify(cx, copied.into_iter().chain(cx.shard.further_addresses(account.as_str())).cloned());
+            self.verify(cx, copied.into_iter().chain(cx.shard.aliases(account.as_str())).cloned());
         }
     }
 
@@ -160,7 +160,7 @@ impl Addresses {
         let named: Vec<_> = sent.chain(answer.addresses.iter().cloned()).collect();
         named.iter().for_each(|address| copy(cx, address, main));
         // Billing need not name all addresses, so an address that it left out may still belong to the user.
-        self.verify(cx, cx.shard.further_addresses(main).filter(|known| !named.contains(known)).cloned());
+        self.verify(cx, cx.shard.aliases(main).filter(|known| !named.contains(known)).cloned());
     }
 }
 
@@ -175,7 +175,9 @@ pub(crate) fn resolve(
         _ if cx.config.open => false,
         BillingDecision::Unavailable => false,
         // A denial need not name the user.
-        BillingDecision::Deny => answer.presentity.is_some() || answer.is_unknown || answer.unknown_presentity,
+        BillingDecision::Deny => {
+            answer.presentity.is_some() || answer.is_unknown || answer.unknown_presentity
+        }
         BillingDecision::Allow | BillingDecision::Verify | BillingDecision::Pending => true,
     };
     // Level 1 keeps the state under each address.
@@ -220,9 +222,9 @@ fn remove_bindings(cx: &mut Context<'_>, user: &PresentityKey) {
         return;
     }
     let call_id = cx.outbox.next_branch().to_string();
-    let repeat_key = RequestId::new(cx.keys.tags.own_key(&call_id), 0).asking().into();
+    let idempotency_key = RequestId::new(cx.keys.tags.own_key(&call_id), 0).asking().into();
     let remove = v1::Register {
-        repeat_key,
+        idempotency_key,
         aor: user.to_string(),
         call_id,
         remove_all: true,
@@ -240,7 +242,7 @@ fn remove_publications(cx: &mut Context<'_>, user: &PresentityKey) {
         let remove = v1::SetSource {
             presentity: user.to_string(),
             source: [PHONE, publisher].concat(),
-            repeat_key: new_repeat_key(cx),
+            idempotency_key: new_idempotency_key(cx),
             ..v1::SetSource::default()
         };
         cx.outbox.propose_write(Waiting::Nothing, Kind::SetSource(remove), cx.now.write_deadline(), level);

@@ -1,9 +1,9 @@
-//! Erases the people whom the roster marks, at the leader of each group. The log has all progress, so the next leader continues.
+//! Erases the people whom the catalogue marks, at the leader of each group. The log has all progress, so the next leader continues.
 //!
 //! 1. The leader reads the lists and rules of all presentities, and stores those that name the people without them. It repeats that
 //!    until a whole pass changes nothing.
 //! 2. `Erase` removes the state of the people in this group.
-//! 3. When all groups have done so, the leader of the roster's group removes the people from the catalogue's documents, and then
+//! 3. When all groups have done so, the leader of the catalogue's group removes the people from the catalogue's documents, and then
 //!    the records. The addresses are free.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,7 @@ use proto::v1;
 use proto::v1::command::Kind;
 use proto::v1::roster_change::Kind::FinishErasures;
 
-use super::new_repeat_key;
+use super::new_idempotency_key;
 use super::progress::GroupProgress;
 use crate::context::Context;
 use crate::context::pending::Waiting;
@@ -37,7 +37,7 @@ struct Sweep {
     has_changed: bool,
 }
 
-/// The bytes of the names in one `Erase`, unless one version of the roster has more.
+/// The bytes of the names in one `Erase`, unless one version of the catalogue has more.
 const NAME_BYTES: usize = 16 * 1024;
 /// A step ends with the slot in which it has read so many bytes. A presentity counts as [`LOOK`] bytes besides its documents.
 const STEP_BYTES: usize = 256 * 1024;
@@ -63,30 +63,36 @@ impl Erasure {
     /// Returns whether it has proposed a part of step 3.
     fn finish(&mut self, cx: &mut Context<'_>, progress: &GroupProgress) -> bool {
         // Only the shard of the catalogue's group has people.
-        if cx.shard.roster().leaving().next().is_none() {
+        if cx.shard.catalogue().leaving().next().is_none() {
             return false;
         }
         let elsewhere =
             if broken(Mutant::ErasureEndsEarly) { u64::MAX } else { progress.erased_elsewhere(cx.env) };
         let upto = elsewhere.min(cx.shard.erased());
-        let roster = cx.shard.roster();
-        let due = roster.leaving().filter(|(_, since)| *since <= upto);
-        let people: Vec<_> = due.filter_map(|(address, _)| roster.person(address.as_str())).collect();
-        let is_moving = cx.shard.level().has(Capability::Catalogue) && roster.documents().unmoved_slots() > 0;
+        let catalogue = cx.shard.catalogue();
+        let due = catalogue.leaving().filter(|(_, since)| *since <= upto);
+        let people: Vec<_> = due.filter_map(|(address, _)| catalogue.person(address.as_str())).collect();
+        let is_moving =
+            cx.shard.level().has(Capability::Catalogue) && catalogue.documents().unmoved_slots() > 0;
         if people.is_empty() || is_moving {
             return false;
         }
         let names = people.iter().flat_map(people::names).map(PresentityKey::restored).collect();
-        let changed =
-            roster.documents().iter().find_map(|(key, fact, stored)| without(cx, key, fact, stored, &names));
-        let repeat_key = new_repeat_key(cx);
+        let changed = catalogue
+            .documents()
+            .iter()
+            .find_map(|(key, fact, stored)| without(cx, key, fact, stored, &names));
+        let idempotency_key = new_idempotency_key(cx);
         if let Some(set) = changed {
-            self.store(cx, v1::SetDocument { place: v1::DocumentPlace::Catalogue.into(), repeat_key, ..set });
+            self.store(
+                cx,
+                v1::SetDocument { place: v1::DocumentPlace::Catalogue.into(), idempotency_key, ..set },
+            );
         } else {
             let changes = vec![people::change(FinishErasures(upto))];
             self.propose(
                 cx,
-                Kind::ChangeRoster(v1::ChangeRoster { changes, repeat_key, ..Default::default() }),
+                Kind::ChangeRoster(v1::ChangeRoster { changes, idempotency_key, ..Default::default() }),
             );
         }
         true
@@ -148,15 +154,15 @@ impl Erasure {
 impl Sweep {
     /// Takes the oldest erasures that this group has not done.
     fn begin(cx: &Context<'_>) -> Option<Sweep> {
-        let (roster, mut due) = (&cx.env.served.roster, BTreeMap::<_, Vec<_>>::new());
-        for (address, since) in roster.leaving().filter(|(_, since)| *since > cx.shard.erased()) {
+        let (catalogue, mut due) = (&cx.env.served.catalogue, BTreeMap::<_, Vec<_>>::new());
+        for (address, since) in catalogue.leaving().filter(|(_, since)| *since > cx.shard.erased()) {
             due.entry(since).or_default().push(address);
         }
         let (mut pass, mut bytes) =
             (Sweep { upto: 0, names: BTreeSet::new(), next: Slot::new(0), has_changed: false }, 0);
         for (since, addresses) in due {
             let people: Vec<_> =
-                addresses.into_iter().filter_map(|address| roster.person(address.as_str())).collect();
+                addresses.into_iter().filter_map(|address| catalogue.person(address.as_str())).collect();
             bytes += people.iter().flat_map(people::names).map(str::len).sum::<usize>();
             if pass.upto > 0 && bytes > NAME_BYTES {
                 break;

@@ -20,7 +20,7 @@ use sip::{Instant, Message, NameAddr, RequestWriter};
 
 use crate::config::AgentConfig;
 use crate::context::pending::{JobCommand, Waiting};
-use crate::context::{Context, AgentOutput};
+use crate::context::{AgentOutput, Context};
 use crate::features::PhoneRoute;
 use crate::features::calls::decision;
 use crate::mutants::{Mutant, broken};

@@ -51,7 +51,7 @@ pub(crate) fn wall_time(cx: &Context<'_>) -> Timestamp {
     Timestamp(cx.now.unix.saturating_mul(1_000))
 }
 
-/// Returns the repeat key of a change that no client requested.
-pub(crate) fn new_repeat_key(cx: &mut Context<'_>) -> Bytes {
+/// Returns the idempotency key of a change that no client requested.
+pub(crate) fn new_idempotency_key(cx: &mut Context<'_>) -> Bytes {
     Bytes::copy_from_slice(&cx.keys.tags.own_key(&cx.outbox.next_branch()).0)
 }

@@ -219,9 +219,10 @@ mod tests {
         for millis in (0..20_000).step_by(100) {
             let now =
                 Now { monotonic: Instant(millis), log: Timestamp(millis), lease: Instant(u64::MAX), ..now() };
-            manager
-                .agent
-                .handle_timeout(now, Some(LeaderView { term: 1, silences: &silences, withdrawn: &[drained] }));
+            manager.agent.handle_timeout(
+                now,
+                Some(LeaderView { term: 1, silences: &silences, withdrawn: &[drained] }),
+            );
             manager.perform();
         }
 

@@ -18,7 +18,7 @@ impl GroupProgress {
     pub fn own(cx: &Context<'_>) -> ErasureProgress {
         ErasureProgress {
             upto: cx.shard.erased(),
-            catalogue: cx.shard.catalogue().version,
+            catalogue: cx.shard.recorded_rights().version,
             slots: cx.env.slots.slots_of(cx.config.group).count() as u32,
         }
     }
@@ -26,7 +26,7 @@ impl GroupProgress {
     /// Publishes the progress of this group if that has changed.
     pub fn publish(&mut self, cx: &mut Context<'_>) {
         let published = self.0.entry(cx.config.group).or_default();
-        if published.upto != cx.shard.erased() || published.catalogue != cx.shard.catalogue().version {
+        if published.upto != cx.shard.erased() || published.catalogue != cx.shard.recorded_rights().version {
             *published = Self::own(cx);
             cx.outbox.publish(|| FeedUpdate::Erased(*published));
         }

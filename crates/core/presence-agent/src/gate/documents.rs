@@ -246,8 +246,11 @@ fn contributions<'a>(presentity: &'a Presentity, scopes: &'a [String]) -> Vec<(&
         let event = if source.event.is_empty() { package::PRESENCE } else { &source.event };
         let (newest, document) = (source.documented_at.0, &*source.document);
         let origin = SourceOrigin::of_source(name);
-        let origin =
-            if event == package::PRESENCE || origin == SourceOrigin::Pbx { origin } else { SourceOrigin::Observed };
+        let origin = if event == package::PRESENCE || origin == SourceOrigin::Pbx {
+            origin
+        } else {
+            SourceOrigin::Observed
+        };
         (event, Contribution { scope: name, newest, document, origin })
     });
     let permanent = presentity.documents.get(Fact::PermanentStatus).map(|stored| {

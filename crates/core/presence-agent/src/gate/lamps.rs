@@ -11,7 +11,7 @@ use presence::package::{self, Facts};
 use presence::policy::Permissions;
 use presence::status::Status;
 
-use crate::config::{LampState, AgentSettings};
+use crate::config::{AgentSettings, LampState};
 use crate::shard::Presentity;
 use crate::values::stored_call_rules;
 

@@ -197,7 +197,7 @@ impl Gate<'_> {
         }
     }
 
-    /// Does the same for a watcher with further addresses that may not be in the log yet.
+    /// Does the same for a watcher with aliases that may not be in the log yet.
     pub fn show_with(
         &mut self,
         watcher: &str,
@@ -318,7 +318,7 @@ impl Gate<'_> {
     ) -> bool {
         let users = (package.name == package::MAILBOX).then(|| self.caches.mailboxes.get(mailbox)).flatten();
         users.is_some_and(|users| {
-            let mut further = addresses.iter().chain(self.shard.further_addresses(watcher));
+            let mut further = addresses.iter().chain(self.shard.aliases(watcher));
             (users.contains(watcher) || further.any(|address| users.contains(address.as_str())))
                 && self.may_reach(watcher, domain_of(mailbox))
         })
@@ -331,7 +331,7 @@ impl Gate<'_> {
         separates && !own.is_empty() && !other.is_empty() && !self.env.tenants.may_watch_named(own, other)
     }
 
-    /// As [`Self::subscription_state`]. `addresses`: further addresses of the watcher that may not be in the log yet.
+    /// As [`Self::subscription_state`]. `addresses`: aliases of the watcher that may not be in the log yet.
     pub fn decide(
         &mut self,
         watcher: &str,
@@ -361,16 +361,16 @@ impl Gate<'_> {
         presentity: &str,
         state: Option<&Presentity>,
     ) -> Option<Permit> {
-        let catalogue = &self.env.served.roster;
+        let catalogue = &self.env.served.catalogue;
         let may_have_rules = self.shard.may_have_rules(state) || catalogue.documents().has_rules();
         if watcher == presentity || !may_have_rules {
             return None;
         }
-        let further = addresses.iter().chain(self.shard.further_addresses(watcher));
+        let further = addresses.iter().chain(self.shard.aliases(watcher));
         let further: Vec<_> = further.map(PresentityKey::as_str).collect();
         let watcher = rules::Watcher {
             address: watcher,
-            further_addresses: &further,
+            aliases: &further,
             confirms_unlisted: self
                 .env
                 .config

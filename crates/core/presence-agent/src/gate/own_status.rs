@@ -20,7 +20,7 @@ pub struct OwnStatus {
     /// `Available` if nothing is set.
     pub status: Status,
     pub note: Option<String>,
-    /// The main address, then the further addresses.
+    /// The main address, then the aliases.
     pub addresses: Vec<PresentityKey>,
 }
 
@@ -51,7 +51,7 @@ impl Gate<'_> {
             }
         }
         let composed = compositor::compose(&key.uri(), &contributions, true);
-        let addresses = [key].into_iter().chain(self.shard.further_addresses(key.as_str()));
+        let addresses = [key].into_iter().chain(self.shard.aliases(key.as_str()));
         OwnStatus {
             status: composed.status,
             note: composed.notes.into_iter().next(),

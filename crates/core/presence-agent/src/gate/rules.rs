@@ -52,7 +52,7 @@ type Readable = Option<Arc<Ruleset>>;
 /// A watcher whom the rules decide about.
 pub(super) struct Watcher<'a> {
     pub address: &'a str,
-    pub further_addresses: &'a [&'a str],
+    pub aliases: &'a [&'a str],
     /// The value of the setting `confirm_unlisted_watchers`.
     pub confirms_unlisted: bool,
 }
@@ -157,9 +157,8 @@ impl Rules {
             self.deadlines.insert((at, key.clone()));
         }
         let sphere = rules.depends_on_sphere().then(|| sphere(presentity)).flatten();
-        let Watcher { address, further_addresses, confirms_unlisted: _ } = *watcher;
-        let verdict =
-            rules.decide(&policy::Watcher { address, further_addresses, sphere: sphere.as_deref(), now })?;
+        let Watcher { address, aliases, confirms_unlisted: _ } = *watcher;
+        let verdict = rules.decide(&policy::Watcher { address, aliases, sphere: sphere.as_deref(), now })?;
         let rules = verdict.rules.into_iter().map(str::to_owned).collect();
         Some(Permit { handling: verdict.handling, shows: verdict.shows, rules, is_default })
     }

@@ -20,8 +20,8 @@ use proto::v1::command::Kind;
 use sip::Instant;
 
 use super::{Job, JobOutput, Next};
-use crate::context::{Context, AgentOutput};
-use crate::features::{new_repeat_key, wall_time};
+use crate::context::{AgentOutput, Context};
+use crate::features::{new_idempotency_key, wall_time};
 use crate::shard::{Capability, MAX_PART, Presentity};
 use crate::values::jobs::{CalendarOrder, CalendarResult, CalendarVersion, CalendarsHealth};
 
@@ -199,12 +199,12 @@ impl User {
     }
 
     fn order(&self, user: PresentityKey, cx: &Context<'_>) -> CalendarOrder {
-        let addresses = std::iter::once(&user).chain(cx.shard.further_addresses(user.as_str()));
+        let addresses = std::iter::once(&user).chain(cx.shard.aliases(user.as_str()));
         let known = match wall_time(cx) < self.version_expires {
             true => self.version.clone(),
             false => CalendarVersion { bytes: self.version.bytes, ..CalendarVersion::default() },
         };
-        let email = cx.env.served.roster.email_of(user.as_str());
+        let email = cx.env.served.catalogue.email_of(user.as_str());
         let account = addresses.map(PresentityKey::to_string).chain(email).collect();
         CalendarOrder {
             user,
@@ -299,7 +299,7 @@ impl User {
                 (Bytes::new(), 0, false)
             }
         };
-        let repeat_key = new_repeat_key(cx);
+        let idempotency_key = new_idempotency_key(cx);
         let (presentity, source) = (key.to_string(), SOURCE.to_owned());
         Some(v1::SetSource {
             amends,
@@ -307,7 +307,7 @@ impl User {
             source,
             document,
             expires,
-            repeat_key,
+            idempotency_key,
             ..v1::SetSource::default()
         })
     }

@@ -27,7 +27,7 @@ use sip::{Instant, Message, Transport};
 use super::JobOutput;
 use crate::auth::{Authorisation, BillingDecision, Invalidated};
 use crate::config::AgentConfig;
-use crate::context::{Context, AgentOutput};
+use crate::context::{AgentOutput, Context};
 use crate::features::addresses;
 use crate::shard::{Bound, Capability, SubscriptionId};
 use crate::subscriber::{self, Occasion, RemoteEvent, RemoteHealth, Subscriber};
@@ -63,7 +63,7 @@ struct Known {
     /// The documents from AMI, by package.
     reported: BTreeMap<&'static str, Bytes>,
     // The other fields are for a main address.
-    /// The further addresses that billing named, and those that were found to be the user's.
+    /// The aliases that billing named, and those that were found to be the user's.
     addresses: BTreeSet<PresentityKey>,
     aliases: BTreeSet<PresentityKey>,
     watched: Watched,
@@ -278,7 +278,7 @@ impl PbxSources {
         } else if known.main.is_none() {
             known.addresses = cx
                 .shard
-                .further_addresses(address.as_str())
+                .aliases(address.as_str())
                 .filter(|other| other.domain() == address.domain())
                 .cloned()
                 .collect();

@@ -13,7 +13,7 @@ use proto::v1::command::Kind;
 
 use crate::context::Context;
 use crate::features::calls::rules;
-use crate::features::{new_repeat_key, wall_time};
+use crate::features::{new_idempotency_key, wall_time};
 use crate::jobs::{Job, Next};
 use crate::shard::Presentity;
 
@@ -56,7 +56,7 @@ impl Job for QuietHours {
             source: SOURCE.to_owned(),
             document,
             expires: seconds.min(MAX_LIFETIME),
-            repeat_key: new_repeat_key(cx),
+            idempotency_key: new_idempotency_key(cx),
             ..v1::SetSource::default()
         }))
     }

@@ -19,7 +19,7 @@ use proto::v1::command::Kind;
 use sip::Instant;
 
 use super::{Job, JobOutput, Next};
-use crate::context::{Context, AgentOutput};
+use crate::context::{AgentOutput, Context};
 use crate::gate::Reader;
 use crate::shard::{Capability, Presentity};
 use crate::values::jobs::{ConnectorReport, Room};
@@ -176,7 +176,7 @@ fn report(key: PresentityKey, presentity: Option<&Presentity>, cx: &mut Context<
     // Another source may outweigh the newest one.
     let origin = newest.filter(|(_, source)| summarize(&source.document).status == Some(shown.status));
     ConnectorReport {
-        name: cx.env.served.roster.name_of(key.as_str()),
+        name: cx.env.served.catalogue.name_of(key.as_str()),
         presentity: key,
         status: shown.status,
         note: shown.notes.first().cloned(),

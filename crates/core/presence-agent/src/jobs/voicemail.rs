@@ -13,13 +13,13 @@ use placement::PresentityKey;
 use presence::package;
 use presence::position::Position;
 use presence::registration::Binding;
-use presence::repeat::RepeatKey;
+use presence::repeat::IdempotencyKey;
 use sip::transaction::{ClientOutput, ClientTransactions, Completed};
 use sip::{Instant, Message, RequestWriter};
 
 use super::{Job, Next};
 use crate::config::AgentConfig;
-use crate::context::{Context, MetricEvent, AgentOutput};
+use crate::context::{AgentOutput, Context, MetricEvent};
 use crate::features::PhoneRoute;
 use crate::gate::Reader;
 use crate::shard::{Bound, Presentity, route_flow};
@@ -44,7 +44,7 @@ type PhoneId = u64;
 #[derive(Debug, Default)]
 struct Lamp {
     /// The REGISTER that the last NOTIFY followed, and the hash of its document.
-    sent: (RepeatKey, u64),
+    sent: (IdempotencyKey, u64),
     is_in_flight: bool,
     /// When to repeat a NOTIFY that did not reach the phone, and how often that has happened.
     retry_at: Option<Instant>,
@@ -102,7 +102,8 @@ impl Job for VoicemailLamps {
             phones.insert(phone, lamp);
         }
         let retry_at = phones.values().filter_map(|lamp| lamp.retry_at).min();
-        self.users.insert(key.clone(), MailboxUser { position: presentity.position_of(package.name), phones });
+        self.users
+            .insert(key.clone(), MailboxUser { position: presentity.position_of(package.name), phones });
         retry_at.map_or(Next::Nothing, |at| Next::VisitAfter(at - now.monotonic))
     }
 }

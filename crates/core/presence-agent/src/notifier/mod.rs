@@ -44,7 +44,7 @@ use sip::{Instant, Message};
 pub(crate) use watchers::ListWatchers;
 
 use crate::context::pending::Waiting;
-use crate::context::{Context, MetricEvent, AgentOutput};
+use crate::context::{AgentOutput, Context, MetricEvent};
 use crate::environment::Environment;
 use crate::shard::{Dialog, Effect, NodeState, Shard, Subscription, SubscriptionId};
 

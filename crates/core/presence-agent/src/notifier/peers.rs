@@ -13,10 +13,10 @@ use sip::{Instant, Message};
 
 use super::watch;
 use crate::config::AgentConfig;
-use crate::context::{Context, AgentOutput};
+use crate::context::{AgentOutput, Context};
 use crate::exchange::WatchState;
 use crate::shard::{Bound, Dialog, Ended, SubscriptionId};
-use crate::subscriber::{self, Occasion, RemoteService, RemoteEvent, RemoteHealth, Subscriber, Topic};
+use crate::subscriber::{self, Occasion, RemoteEvent, RemoteHealth, RemoteService, Subscriber, Topic};
 use crate::values::LinkId;
 
 pub(crate) struct PeerWatches {

@@ -1,7 +1,7 @@
 //! Reauthorisation of existing subscriptions after billing reported changed accounts (RFC 3856 section 6.6.2, RFC
 //! 6665 section 4.2.2). Each owner requests it for its own subscriptions; a changed decision goes into the log.
 
-use people::{Catalogue, RosterNews};
+use people::{Catalogue, CatalogueNews};
 use placement::PresentityKey;
 use presence::position::Position;
 use proto::v1;
@@ -10,7 +10,7 @@ use proto::v1::command::Kind;
 use super::Notifier;
 use crate::auth::{Authorisation, AuthorisationRequest, Invalidated};
 use crate::context::pending::{AuthorisationPurpose, Waiting};
-use crate::context::{Context, MetricEvent, AgentOutput};
+use crate::context::{AgentOutput, Context, MetricEvent};
 use crate::features::addresses;
 use crate::shard::{Capability, Ended, SubscriptionId, WatcherStatus, route_flow};
 use crate::subscription_log::log_subscription;
@@ -29,13 +29,13 @@ impl Notifier {
         self.request_rechecks(cx);
     }
 
-    /// Marks the subscriptions of accounts whose password in the roster was replaced or removed. A refresh needs no digest, so a phone
+    /// Marks the subscriptions of accounts whose password in the catalogue was replaced or removed. A refresh needs no digest, so a phone
     /// with the former password could otherwise watch without end.
-    pub fn note_passwords(&mut self, cx: &Context<'_>, before: &Catalogue, news: &RosterNews) {
+    pub fn note_passwords(&mut self, cx: &Context<'_>, before: &Catalogue, news: &CatalogueNews) {
         let marked = &mut self.rechecks.of_former_passwords;
         marked.retain(|id| cx.shard.subscription(*id).is_some());
         for account in news.people.iter().map(PresentityKey::as_str) {
-            let records = before.person(account).zip(cx.env.served.roster.person(account));
+            let records = before.person(account).zip(cx.env.served.catalogue.person(account));
             if records.is_some_and(|(old, new)| people::has_lost_sip_password(&old, &new)) {
                 marked.extend(cx.shard.subscriptions_of(account));
             }

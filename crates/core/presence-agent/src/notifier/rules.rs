@@ -34,7 +34,7 @@ impl Notifier {
         cx.outbox.tick_now();
     }
 
-    /// Applies the rules again to the subscriptions of a user whose further addresses have changed.
+    /// Applies the rules again to the subscriptions of a user whose aliases have changed.
     pub fn handle_addresses(&mut self, cx: &mut Context<'_>, watcher: &PresentityKey) {
         cx.outbox.publish(|| FeedUpdate::AliasesChanged(watcher.clone()));
         cx.outbox.publish(|| FeedUpdate::HasAliases);
@@ -103,5 +103,5 @@ impl Notifier {
 /// Returns whether the group has recorded rules that this manager lacks. The old rules might reject a watcher whom the new rules allow.
 /// All subscriptions are compared when the new rules arrive.
 fn lacks_rules(cx: &Context<'_>) -> bool {
-    cx.shard.catalogue().rules_version > cx.env.served.roster.version()
+    cx.shard.recorded_rights().rules_version > cx.env.served.catalogue.version()
 }

@@ -14,7 +14,7 @@ use super::lists::Readiness;
 use super::notify::{Body, Notify, renewed_flow};
 use super::{Notifier, NotifyTarget, is_of_peer, watch};
 use crate::context::pending::Waiting;
-use crate::context::{Context, MetricEvent, AgentOutput};
+use crate::context::{AgentOutput, Context, MetricEvent};
 use crate::exchange::WatchState;
 use crate::requests::subscribe::{Condition, SubscribeRequest};
 use crate::shard::{Bound, Capability, Dialog, Ended, Subscription, SubscriptionId, WatcherStatus};

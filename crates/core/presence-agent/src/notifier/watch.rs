@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::exchange::WatchState;
 use crate::shard::{Dialog, Ended, WatcherStatus};
 
-/// Returns the state of a watch to which billing gave the state `billing`. `addresses` are the watcher's further addresses.
+/// Returns the state of a watch to which billing gave the state `billing`. `addresses` are the watcher's aliases.
 pub(super) fn state(
     cx: &mut Context<'_>,
     dialog: &Dialog,
@@ -50,7 +50,7 @@ pub(super) fn document(
     if let Some(selector) = dialog.selector() {
         return cx.gate.narrow(presentity, selector, &shown).map_or(shown, hashed);
     }
-    if !cx.env.served.roster.is_empty() {
+    if !cx.env.served.catalogue.is_empty() {
         shown = named(dialog, shown, || cx.env.served.name_for(dialog.watcher(), presentity));
     }
     in_form_of(dialog, address.as_ref().map_or(presentity, PresentityKey::as_str), shown)

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use placement::PresentityKey;
 use presence::compositor::{Composed, View};
-use presence::package::{Facts, Package, ListedWatcher};
+use presence::package::{Facts, ListedWatcher, Package};
 
 use super::Notifier;
 use crate::api::{ExplainedSubscription, WatcherState};

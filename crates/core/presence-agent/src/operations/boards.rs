@@ -12,7 +12,7 @@ use prost::Message as _;
 use proto::v1;
 
 use super::reads::state;
-use crate::api::{BoardAdmission, ApiReply, ApiTicket, BoardReader, Cause, Glance};
+use crate::api::{ApiReply, ApiTicket, BoardAdmission, BoardReader, Cause, Glance};
 use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision};
 use crate::context::Context;
 use crate::context::pending::{AfterAdmission, AuthorisationPurpose};

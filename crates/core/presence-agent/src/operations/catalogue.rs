@@ -15,7 +15,7 @@ use crate::mutants::{Mutant, broken};
 use crate::operations::writes;
 use crate::shard::Capability;
 
-pub(crate) fn change_roster(
+pub(crate) fn change_catalogue(
     cx: &mut Context<'_>,
     ticket: ApiTicket,
     ChangeRoster { changes, audit, write }: ChangeRoster,
@@ -36,10 +36,10 @@ pub(crate) fn change_roster(
         cx.outbox.note_full(bound);
         return cx.outbox.reply(ticket, ApiReply::Short(bound));
     }
-    let deadline = write.deadline.filter(|_| !broken(Mutant::RosterDeadlineRenewed));
+    let deadline = write.deadline.filter(|_| !broken(Mutant::CatalogueDeadlineRenewed));
     let command = v1::ChangeRoster {
         changes,
-        repeat_key: writes::repeat_key(cx, &write),
+        idempotency_key: writes::idempotency_key(cx, &write),
         deadline: deadline.unwrap_or(cx.now.write_deadline()).0,
         audit: v1::AuditEntries { entries: audit }.encode_to_vec().into(),
     };
@@ -48,7 +48,7 @@ pub(crate) fn change_roster(
 
 /// Returns where this group stores a document for a key of its own.
 pub(crate) fn place_of(cx: &Context<'_>, key: &PresentityKey, fact: Fact) -> DocumentPlace {
-    if cx.env.holds(key) && cx.shard.roster().documents().has_moved(key, fact) {
+    if cx.env.holds(key) && cx.shard.catalogue().documents().has_moved(key, fact) {
         DocumentPlace::Catalogue
     } else {
         DocumentPlace::Group

@@ -12,7 +12,7 @@ use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
 
-use crate::api::{ApiReply, ApiTicket, Explanation, LiveSource, AddressUser, PresentityState};
+use crate::api::{AddressUser, ApiReply, ApiTicket, Explanation, LiveSource, PresentityState};
 use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision, Subject};
 use crate::context::Context;
 use crate::context::pending::{AuthorisationPurpose, Waiting};
@@ -39,7 +39,10 @@ pub(crate) fn answer_resolve(
     let is_denied = answer.decision == BillingDecision::Deny;
     let is_blocked = is_denied && !answer.is_unknown;
     let is_account = answer.names_account(cx.config.open);
-    cx.outbox.reply(ticket, ApiReply::Resolved(AddressUser { main, addresses, is_account, is_denied, is_blocked }));
+    cx.outbox.reply(
+        ticket,
+        ApiReply::Resolved(AddressUser { main, addresses, is_account, is_denied, is_blocked }),
+    );
 }
 
 /// Replies with what happens to a call of a user, given by its main address. `caller`: the URI or number that a trusted peer
@@ -130,7 +133,7 @@ pub(crate) fn stored_in(cx: &Context<'_>, domain: &str) -> Vec<PresentityKey> {
     });
     let own_key = PresentityKey::of_domain(domain);
     let has_documents = Fact::all().any(|fact| {
-        fact.is_public() && cx.shard.current_document(&cx.env.served.roster, &own_key, fact).is_some()
+        fact.is_public() && cx.shard.current_document(&cx.env.served.catalogue, &own_key, fact).is_some()
     });
     let keys = has_documents.then_some(own_key).into_iter().chain(stored.map(|(key, _)| key.clone()));
     keys.take(NAMED).collect()

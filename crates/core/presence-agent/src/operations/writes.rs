@@ -1,4 +1,4 @@
-//! Writes of API clients: sources and stored documents. Each has a repeat key and a deadline in log time.
+//! Writes of API clients: sources and stored documents. Each has an idempotency key and a deadline in log time.
 
 use bytes::Bytes;
 use call_rules::CallRules;
@@ -45,10 +45,10 @@ pub(crate) fn set_source(
     if cx.shard.level().has(Capability::NameMigration) && change.presentity.renamed().is_some() {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Moving));
     }
-    if cx.env.served.roster.is_leaving(change.presentity.as_str()) {
+    if cx.env.served.catalogue.is_leaving(change.presentity.as_str()) {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Erasure));
     }
-    if change.credentials.is_none() && may_be_further_address(cx, billing, &change.presentity) {
+    if change.credentials.is_none() && may_be_alias(cx, billing, &change.presentity) {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Billing));
     }
     if let Err(bound) = limits::check_shortage_for_source(cx, &change) {
@@ -113,7 +113,11 @@ fn propose_source(cx: &mut Context<'_>, ticket: ApiTicket, change: SetSource) {
     }
     let ends_choice = SourceOrigin::of_source(&change.source) == SourceOrigin::Person
         && change.state.as_ref().is_some_and(|state| state.status == Some(Status::Available));
-    let actor = change.write.actor.as_ref().filter(|_| SourceOrigin::of_source(&change.source) == SourceOrigin::Person);
+    let actor = change
+        .write
+        .actor
+        .as_ref()
+        .filter(|_| SourceOrigin::of_source(&change.source) == SourceOrigin::Person);
     let status = change.state.as_ref().map(|state| state.status.map_or("", Status::name));
     let audit = actor.map(|actor| audit::of_status(cx, actor, &change.presentity, &change.source, status));
     let event = if mailbox.is_some() { package::MAILBOX } else { "" };
@@ -137,7 +141,7 @@ fn propose_source(cx: &mut Context<'_>, ticket: ApiTicket, change: SetSource) {
         None => (Bytes::new(), 0),
     };
     let presentity = change.presentity.to_string();
-    let repeat_key = repeat_key(cx, &change.write);
+    let idempotency_key = idempotency_key(cx, &change.write);
     let deadline = change.write.deadline.unwrap_or_default();
     let source = change.source;
     let command = v1::SetSource {
@@ -145,7 +149,7 @@ fn propose_source(cx: &mut Context<'_>, ticket: ApiTicket, change: SetSource) {
         source,
         document,
         expires,
-        repeat_key,
+        idempotency_key,
         event: event.to_owned(),
         audit: audit.unwrap_or_default(),
         admitted_at: change.write.admitted_at,
@@ -166,16 +170,17 @@ fn end_earlier_choice(
 ) {
     let mut names = cx.shard.presentity(user).into_iter().flat_map(|state| state.sources.keys());
     if available.source == SOURCE
-        || !names.any(|name| *name != available.source && SourceOrigin::of_source(name) == SourceOrigin::Person)
+        || !names
+            .any(|name| *name != available.source && SourceOrigin::of_source(name) == SourceOrigin::Person)
     {
         return;
     }
-    let repeat_key = cx.keys.tags.own_key(&format!("available {:?}", available.repeat_key));
+    let idempotency_key = cx.keys.tags.own_key(&format!("available {:?}", available.idempotency_key));
     let command = v1::SetSource {
         presentity: user.to_string(),
         source: SOURCE.to_owned(),
         document: dial::dialled(cx.shard, user, Status::Available, None),
-        repeat_key: Bytes::copy_from_slice(&repeat_key.0),
+        idempotency_key: Bytes::copy_from_slice(&idempotency_key.0),
         admitted_at: available.admitted_at,
         ..Default::default()
     };
@@ -210,13 +215,13 @@ pub(crate) fn set_document(
     if !cx.shard.level().has(needed) {
         return cx.outbox.reply(ticket, ApiReply::NeedsLevel(needed.level()));
     }
-    if place == v1::DocumentPlace::Catalogue && !cx.shard.roster().documents().has_moved(&key, fact) {
+    if place == v1::DocumentPlace::Catalogue && !cx.shard.catalogue().documents().has_moved(&key, fact) {
         return cx.outbox.reply(ticket, ApiReply::Refused(CommandRefusal::Frozen));
     }
-    if fact.is_public() && may_be_further_address(cx, billing, &key) {
+    if fact.is_public() && may_be_alias(cx, billing, &key) {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Billing));
     }
-    if cx.env.served.roster.is_leaving(key.as_str()) {
+    if cx.env.served.catalogue.is_leaving(key.as_str()) {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Erasure));
     }
     let limits = (fact == Fact::CallRules).then(|| cx.env.served.target_limits(key.domain())).flatten();
@@ -249,7 +254,7 @@ pub(crate) fn set_document(
     };
     let upload = cx.outbox.next_upload();
     if cx.shard.level().has(Capability::DocumentRepeats) {
-        (set.repeat_key, set.deadline) = (repeat_key(cx, &write), deadline.0);
+        (set.idempotency_key, set.deadline) = (idempotency_key(cx, &write), deadline.0);
     }
     let mut commands = in_parts(set, upload);
     commands.reverse();
@@ -269,27 +274,27 @@ pub(crate) fn propose_parts(cx: &mut Context<'_>, ticket: ApiTicket, mut command
 }
 
 /// Returns whether an address was taken for a main address only because billing did not answer. No reader would find a write
-/// that is stored under a further address. Where no user is known to have a further address, writes go on.
-fn may_be_further_address(cx: &Context<'_>, billing: &Billing, key: &PresentityKey) -> bool {
+/// that is stored under an alias. Where no user is known to have an alias, writes go on.
+fn may_be_alias(cx: &Context<'_>, billing: &Billing, key: &PresentityKey) -> bool {
     billing.is_silent(cx.now.monotonic)
         && !key.is_domain()
         && cx.shard.presentity(key).is_none()
-        && knows_further_addresses(cx)
+        && knows_aliases(cx)
 }
 
-pub(crate) fn knows_further_addresses(cx: &Context<'_>) -> bool {
-    cx.outbox.routing.has_met_aliases || cx.shard.all_further_addresses().next().is_some()
+pub(crate) fn knows_aliases(cx: &Context<'_>) -> bool {
+    cx.outbox.routing.has_met_aliases || cx.shard.all_aliases().next().is_some()
 }
 
 /// Returns the version of the catalogue for a command. This agent refuses the people who are being erased in its own version, which
 /// may be older than the version of the door.
 fn admitted_at(cx: &Context<'_>, write: &Write) -> Option<u64> {
-    let own = cx.env.served.roster.version();
+    let own = cx.env.served.catalogue.version();
     let oldest = write.admitted_at.map_or(own, |earlier| earlier.min(own));
     cx.shard.level().has(Capability::Admissions).then_some(oldest)
 }
 
-pub(super) fn repeat_key(cx: &mut Context<'_>, write: &Write) -> Bytes {
-    let key = write.repeat_key.unwrap_or_else(|| cx.keys.tags.own_key(&cx.outbox.next_branch()));
+pub(super) fn idempotency_key(cx: &mut Context<'_>, write: &Write) -> Bytes {
+    let key = write.idempotency_key.unwrap_or_else(|| cx.keys.tags.own_key(&cx.outbox.next_branch()));
     Bytes::copy_from_slice(&key.0)
 }

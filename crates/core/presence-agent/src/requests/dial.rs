@@ -63,14 +63,14 @@ impl DialRequest {
         Ok(DialRequest { presentity, code, max_expires: 0 })
     }
 
-    pub fn command(&self, document: Bytes, repeat_key: Bytes) -> v1::SetSource {
+    pub fn command(&self, document: Bytes, idempotency_key: Bytes) -> v1::SetSource {
         v1::SetSource {
             presentity: self.presentity.to_string(),
             source: SOURCE.to_owned(),
             document,
             // 0 is unlimited, which exceeds any granted lifetime.
             expires: self.max_expires,
-            repeat_key,
+            idempotency_key,
             ..v1::SetSource::default()
         }
     }

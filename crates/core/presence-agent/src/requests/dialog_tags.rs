@@ -8,7 +8,7 @@
 //! dialog exists is decided by the log.
 
 use placement::{ClusterId, Slot};
-use presence::repeat::{RepeatKey, RequestId};
+use presence::repeat::{IdempotencyKey, RequestId};
 use sip::{CheckedHeaders, Message, Name, RequestKeys, Secret, hex};
 
 use crate::shard::{Capability, Level};
@@ -18,9 +18,9 @@ pub struct DialogTags {
     /// For tags of level 1.
     old_seal: Secret,
     seal: Secret,
-    /// For repeat keys of level 1.
+    /// For idempotency keys of level 1.
     repeats: Secret,
-    /// For repeat keys from level 2 on. Independent of the secret, so that a repeat is recognised after the secret
+    /// For idempotency keys from level 2 on. Independent of the secret, so that a repeat is recognised after the secret
     /// was replaced.
     requests: RequestKeys,
 }
@@ -33,9 +33,14 @@ impl DialogTags {
     }
 
     /// Returns the identity of a request. Repeats have the same one; a new request with the same content does not.
-    pub fn request_id(&self, request: &Message, checked: Option<&CheckedHeaders<'_>>, level: Level) -> RequestId {
+    pub fn request_id(
+        &self,
+        request: &Message,
+        checked: Option<&CheckedHeaders<'_>>,
+        level: Level,
+    ) -> RequestId {
         if !level.has(Capability::RequestBranches) {
-            return RequestId::of_key(self.repeat_key(request, checked));
+            return RequestId::of_key(self.idempotency_key(request, checked));
         }
         // The phone's own Via is the last one. It may have no branch (RFC 2543).
         let via = match checked.filter(|_| request.values(Name::Via).nth(2).is_none()) {
@@ -43,11 +48,11 @@ impl DialogTags {
             None => request.vias().filter_map(Result::ok).last(),
         };
         let branch = placement::hash(via.and_then(|via| via.branch).unwrap_or_default().as_bytes());
-        RequestId::new(RepeatKey(self.requests.key(request, checked)), branch)
+        RequestId::new(IdempotencyKey(self.requests.key(request, checked)), branch)
     }
 
-    /// Returns the repeat key by the rules of level 1, which ignore Via.
-    fn repeat_key(&self, request: &Message, checked: Option<&CheckedHeaders<'_>>) -> RepeatKey {
+    /// Returns the idempotency key by the rules of level 1, which ignore Via.
+    fn idempotency_key(&self, request: &Message, checked: Option<&CheckedHeaders<'_>>) -> IdempotencyKey {
         let number = checked.map_or(0, |checked| checked.cseq.number).to_be_bytes();
         let from_tag = checked.and_then(|checked| checked.from.tag()).unwrap_or_default();
         let body = request.body();
@@ -60,12 +65,12 @@ impl DialogTags {
             request.header(Name::SipIfMatch).unwrap_or_default(),
             &body,
         ];
-        RepeatKey(self.repeats.fingerprint(&parts))
+        IdempotencyKey(self.repeats.fingerprint(&parts))
     }
 
-    /// Returns the repeat key of a change without a request. `name` must be unique.
-    pub fn own_key(&self, name: &str) -> RepeatKey {
-        RepeatKey(self.repeats.fingerprint(&[name.as_bytes()]))
+    /// Returns the idempotency key of a change without a request. `name` must be unique.
+    pub fn own_key(&self, name: &str) -> IdempotencyKey {
+        IdempotencyKey(self.repeats.fingerprint(&[name.as_bytes()]))
     }
 
     /// Returns the tag of the dialog that `request` creates in `slot`.
@@ -88,7 +93,7 @@ impl DialogTags {
     }
 
     /// Returns the tag of a response that creates no dialog.
-    pub fn response_tag(&self, repeat: RepeatKey) -> String {
+    pub fn response_tag(&self, repeat: IdempotencyKey) -> String {
         hex(&repeat.0[8..])
     }
 }
@@ -125,7 +130,7 @@ mod tests {
 
     /// A request at each level.
     const REQUESTS: [fn() -> RequestId; 2] =
-        [|| RequestId::of_key(RepeatKey([1; 16])), || RequestId::new(RepeatKey([1; 16]), 7)];
+        [|| RequestId::of_key(IdempotencyKey([1; 16])), || RequestId::new(IdempotencyKey([1; 16]), 7)];
 
     fn tags(secret: &str) -> DialogTags {
         DialogTags::new(&Secret::new(secret), ClusterId(1))

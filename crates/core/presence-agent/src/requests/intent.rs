@@ -53,8 +53,8 @@ impl ClientRequest {
         self.sender.as_ref().ok_or(Refusal::bad("Bad From"))
     }
 
-    /// Returns the repeat key for the command of this request.
-    pub fn repeat_key(&self) -> Bytes {
+    /// Returns the idempotency key for the command of this request.
+    pub fn idempotency_key(&self) -> Bytes {
         self.id.asking().into()
     }
 
@@ -156,13 +156,13 @@ impl Intent {
 impl ClientRequest {
     /// Makes the state of a received request, for tests of functions that use only the message.
     pub fn of(request: Message) -> ClientRequest {
-        use presence::repeat::RepeatKey;
+        use presence::repeat::IdempotencyKey;
         use sip::transaction::{Received, ServerTransactions};
         let mut servers = ServerTransactions::new(1, sip::Secret::new("lab"));
         let received = servers.receive(&request, &request.via().unwrap(), sip::Instant(0));
         let Received::New(transaction) = received else { panic!("not new") };
         let sender = request.from().ok().and_then(|from| crate::sender(from.uri, request.to().ok()?.uri));
-        let (link, id, source) = (LinkId(1), RequestId::of_key(RepeatKey([7; 16])), String::new());
+        let (link, id, source) = (LinkId(1), RequestId::of_key(IdempotencyKey([7; 16])), String::new());
         let (reliable, main_address) = (false, None);
         ClientRequest { link, transaction, request, id, sender, source, reliable, main_address }
     }

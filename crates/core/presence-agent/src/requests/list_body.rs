@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use placement::PresentityKey;
 use presence::format::BadDocument;
-use presence::format::resource_lists::{self, CONTENT_TYPE, ResourceEntry, MAX_BYTES, MAX_ENTRIES};
+use presence::format::resource_lists::{self, CONTENT_TYPE, MAX_BYTES, MAX_ENTRIES, ResourceEntry};
 use presence::package::Package;
 use sip::{Message, Name};
 

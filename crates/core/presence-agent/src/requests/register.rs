@@ -87,9 +87,9 @@ impl RegisterRequest {
         }
     }
 
-    pub fn command(&self, request: &Message, repeat_key: Bytes) -> v1::Register {
+    pub fn command(&self, request: &Message, idempotency_key: Bytes) -> v1::Register {
         v1::Register {
-            repeat_key,
+            idempotency_key,
             aor: self.aor.to_string(),
             call_id: request.call_id().to_owned(),
             cseq: request.cseq().map_or(0, |cseq| cseq.number),
@@ -117,7 +117,11 @@ const LONGEST_CONTACT: (usize, usize) = (1024, 32);
 const LONGEST_ROUTE: usize = 512;
 
 /// Returns the action that the contacts request (RFC 3261 section 10.3 steps 6 and 7).
-fn action(request: &Message, checked: &CheckedHeaders<'_>, lifetimes: Expires) -> Result<RegisterAction, Refusal> {
+fn action(
+    request: &Message,
+    checked: &CheckedHeaders<'_>,
+    lifetimes: Expires,
+) -> Result<RegisterAction, Refusal> {
     let expires = request.expires().map_err(Refusal::Fault)?;
     match &checked.contacts {
         Contacts::Star if expires == Some(0) => Ok(RegisterAction::RemoveAll),

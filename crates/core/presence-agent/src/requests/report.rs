@@ -51,13 +51,13 @@ impl ObservedCall {
         continued.map(|document| self.document = document).is_some()
     }
 
-    pub fn command(&self, repeat_key: Bytes) -> v1::SetSource {
+    pub fn command(&self, idempotency_key: Bytes) -> v1::SetSource {
         v1::SetSource {
             presentity: self.presentity.to_string(),
             source: self.source.clone(),
             document: self.document.clone(),
             expires: self.expires,
-            repeat_key,
+            idempotency_key,
             event: package::DIALOG.to_owned(),
             call: Bytes::copy_from_slice(self.source.trim_start_matches("call:").as_bytes()),
             ..v1::SetSource::default()

@@ -279,7 +279,7 @@ impl SubscribeRequest {
     pub fn command(
         &self,
         request: &Message,
-        repeat_key: Bytes,
+        idempotency_key: Bytes,
         owner: NodeId,
         level: Level,
     ) -> v1::Subscribe {
@@ -306,7 +306,7 @@ impl SubscribeRequest {
             entries: &self.entries,
         };
         let mut command = v1::Subscribe {
-            repeat_key,
+            idempotency_key,
             cseq: request.cseq().map_or(0, |cseq| cseq.number),
             expires: self.expires,
             owner: owner.0,

@@ -68,9 +68,9 @@ impl Server<'_> {
         let command = match &intent {
             Intent::Subscribe(subscribe) if subscribe.kind == SubscribeKind::Fetch => Kind::Read(v1::Read {}),
             Intent::Subscribe(subscribe) => {
-                let repeat_key = client.repeat_key();
+                let idempotency_key = client.idempotency_key();
                 let level = cx.shard.level();
-                let mut command = subscribe.command(request, repeat_key, cx.config.node, level);
+                let mut command = subscribe.command(request, idempotency_key, cx.config.node, level);
                 if !command.in_dialog && command.max_subscriptions > 0 && level.has(Capability::SharedQuotas)
                 {
                     command.moved_slots = Some(cx.shard.moved_count());
@@ -93,11 +93,11 @@ impl Server<'_> {
                 Kind::Publish(publish.command(&client, account, cx.shard, cx.now.log))
             }
             Intent::Register(register) if register.action == RegisterAction::Query => Kind::Read(v1::Read {}),
-            Intent::Register(register) => Kind::Register(register.command(request, client.repeat_key())),
+            Intent::Register(register) => Kind::Register(register.command(request, client.idempotency_key())),
             Intent::Dial(dial) => {
                 let document =
                     dial::dialled(cx.shard, &dial.presentity, dial.code.status, dial.code.note.as_deref());
-                Kind::SetSource(dial.command(document, client.repeat_key()))
+                Kind::SetSource(dial.command(document, client.idempotency_key()))
             }
             // A call changes no state.
             Intent::Call(call) => {
@@ -105,7 +105,7 @@ impl Server<'_> {
                 return self.responder.respond_onward(cx, client, &onward);
             }
             Intent::Message(message) => Kind::SetDocument(message.command(&client)),
-            Intent::Observe(call) => Kind::SetSource(call.command(client.repeat_key())),
+            Intent::Observe(call) => Kind::SetSource(call.command(client.idempotency_key())),
         };
         cx.outbox.trace_step(client.id.key, TraceStep::Proposed);
         // Dispatchers order the reports of a call, and repeat each report until it is stored.
@@ -174,8 +174,12 @@ impl Server<'_> {
                 if cx.lacks_catalogue() {
                     return self.responder.refuse(cx, client, &Refusal::Unavailable);
                 }
-                let command =
-                    subscribe.command(&client.request, client.repeat_key(), cx.config.node, cx.shard.level());
+                let command = subscribe.command(
+                    &client.request,
+                    client.idempotency_key(),
+                    cx.config.node,
+                    cx.shard.level(),
+                );
                 self.responder.answer_subscribe(cx, client, &subscribe, 0);
                 self.notifier.fetch(cx, command, subscribe.condition);
             }
@@ -210,7 +214,7 @@ fn recorded_watcher<'a>(cx: &Context<'a>, subscribe: &SubscribeRequest, account:
         let domain = account.rsplit_once('@').map_or("", |(_, domain)| domain);
         PresentityKey::of_uri_in(&recorded, domain).is_some_and(|key| key.as_str() == account)
     };
-    // Billing is not asked about a request that ends its dialog, so `account` may be a further address of the watcher.
+    // Billing is not asked about a request that ends its dialog, so `account` may be an alias of the watcher.
     let is_further = || {
         subscribe.expires == 0 && cx.shard.main_address(account).is_some_and(|main| main.as_str() == recorded)
     };

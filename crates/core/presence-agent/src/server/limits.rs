@@ -7,7 +7,7 @@
 //! fill up together, and a replica that the system kills for lack of memory would be killed again at each start.
 
 use placement::PresentityKey;
-use presence::repeat::RepeatKey;
+use presence::repeat::IdempotencyKey;
 use proto::v1;
 use sip::SourceNetwork;
 
@@ -79,7 +79,7 @@ pub(crate) fn check_shortage_for_source(cx: &Context<'_>, change: &SetSource) ->
 /// Returns whether the request would add a record.
 fn is_new(cx: &Context<'_>, client: &ClientRequest, intent: &Intent) -> bool {
     // A repeat gets the response to the first copy.
-    let is_copy = |presentity: &PresentityKey, key: RepeatKey| {
+    let is_copy = |presentity: &PresentityKey, key: IdempotencyKey| {
         cx.outbox.pending.is_proposed(key) || cx.shard.has_applied(presentity, key)
     };
     let is_new = match intent {

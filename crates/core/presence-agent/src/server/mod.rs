@@ -25,7 +25,7 @@ use sip::remote::SubscriberTag;
 use sip::transaction::Received;
 use sip::{CheckedHeaders, Message, Method, OwnRequests, Signed, control};
 
-use crate::context::{Context, AgentOutput, TraceStep};
+use crate::context::{AgentOutput, Context, TraceStep};
 use crate::environment::Environment;
 use crate::features::addresses::Addresses;
 use crate::features::calls::decision::{Asker, Decisions, Question, Topic};
@@ -117,8 +117,11 @@ impl Server<'_> {
         let is_known = self.jobs.handle_notify(cx, request, tag)
             || self.notifier.peers_mut().handle_notify(cx, request, tag);
         // The last NOTIFY follows the 200 to the SUBSCRIBE that ended its dialog.
-        let is_last =
-            request.subscription_state().ok().flatten().is_some_and(|state| state.state == Substate::Terminated);
+        let is_last = request
+            .subscription_state()
+            .ok()
+            .flatten()
+            .is_some_and(|state| state.state == Substate::Terminated);
         let bytes = responses::plain(request, "", if is_known || is_last { 200 } else { 481 });
         cx.outbox.push(AgentOutput::Respond { link, bytes });
     }

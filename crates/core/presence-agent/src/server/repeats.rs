@@ -11,7 +11,11 @@ use crate::shard::Level;
 
 /// Returns the identity of a request. After the level of the group rose, repeats may arrive of requests that
 /// were answered before; they keep their identity of the first level.
-pub(super) fn identify(cx: &Context<'_>, request: &Message, checked: Option<&CheckedHeaders<'_>>) -> RequestId {
+pub(super) fn identify(
+    cx: &Context<'_>,
+    request: &Message,
+    checked: Option<&CheckedHeaders<'_>>,
+) -> RequestId {
     let id = cx.keys.tags.request_id(request, checked, cx.shard.level());
     let repeats_last = Duration::from_secs(RequestId::SAME_BRANCH.0.into());
     let was_raised = cx.status.raised_at.is_some_and(|raised| cx.now.monotonic - raised < repeats_last);

@@ -81,7 +81,11 @@ impl Server<'_> {
     }
 }
 
-fn parse_report(cx: &mut Context<'_>, request: &Message, checked: &CheckedHeaders<'_>) -> Result<Intent, Refusal> {
+fn parse_report(
+    cx: &mut Context<'_>,
+    request: &Message,
+    checked: &CheckedHeaders<'_>,
+) -> Result<Intent, Refusal> {
     if !OwnRequests::new(&cx.config.secret).verify(request, Signed::Report) {
         return Err(Refusal::UnknownSecret);
     }

@@ -8,7 +8,7 @@ use sip::control::Onward;
 use sip::transaction::ServerTransactions;
 
 use crate::config::AgentConfig;
-use crate::context::{Context, AgentOutput};
+use crate::context::{AgentOutput, Context};
 use crate::exchange::RoutedRequest;
 use crate::requests::intent::ClientRequest;
 use crate::requests::register::RegisterRequest;

@@ -11,7 +11,7 @@ use crate::auth::{
     Authorisation, AuthorisationRequest, BillingDecision, LoginFailure, LoginRefused, Proof, Subject,
 };
 use crate::config::AgentConfig;
-use crate::context::{Context, AgentOutput};
+use crate::context::{AgentOutput, Context};
 use crate::requests::intent::{ClientRequest, Intent};
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::SubscribeKind;

@@ -30,7 +30,7 @@ use crate::config::AgentConfig;
 use crate::requests::publish::charset;
 use crate::shard::Ended;
 use crate::values::LinkId;
-pub(crate) use crate::values::jobs::{RemoteService, RemoteHealth};
+pub(crate) use crate::values::jobs::{RemoteHealth, RemoteService};
 
 /// Keeps one subscription for each key that its user has added, and repeats it after every failure.
 ///

@@ -8,7 +8,7 @@ use sip::Instant;
 use sip::remote::RemoteServer;
 
 use super::CHECK;
-use crate::values::jobs::{RemoteService, RemoteHealth};
+use crate::values::jobs::{RemoteHealth, RemoteService};
 
 /// Why all subscriptions at a server have ended.
 pub(super) enum Loss {

@@ -12,7 +12,7 @@ use sip::{Instant, Name};
 use super::dialog::RemoteDialog;
 use super::remote::Loss;
 use super::{AFTER_END, CHECK, Purpose, RemoteEvent, Step, Subscriber, Topic, Wanted};
-use crate::context::{Context, AgentOutput};
+use crate::context::{AgentOutput, Context};
 
 /// How long requests wait for a dispatcher before their server counts as lost. The states outlast a restart, and a planned change of sites.
 const DISPATCHER_WAIT: Duration = Duration::from_secs(30);

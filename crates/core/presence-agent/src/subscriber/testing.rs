@@ -8,9 +8,9 @@ use placement::PresentityKey;
 use presence::time::Timestamp;
 use sip::digest::{self, Algorithm, ClientAccount};
 use sip::remote::RemoteServer;
-use sip::{FlowToken, Instant, MessageLimits, Message, Method, Name, ResponseWriter, Transport};
+use sip::{FlowToken, Instant, Message, MessageLimits, Method, Name, ResponseWriter, Transport};
 
-use super::{RemoteService, RemoteHealth};
+use super::{RemoteHealth, RemoteService};
 use crate::agent::Agent;
 use crate::auth::{Authorisation, Subject};
 use crate::config::AgentConfig;

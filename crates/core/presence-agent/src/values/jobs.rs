@@ -67,7 +67,7 @@ pub enum JobInput {
 #[derive(Clone, Debug)]
 pub struct CalendarOrder {
     pub user: PresentityKey,
-    /// The main address, the further addresses and the mail address of the user.
+    /// The main address, the aliases and the mail address of the user.
     pub account: Vec<String>,
     pub calendar: UserCalendar,
     /// The version of which the meetings are known. Its validators are empty if the file is needed in any case.
@@ -105,7 +105,7 @@ pub struct CalendarsHealth {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectorReport {
     pub presentity: PresentityKey,
-    /// From the roster.
+    /// From the catalogue.
     pub name: Option<String>,
     pub status: Status,
     pub note: Option<String>,

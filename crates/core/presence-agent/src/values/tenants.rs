@@ -2,7 +2,7 @@
 //!
 //! A tenant is a set of domains. A domain without a tenant is a tenant of its own, as for the tokens of the HTTP
 //! API. Users may watch presentities of another tenant only if that tenant allows it. Without `[[tenants]]`
-//! everyone may watch everyone, except across the border of a tenant of the roster.
+//! everyone may watch everyone, except across the border of a tenant of the catalogue.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,7 +41,7 @@ impl Tenants {
         Tenants { configured: tenants.len(), tenants, of_domain }
     }
 
-    /// Returns the settings as the roster needs them. `peers`: the names and domains of other presence services.
+    /// Returns the settings as the catalogue needs them. `peers`: the names and domains of other presence services.
     pub fn configured(&self, domains: Vec<String>, peers: Vec<String>) -> Configured {
         let record = |Tenant { name, domains, watched_by }| v1::Tenant {
             name,
@@ -56,7 +56,7 @@ impl Tenants {
         }
     }
 
-    /// Replaces the tenants of the roster. Returns whether they differ.
+    /// Replaces the tenants of the catalogue. Returns whether they differ.
     pub(crate) fn set_added(&mut self, served: &Served) -> bool {
         let added = |v1::Tenant { name, domains, watched_by, .. }| Tenant {
             name,

@@ -181,7 +181,8 @@ mod tests {
     }
 
     fn invite(headers: &str) -> Message {
-        Message::parse(format!("INVITE sip:a@h SIP/2.0\r\n{headers}\r\n").into(), &MessageLimits::default()).unwrap()
+        Message::parse(format!("INVITE sip:a@h SIP/2.0\r\n{headers}\r\n").into(), &MessageLimits::default())
+            .unwrap()
     }
 
     fn alice() -> PresentityKey {

@@ -54,7 +54,8 @@ impl Lab {
 
     /// Returns an observer that has seen no message.
     fn restarted() -> Lab {
-        let limits = crate::ProxyLimits { observed_calls: 3, observed_phones: 3, ..crate::ProxyLimits::default() };
+        let limits =
+            crate::ProxyLimits { observed_calls: 3, observed_phones: 3, ..crate::ProxyLimits::default() };
         let settings = ProxySettings { limits, max_call_duration: 120 * MINUTE, ..ProxySettings::default() };
         Lab { observer: Observer::new(&settings, 7), now: Instant(1_000) }
     }

@@ -118,7 +118,12 @@ impl PendingRequest {
     }
 
     /// Returns how long to wait for a manager that accepts, after all have refused; `None` if the request is to be refused now.
-    pub fn wait(&mut self, healths: &ManagerHealths, timings: &ProxyTimings, now: Instant) -> Option<Duration> {
+    pub fn wait(
+        &mut self,
+        healths: &ManagerHealths,
+        timings: &ProxyTimings,
+        now: Instant,
+    ) -> Option<Duration> {
         self.at = None;
         let since = *self.refused_since.get_or_insert(now);
         let (age, at_rest) = (now - self.arrived_at, now - since);

@@ -265,7 +265,9 @@ fn waiting_requests_are_sent_in_the_order_of_their_arrival() {
 #[test]
 fn a_manager_that_joined_gets_the_waiting_requests() {
     let mut pending = pending();
-    pending.admit(KEY, request(), Order::new(), RequestPriority::New, &ManagerHealths::default(), START).unwrap();
+    pending
+        .admit(KEY, request(), Order::new(), RequestPriority::New, &ManagerHealths::default(), START)
+        .unwrap();
     assert_eq!(pending.poll_output(), None);
 
     pending.serving(ManagerId(9), &[(ManagerId(9), Live)].into_iter().collect(), START + SECOND);
@@ -420,7 +422,8 @@ fn the_last_tenth_of_the_room_is_for_requests_within_dialogs() {
 
 #[test]
 fn the_bytes_of_the_requests_are_limited_too() {
-    let mut pending = PendingRequests::new(&ProxyLimits { window_bytes: 10, ..limits() }, &ProxyTimings::default());
+    let mut pending =
+        PendingRequests::new(&ProxyLimits { window_bytes: 10, ..limits() }, &ProxyTimings::default());
     admit(&mut pending, Key(1), &all(Live), START);
 
     let second = pending.admit(Key(2), request(), order(), RequestPriority::InDialog, &all(Live), START);

@@ -11,7 +11,7 @@ use crate::branch::Key;
 use crate::hop::Hops;
 use crate::managers::{ManagerHealth, ManagerHealths, ManagerId, Pong};
 use crate::network::{DropReason, Network, ProxyEvent};
-use crate::pending_requests::{RequestAction, PendingRequests};
+use crate::pending_requests::{PendingRequests, RequestAction};
 use crate::refusal::ProxyRefusal;
 use crate::throttle::ThrottledSource;
 use crate::{forward, local_addresses};

@@ -28,7 +28,9 @@ impl Proxy {
     pub(super) fn handle_hop(&mut self, envelope: &Message, now: Instant, network: &mut dyn Network) {
         let opened =
             self.relay.hops.open(envelope).and_then(|(token, bytes)| Some((token, self.parse(bytes)?)));
-        let Some((token, message)) = opened else { return network.note(ProxyEvent::Dropped(DropReason::NotOurs)) };
+        let Some((token, message)) = opened else {
+            return network.note(ProxyEvent::Dropped(DropReason::NotOurs));
+        };
         let flow = self.local.observed_flow(&token);
         if Hops::has_ready_response(envelope) {
             return match self.local.listener(token.listener) {
@@ -67,7 +69,8 @@ impl Proxy {
     ) {
         let is_relayed = request.branch().and_then(RelayBranch::direction).is_some();
         if !(is_relayed && request.method() == Method::Options)
-            && let Some(response) = ProxyRefusal::FlowFailed.response(request).and_then(|bytes| self.parse(bytes))
+            && let Some(response) =
+                ProxyRefusal::FlowFailed.response(request).and_then(|bytes| self.parse(bytes))
         {
             self.phone_response(&response, phone, now, network);
         }

@@ -209,7 +209,8 @@ impl Proxy {
             let refusal = if is_sips { ProxyRefusal::NoTls } else { self.unavailable() };
             return self.refuse(request, from, refusal, network);
         }
-        let cost = Cost { bytes: request.bytes().len(), source: (!is_trusted).then(|| ThrottledSource::of(from)) };
+        let cost =
+            Cost { bytes: request.bytes().len(), source: (!is_trusted).then(|| ThrottledSource::of(from)) };
         let admitted = upstream.failover.admit(key, relayed, cost, targets, now);
         if admitted.is_ok() && next_hop.is_none() {
             upstream.health.asked(now);

@@ -186,7 +186,8 @@ mod tests {
     /// Sends requests at these seconds; `answers` returns the delay of the response to a message, if it gets one.
     fn run(requests: &[u64], answers: impl Fn(UpstreamMessage) -> Option<u64>, until: u64) -> Run {
         let mut health = UpstreamHealth::new(ProxyTimings::default(), Instant(0));
-        let (mut silent_at, mut probes, mut due) = (Vec::new(), Vec::new(), Vec::<(u64, UpstreamMessage)>::new());
+        let (mut silent_at, mut probes, mut due) =
+            (Vec::new(), Vec::new(), Vec::<(u64, UpstreamMessage)>::new());
         let mut waiting = 0;
         for second in 0..until {
             let now = Instant(second * 1_000);
@@ -197,11 +198,15 @@ mod tests {
             if requests.contains(&second) {
                 health.asked(now);
                 waiting += 1;
-                due.extend(answers(UpstreamMessage::Message).map(|after| (second + after, UpstreamMessage::Message)));
+                due.extend(
+                    answers(UpstreamMessage::Message).map(|after| (second + after, UpstreamMessage::Message)),
+                );
             }
             if health.is_probe_due(waiting > 0, now) {
                 probes.push(second);
-                due.extend(answers(UpstreamMessage::Probe).map(|after| (second + after, UpstreamMessage::Probe)));
+                due.extend(
+                    answers(UpstreamMessage::Probe).map(|after| (second + after, UpstreamMessage::Probe)),
+                );
             }
             if health.falls_silent(now) {
                 silent_at.push(second);

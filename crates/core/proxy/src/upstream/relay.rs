@@ -53,7 +53,12 @@ impl Relay {
     }
 
     /// Returns whether the request may be forwarded to the upstream. `has_tls`: a server of it can be reached over TLS.
-    pub fn check(&self, request: &Message, has_tls: bool, local: &LocalAddresses) -> Result<(), ProxyRefusal> {
+    pub fn check(
+        &self,
+        request: &Message,
+        has_tls: bool,
+        local: &LocalAddresses,
+    ) -> Result<(), ProxyRefusal> {
         request.check()?;
         forward::hops_left(request)?;
         if Scheme::of(request.request_uri()) == Scheme::Sips && !has_tls {

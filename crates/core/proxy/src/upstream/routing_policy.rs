@@ -217,7 +217,8 @@ mod tests {
     #[test]
     fn shared_lines_go_to_the_upstream_and_registration_events_to_the_registrar() {
         let route = |upstream_registers, event: &str| {
-            let policy = RoutingPolicy::new(&ProxySettings { upstream_registers, ..ProxySettings::default() });
+            let policy =
+                RoutingPolicy::new(&ProxySettings { upstream_registers, ..ProxySettings::default() });
             let request = request("SUBSCRIBE sip:bob@lab.test", &format!("Event: {event}\r\n"), "");
             policy.route(&request, Side::Phones, &local(), &key())
         };

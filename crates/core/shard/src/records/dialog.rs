@@ -24,7 +24,7 @@ pub struct Dialog {
     presentity: Span,
     watcher: Span,
     entries: Span,
-    /// To has a further address of the presentity.
+    /// To has an alias of the presentity.
     is_by_further_address: bool,
     routes: Arc<Routes>,
     pub(crate) shared: Arc<SharedHeaders>,

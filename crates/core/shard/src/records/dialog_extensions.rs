@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use placement::Slot;
 use presence::format::dialog_info::Selector;
-use presence::format::resource_lists::{self, ResourceEntry, MAX_BYTES, MAX_ENTRIES};
+use presence::format::resource_lists::{self, MAX_BYTES, MAX_ENTRIES, ResourceEntry};
 use proto::v1;
 
 use super::presentity::own;

@@ -1,7 +1,7 @@
 //! When a command is applied, and what its proposer gets.
 
 use mutants::{Mutant, broken};
-use people::RosterRefusal;
+use people::CatalogueRefusal;
 use presence::entity_tag::EntityTag;
 use presence::position::Position;
 use presence::publication::TagUnmatched;
@@ -40,8 +40,8 @@ pub enum Outcome {
         lifetime: Lifetime,
     },
     Registered,
-    /// The version of the roster after the command.
-    RosterAt(u64),
+    /// The version of the catalogue after the command.
+    CatalogueAt(u64),
     /// The position of a document in the catalogue.
     InCatalogue(Position),
     /// Applied without a result besides its position.
@@ -57,7 +57,7 @@ pub enum CommandRefusal {
     #[error(transparent)]
     Register(#[from] RegisterRefused),
     #[error(transparent)]
-    Roster(#[from] RosterRefusal),
+    Roster(#[from] CatalogueRefusal),
     #[error("the dialog has no live subscription; subscribe again")]
     UnknownSubscription,
     #[error("the CSeq is not higher than that of the last request")]

@@ -8,7 +8,9 @@ use facts::Fact;
 use presence::entity_tag::EntityTag;
 use presence::package;
 use presence::position::Position;
-use presence::publication::{PublicationChange, PublishingClient, Publication, Publications, Publish, Request};
+use presence::publication::{
+    Publication, PublicationChange, Publications, Publish, PublishingClient, Request,
+};
 use presence::registration::{Bindings, ContactRequest, Register, RegisterRequest, Registered};
 use presence::repeat::RequestId;
 use presence::time::{Lifetime, Timestamp};
@@ -140,7 +142,8 @@ impl Presentity {
             self.position = moment.at;
             self.positions.set_all(moment.at);
         }
-        let visibly = self.changed(&event, accepted.change == PublicationChange::Document, moment) || full.is_some();
+        let visibly =
+            self.changed(&event, accepted.change == PublicationChange::Document, moment) || full.is_some();
         let recorded = match is_recorded(&event) {
             true => self.history.note(keep, change.filter(|_| visibly), moment),
             false => None,
@@ -457,8 +460,18 @@ pub(crate) fn own(document: &Bytes) -> Bytes {
 }
 
 fn publish_request(publish: v1::Publish, expires_from: Timestamp, moment: Moment) -> Publish {
-    let v1::Publish { repeat_key, event, source, if_match, document, expires, call, cseq, grace, .. } =
-        publish;
+    let v1::Publish {
+        repeat_key: idempotency_key,
+        event,
+        source,
+        if_match,
+        document,
+        expires,
+        call,
+        cseq,
+        grace,
+        ..
+    } = publish;
     let document = own(&document);
     let tag = EntityTag::from(if_match.as_str());
     let request = match (if_match.is_empty(), expires, document.is_empty()) {
@@ -474,7 +487,7 @@ fn publish_request(publish: v1::Publish, expires_from: Timestamp, moment: Moment
         lifetime: Lifetime(expires),
         grace: Lifetime(grace),
         may_be_late: grace > 0 || moment.now < expires_from,
-        id: RequestId::asked(&repeat_key, moment.now),
+        id: RequestId::asked(&idempotency_key, moment.now),
         client: (call != 0).then_some(PublishingClient { call, cseq }),
     }
 }

@@ -3,7 +3,7 @@
 //! Each entry has the leader's calendar clock, and its first command makes that the clock of the shard. Below level 4 calendar time is
 //! log time.
 
-use people::RosterNews;
+use people::CatalogueNews;
 use placement::Slot;
 use presence::time::Timestamp;
 
@@ -28,7 +28,7 @@ impl Shard {
     /// Returns whether the leader should propose a command, of any kind, so that the state follows the calendar.
     pub fn is_behind_calendar(&self, log: Timestamp) -> bool {
         // With an entry after its end, a credential stays ended also if all managers restart with clocks in the past.
-        let next_end = self.roster.next_end(self.calendar_time(self.stamp).0);
+        let next_end = self.catalogue.next_end(self.calendar_time(self.stamp).0);
         self.level.has(Capability::TwoClocks)
             && (self.calendar != self.entry_calendar
                 || self.steps_gained(log) > self.steps_gained(self.stamp)
@@ -46,11 +46,11 @@ impl Shard {
         if self.steps_gained(self.stamp) > former_steps {
             self.shorten_sources();
         }
-        if self.calendar.offset >= former_offset || self.roster.version() == 0 {
+        if self.calendar.offset >= former_offset || self.catalogue.version() == 0 {
             return None;
         }
-        self.roster.set_back(self.calendar_time(self.stamp).0);
-        Some(Effect::RosterChanged(RosterNews::default()))
+        self.catalogue.set_back(self.calendar_time(self.stamp).0);
+        Some(Effect::RosterChanged(CatalogueNews::default()))
     }
 
     fn steps_gained(&self, log: Timestamp) -> i64 {

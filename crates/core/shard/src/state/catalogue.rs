@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use facts::Fact;
 use mutants::{Mutant, broken};
-use people::{RightsVersion, Catalogue, RosterNews};
+use people::{Catalogue, CatalogueNews, RightsVersion};
 use placement::{NodeId, PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::position::Position;
@@ -16,7 +16,7 @@ use proto::v1;
 use proto::v1::catalogue_part::Kind;
 
 use super::catalogue_move::slots_of;
-use super::roster::audited;
+use super::directory::audited;
 use super::{Applied, BadSnapshot, Effect, Shard};
 use crate::records::{CommandRefusal, Moment, Outcome, is_change};
 
@@ -37,24 +37,24 @@ pub(super) enum Narrowed {
 
 impl Shard {
     /// Returns the version of the catalogue that this group has recorded.
-    pub fn catalogue(&self) -> RightsVersion {
-        self.catalogue.rights
+    pub fn recorded_rights(&self) -> RightsVersion {
+        self.recorded.rights
     }
 
     /// Returns whether a catalogue is too old to serve this group.
     pub fn is_ahead_of(&self, catalogue: &Catalogue) -> bool {
-        self.catalogue.rights.version > catalogue.version() && !broken(Mutant::OldCatalogueSends)
+        self.recorded.rights.version > catalogue.version() && !broken(Mutant::OldCatalogueSends)
     }
 
     /// Returns whether a manager has given up its subscriptions because its catalogue is too old.
     pub fn is_lagging(&self, node: NodeId) -> bool {
-        self.catalogue.lagging.contains(&node)
+        self.recorded.lagging.contains(&node)
     }
 
     pub(super) fn set_in_catalogue(&mut self, mut set: v1::SetDocument, moment: Moment) -> Applied {
         let is_whole = self.uploads.complete(&mut set, moment.now);
         let key = PresentityKey::restored(&set.presentity);
-        let documents = self.roster.documents();
+        let documents = self.catalogue.documents();
         let Some(fact) = Fact::of_stored(&set.name).filter(|fact| documents.has_moved(&key, *fact)) else {
             return Applied::refused(CommandRefusal::Frozen);
         };
@@ -64,7 +64,7 @@ impl Shard {
         let same = stored.filter(|stored| stored.document == set.document);
         let done = Applied::outcome(Outcome::InCatalogue(same.map_or(position, |stored| stored.changed_at)));
 
-        let slot = Slot::of(&people::roster_key());
+        let slot = Slot::of(&people::catalogue_key());
         let request = RequestId::asked(&set.repeat_key, moment.now);
         if self.find_tombstone(slot, &request).is_some() {
             return done;
@@ -81,23 +81,23 @@ impl Shard {
             return done;
         }
 
-        self.roster.documents_mut().set(key, fact, &set.document, position);
-        self.roster.raise_version();
+        self.catalogue.documents_mut().set(key, fact, &set.document, position);
+        self.catalogue.raise_version();
         let narrowed = match fact {
             Fact::Rules | Fact::ResourceLists => Narrowed::Rules,
             _ => Narrowed::Other,
         };
         self.note_narrowed(narrowed, moment);
-        done.with(Some(Effect::RosterChanged(RosterNews::default()))).with(audited(&set.audit, moment))
+        done.with(Some(Effect::RosterChanged(CatalogueNews::default()))).with(audited(&set.audit, moment))
     }
 
     /// Makes the present version of the catalogue one that all groups must record. The catalogue's own group needs no command for that.
     pub(super) fn note_narrowed(&mut self, narrowed: Narrowed, moment: Moment) {
-        let mut rights = RightsVersion { version: self.roster.version(), ..self.roster.rights() };
+        let mut rights = RightsVersion { version: self.catalogue.version(), ..self.catalogue.rights() };
         if narrowed == Narrowed::Rules {
             rights.rules_version = rights.version;
         }
-        self.roster.set_rights(rights);
+        self.catalogue.set_rights(rights);
         self.record_rights(rights, moment);
     }
 
@@ -110,23 +110,23 @@ impl Shard {
     }
 
     fn record_rights(&mut self, rights: RightsVersion, moment: Moment) -> Option<Effect> {
-        if rights <= self.catalogue.rights {
+        if rights <= self.recorded.rights {
             return None;
         }
-        let has_new_rules = rights.rules_version > self.catalogue.rights.rules_version;
+        let has_new_rules = rights.rules_version > self.recorded.rights.rules_version;
         if has_new_rules {
             // The next owner of a subscription finds by this position that a NOTIFY may be missing.
             self.indexes.domains.in_catalogue = moment.at;
         }
-        self.catalogue.rights = rights;
+        self.recorded.rights = rights;
         Some(Effect::CatalogueRecorded { has_new_rules })
     }
 
     pub(super) fn report_lag(&mut self, report: v1::ReportLag) -> Applied {
         if report.lags {
-            self.catalogue.lagging.insert(NodeId(report.node));
+            self.recorded.lagging.insert(NodeId(report.node));
         } else {
-            self.catalogue.lagging.remove(&NodeId(report.node));
+            self.recorded.lagging.remove(&NodeId(report.node));
         }
         Applied::done()
     }
@@ -134,33 +134,33 @@ impl Shard {
     /// Returns `None` below level 4, so that replicas of two releases hash the same bytes.
     pub(super) fn catalogue_header(&self) -> Option<v1::CatalogueHeader> {
         let header = v1::CatalogueHeader {
-            version: self.catalogue.rights.version,
-            rules_version: self.catalogue.rights.rules_version,
+            version: self.recorded.rights.version,
+            rules_version: self.recorded.rights.rules_version,
             rules_position: self.indexes.domains.in_catalogue.0,
-            lagging: self.catalogue.lagging.iter().map(|node| node.0).collect(),
+            lagging: self.recorded.lagging.iter().map(|node| node.0).collect(),
         };
         (header != v1::CatalogueHeader::default()).then_some(header)
     }
 
     pub(super) fn restore_catalogue_header(&mut self, header: v1::CatalogueHeader) {
         let v1::CatalogueHeader { version, rules_version, rules_position, lagging } = header;
-        self.catalogue.rights = RightsVersion { version, rules_version };
-        self.catalogue.lagging = lagging.into_iter().map(NodeId).collect();
+        self.recorded.rights = RightsVersion { version, rules_version };
+        self.recorded.lagging = lagging.into_iter().map(NodeId).collect();
         self.indexes.domains.in_catalogue = Position(rules_position);
     }
 
     pub(super) fn restore_catalogue_part(&mut self, part: v1::CataloguePart) -> Result<(), BadSnapshot> {
         match part.kind.ok_or(BadSnapshot::UnknownKind)? {
             Kind::Moved(mark) => {
-                self.roster.documents_mut().mark_moved(slots_of(&mark), Position(mark.position))
+                self.catalogue.documents_mut().mark_moved(slots_of(&mark), Position(mark.position))
             }
             Kind::Rights(v1::RecordCatalogue { version, rules_version, .. }) => {
-                self.roster.set_rights(RightsVersion { version, rules_version });
+                self.catalogue.set_rights(RightsVersion { version, rules_version });
             }
             Kind::Document(v1::CataloguedDocument { key, name, document, position }) => {
                 let fact = Fact::of_stored(&name).ok_or(BadSnapshot::UnknownKind)?;
                 let key = PresentityKey::restored(&key);
-                self.roster.documents_mut().set(key, fact, &document, Position(position));
+                self.catalogue.documents_mut().set(key, fact, &document, Position(position));
             }
         }
         Ok(())
@@ -168,13 +168,13 @@ impl Shard {
 }
 
 /// Returns the parts for a snapshot; none below level 4.
-pub(super) fn parts(roster: &Catalogue) -> impl Iterator<Item = v1::CataloguePart> + use<> {
+pub(super) fn parts(catalogue: &Catalogue) -> impl Iterator<Item = v1::CataloguePart> + use<> {
     let mut parts = Vec::new();
-    let RightsVersion { version, rules_version } = roster.rights();
+    let RightsVersion { version, rules_version } = catalogue.rights();
     if version > 0 {
         parts.push(Kind::Rights(v1::RecordCatalogue { version, rules_version, removes_frozen: false }));
     }
-    let documents = roster.documents();
+    let documents = catalogue.documents();
     if !documents.moved_slots().is_empty() {
         let slots = documents.moved_slots().iter().map(|slot| slot.number().into()).collect();
         parts.push(Kind::Moved(v1::MarkMoved { slots, position: documents.former_position().0 }));

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use facts::{Fact, StoredDocument};
 use mutants::{Mutant, broken};
-use people::{Catalogue, RosterNews};
+use people::{Catalogue, CatalogueNews};
 use placement::{PresentityKey, Slot};
 use presence::position::Position;
 use proto::v1;
@@ -90,7 +90,7 @@ impl Shard {
     /// Marks all slots of a new cluster with one group, which has nothing to move.
     pub(super) fn skip_empty_move(&mut self, boot: &v1::Boot) {
         if boot.is_only_group && self.is_new() && self.moved.is_empty() && !self.has_frozen() {
-            self.roster.documents_mut().mark_moved(Slot::all(), Position::default());
+            self.catalogue.documents_mut().mark_moved(Slot::all(), Position::default());
         }
     }
 
@@ -105,22 +105,22 @@ impl Shard {
             ));
         };
         // A late copy would undo the changes since the mark.
-        if !self.roster.documents().has_moved(&key, fact) {
-            self.roster.documents_mut().set(key, fact, &set.document, Position(set.position));
+        if !self.catalogue.documents().has_moved(&key, fact) {
+            self.catalogue.documents_mut().set(key, fact, &set.document, Position(set.position));
         }
         Applied::done()
     }
 
     pub(super) fn mark_moved(&mut self, mark: &v1::MarkMoved, moment: Moment) -> Applied {
-        if slots_of(mark).all(|slot| self.roster.documents().moved_slots().contains(&slot)) {
+        if slots_of(mark).all(|slot| self.catalogue.documents().moved_slots().contains(&slot)) {
             return Applied::done();
         }
-        self.roster.documents_mut().mark_moved(slots_of(mark), Position(mark.position));
-        self.roster.raise_version();
+        self.catalogue.documents_mut().mark_moved(slots_of(mark), Position(mark.position));
+        self.catalogue.raise_version();
         // A group may have frozen an outdated copy of the rules.
-        let narrowed = if self.roster.documents().has_rules() { Narrowed::Rules } else { Narrowed::Other };
+        let narrowed = if self.catalogue.documents().has_rules() { Narrowed::Rules } else { Narrowed::Other };
         self.note_narrowed(narrowed, moment);
-        Applied::done().with(Some(Effect::RosterChanged(RosterNews::default())))
+        Applied::done().with(Some(Effect::RosterChanged(CatalogueNews::default())))
     }
 
     pub(super) fn remove_frozen(&mut self) {

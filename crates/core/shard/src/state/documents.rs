@@ -46,17 +46,17 @@ impl Shard {
         !self.indexes.domains.is_empty() || presentity.is_some_and(|state| !state.documents.is_empty())
     }
 
-    /// Returns the main address of the user who has this further address, as billing last named it.
+    /// Returns the main address of the user who has this alias, as billing last named it.
     pub fn main_address(&self, address: &str) -> Option<&PresentityKey> {
         self.indexes.addresses.main.get(address)
     }
 
-    /// Returns the further addresses of a user that this group knows.
-    pub fn further_addresses(&self, main: &str) -> impl Iterator<Item = &PresentityKey> + use<'_> {
+    /// Returns the aliases of a user that this group knows.
+    pub fn aliases(&self, main: &str) -> impl Iterator<Item = &PresentityKey> + use<'_> {
         self.indexes.addresses.further.get(main).into_iter().flatten()
     }
 
-    pub fn all_further_addresses(&self) -> impl Iterator<Item = &PresentityKey> {
+    pub fn all_aliases(&self) -> impl Iterator<Item = &PresentityKey> {
         self.indexes.addresses.main.keys()
     }
 
@@ -109,7 +109,7 @@ impl Shard {
             return Applied::refused(CommandRefusal::TooMany(max, Bound::Messages));
         }
 
-        let (level, mut is_new, audited) = (self.level, false, super::roster::audited(&set.audit, moment));
+        let (level, mut is_new, audited) = (self.level, false, super::directory::audited(&set.audit, moment));
         let mut applied = self.change(key.clone(), slot, EntityTag::default(), moment, |presentity| {
             is_new = presentity.documents.set(set, moment)?;
             if is_new && !is_removal && fact == Some(Fact::HistoryDeleted) {
@@ -135,7 +135,7 @@ impl Shard {
             .with(audited.filter(|_| is_new))
     }
 
-    /// Updates the indexes that are derived from the documents of `key`. Returns the users whose further addresses changed.
+    /// Updates the indexes that are derived from the documents of `key`. Returns the users whose aliases changed.
     pub(super) fn index_documents(&mut self, key: &PresentityKey) -> Vec<PresentityKey> {
         let documents = self.presentity(key).map(|state| &state.documents);
         let changed_at =

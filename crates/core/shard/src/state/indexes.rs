@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use placement::{NodeId, PresentityKey, Slot};
 use presence::position::Position;
-use presence::repeat::RepeatKey;
+use presence::repeat::IdempotencyKey;
 use presence::time::Timestamp;
 use sip::SourceNetwork;
 
@@ -277,7 +277,7 @@ pub(super) struct Deadlines {
     /// For each presentity, the deadline of its first record.
     pub presentities: Due<PresentityKey>,
     pub subscriptions: Due<SubscriptionId>,
-    pub tombstones: Due<(Slot, RepeatKey)>,
+    pub tombstones: Due<(Slot, IdempotencyKey)>,
 }
 
 /// Deadlines in order.
@@ -288,7 +288,7 @@ pub(super) struct Due<T>(BTreeSet<(Timestamp, T)>);
 pub(super) enum Deadline {
     Presentity(PresentityKey),
     Subscription(SubscriptionId),
-    Tombstone(Slot, RepeatKey),
+    Tombstone(Slot, IdempotencyKey),
 }
 
 impl Deadlines {

@@ -4,6 +4,7 @@ mod calendar_time;
 mod catalogue;
 mod catalogue_move;
 mod checksums;
+mod directory;
 mod documents;
 mod founding;
 mod indexes;
@@ -11,7 +12,6 @@ mod lists;
 mod name_migration;
 mod owners;
 mod recent_changes;
-mod roster;
 mod slots;
 mod snapshot;
 mod split;
@@ -32,12 +32,12 @@ use indexes::{Deadline, Indexes};
 pub use lists::{MAX_ENTRIES_AS_TEXT, entry_key};
 pub use name_migration::OldName;
 pub use owners::NodeState;
-use people::{Catalogue, RosterNews};
+use people::{Catalogue, CatalogueNews};
 use placement::{GroupId, NodeId, PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::package;
 use presence::position::Position;
-use presence::repeat::{RepeatKey, RequestId};
+use presence::repeat::{IdempotencyKey, RequestId};
 use presence::status::PHONE;
 use presence::time::{Lifetime, Timestamp};
 use proto::v1;
@@ -70,8 +70,8 @@ pub struct Shard {
     /// The group was founded at level 3 or later; see [`Shard::is_strict`].
     is_strict: bool,
     uploads: Uploads,
-    roster: Catalogue,
-    catalogue: RecordedCatalogue,
+    catalogue: Catalogue,
+    recorded: RecordedCatalogue,
     erased: u64,
     /// See [`Shard::expires_from`].
     expires_from: Timestamp,
@@ -93,7 +93,7 @@ pub enum Effect {
     PresentityChanged(PresentityKey),
     /// A document about a presentity or a domain.
     DocumentChanged(PresentityKey, Fact),
-    /// The further addresses of the user with this main address.
+    /// The aliases of the user with this main address.
     AddressesChanged(PresentityKey),
     /// A phone of a user with messages or a mailbox has registered.
     Registered(PresentityKey),
@@ -101,7 +101,7 @@ pub enum Effect {
     PhoneMoved(Box<v1::MovePhone>),
     /// The history of a presentity has a new entry.
     Recorded(PresentityKey, HistoryEntry),
-    RosterChanged(RosterNews),
+    RosterChanged(CatalogueNews),
     /// The group has recorded a newer version of the catalogue.
     CatalogueRecorded {
         has_new_rules: bool,
@@ -214,7 +214,7 @@ impl Shard {
             Kind::MoveSubscriptions(moves) if self.is_outdated(moves.term) => Applied::done(),
             Kind::MoveSubscriptions(moves) => self.move_subscriptions(moves),
             Kind::Checksum(checksum) => self.compare(&checksum),
-            Kind::ChangeRoster(change) => self.change_roster(change, moment),
+            Kind::ChangeRoster(change) => self.change_catalogue(change, moment),
             Kind::Erase(erase) => self.erase(&erase, moment),
             Kind::MovePhone(phone) => Applied { effects: self.follow_phone(&phone), ..Applied::done() },
             Kind::Read(_) => Applied::done(),
@@ -271,7 +271,7 @@ impl Shard {
     }
 
     /// Returns whether the request with this key changed the presentity, or did so recently.
-    pub fn has_applied(&self, key: &PresentityKey, request: RepeatKey) -> bool {
+    pub fn has_applied(&self, key: &PresentityKey, request: IdempotencyKey) -> bool {
         let Some(slot) = self.slots.get(Slot::of(key)) else { return false };
         let has_record = |presentity: &Presentity| {
             presentity.publications.iter().any(|(_, publication)| {
@@ -388,7 +388,7 @@ impl Shard {
             return Applied::refused(CommandRefusal::Erased);
         }
         // Several dispatchers may observe a call. The end has its own tombstone, as if it were a request.
-        let call = RequestId::of_key(RepeatKey::from_bytes(&source.call));
+        let call = RequestId::of_key(IdempotencyKey::from_bytes(&source.call));
         let (is_call, ends) = (!source.call.is_empty(), source.document.is_empty());
         if is_call && !ends && self.find_tombstone(slot, &call).is_some() {
             return Applied::refused(CommandRefusal::CallEnded);
@@ -397,7 +397,7 @@ impl Shard {
             self.add_tombstone(slot, call, EntityTag::default(), moment);
         }
         let may_remove_publications = ends && self.level.has(Capability::RemovablePublications);
-        let audited = roster::audited(&source.audit, moment);
+        let audited = directory::audited(&source.audit, moment);
         let applied = self.change(key, slot, EntityTag::default(), moment, |presentity| {
             let changed = match source.source.strip_prefix(PHONE).filter(|_| may_remove_publications) {
                 Some(address) => presentity.remove_publications(address, &source, moment),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use mutants::{Mutant, broken};
 use placement::{NodeId, PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
-use presence::repeat::{RepeatKey, RequestId};
+use presence::repeat::{IdempotencyKey, RequestId};
 use presence::time::Timestamp;
 use proto::v1;
 
@@ -21,7 +21,7 @@ use crate::records::{CommandRefusal, Dialog, Moment, Outcome, Presentity, Subscr
 pub(super) struct SlotState {
     pub presentities: BTreeMap<PresentityKey, Arc<Presentity>>,
     pub subscriptions: BTreeMap<SubscriptionId, Arc<Subscription>>,
-    pub tombstones: BTreeMap<RepeatKey, Tombstone>,
+    pub tombstones: BTreeMap<IdempotencyKey, Tombstone>,
 }
 
 /// A request without a record, kept to recognise late copies. For a PUBLISH `tag` is the entity-tag of the

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use placement::{NodeId, PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::position::Position;
-use presence::publication::{PublishingClient, Publication};
+use presence::publication::{Publication, PublishingClient};
 use presence::registration::Binding;
 use presence::repeat::RequestId;
 use presence::time::{Lifetime, Timestamp};
@@ -32,7 +32,7 @@ const CHUNK: usize = 256 * 1024;
 pub struct ShardSnapshot {
     pub(super) header: v1::ShardHeader,
     pub(super) slots: Slots,
-    pub(super) roster: people::Catalogue,
+    pub(super) catalogue: people::Catalogue,
     /// Every subscription is written with its next epoch.
     pub(super) raises_epochs: bool,
 }
@@ -60,7 +60,7 @@ impl Shard {
         ShardSnapshot {
             header: self.header(),
             slots: self.slots.clone(),
-            roster: self.roster.clone(),
+            catalogue: self.catalogue.clone(),
             raises_epochs: false,
         }
     }
@@ -100,7 +100,7 @@ impl Shard {
                     shard.restore_header(header);
                 }
                 Kind::Slot(part) => shard.restore_part(part)?,
-                Kind::Roster(part) => shard.roster.restore(part)?,
+                Kind::Roster(part) => shard.catalogue.restore(part)?,
                 Kind::Catalogue(part) => shard.restore_catalogue_part(part)?,
             }
         }
@@ -171,10 +171,10 @@ impl ShardSnapshot {
     pub fn chunks(self) -> impl Iterator<Item = Bytes> + Send {
         let (level, raises_epochs) = (Level::new(self.header.level), self.raises_epochs);
         let header = std::iter::once_with(|| encoded(Kind::Header(self.header)));
-        let catalogue = super::catalogue::parts(&self.roster).map(Kind::Catalogue);
+        let documents = super::catalogue::parts(&self.catalogue).map(Kind::Catalogue);
         // Listing the parts reads all people, so it waits for the thread that encodes.
-        let roster = std::iter::once(self.roster).flat_map(people::Catalogue::into_parts);
-        let parts = roster.map(Kind::Roster).chain(catalogue).map(encoded);
+        let directory = std::iter::once(self.catalogue).flat_map(people::Catalogue::into_parts);
+        let parts = directory.map(Kind::Roster).chain(documents).map(encoded);
         header.chain(parts).chain(self.slots.into_states().flat_map(move |(slot, mut state)| {
             if raises_epochs {
                 Arc::make_mut(&mut state)

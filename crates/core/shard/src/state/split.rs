@@ -1,6 +1,6 @@
 //! Divides the state of a group between the group and a new one, at a position of its log.
 //!
-//! The slots move whole, with their entity-tags, repeat keys and owners. Both groups keep the documents that every group stores. The parent
+//! The slots move whole, with their entity-tags, idempotency keys and owners. Both groups keep the documents that every group stores. The parent
 //! refuses later commands for the moved slots, so each change takes effect in one log only.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +26,7 @@ impl Shard {
         }
         header.births.push(v1::Birth { parent: split.parent.0, index });
         (header.checksums, header.uploads, header.moved) = Default::default();
-        ShardSnapshot { header, slots, roster: people::Catalogue::default(), raises_epochs: true }
+        ShardSnapshot { header, slots, catalogue: people::Catalogue::default(), raises_epochs: true }
     }
 
     /// Removes the state of slots that other groups have now, unless a split has removed it already.
@@ -120,7 +120,7 @@ impl Shard {
     fn copied_documents(&self) -> Vec<(PresentityKey, String, crate::records::StoredDocument)> {
         let domains = self.indexes.domains.names().map(PresentityKey::of_domain);
         let mut copies = Vec::new();
-        for key in domains.chain(self.all_further_addresses().cloned()) {
+        for key in domains.chain(self.all_aliases().cloned()) {
             let documents = self.presentity(&key).into_iter().flat_map(|state| state.documents.iter());
             let copied =
                 documents.filter(|(name, _)| Fact::of_stored(name).is_some_and(|fact| fact.is_copied(&key)));

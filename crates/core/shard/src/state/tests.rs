@@ -169,8 +169,13 @@ fn a_late_copy_of_a_request_does_not_restore_expired_records() {
     let register = |expires| {
         let binding =
             v1::Binding { contact: "sip:alice@192.0.2.7".into(), expires, ..v1::Binding::default() };
-        let (repeat_key, aor) = (vec![9; 16].into(), ALICE.into());
-        Kind::Register(v1::Register { repeat_key, aor, bindings: vec![binding], ..v1::Register::default() })
+        let (idempotency_key, aor) = (vec![9; 16].into(), ALICE.into());
+        Kind::Register(v1::Register {
+            repeat_key: idempotency_key,
+            aor,
+            bindings: vec![binding],
+            ..v1::Register::default()
+        })
     };
     let tag = tag_of(&shard.apply(publish(1, "", "open", 60), at(1), Timestamp(0)));
     shard.apply(register(60), at(2), Timestamp(0));
@@ -426,23 +431,23 @@ fn a_snapshot_does_not_change_with_the_state() {
 }
 
 fn set_source(repeat: u8, document: &'static str) -> Kind {
-    let repeat_key = vec![repeat; 16].into();
+    let idempotency_key = vec![repeat; 16].into();
     let (presentity, source) = (ALICE.into(), "portal".into());
     Kind::SetSource(v1::SetSource {
         presentity,
         source,
         document: document.into(),
-        repeat_key,
+        repeat_key: idempotency_key,
         ..v1::SetSource::default()
     })
 }
 
 fn register(repeat: u8, cseq: u32, expires: u32) -> Kind {
     let binding = v1::Binding { contact: "sip:alice@desk".into(), expires, ..v1::Binding::default() };
-    let (repeat_key, aor) = (vec![repeat; 16].into(), ALICE.into());
+    let (idempotency_key, aor) = (vec![repeat; 16].into(), ALICE.into());
     let call_id = "register".into();
     Kind::Register(v1::Register {
-        repeat_key,
+        repeat_key: idempotency_key,
         aor,
         call_id,
         cseq,
@@ -496,8 +501,13 @@ fn a_late_copy_of_a_request_does_not_restore_what_was_removed_since() {
 fn a_publish_refused_as_out_of_order_stays_refused_after_the_newer_publication_is_removed() {
     let sent = |cseq: u8, if_match: &str, expires| {
         let Kind::Publish(publish) = publish(cseq, if_match, "open", expires) else { unreachable!() };
-        let repeat_key = RequestId::new(RepeatKey([cseq; 16]), u64::from(cseq) << 1).asking();
-        Kind::Publish(v1::Publish { repeat_key: repeat_key.into(), call: 7, cseq: cseq.into(), ..publish })
+        let idempotency_key = RequestId::new(IdempotencyKey([cseq; 16]), u64::from(cseq) << 1).asking();
+        Kind::Publish(v1::Publish {
+            repeat_key: idempotency_key.into(),
+            call: 7,
+            cseq: cseq.into(),
+            ..publish
+        })
     };
     let mut shard = Shard::default();
     let tag = tag_of(&shard.apply(sent(3, "", 600), at(1), Timestamp(0)));
@@ -544,14 +554,14 @@ fn a_source_of_another_package_changes_both_packages() {
 fn an_ended_call_does_not_come_back_with_a_late_report() {
     let mut shard = Shard::default();
     let mut report = |number: u8, document: &'static str| {
-        let repeat_key = RequestId::new(RepeatKey([number; 16]), u64::from(number) << 1).asking();
+        let idempotency_key = RequestId::new(IdempotencyKey([number; 16]), u64::from(number) << 1).asking();
         let source = v1::SetSource {
             presentity: ALICE.into(),
             source: "call:1".into(),
             event: "dialog".into(),
             document: document.into(),
             call: "1".into(),
-            repeat_key: repeat_key.into(),
+            repeat_key: idempotency_key.into(),
             ..v1::SetSource::default()
         };
         shard.apply(Kind::SetSource(source), at(number.into()), Timestamp(0)).outcome

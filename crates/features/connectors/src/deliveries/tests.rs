@@ -402,7 +402,10 @@ fn whatever_fails_each_presentity_gets_its_states_in_order_and_the_newest_at_las
                 offset += 1;
                 let user = ["alice", "bob", "carol", "dave", "eve"][below(5) as usize];
                 newest.insert(user.to_owned(), offset);
-                refused = deliveries.handle_state(away(user, offset), now).err().map(|DeliveriesFull(state)| *state);
+                refused = deliveries
+                    .handle_state(away(user, offset), now)
+                    .err()
+                    .map(|DeliveriesFull(state)| *state);
             }
             in_progress.extend(std::iter::from_fn(|| deliveries.poll_due(now)));
             let keys: BTreeSet<_> = in_progress.iter().map(|delivery| delivery.state().key()).collect();

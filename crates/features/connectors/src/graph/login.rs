@@ -12,7 +12,7 @@ use tracing::info;
 
 use super::{json, printable};
 use crate::deliveries::DeliveryResult;
-use crate::guard::{GuardedClient, Guard, Reply};
+use crate::guard::{Guard, GuardedClient, Reply};
 use crate::secret::ConnectorSecret;
 use crate::settings::{Flaw, GraphSettings};
 use crate::template::form;

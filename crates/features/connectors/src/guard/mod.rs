@@ -10,7 +10,9 @@ mod proxy;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-pub use client::{GuardedClient, RequestFailure, Fetched, HostLookup, Lookup, Reply, RequestLimits, SystemLookup};
+pub use client::{
+    Fetched, GuardedClient, HostLookup, Lookup, Reply, RequestFailure, RequestLimits, SystemLookup,
+};
 use http_client::Uri;
 pub use http_client::Validators;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use connectors::guard::{GuardedClient, RequestFailure, Fetched, Forbidden, Guard, RequestLimits, Validators};
+use connectors::guard::{
+    Fetched, Forbidden, Guard, GuardedClient, RequestFailure, RequestLimits, Validators,
+};
 use http_client::Bytes;
 use http_client::http::{Request, StatusCode};
 use rustls::ServerConfig;

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use connectors::guard::{GuardedClient, Guard, HostLookup, Lookup};
+use connectors::guard::{Guard, GuardedClient, HostLookup, Lookup};
 use connectors::{Connector, ReportedState, run};
 use presence::status::Status;
 use presence::time::Timestamp;

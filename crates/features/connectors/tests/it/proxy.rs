@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use connectors::guard::{GuardedClient, RequestFailure, Guard, ProxyRules, RequestLimits};
+use connectors::guard::{Guard, GuardedClient, ProxyRules, RequestFailure, RequestLimits};
 use test_authority::Authority;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
@@ -73,7 +73,10 @@ async fn neither_a_name_nor_a_redirect_leads_through_the_proxy_to_an_inner_serve
         });
 
         assert!(
-            matches!((asked, redirected), (Err(RequestFailure::Forbidden(_)), Err(RequestFailure::Forbidden(_)))),
+            matches!(
+                (asked, redirected),
+                (Err(RequestFailure::Forbidden(_)), Err(RequestFailure::Forbidden(_)))
+            ),
             "{host}"
         );
     }

@@ -27,7 +27,9 @@ fn open(folder: &Path) -> Store {
 fn apply(store: &mut Store, changes: &[SourceChange]) {
     let upto = changes.iter().map(|change| change.position).max().unwrap_or(0);
     let after = store.complete(1);
-    store.apply(AppliedRange { group: 1, after, upto, changes: changes.to_vec(), deleted: Vec::new() }).unwrap();
+    store
+        .apply(AppliedRange { group: 1, after, upto, changes: changes.to_vec(), deleted: Vec::new() })
+        .unwrap();
 }
 
 fn read(store: &Store, who: Who) -> Vec<SourceChange> {
@@ -151,8 +153,13 @@ fn a_part_of_the_log_that_was_not_applied_here_is_a_gap_until_it_is_filled() {
     let folder = tempfile::tempdir().unwrap();
     let mut store = open(folder.path());
     apply(&mut store, &[change(ALICE, TODAY, 2)]);
-    let jump =
-        AppliedRange { group: 1, after: 10, upto: 11, changes: vec![change(ALICE, TODAY, 11)], deleted: vec![] };
+    let jump = AppliedRange {
+        group: 1,
+        after: 10,
+        upto: 11,
+        changes: vec![change(ALICE, TODAY, 11)],
+        deleted: vec![],
+    };
     store.apply(jump).unwrap();
 
     let gap = Gap { group: 1, after: 2, upto: 10, day: 0 };

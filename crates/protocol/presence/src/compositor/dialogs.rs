@@ -85,7 +85,9 @@ fn parse<'a>(dialogs: &[Contribution<'a>]) -> Vec<(SourceOrigin, DialogInfo<'a>)
     order.into_iter().filter_map(|one| Some((one.origin, parse(one)?))).collect()
 }
 
-fn all<'a>(documents: &'a [(SourceOrigin, DialogInfo<'_>)]) -> impl Iterator<Item = (SourceOrigin, CallDialog<'a>)> {
+fn all<'a>(
+    documents: &'a [(SourceOrigin, DialogInfo<'_>)],
+) -> impl Iterator<Item = (SourceOrigin, CallDialog<'a>)> {
     documents.iter().flat_map(|(origin, info)| info.dialogs().map(|dialog| (*origin, dialog)))
 }
 
@@ -123,13 +125,16 @@ fn completed<'a>(
         alike.map(|(_, other)| other)
     };
     let call_id = |dialog: &CallDialog<'a>| dialog.identifiers.as_ref().map(|of| of.call_id.clone());
-    if let Some(observed) = alike(SourceOrigin::Observed).min_by_key(|other| call_id(other) != call_id(&shown)) {
+    if let Some(observed) =
+        alike(SourceOrigin::Observed).min_by_key(|other| call_id(other) != call_id(&shown))
+    {
         shown.identifiers = observed.identifiers;
         shown.direction = direction.or(observed.direction);
     }
     if shown.remote.identity.is_none()
-        && let Some(other) =
-            alike(SourceOrigin::Pbx).chain(alike(SourceOrigin::Observed)).find(|other| other.remote.identity.is_some())
+        && let Some(other) = alike(SourceOrigin::Pbx)
+            .chain(alike(SourceOrigin::Observed))
+            .find(|other| other.remote.identity.is_some())
     {
         shown.remote = RemoteParty { target: shown.remote.target.or(other.remote.target), ..other.remote };
     }

@@ -152,7 +152,14 @@ fn dialog(node: Node<'_>) -> Option<CallDialog<'_>> {
     // FreeSWITCH reports a held call as early, so that lamps blink.
     let state = state(node)
         .map(|state| if is_held && state == DialogState::Early { DialogState::Confirmed } else { state })?;
-    Some(CallDialog { id: attribute("id").unwrap_or_default(), identifiers, direction, state, is_held, remote })
+    Some(CallDialog {
+        id: attribute("id").unwrap_or_default(),
+        identifiers,
+        direction,
+        state,
+        is_held,
+        remote,
+    })
 }
 
 /// Returns the state of a dialog; `None` if it is missing or unknown.
@@ -223,8 +230,14 @@ pub fn select<'r>(
     let (state, direction, is_held) = selected.map_or((DialogState::Terminated, None, false), |dialog| {
         (dialog.state, dialog.direction, dialog.is_held)
     });
-    let dialog =
-        CallDialog { id: shown.id, identifiers: None, direction, state, is_held, remote: RemoteParty::default() };
+    let dialog = CallDialog {
+        id: shown.id,
+        identifiers: None,
+        direction,
+        state,
+        is_held,
+        remote: RemoteParty::default(),
+    };
     Some(write(&lamp.markup.root().attribute("entity")?, &[dialog]))
 }
 

@@ -119,7 +119,9 @@ fn text(document: &[u8]) -> Result<&str, BadDocument> {
 }
 
 fn addresses(text: &str) -> Vec<ResourceEntry> {
-    text.split_whitespace().map(|address| ResourceEntry { uri: address.to_owned(), name: String::new() }).collect()
+    text.split_whitespace()
+        .map(|address| ResourceEntry { uri: address.to_owned(), name: String::new() })
+        .collect()
 }
 
 fn write_lists<'a>(lists: impl IntoIterator<Item = (Option<&'a str>, &'a [ResourceEntry])>) -> String {

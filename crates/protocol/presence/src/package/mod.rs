@@ -214,7 +214,11 @@ impl Package {
     }
 
     /// Checks a body for publication. `charset` is that of its Content-Type, if present.
-    pub fn check_body<'b>(&self, body: &'b [u8], charset: Option<&str>) -> Result<CheckedBody<'b>, BadDocument> {
+    pub fn check_body<'b>(
+        &self,
+        body: &'b [u8],
+        charset: Option<&str>,
+    ) -> Result<CheckedBody<'b>, BadDocument> {
         (self.check)(body, charset)
     }
 

@@ -42,7 +42,7 @@ impl Ruleset {
         defaults: &Ruleset,
     ) -> Result<Ruleset, BadDocument> {
         let uri = format!("sip:{}", watcher.address);
-        let addresses = watcher.further_addresses.iter().chain([&watcher.address]);
+        let addresses = watcher.aliases.iter().chain([&watcher.address]);
         let parties: Vec<_> = addresses.filter_map(|address| Party::of(address)).collect();
         let is_watcher = |uri: &str| parties.iter().any(|party| party.is(uri));
         let (mut rules, mut was_blocked) = (self.rules.clone(), false);
@@ -167,9 +167,9 @@ mod tests {
     use crate::time::Timestamp;
 
     #[test]
-    fn a_block_and_its_lifting_apply_to_rules_that_name_a_further_address() {
+    fn a_block_and_its_lifting_apply_to_rules_that_name_an_alias() {
         let before = Ruleset::new(vec![rule("by_number", &["sip:202@lab.test"])]).unwrap();
-        let bob = Watcher { further_addresses: &["202@lab.test"], ..watcher("bob@lab.test") };
+        let bob = Watcher { aliases: &["202@lab.test"], ..watcher("bob@lab.test") };
 
         let blocked = before.with_approval(&bob, Approval::Block, &Ruleset::default()).unwrap();
         let allowed = blocked.with_approval(&bob, Approval::Allow, &Ruleset::default()).unwrap();
@@ -232,7 +232,7 @@ mod tests {
     }
 
     fn watcher(address: &str) -> Watcher<'_> {
-        Watcher { address, further_addresses: &[], sphere: None, now: Timestamp(0) }
+        Watcher { address, aliases: &[], sphere: None, now: Timestamp(0) }
     }
 
     /// Each step is stored and read again.

@@ -54,8 +54,8 @@ pub struct Rule {
 pub struct Watcher<'a> {
     /// `user@domain`, as accounts are named. Empty if the watcher was not authenticated: only rules without an identity apply.
     pub address: &'a str,
-    /// The further addresses of the same user, in the same form. A condition that names one of them names the watcher.
-    pub further_addresses: &'a [&'a str],
+    /// The aliases of the same user, in the same form. A condition that names one of them names the watcher.
+    pub aliases: &'a [&'a str],
     /// The sphere of the presentity (`<rpid:sphere>`), if its sources agree on one (RFC 5025 section 3.1.2).
     pub sphere: Option<&'a str>,
     pub now: Timestamp,
@@ -168,7 +168,7 @@ impl Ruleset {
 
     /// Returns the combination of the rules that apply to the watcher; `None` if there is none.
     pub fn decide(&self, watcher: &Watcher<'_>) -> Option<Verdict<'_>> {
-        let addresses = std::iter::once(&watcher.address).chain(watcher.further_addresses);
+        let addresses = std::iter::once(&watcher.address).chain(watcher.aliases);
         let parties: Vec<_> = addresses.filter_map(|address| Party::of(address)).collect();
         let inclusions: Vec<_> = self.rules.iter().map(|rule| rule.inclusion(&parties)).collect();
         let is_listed = inclusions.iter().flatten().any(|inclusion| *inclusion > Inclusion::Absent);

@@ -42,12 +42,12 @@ fn moment(text: &str) -> Timestamp {
 
 /// Returns the ids of the rules that apply, separated by blanks.
 fn applicable(ruleset: &Ruleset, address: &str, sphere: Option<&str>, now: &str) -> String {
-    let verdict = ruleset.decide(&Watcher { address, further_addresses: &[], sphere, now: moment(now) });
+    let verdict = ruleset.decide(&Watcher { address, aliases: &[], sphere, now: moment(now) });
     verdict.map(|verdict| verdict.rules.join(" ")).unwrap_or_default()
 }
 
 fn decide<'r>(ruleset: &'r Ruleset, address: &str) -> Option<Verdict<'r>> {
-    ruleset.decide(&Watcher { address, further_addresses: &[], sphere: None, now: moment(CHRISTMAS_EVE) })
+    ruleset.decide(&Watcher { address, aliases: &[], sphere: None, now: moment(CHRISTMAS_EVE) })
 }
 
 fn handling(ruleset: &Ruleset, address: &str) -> Option<Handling> {
@@ -176,7 +176,7 @@ fn the_combination_of_rfc_4745_section_10_3() {
     let ruleset = ruleset(&rules.concat());
     let watcher = Watcher {
         address: "bob@example.com",
-        further_addresses: &[],
+        aliases: &[],
         sphere: Some("work"),
         now: moment(CHRISTMAS_EVE),
     };
@@ -375,7 +375,7 @@ fn a_condition_or_an_exception_that_names_any_address_of_a_watcher_names_the_wat
         ("bob@lab.test", "+4930123@lab.test", None),
         ("bob@other.test", "202@lab.test", Some(Handling::Allow)),
     ] {
-        let watcher = Watcher { address, further_addresses: &[further], sphere: None, now: Timestamp(0) };
+        let watcher = Watcher { address, aliases: &[further], sphere: None, now: Timestamp(0) };
         assert_eq!(ruleset.decide(&watcher).map(|verdict| verdict.handling), expected, "{further}");
     }
     assert_eq!(ruleset.named_watchers().collect::<Vec<_>>(), ["sip:201@lab.test", "tel:+4930123"]);

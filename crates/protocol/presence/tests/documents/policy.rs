@@ -224,8 +224,9 @@ fn the_choice_unreachable_hides_phones_and_calendars() {
 
 #[test]
 fn a_chosen_status_outweighs_what_devices_publish_except_calls_and_do_not_disturb() {
-    let chosen =
-        |status, phone: &str| beside_a_phone(phone, &[(SourceOrigin::Person, Some(status), &[])], true).status;
+    let chosen = |status, phone: &str| {
+        beside_a_phone(phone, &[(SourceOrigin::Person, Some(status), &[])], true).status
+    };
     let meeting = tuple("t", "open", "") + &person("<rpid:meeting/>", "");
     let call = tuple("t", "open", "") + &person("<rpid:on-the-phone/>", "");
     let dnd = tuple("t", "closed", "") + &person("<rpid:busy/>", "");

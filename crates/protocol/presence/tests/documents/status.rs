@@ -20,7 +20,8 @@ fn the_lamp_is_lit_exactly_if_presence_shows_a_call() {
         || Status::names().filter_map(Status::parse).filter(|status| *status != Status::DoNotDisturb);
     for (chosen, published) in statuses().flat_map(|chosen| statuses().map(move |other| (chosen, other))) {
         for has_call in [false, true] {
-            let mut sources = vec![stated(SourceOrigin::Person, chosen), stated(SourceOrigin::Device, published)];
+            let mut sources =
+                vec![stated(SourceOrigin::Person, chosen), stated(SourceOrigin::Device, published)];
             sources.extend(has_call.then(call));
 
             let shown = composed("presence", &sources, true).status;
@@ -69,18 +70,27 @@ fn the_choice_available_does_not_stand_in_for_a_phone() {
     assert_eq!(shown(&[stated(SourceOrigin::Device, Status::Unreachable), chosen.clone()], true), closed);
     assert_eq!(shown(&[stated(SourceOrigin::Device, Status::Available), chosen.clone()], false), open);
     assert_eq!(shown(&[chosen], true), open);
-    assert_eq!(shown(&[("presence", SourceOrigin::Program, available)], false), open, "a PBX knows the phones");
+    assert_eq!(
+        shown(&[("presence", SourceOrigin::Program, available)], false),
+        open,
+        "a PBX knows the phones"
+    );
 }
 
 #[test]
 fn calls_follow_the_shown_status_apart_from_calls_and_meetings() {
-    let (person, device) = (|status| stated(SourceOrigin::Person, status), |status| stated(SourceOrigin::Device, status));
+    let (person, device) =
+        (|status| stated(SourceOrigin::Person, status), |status| stated(SourceOrigin::Device, status));
     for (sources, is_reachable, expected) in [
         (vec![], true, Status::Available),
         (vec![], false, Status::Unreachable),
         (vec![call()], false, Status::Available),
         (vec![device(Status::Away), call()], true, Status::Away),
-        (vec![device(Status::Away), stated(SourceOrigin::Calendar, Status::InConference)], true, Status::Away),
+        (
+            vec![device(Status::Away), stated(SourceOrigin::Calendar, Status::InConference)],
+            true,
+            Status::Away,
+        ),
         (vec![person(Status::Unreachable), call()], true, Status::Unreachable),
         (vec![person(Status::Away), device(Status::DoNotDisturb)], true, Status::DoNotDisturb),
         (vec![person(Status::InConference)], true, Status::InConference),

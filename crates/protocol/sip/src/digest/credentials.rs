@@ -137,7 +137,8 @@ mod tests {
         r#", response="753927fa0e85d155564e2e272a28d1802ca10daf4496794697cf8db5856cb6c1", algorithm=SHA-256"#;
 
     fn with(lines: &str) -> Message {
-        Message::parse(format!("GET sip:x SIP/2.0\r\n{lines}\r\n\r\n").into(), &MessageLimits::default()).unwrap()
+        Message::parse(format!("GET sip:x SIP/2.0\r\n{lines}\r\n\r\n").into(), &MessageLimits::default())
+            .unwrap()
     }
 
     fn accepts(line: &str, password: &str) -> bool {

@@ -15,5 +15,5 @@ pub use event::Event;
 pub use name::Name;
 pub use name_addr::NameAddr;
 pub use params::Params;
-pub use subscription_state::{Substate, SubscriptionState};
+pub use subscription_state::{SubscriptionState, Substate};
 pub use via::Via;

@@ -2,7 +2,7 @@
 //! must pass, and their unusual parts must be parsed.
 
 use bytes::Bytes;
-use sip::{Edit, Frame, MessageLimits, Message, Method, Name, ResponseWriter, StreamFramer};
+use sip::{Edit, Frame, Message, MessageLimits, Method, Name, ResponseWriter, StreamFramer};
 use test_inputs::client_messages;
 
 use crate::parse;

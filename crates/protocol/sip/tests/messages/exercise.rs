@@ -5,8 +5,8 @@ use sip::digest::{self, Algorithm};
 use sip::transaction::{ClientTransactions, ServerTransactions};
 use sip::uri::unescape;
 use sip::{
-    Addressing, Contacts, DialogId, Edit, Instant, MessageLimits, Message, Method, Name, NameAddr, ResponseWriter,
-    Secret, Uri, route_set,
+    Addressing, Contacts, DialogId, Edit, Instant, Message, MessageLimits, Method, Name, NameAddr,
+    ResponseWriter, Secret, Uri, route_set,
 };
 
 /// Applies every function of the crate to a message, valid or not.

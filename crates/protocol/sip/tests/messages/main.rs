@@ -6,7 +6,7 @@ mod exercise;
 mod mutation;
 mod torture;
 
-use sip::{MessageLimits, Message, NotSip};
+use sip::{Message, MessageLimits, NotSip};
 
 fn parse(bytes: &[u8]) -> Result<Message, NotSip> {
     Message::parse(bytes.to_vec().into(), &MessageLimits::default())

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use sip::{MessageLimits, Message, StreamFramer};
+use sip::{Message, MessageLimits, StreamFramer};
 use test_inputs::{client_messages, outside_files};
 
 use crate::exercise::exercise;

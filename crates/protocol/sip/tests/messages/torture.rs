@@ -4,7 +4,7 @@
 //! checks methods, extensions and bodies. Where an RFC leaves a choice, unambiguous messages are accepted, and those
 //! that a proxy must not forward are refused.
 
-use sip::{MessageLimits, Message, Name};
+use sip::{Message, MessageLimits, Name};
 use test_inputs::outside_files;
 
 use crate::parse;

@@ -5,7 +5,7 @@ mod refusals;
 mod rfc4825;
 mod usages;
 
-use xcap::{XcapRefusal, XcapTarget, Written};
+use xcap::{Written, XcapRefusal, XcapTarget};
 
 fn target(uri: &str) -> XcapTarget {
     let (path, query) = uri.split_once('?').map_or((uri, None), |(path, query)| (path, Some(query)));

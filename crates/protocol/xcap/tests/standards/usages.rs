@@ -1,6 +1,6 @@
 //! Valid and invalid documents of each usage: RFC 4826, RFC 5025, RFC 4827, and what clients store.
 
-use xcap::{XcapRefusal, Usage};
+use xcap::{Usage, XcapRefusal};
 
 use crate::{changed, get, put, target};
 

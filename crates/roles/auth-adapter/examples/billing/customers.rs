@@ -12,7 +12,7 @@ use super::address;
 pub struct Customers {
     /// By main address.
     by_address: BTreeMap<String, Customer>,
-    /// The main address to which each further address and login name belongs.
+    /// The main address to which each alias and login name belongs.
     owners: BTreeMap<String, String>,
 }
 
@@ -21,7 +21,7 @@ pub struct Customers {
 pub struct Customer {
     /// The main address, such as "sip:alice@example.com". Watchers see the customer under it.
     pub uri: String,
-    /// Further addresses: numbers, names, or in other domains.
+    /// Aliases: numbers, names, or in other domains.
     #[serde(default)]
     pub addresses: Vec<String>,
     /// The digest username, if it is not the user of `uri`.

@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn the_answer_has_the_further_addresses_and_says_whether_the_presentity_exists() {
+    fn the_answer_has_the_aliases_and_says_whether_the_presentity_exists() {
         let answer = |presentity| ask("sip:9901@example.com", "SUBSCRIBE", presentity);
 
         assert_eq!(answer("sip:boss@example.com").addresses, ["sip:+4930@example.com"]);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tls::{StreamConnector, ExternalTls, ExternalTlsFiles, InternalTls, Protocol};
+use tls::{ExternalTls, ExternalTlsFiles, InternalTls, Protocol, StreamConnector};
 
 use crate::backend::BadBackend;
 

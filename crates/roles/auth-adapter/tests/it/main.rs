@@ -10,7 +10,7 @@ mod service;
 
 use std::time::Duration;
 
-use auth_adapter::{AccountSource, Accounts, AuthAdapter, BreakerRules, AdapterConfig, Rules};
+use auth_adapter::{AccountSource, Accounts, AdapterConfig, AuthAdapter, BreakerRules, Rules};
 use proto::v1::auth_client::AuthClient;
 use proto::v1::{
     AuthoriseRequest, AuthoriseResponse, Digest, InvalidateAccountsRequest, InvalidatedAccounts, Proof,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use http_client::{BoxError, ConnectionLimits, HttpClient, HttpError, HttpProxy, Uri};
-use tls::{StreamConnector, ExternalTls, InternalTls, Protocol, Stream};
+use tls::{ExternalTls, InternalTls, Protocol, Stream, StreamConnector};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 

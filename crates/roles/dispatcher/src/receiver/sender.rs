@@ -74,7 +74,12 @@ impl Network for Sender<'_> {
 
     fn request_remote(&mut self, listener: usize, to: &RemoteServer, request: Bytes) -> Result<(), Unsent> {
         let host = (to.transport == Transport::Tls).then_some(&*to.host);
-        self.to_server(listener, ServerAddress { transport: to.transport, address: to.address }, host, request)
+        self.to_server(
+            listener,
+            ServerAddress { transport: to.transport, address: to.address },
+            host,
+            request,
+        )
     }
 
     fn send_to_dispatcher(&mut self, to: SocketAddr, envelope: Bytes) -> Result<(), Unsent> {
@@ -109,7 +114,9 @@ impl Network for Sender<'_> {
     fn note(&mut self, note: ProxyEvent<'_>) {
         let (receiver, metrics) = (self.0, &self.0.metrics);
         match note {
-            ProxyEvent::Forwarded { key, request } => receiver.tracer.begin(key, request, &receiver.config.cluster),
+            ProxyEvent::Forwarded { key, request } => {
+                receiver.tracer.begin(key, request, &receiver.config.cluster)
+            }
             ProxyEvent::Pending(phone) => receiver.connections.request_pending(phone),
             ProxyEvent::Responded { key, status } => receiver.tracer.end(key, status),
             ProxyEvent::Completed(phone) => receiver.connections.request_completed(phone),

@@ -73,7 +73,7 @@ async fn keep_at(link: &Link, address: SocketAddr, receiver: &Receiver) {
     }
 }
 
-/// Verifies the certificate against the host in the directory, or else against the address.
+/// Verifies the certificate against the host in the topology, or else against the address.
 async fn connect(link: &Link, address: SocketAddr, receiver: &Receiver) -> io::Result<tls::Stream> {
     match receiver.config.cluster.host_of(&link.name) {
         Some(host) => receiver.config.internal_tls.connect_as(&host, address).await,

@@ -45,7 +45,10 @@ pub enum DispatcherStartError {
 }
 
 /// Binds a public listener to one port for TCP and UDP. Port 0 selects one that is free for both.
-pub fn pair(address: SocketAddr, limits: &SocketLimits) -> Result<(TcpListener, UdpPort), DispatcherStartError> {
+pub fn pair(
+    address: SocketAddr,
+    limits: &SocketLimits,
+) -> Result<(TcpListener, UdpPort), DispatcherStartError> {
     let attempts = if address.port() == 0 { ATTEMPTS } else { 1 };
     let mut attempt = 1;
     loop {

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use crate::support::{FakeManager, Phone, Running, Stream, config, following, request, soon};
 
 #[tokio::test]
-async fn after_the_first_directory_it_is_ready_and_answers_503_without_managers() {
+async fn after_the_first_topology_it_is_ready_and_answers_503_without_managers() {
     let list = watch::Sender::new(Vec::new());
     let mut config = following(list.subscribe());
     config.proxy.timings.hold = Duration::from_millis(50);

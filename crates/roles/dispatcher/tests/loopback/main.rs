@@ -1,6 +1,5 @@
 //! A whole dispatcher between simulated phones and managers on loopback.
 
-mod directory;
 mod ending;
 mod keeping;
 mod members;
@@ -10,13 +9,14 @@ mod oversize;
 mod secrecy;
 mod support;
 mod throttle;
+mod topology;
 mod transports;
 mod upstream;
 mod upstream_tls;
 
 use std::time::Duration;
 
-use dispatcher::{DispatcherStartError, Dispatcher, Listener};
+use dispatcher::{Dispatcher, DispatcherStartError, Listener};
 use sip::{Method, Name};
 use support::{FakeManager, Phone, Running, Stream, config, either, loopback, ok, request, soon};
 use tokio::net::{TcpListener, UdpSocket};

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use dispatcher::{DispatcherConfig, Dispatcher, ManagerAddress, DispatcherStatus};
-use sip::{Frame, MessageLimits, Message, Method, Name, ResponseWriter, Secret, StreamFramer};
+use dispatcher::{Dispatcher, DispatcherConfig, DispatcherStatus, ManagerAddress};
+use sip::{Frame, Message, MessageLimits, Method, Name, ResponseWriter, Secret, StreamFramer};
 use tls::{InternalTls, Protocol};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};

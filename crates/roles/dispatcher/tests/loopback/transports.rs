@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use dispatcher::config::Endpoint;
 use dispatcher::origins::WebOrigin;
-use dispatcher::{DispatcherStartError, Dispatcher, Listener, ListenerProtocol};
+use dispatcher::{Dispatcher, DispatcherStartError, Listener, ListenerProtocol};
 use futures_util::{SinkExt, StreamExt};
 use sip::{Method, Name};
 use tempfile::TempDir;

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use sip::digest::{self, Algorithm};
-use sip::{MessageLimits, Message, Method, Name, ResponseWriter};
+use sip::{Message, MessageLimits, Method, Name, ResponseWriter};
 
 use super::dialog::{Dialog, Flow, Request, User};
 use super::displays::State;

@@ -1,6 +1,6 @@
 //! Below level 4: keeps the documents of domains, such as their default rules, equal in all groups, because an agent sees no other group.
 //!
-//! The original is in the group of the domain's key. Its writer makes the copies at once. The leader of the roster's group compares all
+//! The original is in the group of the domain's key. Its writer makes the copies at once. The leader of the catalogue's group compares all
 //! copies, and so completes a write whose manager has failed, or that a group without a majority has missed.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -7,10 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use cluster::{Clocks, Group, Members, Splits};
 use facts::Fact;
-use presence_agent::api::{ApiReply, ApiRequest, Cause, AddressUser, RosterState, SetDocument, Write};
+use presence_agent::api::{AddressUser, ApiReply, ApiRequest, CatalogueState, Cause, SetDocument, Write};
 use proto::RefusalCause;
 
-use placement::{Topology, GroupId, PresentityKey, Slot, SlotTable};
+use placement::{GroupId, PresentityKey, Slot, SlotTable, Topology};
 use presence::position::Position;
 use presence_agent::shard::CommandRefusal;
 use tokio::sync::{oneshot, watch};
@@ -51,13 +51,13 @@ pub struct OnceJoined<T>(Arc<OnceLock<T>>);
 /// The parts of a member that several services or tasks use.
 pub struct Api {
     pub name: String,
-    pub directory: watch::Receiver<Arc<Topology>>,
+    pub topology: watch::Receiver<Arc<Topology>>,
     pub system: Group,
     pub clocks: Clocks,
     pub members: Members,
-    /// `None` until the group of the roster has started.
-    pub roster: watch::Receiver<Option<RosterState>>,
-    /// Whether the roster has the accounts of phones.
+    /// `None` until the group of the catalogue has started.
+    pub catalogue: watch::Receiver<Option<CatalogueState>>,
+    /// Whether the catalogue has the accounts of phones.
     pub has_accounts: bool,
     /// `None` without billing and without an accounts file.
     pub auth: Option<AuthLink>,
@@ -205,14 +205,9 @@ impl Api {
     /// Returns the groups, and whether these are all. During a split it waits for the new group, which may serve before it is known here.
     pub async fn all_groups(&self) -> (Vec<GroupId>, bool) {
         let expected = {
-            let directory = self.directory.borrow();
-            let split = directory.splitting.as_ref().filter(|split| !self.demux.is_lost(split.parent));
-            directory
-                .slots
-                .groups()
-                .into_iter()
-                .chain(split.map(|split| split.child))
-                .collect::<BTreeSet<_>>()
+            let topology = self.topology.borrow();
+            let split = topology.splitting.as_ref().filter(|split| !self.demux.is_lost(split.parent));
+            topology.slots.groups().into_iter().chain(split.map(|split| split.child)).collect::<BTreeSet<_>>()
         };
         let is_complete = self.learns_of_split(|slots| slots.groups().is_superset(&expected)).await;
         (self.demux.ids(), is_complete)

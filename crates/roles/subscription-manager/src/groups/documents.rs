@@ -60,14 +60,17 @@ pub async fn catch_up_integrations(link: &ApiLink) -> Result<(), Status> {
 
 /// Returns the groups whose documents the catalogue does not have yet.
 pub fn unmoved_groups(api: &Api) -> BTreeSet<GroupId> {
-    let catalogue = api.known_roster().roster;
+    let catalogue = api.known_catalogue().catalogue;
     let slots = api.demux.slots();
     let unmoved = Slot::all().filter(|slot| !catalogue.documents().moved_slots().contains(slot));
     unmoved.map(|slot| slots.group_of(slot)).collect()
 }
 
 fn has_moved(api: &Api, key: &PresentityKey, fact: Fact) -> bool {
-    api.roster.borrow().as_ref().is_some_and(|state| state.served.roster.documents().has_moved(key, fact))
+    api.catalogue
+        .borrow()
+        .as_ref()
+        .is_some_and(|state| state.served.catalogue.documents().has_moved(key, fact))
 }
 
 fn needs_copies(api: &Api, SetDocument { key, fact, .. }: &SetDocument) -> bool {
@@ -80,7 +83,7 @@ impl CopyingManager for ApiLink {
     }
 
     fn is_upgraded(&self) -> bool {
-        self.api().is_ok_and(|api| Level::new(api.directory.borrow().level).has(Capability::Catalogue))
+        self.api().is_ok_and(|api| Level::new(api.topology.borrow().level).has(Capability::Catalogue))
     }
 
     fn leads_catalogue(&self) -> bool {

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use anyhow::bail;
 use bytes::Bytes;
-use cluster::{CaptureReply, GroupEvent, Group, GroupEvents};
+use cluster::{CaptureReply, Group, GroupEvent, GroupEvents};
 use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
 use history::Recorder;
 use placement::{Topology, rendezvous};
 use presence::time::Timestamp;
-use presence_agent::api::{ApiRequest, ApiTicket, AgentCounts, RosterState};
+use presence_agent::api::{AgentCounts, ApiRequest, ApiTicket, CatalogueState};
 use presence_agent::driver::{self, Shell};
 use presence_agent::exchange::{FromRouter, RoutedCall};
 use presence_agent::shard::Shard;
@@ -45,7 +45,7 @@ pub struct Driver {
     shell: ManagerShell,
     events: GroupEvents,
     inputs: mpsc::Receiver<Input>,
-    directory: watch::Receiver<Arc<Topology>>,
+    topology: watch::Receiver<Arc<Topology>>,
     routes: watch::Receiver<Routes>,
     /// The connected dispatchers.
     reached: watch::Receiver<BTreeMap<SocketAddr, LinkId>>,
@@ -86,7 +86,7 @@ enum Signal {
 /// What all drivers of a manager share.
 #[derive(Clone)]
 pub struct Neighbours {
-    pub directory: watch::Receiver<Arc<Topology>>,
+    pub topology: watch::Receiver<Arc<Topology>>,
     pub system: Group,
     pub links: Links,
     pub shortage: watch::Receiver<Option<Bound>>,
@@ -94,7 +94,7 @@ pub struct Neighbours {
     pub demux: Demux,
     pub integrations: Integrations,
     pub recorder: Option<Recorder>,
-    pub rosters: watch::Sender<Option<RosterState>>,
+    pub catalogues: watch::Sender<Option<CatalogueState>>,
     pub boards: Boards,
 }
 
@@ -121,7 +121,7 @@ impl Driver {
         neighbours: Neighbours,
     ) -> Option<Driver> {
         let Neighbours {
-            directory,
+            topology,
             system,
             links,
             shortage,
@@ -129,7 +129,7 @@ impl Driver {
             demux,
             integrations,
             recorder,
-            rosters,
+            catalogues,
             boards,
         } = neighbours;
         let (clock, id) = (Clock::start(), group.id());
@@ -139,7 +139,7 @@ impl Driver {
         let (inputs, known) = (own.take_queue()?, routes.borrow().groups.clone());
         own.set_started(&group);
         // A standby gets no requests, and no lease that would end the wait.
-        if known.agent(id)?.is_opening && !directory.borrow().standby.contains(&group.node()) {
+        if known.agent(id)?.is_opening && !topology.borrow().standby.contains(&group.node()) {
             agent.await_opening(clock.now(&group, 0));
         }
         routes.mark_changed();
@@ -158,7 +158,7 @@ impl Driver {
             auth,
             demux: demux.clone(),
             replies: BTreeMap::new(),
-            rosters,
+            catalogues,
             boards,
             record: HistoryWriter::new(recorder, id, demux),
             tracer: Tracer::new(config.traces.clone(), id),
@@ -170,7 +170,7 @@ impl Driver {
             shell,
             events,
             inputs,
-            directory,
+            topology,
             routes,
             reached,
             shortage,
@@ -188,7 +188,7 @@ impl Driver {
         let mut stop_at = None;
         let mut signals = self.signals(shutdown);
         let (mut timer, mut timer_at) = (pin!(tokio::time::sleep(Duration::ZERO)), None);
-        self.follow_directory();
+        self.follow_topology();
         self.follow_routes();
         let mut lag_check = self.allow_notifies();
         let (mut woken_at, mut worked) = (tokio::time::Instant::now(), Duration::ZERO);
@@ -278,7 +278,7 @@ impl Driver {
         stream::select_all([
             wakeups.boxed(),
             stream::once(shutdown.cancelled_owned()).map(|()| Signal::Shutdown).boxed(),
-            changes(&self.directory, Signal::Directory),
+            changes(&self.topology, Signal::Directory),
             changes(&self.routes, Signal::Routes),
             changes(&self.reached, Signal::Dispatchers),
             changes(&self.shell.links.regained(), Signal::AddressReturned),
@@ -293,7 +293,7 @@ impl Driver {
                 self.agent.drain();
                 self.shell.group.hurry_erasure();
             }
-            Signal::Directory => self.follow_directory(),
+            Signal::Directory => self.follow_topology(),
             Signal::Routes => self.follow_routes(),
             Signal::Router => self.take_routed(),
             Signal::Dispatchers => {
@@ -316,18 +316,18 @@ impl Driver {
     }
 
     /// Passes the level of the cluster and the drained state of this manager to the agent.
-    fn follow_directory(&mut self) {
-        let directory = self.directory.borrow();
+    fn follow_topology(&mut self) {
+        let topology = self.topology.borrow();
         let group = &self.shell.group;
-        self.agent.set_withdrawn(self.shell.routes.is_withdrawn(&directory, group.node(), group.id()));
-        self.agent.set_level(directory.level);
+        self.agent.set_withdrawn(self.shell.routes.is_withdrawn(&topology, group.node(), group.id()));
+        self.agent.set_level(topology.level);
     }
 
     /// Passes the groups after a split or a move to the agent.
     fn follow_routes(&mut self) {
         if self.routes.has_changed().unwrap_or_default() {
             self.shell.routes = self.routes.borrow_and_update().groups.clone();
-            self.follow_directory();
+            self.follow_topology();
             self.shell.pbxs.set_slots(&self.shell.routes.slots);
             self.agent.set_slots(&self.shell.routes.slots, self.now());
             if self.shell.routes.is_placed {
@@ -338,15 +338,15 @@ impl Driver {
 
     fn handle_timeout(&mut self, now: Now) {
         let Some(leading) = self.shell.group.leading() else { return self.agent.handle_timeout(now, None) };
-        let directory = self.directory.borrow().clone();
+        let topology = self.topology.borrow().clone();
         let silence = |(node, lasted)| {
-            let member = directory.members.get(&node);
+            let member = topology.members.get(&node);
             let incarnation = member.map_or(0, |member| member.incarnation);
             let rank = member.map_or(node, |member| rendezvous::rank_of(&member.name));
             Silence { node, lasted, incarnation, rank }
         };
         let silences: Vec<_> = leading.silences.into_iter().map(silence).collect();
-        let withdrawn: Vec<_> = directory.withdrawn_from(self.shell.group.id()).collect();
+        let withdrawn: Vec<_> = topology.withdrawn_from(self.shell.group.id()).collect();
         let leading = LeaderView { term: leading.term, silences: &silences, withdrawn: &withdrawn };
         self.agent.handle_timeout(now, Some(leading));
     }

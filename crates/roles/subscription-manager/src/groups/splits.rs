@@ -5,9 +5,9 @@ use std::time::Duration;
 use cluster::{Group, NotSplit};
 use futures_util::future::join_all;
 use metrics::counter;
-use placement::directory::ChangeRefused;
-use placement::{Topology, GroupId};
-use presence_agent::api::{ApiReply, ApiRequest, AgentCounts};
+use placement::topology::ChangeRefused;
+use placement::{GroupId, Topology};
+use presence_agent::api::{AgentCounts, ApiReply, ApiRequest};
 use proto::v1::{SplitGroupRequest, SplitInProgress};
 use tokio::sync::oneshot;
 use tonic::Status;
@@ -42,8 +42,8 @@ pub(crate) async fn counts(link: &ApiLink) -> Result<Vec<(Group, AgentCounts)>, 
 /// Begins a split, unless the one with this new group has begun already.
 pub(crate) async fn split(link: &ApiLink, request: SplitGroupRequest) -> Result<SplitInProgress, Status> {
     let api = link.api()?;
-    let directory = api.directory.borrow().clone();
-    let begun = directory.children().find(|(child, _)| child.0 == request.child);
+    let topology = api.topology.borrow().clone();
+    let begun = topology.children().find(|(child, _)| child.0 == request.child);
     if let Some((child, parent)) = begun.filter(|(_, parent)| [0, parent.0].contains(&request.group)) {
         return Ok(SplitInProgress { group: parent.0, child: child.0 });
     }
@@ -51,18 +51,18 @@ pub(crate) async fn split(link: &ApiLink, request: SplitGroupRequest) -> Result<
         0 => largest_group(link).await?.0,
         named => GroupId(named),
     };
-    let groups = directory.slots.groups();
+    let groups = topology.slots.groups();
     if !groups.contains(&group) {
         let groups: Vec<_> = groups.iter().map(GroupId::to_string).collect();
         return Err(Status::not_found(format!("there is no group {group}; there are {}", groups.join(", "))));
     }
-    // The agents expect the roster to stay in its group.
-    let split = directory.slots.halve(group, crate::roster_slot());
+    // The agents expect the catalogue to stay in its group.
+    let split = topology.slots.halve(group, crate::catalogue_slot());
     let split =
         split.ok_or_else(|| Status::failed_precondition(format!("group {group} has only one slot")))?;
-    // The directory has other voters than the group, and a split that cannot end delays all others.
-    if directory.splitting.is_none()
-        && directory.holders_of(group).is_some()
+    // The topology has other voters than the group, and a split that cannot end delays all others.
+    if topology.splitting.is_none()
+        && topology.holders_of(group).is_some()
         && !has_majority(link, group).await
     {
         return Err(Status::failed_precondition(format!(
@@ -113,7 +113,7 @@ pub async fn split_outgrown(link: ApiLink, limit: usize) {
         tokio::time::sleep(LOOK_EVERY).await;
         let Some(api) = link.api().ok().filter(|api| api.members.is_led_here()) else { continue };
         // The counts must be from after the last split.
-        let Topology { slots, splitting, .. } = Topology::clone(&api.directory.borrow());
+        let Topology { slots, splitting, .. } = Topology::clone(&api.topology.borrow());
         let is_current = splitting.is_none() && api.demux.slots() == slots && api.demux.serves_all();
         let largest = largest_group(&link).await.ok().filter(|(_, count)| is_current && *count > limit);
         let Some((group, subscriptions)) = largest else { continue };

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use cluster::{Clocks, Members};
 use futures_util::future::join_all;
-use placement::{Topology, NodeId};
+use placement::{NodeId, Topology};
 use prost::Message;
 use proto::v1::backup_health_client::BackupHealthClient;
 use proto::v1::{Health, Work};
@@ -57,13 +57,13 @@ impl BackupHealth {
     }
 
     /// Saves each change and exchanges it with the other members. Runs until it is aborted.
-    pub async fn share(self, members: Members, directory: watch::Receiver<Arc<Topology>>, me: NodeId) {
+    pub async fn share(self, members: Members, topology: watch::Receiver<Arc<Topology>>, me: NodeId) {
         let mut changes = self.health.subscribe();
         let mut saved = changes.borrow().clone();
         loop {
             let health = changes.borrow_and_update().clone();
             let others: Vec<_> =
-                directory.borrow().members.keys().copied().filter(|node| *node != me).collect();
+                topology.borrow().members.keys().copied().filter(|node| *node != me).collect();
             let exchanges =
                 others.into_iter().filter_map(|node| members.channel(node)).map(async |channel| {
                     let mut client = BackupHealthClient::new(channel);

@@ -153,7 +153,7 @@ impl Condition {
 }
 
 fn local_conditions(api: &Api, dispatchers: &[String], shortage: Option<Bound>) -> Conditions {
-    let directory = api.directory.borrow().clone();
+    let topology = api.topology.borrow().clone();
     let mut all: Conditions = api
         .demux
         .groups()
@@ -161,7 +161,7 @@ fn local_conditions(api: &Api, dispatchers: &[String], shortage: Option<Bound>) 
         .filter(|_| !api.members.is_standby())
         // Requests wait out a handover or an election.
         .filter(|group| group.status().leader.is_some() || !api.demux.serves(group.id()))
-        .map(|group| of_group(group, &directory))
+        .map(|group| of_group(group, &topology))
         .collect();
     all.extend(dispatchers.iter().map(|address| {
         let end = format!("The connection of dispatcher {address} was lost");
@@ -176,12 +176,11 @@ fn local_conditions(api: &Api, dispatchers: &[String], shortage: Option<Bound>) 
     all
 }
 
-fn of_group(group: &Group, directory: &Topology) -> (String, Condition) {
+fn of_group(group: &Group, topology: &Topology) -> (String, Condition) {
     let Some(leader) = group.status().leader else {
         return Condition::keyed(format!("Group {} has no leader", group.id()), true, None);
     };
-    let name =
-        directory.members.get(&leader).map_or_else(|| leader.to_string(), |member| member.name.clone());
+    let name = topology.members.get(&leader).map_or_else(|| leader.to_string(), |member| member.name.clone());
     Condition::keyed(format!("Manager {name} leads group {}", group.id()), false, None)
 }
 

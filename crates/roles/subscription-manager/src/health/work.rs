@@ -59,8 +59,8 @@ pub async fn collect(
 
 /// Returns nothing while the catalogue is complete and has a majority, and during the start of this manager.
 fn catalogue(api: &Api) -> Option<Work> {
-    let version = api.roster.borrow().as_ref()?.served.roster.version();
-    if api.members.is_standby() || !Level::new(api.directory.borrow().level).has(Capability::Catalogue) {
+    let version = api.catalogue.borrow().as_ref()?.served.catalogue.version();
+    if api.members.is_standby() || !Level::new(api.topology.borrow().level).has(Capability::Catalogue) {
         return None;
     }
     let reason = if api.demux.serves(api.home()) {

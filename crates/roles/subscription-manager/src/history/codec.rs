@@ -1,6 +1,6 @@
 //! Conversion between parts of the history and the messages in which managers exchange them.
 
-use history::{AppliedRange, SourceChange, ChangeKind, Gap, Query};
+use history::{AppliedRange, ChangeKind, Gap, Query, SourceChange};
 use proto::v1;
 
 pub fn gap(gap: v1::RecordGap) -> Gap {

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::Members;
-use history::{SourceChange, Gap, Recorder, day_of};
-use placement::{Topology, NodeId};
+use history::{Gap, Recorder, SourceChange, day_of};
+use placement::{NodeId, Topology};
 use proto::v1::record_client::RecordClient;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -29,7 +29,7 @@ const BATCH: usize = 50_000;
 pub struct GapFiller {
     pub recorder: Recorder,
     pub members: Members,
-    pub directory: watch::Receiver<Arc<Topology>>,
+    pub topology: watch::Receiver<Arc<Topology>>,
     pub me: NodeId,
 }
 
@@ -61,7 +61,7 @@ impl GapFiller {
     /// Returns whether the gap was filled, divided or given up.
     async fn fill(&self, gap: Gap) -> bool {
         let others: Vec<_> =
-            self.directory.borrow().members.keys().copied().filter(|node| *node != self.me).collect();
+            self.topology.borrow().members.keys().copied().filter(|node| *node != self.me).collect();
         let mut is_lost = true;
         for node in others {
             match self.fill_from(node, gap).await {

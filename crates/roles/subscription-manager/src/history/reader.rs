@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::HistoryFile;
-use history::{SourceChange, Query, Recorder, TimeSpan, Who};
+use history::{Query, Recorder, SourceChange, TimeSpan, Who};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tonic::Status;
 use tracing::warn;
@@ -63,7 +63,12 @@ impl HistoryReader {
     }
 
     /// Returns the latest changes of a presentity, oldest first, at most `limit`.
-    pub async fn latest(&self, presentity: &str, span: TimeSpan, limit: usize) -> Result<Vec<SourceChange>, Status> {
+    pub async fn latest(
+        &self,
+        presentity: &str,
+        span: TimeSpan,
+        limit: usize,
+    ) -> Result<Vec<SourceChange>, Status> {
         let query = Query::new(Who::Presentity(presentity.into()), span);
         let read = self.with(move |recorder| latest(recorder, &query, limit)).await?;
         read.map_err(|error| failed(&error))

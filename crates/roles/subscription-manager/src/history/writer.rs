@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use cluster::Group;
-use history::{AppliedRange, SourceChange, ChangeKind, Recorder};
+use history::{AppliedRange, ChangeKind, Recorder, SourceChange};
 use placement::{GroupId, PresentityKey};
 use presence::position::Position;
 use presence_agent::shard::{HistoryEntry, SourceEventKind};
@@ -51,7 +51,11 @@ impl HistoryWriter {
         let AppliedRange { group, after, .. } = self.next;
         for deleted in deleted.chunks(MANY) {
             let deleted = deleted.iter().map(|(key, position)| (key.as_str().into(), position.0)).collect();
-            send(&self.demux, stream, codec::record_part(AppliedRange { group, deleted, ..AppliedRange::default() }));
+            send(
+                &self.demux,
+                stream,
+                codec::record_part(AppliedRange { group, deleted, ..AppliedRange::default() }),
+            );
         }
         if self.recorder.is_some() {
             let missed = self
@@ -59,7 +63,8 @@ impl HistoryWriter {
                 .iter()
                 .flatten()
                 .filter(|part| part.span.is_some_and(|span| span.upto > recorded));
-            let end = codec::record_part(AppliedRange { group, after, upto: after, ..AppliedRange::default() });
+            let end =
+                codec::record_part(AppliedRange { group, after, upto: after, ..AppliedRange::default() });
             if missed.cloned().chain([end]).all(|part| send(&self.demux, stream, part)) {
                 self.streams.push(stream);
             }

@@ -15,7 +15,9 @@ use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
-use presence_agent::auth::{Authorisation, AuthorisationRequest, Invalidated, LoginRefused, AuthorisationPriority};
+use presence_agent::auth::{
+    Authorisation, AuthorisationPriority, AuthorisationRequest, Invalidated, LoginRefused,
+};
 use presence_agent::{Ticket, driver};
 use proto::v1::account_list_client::AccountListClient;
 use proto::v1::auth_client::AuthClient;
@@ -502,7 +504,8 @@ mod tests {
             realm: String::new(),
         };
 
-        let priorities = [AuthorisationPriority::Background; 20].into_iter().chain([AuthorisationPriority::Request; 6]);
+        let priorities =
+            [AuthorisationPriority::Background; 20].into_iter().chain([AuthorisationPriority::Request; 6]);
         let asked = priorities.map(|priority| link.authorisation(question.clone(), String::new(), priority));
         let answers = join_all(asked).await;
 

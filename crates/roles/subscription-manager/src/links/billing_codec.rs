@@ -5,12 +5,14 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use placement::PresentityKey;
-use presence_agent::auth::{Authorisation, AuthorisationRequest, BillingDecision, Digest, Invalidated, Proof};
+use presence_agent::auth::{
+    Authorisation, AuthorisationRequest, BillingDecision, Digest, Invalidated, Proof,
+};
 use proto::v1;
 
 /// The longest tenant name of `auth.proto`, in bytes. Replicas store it with each subscription.
 const MAX_TENANT: usize = 64;
-/// The most further addresses of an account in `auth.proto`.
+/// The most aliases of an account in `auth.proto`.
 const MAX_ADDRESSES: usize = 32;
 
 pub fn question(question: AuthorisationRequest, source: String, deadline: Duration) -> v1::AuthoriseRequest {

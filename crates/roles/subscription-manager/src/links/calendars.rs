@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use calendar::BadCalendar;
-use connectors::guard::{GuardedClient, RequestFailure, Fetched, RequestLimits, Validators};
+use connectors::guard::{Fetched, GuardedClient, RequestFailure, RequestLimits, Validators};
 use metrics::counter;
 use presence::time::Timestamp;
 use presence_agent::jobs::{CalendarOrder, CalendarResult, CalendarVersion, JobInput};
@@ -23,7 +23,11 @@ const LARGE_TIMEOUT: Duration = Duration::from_secs(120);
 static LARGE_FILES: Semaphore = Semaphore::const_new(4);
 static PARSER: Semaphore = Semaphore::const_new(1);
 
-pub async fn read_calendar(client: Option<GuardedClient>, order: Box<CalendarOrder>, driver: mpsc::Sender<Input>) {
+pub async fn read_calendar(
+    client: Option<GuardedClient>,
+    order: Box<CalendarOrder>,
+    driver: mpsc::Sender<Input>,
+) {
     let result = read(client, &order).await.unwrap_or_else(|reason| {
         counter!(CALENDARS_FAILED).increment(1);
         warn!(user = %order.user, reason, "The calendar of a user cannot be read; its known meetings count");

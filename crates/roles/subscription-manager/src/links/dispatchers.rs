@@ -17,7 +17,7 @@ use presence_agent::exchange::RoutedRequest;
 use presence_agent::{LinkId, driver};
 use router::UnexpectedInput;
 use sip::control::UdpListeners;
-use sip::{Frame, Framed, MessageLimits, Message, Secret, StreamFramer, Uri, Via};
+use sip::{Frame, Framed, Message, MessageLimits, Secret, StreamFramer, Uri, Via};
 use tls::{InternalTls, Protocol, ReadHalf, Stream, WriteHalf};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -479,7 +479,8 @@ impl Links {
 }
 
 /// Dispatchers have checked the lines, and added to some.
-pub const LIMITS: MessageLimits = MessageLimits { message: 65_535, start_line: 65_535, headers: 128, header: 65_535 };
+pub const LIMITS: MessageLimits =
+    MessageLimits { message: 65_535, start_line: 65_535, headers: 128, header: 65_535 };
 
 /// Writes all waiting messages at once, to save system calls.
 async fn write(mut writer: WriteHalf, mut outgoing: Outgoing) {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cluster::Group;
 use connectors::{Connector, Description, Outcomes, ReportedState};
 use presence::time::Timestamp;
-use presence_agent::jobs::{JobInput, JobOutput, ConnectorReport, Room};
+use presence_agent::jobs::{ConnectorReport, JobInput, JobOutput, Room};
 use proto::v1::Health;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -178,6 +178,16 @@ fn health(outcomes: &Outcomes, last_delivery: Timestamp) -> Health {
     health
 }
 
-fn state(ConnectorReport { presentity, name, status, note, position, at, origin }: ConnectorReport) -> ReportedState {
-    ReportedState { presentity: presentity.uri(), name, status, note, position: position.to_string(), at, origin }
+fn state(
+    ConnectorReport { presentity, name, status, note, position, at, origin }: ConnectorReport,
+) -> ReportedState {
+    ReportedState {
+        presentity: presentity.uri(),
+        name,
+        status,
+        note,
+        position: position.to_string(),
+        at,
+        origin,
+    }
 }

@@ -20,7 +20,7 @@ use cluster::Members;
 use history::Recorder;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
-use placement::{Topology, GroupId};
+use placement::{GroupId, Topology};
 use presence_agent::exchange::CallFailure;
 use router::{FromReplica, GroupRoutes, RouterBound, RouterEvent, RouterOutput, UnexpectedInput};
 use tls::LogLimit;

@@ -10,7 +10,7 @@ use pbx::metrics::{DOWN, SUBSCRIPTIONS};
 use pbx::{AmiEvent, AmiLink, CallOrder, CheckedPbx, Resolved};
 use placement::{PresentityKey, Slot, SlotTable};
 use presence_agent::Agent;
-use presence_agent::jobs::{JobInput, JobOutput, Pbx, RemoteService, RemoteHealth, Room};
+use presence_agent::jobs::{JobInput, JobOutput, Pbx, RemoteHealth, RemoteService, Room};
 use proto::v1;
 use tls::LogLimit;
 use tokio::sync::{mpsc, watch};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use metrics::gauge;
 use placement::GroupId;
 use presence_agent::driver;
-use presence_agent::jobs::{RemoteService, RemoteHealth};
+use presence_agent::jobs::{RemoteHealth, RemoteService};
 use sip::Transport;
 use sip::remote::RemoteServer;
 use tokio::net::lookup_host;
@@ -23,7 +23,8 @@ const MAX_ADDRESSES: usize = 16;
 /// Passes the addresses of a peer to the drivers whenever the addresses or the groups change. The last addresses stay while the DNS fails. Never returns.
 pub async fn keep_located(server: PeerServer, own_domain: String, demux: Demux) {
     let PeerServer { peer, port, per_second } = server;
-    let mut remote = RemoteService { from: format!("sip:vedette@{own_domain}"), per_second, ..RemoteService::default() };
+    let mut remote =
+        RemoteService { from: format!("sip:vedette@{own_domain}"), per_second, ..RemoteService::default() };
     let (mut is_sent, mut routes) = (false, demux.routes());
     loop {
         let mut found: Vec<_> = lookup_host((&*peer.host, port)).await.into_iter().flatten().collect();

@@ -4,7 +4,7 @@
 //! one, with the sender's URI.
 
 use bytes::Bytes;
-use sip::{MessageLimits, Message, Method};
+use sip::{Message, MessageLimits, Method};
 use tls::LogLimit;
 use tracing::{Level, debug, enabled, info};
 

@@ -4,14 +4,14 @@ use std::collections::VecDeque;
 use std::time::{Duration, SystemTime};
 
 use placement::GroupId;
-use presence::repeat::RepeatKey;
+use presence::repeat::IdempotencyKey;
 use presence_agent::{TraceStep, Traced};
 use traces::{AttributeValue, OpenRequests, Span, SpanId, SpanKind, Traces};
 
 pub struct Tracer {
     traces: Traces,
     group: GroupId,
-    open: OpenRequests<RepeatKey, Open>,
+    open: OpenRequests<IdempotencyKey, Open>,
     /// The latest applied log entries: index, start and end of their application.
     entries: VecDeque<(u64, SystemTime, SystemTime)>,
 }
@@ -74,18 +74,18 @@ impl Tracer {
         }
     }
 
-    fn open(&mut self, request: RepeatKey, method: &'static str, now: SystemTime) {
+    fn open(&mut self, request: IdempotencyKey, method: &'static str, now: SystemTime) {
         let id = self.traces.id(&request.0);
         self.open.begin(request, Open { id, method, asked: now, proposed: now }, now);
     }
 
-    fn change(&mut self, request: RepeatKey, change: impl FnOnce(&mut Open)) {
+    fn change(&mut self, request: IdempotencyKey, change: impl FnOnce(&mut Open)) {
         if let Some(open) = self.open.get_mut(&request) {
             change(open);
         }
     }
 
-    fn close(&mut self, request: RepeatKey, status: u16, now: SystemTime) {
+    fn close(&mut self, request: IdempotencyKey, status: u16, now: SystemTime) {
         let Some((start, open)) = self.open.end(&request) else { return };
         let span = Span {
             name: open.method,
@@ -102,7 +102,7 @@ impl Tracer {
 
     fn record<const N: usize>(
         &self,
-        request: RepeatKey,
+        request: IdempotencyKey,
         name: &'static str,
         kind: SpanKind,
         parent: SpanId,

@@ -21,8 +21,8 @@ use std::sync::{Arc, OnceLock};
 
 use cluster::Group;
 use parking_lot::Mutex;
-use placement::directory::Member;
-use placement::{Topology, GroupId, NodeId, PresentityKey, Slot, SlotTable};
+use placement::topology::Member;
+use placement::{GroupId, NodeId, PresentityKey, Slot, SlotTable, Topology};
 use presence_agent::api::{ApiReply, Cause};
 use presence_agent::exchange::{CallFailure, CallNumber, CallResult, RoutedAnswer, RoutedCall};
 use router::{GroupLocation, GroupRoutes, Router, RouterLimits, RouterWakeup, SipRoute, StreamEnd, StreamId};

@@ -134,39 +134,41 @@ impl Admin for AdminService {
 
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<NodeStatus>, Status> {
         let api = self.link.api()?;
-        let (mut groups, slots) = (vec![codec::group(&api.system, AgentCounts::default())], api.demux.slots());
+        let (mut groups, slots) =
+            (vec![codec::group(&api.system, AgentCounts::default())], api.demux.slots());
         for (group, counts) in splits::counts(&self.link).await? {
             let slots = slots.slots_of(group.id()).count() as u32;
             groups.push(GroupStatus { slots, ..codec::group(&group, counts) });
         }
-        let directory = api.directory.borrow().clone();
-        let members = directory
+        let topology = api.topology.borrow().clone();
+        let members = topology
             .members
             .iter()
-            .map(|(node, member)| codec::member(*node, member, directory.standby.contains(node)));
-        let diverged = api.demux.diverged(&directory.members).into_iter();
+            .map(|(node, member)| codec::member(*node, member, topology.standby.contains(node)));
+        let diverged = api.demux.diverged(&topology.members).into_iter();
         Ok(Response::new(NodeStatus {
             node: api.system.node().0,
             name: api.name.clone(),
             is_standby: api.members.is_standby(),
-            is_withdrawn: directory.withdrawn.contains_key(&api.system.node()),
+            is_withdrawn: topology.withdrawn.contains_key(&api.system.node()),
             refuses_requests: !api.demux.serves_all() && !api.demux.serves_some(),
-            splitting: directory
+            splitting: topology
                 .splitting
                 .as_ref()
                 .map(|split| SplitInProgress { group: split.parent.0, child: split.child.0 }),
-            copies: directory.copies as u32,
-            holders: cluster::holders(&directory),
+            copies: topology.copies as u32,
+            holders: cluster::holders(&topology),
             steps_left: *self.controls.get()?.steps_left.borrow() as u32,
             uptime: self.started.elapsed().as_secs(),
             groups,
             members: members.collect(),
-            cluster: directory.cluster.0,
-            level: directory.level,
-            directory: directory.version,
+            cluster: topology.cluster.0,
+            level: topology.level,
+            topology: topology.version,
             work: api.work.borrow().clone(),
-            issuers: self.link.api()?.roster().map_or(0, |state| {
-                state.served.roster.tenants().values().filter(|tenant| tenant.issuer.is_some()).count() as u32
+            issuers: self.link.api()?.catalogue().map_or(0, |state| {
+                state.served.catalogue.tenants().values().filter(|tenant| tenant.issuer.is_some()).count()
+                    as u32
             }),
             agreed_founder: api.members.agreed_founder().map_or(0, |founder| founder.0),
             backs_up_record: self.history.reader.get()?.as_ref().is_some_and(|record| !record.has_gaps()),
@@ -228,7 +230,7 @@ impl Admin for AdminService {
         let groups = confirmed.map_err(|reason| Status::failed_precondition(reason.to_string()))?;
         info!("An operator has confirmed the time");
         // With the system group.
-        let group_count = api.directory.borrow().slots.groups().len() as u32 + 1;
+        let group_count = api.topology.borrow().slots.groups().len() as u32 + 1;
         Ok(Response::new(TimeConfirmed { groups: groups.iter().map(|group| group.0).collect(), group_count }))
     }
 

@@ -13,7 +13,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use people::Served;
 use placement::PresentityKey;
 use presence::position::Position;
-use presence_agent::api::{BoardAdmission, ApiRequest, BoardReader, Glance};
+use presence_agent::api::{ApiRequest, BoardAdmission, BoardReader, Glance};
 use presence_agent::shard::WatcherStatus;
 use proto::v1::{self, Tile};
 use tokio::sync::mpsc;
@@ -46,7 +46,7 @@ struct Board {
     places: Vec<Place>,
     /// The indexes into `places` by main address.
     indexes: BTreeMap<PresentityKey, Vec<usize>>,
-    /// The version of the roster from which all tiles have their names.
+    /// The version of the catalogue from which all tiles have their names.
     named_at: Option<u64>,
 }
 
@@ -293,13 +293,13 @@ impl Board {
         let watches: Vec<_> = indexes.iter().map(|index| self.places[*index].watch.clone()).collect();
         let glances = self.views.glance(&watches).await?;
         let api = self.views.link.api()?;
-        let served = api.roster()?.served;
-        let version = Some(served.roster.version());
+        let served = api.catalogue()?.served;
+        let version = Some(served.catalogue.version());
         let has_names = self.named_at == version;
         if indexes.len() == self.places.len() {
             self.named_at = version;
         }
-        let now = api.roster_time();
+        let now = api.catalogue_time();
         let tiles = indexes.iter().zip(glances).map(|(index, glance)| {
             let place = &self.places[*index];
             let is_unchanged = has_names && place.shows(&glance);
@@ -326,7 +326,7 @@ impl Place {
             BoardReader::User(user) => served.is_colleague(user.as_str(), person),
             BoardReader::Colleague(_) | BoardReader::Token => true,
         };
-        if let Some(person) = served.roster.present(main.as_str()).filter(is_colleague) {
+        if let Some(person) = served.catalogue.present(main.as_str()).filter(is_colleague) {
             tile.number = people::number(&person);
             tile.name = person.name;
             tile.department = person.department;

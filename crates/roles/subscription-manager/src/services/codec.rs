@@ -4,9 +4,9 @@ use call_rules::Decision;
 use cluster::{
     Group, MemberAction, MemberState, MemberStatus, MemberSupport, MembersStatus, Role, UpgradeStatus,
 };
-use history::{SourceChange, ChangeKind, TimeSpan};
-use placement::directory::Member;
-use placement::{Topology, NodeId, PresentityKey};
+use history::{ChangeKind, SourceChange, TimeSpan};
+use placement::topology::Member;
+use placement::{NodeId, PresentityKey, Topology};
 use presence::compositor::SourceOrigin;
 use presence::document_summary::summarize;
 use presence::format::pidf::{Document, DocumentLimits};
@@ -15,8 +15,8 @@ use presence::status::{
     AltContact, MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, Status, is_listed_name, is_source_name,
 };
 use presence_agent::api::{
-    AgentCounts, ExplainedSubscription, Explanation, LiveSource, PresentityState, ProgramCredentials, SetSource,
-    SourceState, WatcherState, Write,
+    AgentCounts, ExplainedSubscription, Explanation, LiveSource, PresentityState, ProgramCredentials,
+    SetSource, SourceState, WatcherState, Write,
 };
 use presence_agent::feature_code::{FeatureCode, SOURCE};
 use prost::Message as _;
@@ -55,11 +55,11 @@ pub fn call_decision(decision: Decision, domain: &str) -> v1::CallDecision {
     v1::CallDecision { action: action.to_owned(), ..made }
 }
 
-pub fn explanation(explained: Explanation, directory: &Topology) -> v1::Explanation {
+pub fn explanation(explained: Explanation, topology: &Topology) -> v1::Explanation {
     let subscription = |subscription: ExplainedSubscription| v1::ExplainedSubscription {
         state: subscription.state.into_owned(),
         owner: subscription.owner.0,
-        owner_name: directory.name_of(subscription.owner),
+        owner_name: topology.name_of(subscription.owner),
         expires: subscription.seconds_left,
         call_id: subscription.call_id,
         last_notify: subscription.last_notify,
@@ -200,8 +200,11 @@ fn basic(open: bool) -> &'static str {
 pub fn live_source(live: LiveSource) -> v1::Source {
     let summary = summarize(&live.document);
     // Asterisk writes the address of the subscriber as the contact.
-    let contacts =
-        if SourceOrigin::of_source(&live.source) == SourceOrigin::Pbx { Vec::new() } else { contacts(&live.document) };
+    let contacts = if SourceOrigin::of_source(&live.source) == SourceOrigin::Pbx {
+        Vec::new()
+    } else {
+        contacts(&live.document)
+    };
     v1::Source {
         source: live.source,
         event: live.event,
@@ -239,18 +242,18 @@ pub fn program(program: String) -> Result<String, Invalid> {
     }
 }
 
-pub fn follower(program: String, node: NodeId, directory: &Topology) -> v1::Follower {
-    v1::Follower { program, owner: node.0, owner_name: directory.name_of(node) }
+pub fn follower(program: String, node: NodeId, topology: &Topology) -> v1::Follower {
+    v1::Follower { program, owner: node.0, owner_name: topology.name_of(node) }
 }
 
-pub fn watcher(watcher: WatcherState, directory: &Topology) -> v1::Watcher {
+pub fn watcher(watcher: WatcherState, topology: &Topology) -> v1::Watcher {
     v1::Watcher {
         watcher: PresentityKey::restored(&watcher.watcher).uri(),
         event: watcher.event,
         state: if watcher.pending { "pending" } else { "active" }.to_owned(),
         expires: watcher.seconds_left,
         owner: watcher.owner.0,
-        owner_name: directory.name_of(watcher.owner),
+        owner_name: topology.name_of(watcher.owner),
         call_id: watcher.call_id,
         tenant: watcher.tenant,
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use connectors::guard::Forbidden;
-use connectors::{Author, BadConnectors, BadRequest, BadSettings, Flaw, ConnectorSettings, StoredConnector};
+use connectors::{Author, BadConnectors, BadRequest, BadSettings, ConnectorSettings, Flaw, StoredConnector};
 use facts::Fact;
 use futures_util::future::join_all;
 use metrics::counter;
@@ -118,7 +118,7 @@ fn checked(
     let author = if rights.is_operator { Author::Operator } else { Author::Tenant(&rights.domains) };
     let stored = StoredConnector::new(name, settings, before, author).map_err(bad_request)?;
     let typed = stored.settings().map_err(bad_request)?;
-    if !stored.runs_at_level_2() && Level::new(api.directory.borrow().level) < Level::THIRD {
+    if !stored.runs_at_level_2() && Level::new(api.topology.borrow().level) < Level::THIRD {
         let error = "`success` needs level 3, and the upgrade of the cluster is not finished".to_owned();
         let hint = "leave it out, or ask the operator to run `vedette ctl upgrade finish`";
         return Err(refused(Code::FailedPrecondition, error, hint));
@@ -168,7 +168,8 @@ fn full(entries: &IntegrationEntries, new: &ConnectorSettings, max: usize) -> Op
 /// Returns whether a client with these rights may see and change a connector.
 fn opens(rights: &ConnectorRights, stored: &StoredConnector) -> bool {
     let is_own = |domain: &String| rights.domains.contains(&connectors::normalized(domain));
-    let is_covered = |settings: ConnectorSettings| !settings.domains.is_empty() && settings.domains.iter().all(is_own);
+    let is_covered =
+        |settings: ConnectorSettings| !settings.domains.is_empty() && settings.domains.iter().all(is_own);
     rights.is_operator || stored.settings().is_ok_and(is_covered)
 }
 
@@ -194,7 +195,12 @@ fn listed(
     in_file.chain(stored).collect()
 }
 
-fn shown(settings: &ConnectorSettings, is_in_file: bool, problem: String, delivered: Option<&Delivered>) -> Connector {
+fn shown(
+    settings: &ConnectorSettings,
+    is_in_file: bool,
+    problem: String,
+    delivered: Option<&Delivered>,
+) -> Connector {
     let Delivered { waiting, last, failure, mut health } = delivered.cloned().unwrap_or_default();
     if !problem.is_empty() {
         health.failed(crate::wall_clock::now(), &problem);

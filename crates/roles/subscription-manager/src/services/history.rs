@@ -18,7 +18,7 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::groups::api_link::{ApiLink, OnceJoined, call, refused};
 use crate::history::codec::{fill_piece, gap, record_gap};
-use crate::history::reader::{MAX_CHANGES, HistoryReader};
+use crate::history::reader::{HistoryReader, MAX_CHANGES};
 use crate::history::writer::change;
 use crate::routing::input::Input;
 use crate::services::codec;
@@ -55,7 +55,7 @@ impl HistoryService {
         let limit = if request.limit == 0 { LATEST } else { MAX_CHANGES.min(request.limit as usize) };
         let (key, group) = self.link.key(&request.presentity).await?;
         let span = codec::span(
-            request.from.max(self.link.api()?.known_roster().owned_since(key.domain())),
+            request.from.max(self.link.api()?.known_catalogue().owned_since(key.domain())),
             request.to,
         );
         // It may just have been deleted at another manager.
@@ -67,7 +67,7 @@ impl HistoryService {
         let mut changes: Vec<_> = in_memory.iter().map(|entry| change(&key, entry, group.0)).collect();
         changes.retain(|change| span.contains(change.at));
         let mut incomplete = false;
-        let [past, future] = span.past_and_future(self.link.api()?.roster_time());
+        let [past, future] = span.past_and_future(self.link.api()?.catalogue_time());
         if let Some(record) = self.reader.get()?.as_ref().filter(|_| !has_all) {
             // The changes of a group at other managers arrive once a second.
             self.link.ask(group, Input::ReportRecord).await?;
@@ -116,7 +116,7 @@ impl Record for HistoryService {
             incomplete: incomplete.await? || !is_adopted || !has_all_groups,
             changes: Vec::new(),
         };
-        let served = if domains.is_empty() { Served::default() } else { self.link.api()?.known_roster() };
+        let served = if domains.is_empty() { Served::default() } else { self.link.api()?.known_catalogue() };
         let who = if domains.is_empty() { Who::Everybody } else { Who::Domains(domains) };
         let query = Query::new(who, codec::span(from, to));
         let audit = people::audit_key();
@@ -137,7 +137,7 @@ impl Record for HistoryService {
         // An equal document would be taken for a repeated command.
         let document = |_: &Bytes, replaces| Ok(format!("after {replaces}").into());
         let write = write_of(&request);
-        // A further address has a history if it was the main address earlier.
+        // An alias has a history if it was the main address earlier.
         let further = self.link.resolve(key.clone()).await?.addresses;
         let (position, _) =
             self.link.change_document(group, &key, Fact::HistoryDeleted, write.clone(), document).await?;

@@ -52,7 +52,9 @@ impl Logins for LoginsService {
         let v1::SetPasswordRequest { invitation, present, password } = request.into_inner();
         let person = match present.filter(|_| invitation.is_empty()) {
             Some(present) => proven(&served, present).await?,
-            None => logins::invited(&served, &invitation, self.link.api()?.roster_time()).map_err(status)?,
+            None => {
+                logins::invited(&served, &invitation, self.link.api()?.catalogue_time()).map_err(status)?
+            }
         };
         let holder = self.admitted(&served, &person).await?;
         logins::check_new_password(&password, &person).map_err(status)?;
@@ -68,7 +70,7 @@ impl Logins for LoginsService {
         let v1::BeginLoginRequest { of, redirect_uri, invitation, asks_again } = request.into_inner();
         let of = match invitation.is_empty() {
             true => of,
-            false => logins::invited(&served, &invitation, api.roster_time()).map_err(status)?.address,
+            false => logins::invited(&served, &invitation, api.catalogue_time()).map_err(status)?.address,
         };
         let (tenant, issuer) = WORKERS.run(move || logins::tenant_for(&served, &of)).await.map_err(status)?;
         let begun = PROVIDERS.begin(self.issuers()?, &issuer, &redirect_uri).await;
@@ -76,7 +78,7 @@ impl Logins for LoginsService {
         // OpenID Connect Core section 15.1: a provider must support this prompt. Without it an invitation binds the account of the
         // browser's session at the provider.
         let url = if asks_again || !invitation.is_empty() { format!("{url}&prompt=login") } else { url };
-        let state = LoginState { tenant, invitation, ends: api.roster_time() + LOGIN_TIME, ..state };
+        let state = LoginState { tenant, invitation, ends: api.catalogue_time() + LOGIN_TIME, ..state };
         Ok(Response::new(v1::LoginBegun { url, sealed: seal(&self.state_key, state.encode_to_vec()) }))
     }
 
@@ -84,11 +86,11 @@ impl Logins for LoginsService {
         let write = write_of(&request);
         let api = self.link.api()?;
         let served = self.link.catalogue().newest().await?;
-        let (answer, now) = (request.into_inner(), api.roster_time());
+        let (answer, now) = (request.into_inner(), api.catalogue_time());
         let state = unseal(&self.state_key, &answer.sealed);
         let state = state.and_then(|plain| LoginState::decode(&*plain).ok()).filter(|state| now < state.ends);
         let state = state.ok_or_else(|| status(LoginRefusal::StateUnmatched))?;
-        let issuer = served.roster.tenants().get(&state.tenant).and_then(|tenant| tenant.issuer.as_ref());
+        let issuer = served.catalogue.tenants().get(&state.tenant).and_then(|tenant| tenant.issuer.as_ref());
         let issuer = issuer.ok_or_else(|| status(LoginRefusal::NoIssuer))?;
         let user = PROVIDERS.finish(self.issuers()?, issuer, &state, &answer).await;
         let user = user.map_err(|refusal| logged(&state.tenant, refusal))?;
@@ -108,7 +110,7 @@ impl Logins for LoginsService {
 }
 
 impl LoginsService {
-    /// Returns the rights of a person, unless the roster or billing blocks the account.
+    /// Returns the rights of a person, unless the catalogue or billing blocks the account.
     async fn admitted(&self, served: &Served, person: &Person) -> Result<Holder, Status> {
         let is_blocked = is_blocked(&self.link, person).await?;
         served.holder_of(person).filter(|_| !is_blocked).ok_or_else(|| status(LoginRefusal::Blocked))
@@ -151,11 +153,11 @@ impl LoginsService {
         }
     }
 
-    /// Refuses an invitation whose maker billing blocks. The roster does not have such a block.
+    /// Refuses an invitation whose maker billing blocks. The catalogue does not have such a block.
     async fn check_maker(&self, invitation: &[u8]) -> Result<(), Status> {
-        let roster = self.link.api()?.roster()?.served.roster;
-        if let Some(Maker::Person(address)) = roster.pass(invitation, 0).and_then(Maker::of)
-            && let Some(maker) = roster.person(address)
+        let catalogue = self.link.api()?.catalogue()?.served.catalogue;
+        if let Some(Maker::Person(address)) = catalogue.credential(invitation, 0).and_then(Maker::of)
+            && let Some(maker) = catalogue.person(address)
             && is_blocked(&self.link, &maker).await?
         {
             return Err(status(LoginRefusal::InvitationGone));
@@ -177,7 +179,7 @@ pub(crate) async fn is_blocked(link: &ApiLink, person: &Person) -> Result<bool, 
 /// Returns the person whose password a request has.
 async fn proven(served: &Served, request: v1::CheckPasswordRequest) -> Result<Person, Status> {
     // Where all users log in with SIP passwords, a log-in costs no hash.
-    if !served.roster.has_passwords() {
+    if !served.catalogue.has_passwords() {
         return Err(status(LoginRefusal::WrongPassword));
     }
     let served = served.clone();

@@ -193,7 +193,7 @@ fn opened(rights: &ConnectorRights, domain: &str) -> Result<String, Status> {
 }
 
 fn has_level(api: &Api) -> bool {
-    Level::new(api.directory.borrow().level).has(Capability::PbxSources)
+    Level::new(api.topology.borrow().level).has(Capability::PbxSources)
 }
 
 fn refuse_if_in_file(api: &Api, domain: &str) -> Result<(), Status> {

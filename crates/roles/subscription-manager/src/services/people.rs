@@ -1,8 +1,8 @@
 //! The gRPC service `People`, for the HTTP role: it knows who a client is, and this manager what the client's rights cover.
 
 mod audit_log;
+mod credentials;
 mod imports;
-mod passes;
 mod persons;
 mod tenants;
 
@@ -52,7 +52,7 @@ impl People for PeopleService {
 
     async fn find_name(&self, request: Request<v1::FindNameRequest>) -> Answer<v1::FoundName> {
         let (served, v1::FindNameRequest { rights, name }) =
-            (self.link.api()?.roster()?.served, request.into_inner());
+            (self.link.api()?.catalogue()?.served, request.into_inner());
         let address = served.address_of(&rights.unwrap_or_default(), &name).map_err(refusal)?;
         if let Ok(typed) = placement::PresentityKey::read(&format!("{}@{}", name.trim(), address.domain())) {
             // While billing does not answer, the directory decides.
@@ -82,7 +82,7 @@ impl People for PeopleService {
 
     async fn find_tenants(&self, request: Request<ConnectorRights>) -> Answer<v1::FoundTenants> {
         Ok(Response::new(v1::FoundTenants {
-            tenants: self.link.api()?.roster()?.served.shown_tenants(request.get_ref()),
+            tenants: self.link.api()?.catalogue()?.served.shown_tenants(request.get_ref()),
         }))
     }
 
@@ -96,13 +96,13 @@ impl People for PeopleService {
         _: Request<v1::FollowDomainsRequest>,
     ) -> Answer<Self::FollowDomainsStream> {
         let mut sent = None;
-        let changes = WatchStream::new(self.link.api()?.roster.clone()).filter_map(move |state| {
+        let changes = WatchStream::new(self.link.api()?.catalogue.clone()).filter_map(move |state| {
             let served = state
                 .map(|state| state.served)
                 .filter(|served| sent.replace(served.domains().clone()).as_ref() != Some(served.domains()));
             let added = |served: Served| served.domains()[served.configured().domains.len()..].to_vec();
             std::future::ready(served.map(|served| {
-                Ok(v1::AddedDomains { version: served.roster.version(), domains: added(served) })
+                Ok(v1::AddedDomains { version: served.catalogue.version(), domains: added(served) })
             }))
         });
         Ok(Response::new(changes.boxed()))
@@ -111,25 +111,25 @@ impl People for PeopleService {
     async fn find_passes(&self, request: Request<v1::FindPassesRequest>) -> Answer<v1::FoundPasses> {
         let api = self.link.api()?;
         Ok(Response::new(v1::FoundPasses {
-            passes: passes::find(api, &api.roster()?.served, request.get_ref())?,
+            credentials: credentials::find(api, &api.catalogue()?.served, request.get_ref())?,
         }))
     }
 
-    async fn add_pass(&self, request: Request<v1::AddPassRequest>) -> Answer<v1::PassAdded> {
-        passes::add(&self.link, &write_of(&request), request.into_inner()).await.map(Response::new)
+    async fn add_credential(&self, request: Request<v1::AddPassRequest>) -> Answer<v1::PassAdded> {
+        credentials::add(&self.link, &write_of(&request), request.into_inner()).await.map(Response::new)
     }
 
-    async fn remove_pass(&self, request: Request<v1::RemovePassRequest>) -> Answer<v1::PassRemoved> {
-        passes::remove(&self.link, &write_of(&request), request.into_inner()).await.map(Response::new)
+    async fn remove_credential(&self, request: Request<v1::RemovePassRequest>) -> Answer<v1::PassRemoved> {
+        credentials::remove(&self.link, &write_of(&request), request.into_inner()).await.map(Response::new)
     }
 
     async fn identify(&self, request: Request<v1::IdentifyRequest>) -> Answer<v1::Holder> {
         let (api, request) = (self.link.api()?, request.get_ref());
-        let served = api.roster()?.served;
-        let holder = served.holder(request.kind(), &request.key, api.roster_time());
+        let served = api.catalogue()?.served;
+        let holder = served.holder(request.kind(), &request.key, api.catalogue_time());
         let holder =
             holder.ok_or_else(|| Status::unauthenticated("it is unknown, was revoked, or has ended"))?;
-        Ok(Response::new(v1::Holder { version: served.roster.version(), ..holder }))
+        Ok(Response::new(v1::Holder { version: served.catalogue.version(), ..holder }))
     }
 
     async fn find_lists(&self, request: Request<ConnectorRights>) -> Answer<v1::FoundLists> {
@@ -147,7 +147,7 @@ impl People for PeopleService {
     }
 
     async fn note(&self, request: Request<AuditEntry>) -> Answer<RosterChanged> {
-        let state = self.link.api()?.roster()?;
+        let state = self.link.api()?.catalogue()?;
         let version = match state.is_audited {
             true => {
                 self.link
@@ -155,7 +155,7 @@ impl People for PeopleService {
                     .change(write_of(&request), Vec::new(), vec![request.into_inner()])
                     .await?
             }
-            false => state.served.roster.version(),
+            false => state.served.catalogue.version(),
         };
         Ok(Response::new(RosterChanged { version }))
     }

@@ -4,7 +4,7 @@ use facts::Fact;
 use futures_util::stream::BoxStream;
 use placement::{GroupId, PresentityKey};
 use presence::package;
-use presence_agent::api::{ApiReply, ApiRequest, AddressUser, SetDocument, SetSource, Write};
+use presence_agent::api::{AddressUser, ApiReply, ApiRequest, SetDocument, SetSource, Write};
 use proto::v1::call_policy_server::CallPolicy;
 use proto::v1::presence_server::Presence;
 use proto::v1::{
@@ -80,10 +80,10 @@ impl Presence for PresenceService {
             true => Vec::new(),
             false => call!(self.link, group, ApiRequest::Watchers(key), Watchers(watchers)),
         };
-        let Api { directory, system, .. } = self.link.api()?;
-        let (directory, me) = (directory.borrow().clone(), system.node());
-        let watchers = watchers.into_iter().map(|watcher| codec::watcher(watcher, &directory));
-        let followers = followers.into_iter().map(|program| codec::follower(program, me, &directory));
+        let Api { topology, system, .. } = self.link.api()?;
+        let (topology, me) = (topology.borrow().clone(), system.node());
+        let watchers = watchers.into_iter().map(|watcher| codec::watcher(watcher, &topology));
+        let followers = followers.into_iter().map(|program| codec::follower(program, me, &topology));
         Ok(Response::new(WatchersResponse { watchers: watchers.collect(), followers: followers.collect() }))
     }
 
@@ -115,7 +115,7 @@ impl Presence for PresenceService {
             stored => stored?,
         };
         if is_list && document.is_empty() {
-            document = api.list_of_roster(&owner)?;
+            document = api.list_of_catalogue(&owner)?;
         }
         Ok(Response::new(Document { document, position: position.to_string() }))
     }
@@ -155,8 +155,8 @@ impl Presence for PresenceService {
                 list.last_notify = result;
             }
         }
-        let directory = api.directory.borrow().clone();
-        Ok(Response::new(codec::explanation(explained, &directory)))
+        let topology = api.topology.borrow().clone();
+        Ok(Response::new(codec::explanation(explained, &topology)))
     }
 
     async fn log_in(&self, request: Request<LogInRequest>) -> Result<Response<LogInResponse>, Status> {

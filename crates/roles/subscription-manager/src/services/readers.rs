@@ -1,7 +1,7 @@
 //! The gRPC service `Readers`: who the people behind pages and user tokens are, and what they may see.
 //!
 //! The cookie of a log-in with the SIP password carries the digest, encrypted, and billing is asked about that digest again, so the
-//! session ends with the account or the password. From level 3 on the roster has the sessions of people. Of the others the log has
+//! session ends with the account or the password. From level 3 on the catalogue has the sessions of people. Of the others the log has
 //! only those that were ended early.
 
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ use tonic::{Request, Response, Status};
 
 use crate::groups::addresses;
 use crate::groups::api_link::{ApiLink, failure};
-use crate::groups::roster_link::roster_slot;
+use crate::groups::catalogue_link::catalogue_slot;
 use crate::services::logins::is_blocked;
 use crate::services::views::{MAX_PLACES, ReaderViews, state_name};
 use crate::services::writes::write_of;
@@ -126,9 +126,9 @@ impl Readers for ReadersService {
             email: self
                 .link
                 .api()?
-                .roster()
+                .catalogue()
                 .ok()
-                .and_then(|state| state.served.roster.email_of(owner.main.as_str()))
+                .and_then(|state| state.served.catalogue.email_of(owner.main.as_str()))
                 .unwrap_or_default(),
         }))
     }
@@ -170,18 +170,18 @@ impl Readers for ReadersService {
         if ended_sessions(&ended).contains_key(&id) {
             return Err(has_ended());
         }
-        let (mut served, now) = (api.roster()?.served, api.roster_time());
-        if request.is_stored && served.roster.pass(&request.id, now).is_none() {
+        let (mut served, now) = (api.catalogue()?.served, api.catalogue_time());
+        if request.is_stored && served.catalogue.pass(&request.id, now).is_none() {
             // The session may just have begun at another manager.
             served = self.link.catalogue().newest().await?;
-            served.roster.pass(&request.id, now).ok_or_else(has_ended)?;
+            served.catalogue.pass(&request.id, now).ok_or_else(has_ended)?;
         }
         let (account, holder) = match (request.proof.is_empty(), request.is_stored) {
             (true, false) => return Ok(Response::new(v1::CheckSessionResponse::default())),
             (true, true) => {
                 let holder = served.holder(v1::PassKind::Session, &request.id, now).ok_or_else(has_ended)?;
                 let account = PresentityKey::restored(&holder.address);
-                if let Some(person) = served.roster.person(&holder.address)
+                if let Some(person) = served.catalogue.person(&holder.address)
                     && is_blocked(&self.link, &person).await?
                 {
                     return Err(has_ended());
@@ -189,21 +189,22 @@ impl Readers for ReadersService {
                 (account, Some(holder))
             }
             (false, _) => {
-                let account = self.account_of(&request.proof, served.roster.pass(&request.id, now)).await?;
-                let person = served.roster.present(account.as_str());
+                let account =
+                    self.account_of(&request.proof, served.catalogue.pass(&request.id, now)).await?;
+                let person = served.catalogue.present(account.as_str());
                 let holder =
                     person.map(|person| served.holder_of(&person).ok_or_else(has_ended)).transpose()?;
                 (account, holder)
             }
         };
-        let holder = holder.map(|holder| v1::Holder { version: served.roster.version(), ..holder });
+        let holder = holder.map(|holder| v1::Holder { version: served.catalogue.version(), ..holder });
         Ok(Response::new(v1::CheckSessionResponse { account: account.uri(), holder }))
     }
 
     async fn end_session(&self, request: Request<v1::EndSessionRequest>) -> Answer<v1::EndSessionResponse> {
         let (api, id) = (self.link.api()?, session_id(&request.get_ref().id)?);
         let key = sessions_key(id);
-        let now = api.roster_stamp().deletion_time() / 1_000;
+        let now = api.catalogue_stamp().deletion_time() / 1_000;
         let add = |stored: &Bytes, _| {
             let mut ended: Vec<_> = ended_sessions(stored)
                 .into_iter()
@@ -237,11 +238,11 @@ fn session_id(bytes: &[u8]) -> Result<u128, Status> {
         .map_err(|_| Status::invalid_argument("the id of a session has 16 bytes"))
 }
 
-/// Returns the key under which the end of a session is stored: one of 256. All are in the slot of the roster, so that a session needs
+/// Returns the key under which the end of a session is stored: one of 256. All are in the slot of the catalogue, so that a session needs
 /// no other group.
 fn sessions_key(session: u128) -> PresentityKey {
     static KEYS: [OnceLock<PresentityKey>; 256] = [const { OnceLock::new() }; 256];
-    let (number, slot) = (session as u8, roster_slot());
+    let (number, slot) = (session as u8, catalogue_slot());
     let mut keys = (0_u32..).map(|salt| PresentityKey::restored(&format!("sessions:{number:02x}:{salt}")));
     let find = || keys.find(|key| Slot::of(key) == slot).expect("every slot has keys");
     KEYS[usize::from(number)].get_or_init(find).clone()

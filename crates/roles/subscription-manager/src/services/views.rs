@@ -3,7 +3,9 @@
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use placement::{PresentityKey, Slot};
-use presence_agent::api::{BoardAdmission, ApiReply, ApiRequest, BoardReader, Cause, Glance, PresentityState};
+use presence_agent::api::{
+    ApiReply, ApiRequest, BoardAdmission, BoardReader, Cause, Glance, PresentityState,
+};
 use presence_agent::shard::{CommandRefusal, WatcherStatus};
 use proto::v1;
 use tonic::Status;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use presence::repeat::RepeatKey;
+use presence::repeat::IdempotencyKey;
 use presence::time::Timestamp;
 use presence_agent::api::Write;
 use proto::v1::ConnectorRights;
@@ -18,7 +18,7 @@ pub fn write_of<T>(request: &Request<T>) -> Write {
     let WriteMetadata { idempotency_key, deadline, actor, admitted_at, condition } =
         WriteMetadata::read(request.metadata());
     Write {
-        repeat_key: idempotency_key.map(|key| RepeatKey(key.to_be_bytes())),
+        idempotency_key: idempotency_key.map(|key| IdempotencyKey(key.to_be_bytes())),
         deadline: deadline.map(Timestamp),
         actor: actor.map(|sent| Arc::new(sent.into())),
         admitted_at,
@@ -51,13 +51,13 @@ where
         return store(write).await;
     }
     let at = |version| Write { admitted_at: Some(version), ..write.clone() };
-    let known = link.api()?.known_roster().roster.version();
+    let known = link.api()?.known_catalogue().catalogue.version();
     match store(at(known)).await {
         Err(refusal) if RefusalCause::Erased.is_cause_of(&refusal) => {
             debug!(version = known, "An erasure has overtaken a write, which is admitted again");
         }
         result => return result,
     }
-    let newest = link.catalogue().newest().await?.roster.version();
+    let newest = link.catalogue().newest().await?.catalogue.version();
     store(at(newest)).await
 }

@@ -1,6 +1,6 @@
-//! Keeps the roster in step with the accounts file or billing.
+//! Keeps the catalogue in step with the accounts file or billing.
 //!
-//! The leader of the roster's group compares the whole list of accounts: when it becomes the leader, after a report of changed
+//! The leader of the catalogue's group compares the whole list of accounts: when it becomes the leader, after a report of changed
 //! accounts, and every ten minutes. Every manager also enters the holders that billing names in its answers.
 
 use std::collections::BTreeSet;
@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use tonic::Status;
 
 use crate::groups::api_link::{Api, ApiLink};
-use crate::groups::roster_link::new_id;
+use crate::groups::catalogue_link::new_id;
 use crate::links::billing::AuthLink;
 use crate::wall_clock::now;
 
@@ -34,7 +34,7 @@ pub async fn run(link: ApiLink, auth: AuthLink, health: watch::Sender<Option<Hea
     while let Ok(api) = link.api() {
         sleep(STEP).await;
         let holders = auth.take_holders();
-        let Some(state) = api.roster().ok().filter(|state| state.is_supplied && has_level(api)) else {
+        let Some(state) = api.catalogue().ok().filter(|state| state.is_supplied && has_level(api)) else {
             continue;
         };
         if !holders.is_empty() {
@@ -47,7 +47,7 @@ pub async fn run(link: ApiLink, auth: AuthLink, health: watch::Sender<Option<Hea
             continue;
         }
         // The account of an erased person has its next holder now.
-        let has_erasures = state.served.roster.leaving().next().is_some();
+        let has_erasures = state.served.catalogue.leaving().next().is_some();
         if std::mem::replace(&mut had_erasures, has_erasures) && !has_erasures
             || auth.has_changes.swap(false, Ordering::Relaxed)
         {
@@ -58,7 +58,7 @@ pub async fn run(link: ApiLink, auth: AuthLink, health: watch::Sender<Option<Hea
             continue;
         }
         let result = compare(&link, &auth).await;
-        had_erasures |= api.roster().is_ok_and(|after| after.served.roster.leaving().next().is_some());
+        had_erasures |= api.catalogue().is_ok_and(|after| after.served.catalogue.leaving().next().is_some());
         (due, not_before) = (
             began + if result.is_ok() { EVERY } else { AFTER_FAILURE },
             began + began.elapsed() * PAUSE_FACTOR,
@@ -87,7 +87,7 @@ async fn supply(
     is_complete: bool,
 ) -> Result<Vec<String>, Status> {
     let api = link.api()?;
-    let served = if is_complete { link.catalogue().newest().await? } else { api.roster()?.served };
+    let served = if is_complete { link.catalogue().newest().await? } else { api.catalogue()?.served };
     let compared = served.clone();
     let compare = move || {
         let rights = ConnectorRights { is_operator: true, domains: Vec::new() };
@@ -97,7 +97,7 @@ async fn supply(
             let known = editor
                 .address(&account.address)
                 .ok()
-                .and_then(|address| compared.roster.person(address.as_str()));
+                .and_then(|address| compared.catalogue.person(address.as_str()));
             account.addresses.splice(..0, known.unwrap_or_default().addresses);
         }
         editor.supply(&accounts, is_complete, new_id)
@@ -123,7 +123,7 @@ async fn supply(
         .collect();
     let shared = lists
         .iter()
-        .filter(|list| added.contains(list.as_str()) || served.roster.present(list.as_str()).is_some());
+        .filter(|list| added.contains(list.as_str()) || served.catalogue.present(list.as_str()).is_some());
     supply
         .problems
         .extend(shared.map(|list| format!("{list} is an account and a list, and phones get the list")));
@@ -138,5 +138,5 @@ async fn supply(
 }
 
 fn has_level(api: &Api) -> bool {
-    Level::new(api.directory.borrow().level).has(Capability::People)
+    Level::new(api.topology.borrow().level).has(Capability::People)
 }

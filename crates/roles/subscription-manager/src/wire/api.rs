@@ -5,7 +5,7 @@ use call_rules::{Decision, ForwardTarget};
 use facts::Fact;
 use placement::PresentityKey;
 use presence::position::Position;
-use presence::repeat::RepeatKey;
+use presence::repeat::IdempotencyKey;
 use presence::status::{AltContact, Status};
 use presence::time::Timestamp;
 use presence_agent::shard::{CommandRefusal, HistoryEntry, Level, SourceEvent, WatcherStatus};
@@ -58,7 +58,7 @@ oneof! { api::BoardReader, v1::WireReader, v1::wire_reader::Kind {
 }}
 
 // The calling manager has checked the condition, and `replaces` has the result.
-fields! { api::Write, v1::WireWrite { idempotency_key as repeat_key, deadline, actor, admitted_at } local {
+fields! { api::Write, v1::WireWrite { idempotency_key, deadline, actor, admitted_at } local {
     condition: proto::Precondition::default()
 }}
 fields! { api::SetSource, v1::WireSetSource { presentity, source, state, credentials, write } }
@@ -74,7 +74,7 @@ required!(api::BoardAdmission, v1::WireAdmission);
 
 oneof! { api::ApiReply, v1::WireApiReply, v1::wire_api_reply::Kind {
     Done(position) = Done(position),
-    RosterAt(version) = CatalogueAt(version),
+    CatalogueAt(version) = CatalogueAt(version),
     Refused(refusal) = Refused(refusal),
     Admitted(watch) = Admitted(watch),
     Glanced(glances) = Glanced(v1::WireGlances { glances }),
@@ -175,8 +175,8 @@ convert!(Status, String, |status| status.name().to_owned(), |name| {
 convert!(Fact, String, |fact| fact.name().to_owned(), |name| {
     Fact::of_stored(&name).ok_or(WireFault::Unknown("kind of document"))?
 });
-convert!(RepeatKey, Bytes, |key| Bytes::copy_from_slice(&key.0), |bytes| {
-    RepeatKey(bytes[..].try_into().map_err(WireFault::invalid)?)
+convert!(IdempotencyKey, Bytes, |key| Bytes::copy_from_slice(&key.0), |bytes| {
+    IdempotencyKey(bytes[..].try_into().map_err(WireFault::invalid)?)
 });
 convert!(
     AltContact,

@@ -181,7 +181,9 @@ convert!(Position, u64, |position| position.0, |number| Position(number));
 convert!(Timestamp, u64, |time| time.0, |number| Timestamp(number));
 convert!(SubscriptionId, u64, |id| id.0, |number| SubscriptionId(number));
 convert!(PresentityKey, String, |key| key.as_str().to_owned(), |text| PresentityKey::restored(&text));
-convert!(ForwardTarget, String, |target| target.to_string(), |text| text.parse().map_err(WireFault::Invalid)?);
+convert!(ForwardTarget, String, |target| target.to_string(), |text| text
+    .parse()
+    .map_err(WireFault::Invalid)?);
 convert!(&'static Package, String, |package| package.name.to_owned(), |name| {
     package::find(&name).ok_or(WireFault::Unknown("event package"))?
 });

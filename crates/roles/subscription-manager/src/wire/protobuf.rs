@@ -94,7 +94,11 @@ impl ReplicaCodec for ProtobufCodec {
         Ok(vec![within_limit(WireFromReplica { kind: Some(kind) })?])
     }
 
-    fn decode(&mut self, message: WireToReplica, limits: &sip::MessageLimits) -> Result<Vec<ToReplica>, WireError> {
+    fn decode(
+        &mut self,
+        message: WireToReplica,
+        limits: &sip::MessageLimits,
+    ) -> Result<Vec<ToReplica>, WireError> {
         let message = match message.kind.ok_or(WireFault::Unknown("kind"))? {
             Asked::Request(request) => request_of(request, limits)?,
             Asked::Call(call) => {

@@ -11,7 +11,7 @@ use presence_agent::shard::{CommandRefusal, Level};
 use prost::Message as _;
 use proto::v1::{self, WireFromReplica, WireToReplica};
 use router::{FromReplica, ToReplica};
-use sip::{MessageLimits, Message};
+use sip::{Message, MessageLimits};
 
 use super::{CallerCodec, MAX_MESSAGE_BYTES, ProtobufCodec, ReplicaCodec, WireError, WireFault};
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use dispatcher::origins::{WebOrigin, Origins};
+use dispatcher::origins::{Origins, WebOrigin};
 use dispatcher::{DispatcherConfig, Endpoint, Listener, ListenerProtocol, UpstreamConfig, directory};
 use proxy::upstream::locate::Destination;
 use serde::Deserialize;
@@ -161,7 +161,10 @@ impl Settings {
             descriptors: descriptors::limit(),
             traces: self.traces.of("dispatcher", &host.unwrap_or_else(|| inner.to_string())),
             limits: self.limits.dispatcher,
-            timings: dispatcher::SocketTimings { drain: own.drain(&listeners), ..dispatcher::SocketTimings::default() },
+            timings: dispatcher::SocketTimings {
+                drain: own.drain(&listeners),
+                ..dispatcher::SocketTimings::default()
+            },
             listeners,
             ..DispatcherConfig::new([], inner, watch::channel(Vec::new()).1, secret)
         };

@@ -224,7 +224,7 @@ fn spread(own: &Manager) -> anyhow::Result<Spread> {
         copies: checked("copies", own.copies)?,
         initial_copies: checked("initial_copies", own.initial_copies)?,
         zone: own.zone.trim().to_owned(),
-        common: subscription_manager::roster_slot(),
+        common: subscription_manager::catalogue_slot(),
         rebuild_after: Some(Duration::from_secs(own.rebuild_after_seconds)).filter(|after| !after.is_zero()),
         ..Spread::default()
     })

@@ -1,6 +1,6 @@
 //! The list of doors: every way by which a client reads or changes something.
 //!
-//! A door with `{uri}` exists twice, for the main and for the further address of the owner. A visitor replaces `{me}` by its own
+//! A door with `{uri}` exists twice, for the main and for the alias of the owner. A visitor replaces `{me}` by its own
 //! address, `{web}` by the address of the test's web server, `{pbx}` by the port of its PBX, and `SESSION` by the id of the owner's session.
 
 use facts::Fact;

@@ -6,7 +6,7 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 
 use sip::digest::{Algorithm, ha1};
-use sip::{MessageLimits, Message, Name, ResponseWriter};
+use sip::{Message, MessageLimits, Name, ResponseWriter};
 
 use crate::readers::Account;
 use crate::record::{MAX_WAIT, Sink};

@@ -1,6 +1,6 @@
 //! The list of readers, and the accounts and tokens that they have.
 //!
-//! All private things belong to alice@vedette.test, of the tenant `acme`. Her further address is 201@vedette.test.
+//! All private things belong to alice@vedette.test, of the tenant `acme`. Her alias is 201@vedette.test.
 
 use Reader::*;
 
@@ -14,7 +14,7 @@ pub enum Reader {
     AvailabilityOnly,
     PolitelyBlocked,
     Blocked,
-    /// The rule names a further address of this user.
+    /// The rule names an alias of this user.
     BlockedByNumber,
     /// A rule has the handling `confirm`.
     WaitsForOwner,
@@ -100,7 +100,7 @@ pub const SEE_COLLEAGUES: &[Reader] = &[ColleaguesToken, AvailabilityToken];
 pub const DOMAIN: &str = "vedette.test";
 pub const OWNER: &str = "alice@vedette.test";
 pub const OWNERS_NUMBER: &str = "201@vedette.test";
-/// The further address of [`BlockedByNumber`].
+/// The alias of [`BlockedByNumber`].
 pub const BLOCKED_NUMBER: &str = "209@vedette.test";
 
 #[derive(Clone, Debug)]

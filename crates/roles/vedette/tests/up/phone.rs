@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use sip::digest::{Algorithm, ha1};
-use sip::{MessageLimits, Message, Name, ResponseWriter};
+use sip::{Message, MessageLimits, Name, ResponseWriter};
 
 pub struct Phone {
     socket: UdpSocket,

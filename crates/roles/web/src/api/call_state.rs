@@ -204,7 +204,8 @@ mod tests {
                 number: " 4930123".into(),
                 expires: String::new(),
             };
-            let call = CallState::default().call(question, ClientAddress("192.0.2.1:9".parse().unwrap())).unwrap();
+            let call =
+                CallState::default().call(question, ClientAddress("192.0.2.1:9".parse().unwrap())).unwrap();
             assert_eq!(call.number.as_deref(), Some("+4930123"));
             call.user.uri()
         };

@@ -24,7 +24,7 @@ use super::people::UNKNOWN_ADDRESS;
 use crate::clients::caller::Caller;
 use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
-use crate::features::passes::among;
+use crate::features::credentials::among;
 use crate::features::people::record;
 use crate::gate::of_domain;
 use crate::managers::clock;
@@ -59,8 +59,8 @@ pub async fn export_person(
             "the state at that address is no longer this person's",
         ));
     }
-    let passes = |kind| {
-        service.credentials.passes(v1::FindPassesRequest {
+    let credentials = |kind| {
+        service.credentials.credentials(v1::FindPassesRequest {
             rights: Some(of_domain(main.domain())),
             ..among(kind, main.as_str())
         })
@@ -72,8 +72,8 @@ pub async fn export_person(
         service.statuses.get(caller, &main, true),
         service.statuses.sources(caller, &main),
         try_join_all(documents.collect::<Vec<_>>()),
-        passes(PassKind::Session),
-        passes(PassKind::Token),
+        credentials(PassKind::Session),
+        credentials(PassKind::Token),
         earlier_changes(service, caller, &main, None),
     )?;
     let has_left = record(&details).is_some_and(|person| person.is_missing);

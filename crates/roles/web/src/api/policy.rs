@@ -10,7 +10,7 @@ use http_api::json;
 use http_api::query::{ExplainQuery, ListQuery, SetListQuery};
 use notation::{BadInput, Doubt, Party, quoted};
 use placement::PresentityKey;
-use presence::format::resource_lists::{self, ResourceEntry, MAX_ENTRIES};
+use presence::format::resource_lists::{self, MAX_ENTRIES, ResourceEntry};
 use proto::Right;
 
 use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, body, parameters};
@@ -137,7 +137,9 @@ pub fn read_entries(texts: &[String], domain: &str) -> Result<(Vec<ResourceEntry
             doubts.extend(
                 listed.doubt(domain).or_else(|| matches!(listed.party, Party::Name(_)).then(unknown_name)),
             );
-            entries.extend(users.iter().map(|user| ResourceEntry { uri: user.uri(), name: listed.name.to_owned() }));
+            entries.extend(
+                users.iter().map(|user| ResourceEntry { uri: user.uri(), name: listed.name.to_owned() }),
+            );
             // Ranges make many entries of a short text. The managers name the exact count of a list that is less long.
             if entries.len() > 2 * MAX_ENTRIES {
                 let error = format!("the list has more than {MAX_ENTRIES} entries, which is the limit");

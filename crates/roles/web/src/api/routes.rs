@@ -4,8 +4,8 @@ use http_api::routes;
 
 use super::binding::{BoundRoute, bind};
 use super::{
-    calendars, call_state, calls, cluster, connectors, description, history, imports, passes, pbxs, people,
-    person_export, policy, presence, rules, states,
+    calendars, call_state, calls, cluster, connectors, credentials, description, history, imports, pbxs,
+    people, person_export, policy, presence, rules, states,
 };
 use crate::api::events;
 
@@ -55,14 +55,14 @@ pub fn all() -> Vec<BoundRoute> {
         bind(routes::TENANTS, people::tenants),
         bind(routes::SET_TENANT, people::set_tenant),
         bind(routes::REMOVE_TENANT, people::remove_tenant),
-        bind(routes::TOKENS, passes::tokens),
-        bind(routes::ADD_TOKEN, passes::add_token),
-        bind(routes::REVOKE_TOKEN, passes::revoke_token),
-        bind(routes::INVITE, passes::invite),
-        bind(routes::SESSIONS, passes::sessions),
-        bind(routes::END_SESSIONS, passes::end_sessions),
-        bind(routes::END_SESSION, passes::end_session),
-        bind(routes::AUDIT, passes::audit),
+        bind(routes::TOKENS, credentials::tokens),
+        bind(routes::ADD_TOKEN, credentials::add_token),
+        bind(routes::REVOKE_TOKEN, credentials::revoke_token),
+        bind(routes::INVITE, credentials::invite),
+        bind(routes::SESSIONS, credentials::sessions),
+        bind(routes::END_SESSIONS, credentials::end_sessions),
+        bind(routes::END_SESSION, credentials::end_session),
+        bind(routes::AUDIT, credentials::audit),
         bind(routes::PBXS, pbxs::pbxs),
         bind(routes::PBX, pbxs::pbx),
         bind(routes::SET_PBX, pbxs::set_pbx),

@@ -35,7 +35,7 @@ const LOCATION: &str = "location";
 const MAX_NAMED: usize = 20_000;
 
 /// The other addresses of users, by the URI of one.
-type FurtherAddresses = BTreeMap<String, Vec<PresentityKey>>;
+type Aliases = BTreeMap<String, Vec<PresentityKey>>;
 
 pub async fn rules(
     service: Shared,
@@ -59,7 +59,7 @@ pub async fn set_rule(
         r#"send {"watchers": ["bob@vedette.test"], "handling": "allow", "shows": ["availability", "note"]}"#;
     let mut doubts = Vec::new();
     let sent = json::Rule { id, ..body(sent, hint)? };
-    let further = further_addresses(&service, &caller, &owner, &sent.except).await?;
+    let further = aliases(&service, &caller, &owner, &sent.except).await?;
     let rule = rule(sent, owner.domain(), &further, &mut doubts)?;
     if !doubts.is_empty() {
         service.gate.authorize(Right::Change, &caller, &owner).await?;
@@ -150,13 +150,13 @@ fn listed(owner: &PresentityKey, rules: &Ruleset) -> json::Rules {
     }
 }
 
-/// Returns the further addresses of the users among the exceptions of a rule, which its watchers may name instead.
-async fn further_addresses(
+/// Returns the aliases of the users among the exceptions of a rule, which its watchers may name instead.
+async fn aliases(
     service: &Service,
     caller: &Caller,
     owner: &PresentityKey,
     except: &[String],
-) -> Result<FurtherAddresses, ApiError> {
+) -> Result<Aliases, ApiError> {
     let users =
         read_watchers(except, owner.domain(), &mut Vec::new())?.into_iter().filter_map(|one| match one {
             Watchers::One(uri) => {
@@ -168,7 +168,7 @@ async fn further_addresses(
     if !users.is_empty() {
         service.gate.authorize(Right::Change, caller, owner).await?;
     }
-    let ask = async |user: PresentityKey| (user.uri(), accounts::further_addresses(service, &user).await);
+    let ask = async |user: PresentityKey| (user.uri(), accounts::aliases(service, &user).await);
     Ok(join_all(users.into_iter().map(ask).collect::<Vec<_>>()).await.into_iter().collect())
 }
 
@@ -176,7 +176,7 @@ async fn further_addresses(
 fn rule(
     sent: json::Rule,
     domain: &str,
-    further: &FurtherAddresses,
+    further: &Aliases,
     doubts: &mut Vec<Doubt>,
 ) -> Result<Rule, ApiError> {
     let handling = Handling::parse(&sent.handling.trim().to_ascii_lowercase()).ok_or_else(|| {
@@ -251,7 +251,7 @@ fn read_watchers(texts: &[String], domain: &str, doubts: &mut Vec<Doubt>) -> Res
 fn apply_exceptions(
     watchers: &mut [Watchers],
     except: Vec<Watchers>,
-    further: &FurtherAddresses,
+    further: &Aliases,
 ) -> Result<Vec<Except>, BadInput> {
     let (mut uris, mut domains, mut groups) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for watchers in &*watchers {
@@ -420,7 +420,7 @@ mod tests {
     }
 
     fn rule(sent: json::Rule, domain: &str) -> Result<Rule, ApiError> {
-        super::rule(sent, domain, &FurtherAddresses::new(), &mut Vec::new())
+        super::rule(sent, domain, &Aliases::new(), &mut Vec::new())
     }
 
     #[test]
@@ -443,12 +443,8 @@ mod tests {
                 r#"{{"id": "a", "watchers": "{watchers}", "except": "{except}", "handling": "allow"}}"#
             );
             let rules = Ruleset::new(vec![rule(sent(&text), "x").ok()?]).unwrap();
-            let watcher = presence::policy::Watcher {
-                address,
-                further_addresses: &[],
-                sphere: None,
-                now: Timestamp(1),
-            };
+            let watcher =
+                presence::policy::Watcher { address, aliases: &[], sphere: None, now: Timestamp(1) };
             Some(parsed(rules.document().as_bytes()).unwrap().decide(&watcher).is_some())
         };
 

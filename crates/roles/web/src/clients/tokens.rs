@@ -51,7 +51,7 @@ pub enum BadToken {
 pub enum TokenId {
     /// The index in the settings.
     Configured(usize),
-    /// The SHA-256, which is the key in the roster.
+    /// The SHA-256, which is the key in the catalogue.
     Stored([u8; 32]),
 }
 

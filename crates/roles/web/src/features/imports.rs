@@ -160,7 +160,7 @@ pub fn busy() -> ApiError {
     ApiError::busy("this server is reading too many files of people", "send the file again in a few seconds")
 }
 
-/// Reports the progress of an import. Returns the version of the roster at its end.
+/// Reports the progress of an import. Returns the version of the catalogue at its end.
 async fn follow(
     mut pieces: Streaming<v1::ImportPiece>,
     mut version: u64,

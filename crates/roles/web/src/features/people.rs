@@ -16,8 +16,8 @@ use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
 use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
+use crate::features::credentials::CredentialApi;
 use crate::features::documents::DocumentApi;
-use crate::features::passes::CredentialApi;
 use crate::gate::addresses::AddressReader;
 use crate::gate::checks::check_search;
 use crate::gate::{ApiGate, of_domain};
@@ -284,7 +284,7 @@ impl PeopleApi {
     ) -> Result<v1::PersonDetails, ApiError> {
         let request = v1::GetPersonRequest { rights: Some(rights.clone()), address: address.to_owned() };
         let details = self.managers.read::<op::GetPerson>(request).await?;
-        // An operator can give a person a further address in another tenant.
+        // An operator can give a person an alias in another tenant.
         match record(&details)
             .is_none_or(|person| people::covers(&rights, people::domain_of(&person.address)))
         {
@@ -298,7 +298,7 @@ impl PeopleApi {
     }
 }
 
-/// Returns the record of the person, if the roster has one.
+/// Returns the record of the person, if the catalogue has one.
 pub fn record(details: &v1::PersonDetails) -> Option<&v1::Person> {
     details.person.as_ref()?.person.as_ref()
 }

@@ -192,7 +192,7 @@ impl Managers {
         join_all(answers).await.into_iter().flatten().flatten().collect()
     }
 
-    /// Waits until every serving manager has a version of the roster, so that the next request sees a change at any manager.
+    /// Waits until every serving manager has a version of the catalogue, so that the next request sees a change at any manager.
     pub async fn reach(&self, version: u64) {
         self.each::<op::Reach>(RosterChanged { version }).await;
     }

@@ -34,7 +34,7 @@ pub struct Readers {
 #[derive(Clone)]
 pub enum SessionCheck {
     Ended,
-    /// With the present rights, if the session is that of a person of the roster.
+    /// With the present rights, if the session is that of a person of the catalogue.
     Lasts(Option<v1::Holder>),
 }
 
@@ -42,7 +42,7 @@ pub enum SessionCheck {
 #[derive(Clone)]
 pub struct AddressUser {
     pub main: PresentityKey,
-    /// The further addresses.
+    /// The aliases.
     pub addresses: Vec<PresentityKey>,
     /// From the directory of people.
     pub email: Option<String>,
@@ -58,7 +58,7 @@ pub struct Recent<K, V> {
 }
 
 impl AddressUser {
-    /// Returns the main address, and then the further addresses.
+    /// Returns the main address, and then the aliases.
     pub fn all_addresses(&self) -> impl Iterator<Item = &PresentityKey> {
         std::iter::once(&self.main).chain(&self.addresses)
     }

@@ -46,7 +46,7 @@ pub async fn set(
     let user = service.readers.resolve(RequestKind::Write, watcher).await?;
     let others: Vec<_> =
         user.all_addresses().filter(|other| *other != watcher).map(PresentityKey::as_str).collect();
-    let watcher = Watcher { address: watcher.as_str(), further_addresses: &others, sphere: None, now };
+    let watcher = Watcher { address: watcher.as_str(), aliases: &others, sphere: None, now };
     let edit = |rules: &Ruleset| rules.with_approval(&watcher, approval, &defaults).map_err(refused);
     change(service, caller, owner, Precondition::NONE, edit).await.map(drop)
 }

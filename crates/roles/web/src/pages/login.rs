@@ -28,7 +28,7 @@ use crate::clients::caller::Caller;
 use crate::clients::throttle::RequestKind;
 use crate::clients::tokens::{self, TOKEN_PREFIX, TokenId};
 use crate::error::ApiError;
-use crate::features::passes::among;
+use crate::features::credentials::among;
 use crate::gate::of_domain;
 use crate::managers::NO_ANSWER;
 
@@ -171,16 +171,16 @@ async fn store(pages: &Pages, visitor: &Visitor, session: &Session, how: &str) -
         User::Person(address) => (address, false),
         _ => return Ok(false),
     };
-    let pass = v1::Pass {
+    let credential = v1::Pass {
         kind: PassKind::Session.into(),
         name: how.to_owned(),
         address: address.to_string(),
         ends: (unix_now() + LIFETIME) * 1_000,
         origin: visitor.caller.ip().to_string(),
-        ..session.pass()
+        ..session.credential()
     };
     let caller = Caller::user(visitor.caller.peer, address.clone());
-    match pages.service.credentials.store_pass(&caller, of_domain(address.domain()), pass).await {
+    match pages.service.credentials.store_credential(&caller, of_domain(address.domain()), credential).await {
         // The upgrade is not finished.
         Err(error) if has_proof && error.status() == StatusCode::CONFLICT => Ok(false),
         stored => stored.map(|_| true),
@@ -201,7 +201,10 @@ async fn end_session(pages: &Pages, visitor: &Visitor) -> Result<(), ApiError> {
         rights: Some(of_domain(address.domain())),
         ..among(PassKind::Session, address.as_str())
     };
-    let removed = service.credentials.remove_pass(caller, own, &people::pass_id(&session.pass())).await;
+    let removed = service
+        .credentials
+        .remove_credential(caller, own, &people::credential_id(&session.credential()))
+        .await;
     service.readers.forget_session(session.id);
     match removed {
         Err(error) if error.status() != StatusCode::NOT_FOUND => Err(error),

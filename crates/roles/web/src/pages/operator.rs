@@ -175,7 +175,11 @@ pub async fn change_extensions(pages: Shared, visitor: Visitor, body: Bytes) -> 
 }
 
 /// Reads the people that were typed. The field also takes spaces between plain names.
-async fn typed_entries(pages: &Pages, caller: &Caller, fields: &Fields) -> Result<Vec<ResourceEntry>, ApiError> {
+async fn typed_entries(
+    pages: &Pages,
+    caller: &Caller,
+    fields: &Fields,
+) -> Result<Vec<ResourceEntry>, ApiError> {
     let (typed, service) = (fields.get("address").trim(), &pages.service);
     let has_inner_spaces =
         typed.contains(['<', '+', '(', '"']) || typed.contains(" to ") || typed.starts_with('0');

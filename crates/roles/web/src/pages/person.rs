@@ -295,7 +295,8 @@ async fn page(
 
 /// Returns the latest choice of the person, also one by a feature code.
 fn chosen(sources: &[v1::Source]) -> Option<&v1::Source> {
-    let choices = sources.iter().filter(|source| SourceOrigin::of_source(&source.source) == SourceOrigin::Person);
+    let choices =
+        sources.iter().filter(|source| SourceOrigin::of_source(&source.source) == SourceOrigin::Person);
     choices.max_by_key(|source| Position::parse(&source.position))
 }
 
@@ -489,10 +490,14 @@ impl StatusChange {
         let request = v1::SourcesRequest { presentity };
         let sources = pages.service.managers.read::<op::Sources>(request).await?.sources;
         let of = |origin| {
-            sources.iter().map(|source| &*source.source).filter(move |name| SourceOrigin::of_source(name) == origin)
+            sources
+                .iter()
+                .map(|source| &*source.source)
+                .filter(move |name| SourceOrigin::of_source(name) == origin)
         };
         // A calendar sets its source again after a restart, so only a stored choice ends the meeting.
-        let written = if is_plain { of(SourceOrigin::Calendar).next().map(|_| FEATURE_CODE) } else { Some(SOURCE) };
+        let written =
+            if is_plain { of(SourceOrigin::Calendar).next().map(|_| FEATURE_CODE) } else { Some(SOURCE) };
         if let Some(source) = written {
             let request = v1::PublishRequest {
                 source: source.to_owned(),

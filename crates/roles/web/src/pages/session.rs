@@ -38,7 +38,7 @@ pub struct Session {
     pub user: User,
     /// Random; the tokens of forms belong to it.
     pub id: u128,
-    /// The session is valid only while the roster has it.
+    /// The session is valid only while the catalogue has it.
     pub is_stored: bool,
     /// Unix time.
     expires: u64,
@@ -148,7 +148,7 @@ impl Session {
     }
 
     /// Returns a pass with only the key under which the session is stored.
-    pub fn pass(&self) -> Pass {
+    pub fn credential(&self) -> Pass {
         Pass { key: self.id.to_be_bytes().to_vec().into(), ..Pass::default() }
     }
 

@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use super::write_timeout::WriteTimeout;
-use super::{FINISH_TIME, ClientAddress};
+use super::{ClientAddress, FINISH_TIME};
 
 /// The timeout for the first bytes.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(20);

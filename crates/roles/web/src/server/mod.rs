@@ -102,7 +102,10 @@ impl HttpServer {
         }
     }
 
-    async fn accept(&self, free: &Arc<Semaphore>) -> Option<(TcpStream, ClientAddress, OwnedSemaphorePermit)> {
+    async fn accept(
+        &self,
+        free: &Arc<Semaphore>,
+    ) -> Option<(TcpStream, ClientAddress, OwnedSemaphorePermit)> {
         let permit = free.clone().acquire_owned().await.ok()?;
         loop {
             match self.listener.accept().await {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use http_client::{Method, StatusCode};
 use sip::Rate;
 use tokio::net::TcpListener;
-use web::{CallState, ApiConfig, Rates};
+use web::{ApiConfig, CallState, Rates};
 
 use crate::manager::{PASSWORD, TestManager};
 use crate::server::{Api, config, nowhere};

@@ -116,6 +116,9 @@ fn deliveries(number: u64) -> v1::ConnectorList {
 }
 
 pub fn allow_loopback(config: &mut subscription_manager::ManagerConfig) {
-    let network = NetworkAccess { connector_networks: vec!["127.0.0.1/32".parse().unwrap()], ..NetworkAccess::default() };
+    let network = NetworkAccess {
+        connector_networks: vec!["127.0.0.1/32".parse().unwrap()],
+        ..NetworkAccess::default()
+    };
     config.connectors = Connectors::new(Vec::new(), network).unwrap();
 }

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use auth_adapter::{AccountSource, AuthAdapter};
-use cluster::{Declared, DeclaredMember, Keys, Levels, NodeConfig, Spread, RaftTimings};
+use cluster::{Declared, DeclaredMember, Keys, Levels, NodeConfig, RaftTimings, Spread};
 use proto::v1;
 use proto::v1::admin_client::AdminClient;
 use proto::v1::presence_client::PresenceClient;
 use proto::v1::readers_client::ReadersClient;
 use subscription_manager::config::RoomLimits;
-use subscription_manager::{Auth, ManagerConfig, Manager};
+use subscription_manager::{Auth, Manager, ManagerConfig};
 use tempfile::TempDir;
 use tls::InternalTls;
 use tokio::net::{TcpListener, TcpStream};
@@ -127,7 +127,7 @@ impl TestManager {
                 timings: timings(N),
                 limits: Default::default(),
                 levels: Levels { supports: setup.level, raise_after: None },
-                spread: Spread { common: subscription_manager::roster_slot(), ..Spread::default() },
+                spread: Spread { common: subscription_manager::catalogue_slot(), ..Spread::default() },
             };
             let manager = Manager::bind(config(node, auth.clone(), setup)).await.unwrap();
             let grpc = manager.grpc_address().unwrap();

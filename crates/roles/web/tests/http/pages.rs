@@ -323,8 +323,10 @@ async fn a_watcher_is_blocked_and_allowed_again() {
 #[tokio::test]
 async fn every_page_has_the_headers_that_protect_it() {
     let manager = TestManager::start().await;
-    let proxied =
-        web::ApiConfig { trusted_proxies: vec!["127.0.0.1/32".parse().unwrap()], ..config(&[&manager.address]) };
+    let proxied = web::ApiConfig {
+        trusted_proxies: vec!["127.0.0.1/32".parse().unwrap()],
+        ..config(&[&manager.address])
+    };
     let api = Api::start_with(proxied).await;
     let mut browser = Browser::new(&api);
 

@@ -1,6 +1,6 @@
 //! SIP requests that reach a manager as those of a trusted peer do through a dispatcher.
 
-use sip::{MessageLimits, Message};
+use sip::{Message, MessageLimits};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use web::{ApiStartError, ApiConfig, Rights, Web};
+use web::{ApiConfig, ApiStartError, Rights, Web};
 
 use crate::manager::TestManager;
 use crate::server::{Api, config, nowhere, token, until};
@@ -31,9 +31,11 @@ async fn a_process_with_the_api_as_secondary_function_is_ready_without_managers(
 #[tokio::test]
 async fn a_process_is_not_ready_if_its_own_check_fails() {
     let manager = TestManager::start().await;
-    let api =
-        Api::start_with(ApiConfig { ready: Arc::new(|| Err("draining".into())), ..config(&[&manager.address]) })
-            .await;
+    let api = Api::start_with(ApiConfig {
+        ready: Arc::new(|| Err("draining".into())),
+        ..config(&[&manager.address])
+    })
+    .await;
 
     assert_eq!(api.get("/readyz").await.text().await.unwrap(), "not ready: draining\n");
 }

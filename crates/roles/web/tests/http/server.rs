@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::net::TcpSocket;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use web::{CallState, ApiConfig, Rates, Rights, Token, TokenSecret, Web};
+use web::{ApiConfig, CallState, Rates, Rights, Token, TokenSecret, Web};
 
 use crate::client::{self, Client};
 use crate::manager::{Setup, TestManager};

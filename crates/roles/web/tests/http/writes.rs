@@ -1,4 +1,4 @@
-//! The repeat key and the deadline of writes, and the causes of their refusals.
+//! The idempotency key and the deadline of writes, and the causes of their refusals.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ const PUBLISH: &str = "Presence/Publish";
 const SOURCE: &str = "/v1/presence/alice@vedette.test/sources/desk";
 
 #[tokio::test]
-async fn all_attempts_of_a_write_have_one_repeat_key_and_one_deadline() {
+async fn all_attempts_of_a_write_have_one_idempotency_key_and_one_deadline() {
     let [one, other] = TestManager::pair().await;
     one.link.fail(PUBLISH, Fault::LoseAnswer);
     other.link.fail(PUBLISH, Fault::LoseAnswer);
@@ -51,7 +51,7 @@ async fn a_write_that_arrives_after_its_504_does_not_replace_a_later_write() {
 }
 
 #[tokio::test]
-async fn each_write_has_its_own_repeat_key_and_no_deadline_without_a_log_time() {
+async fn each_write_has_its_own_idempotency_key_and_no_deadline_without_a_log_time() {
     let manager = TestManager::start().await;
     manager.link.fail("Admin/Status", Fault::Refuse(Status::unavailable("no member yet")));
     let api = Api::start(&[&manager.address]).await;

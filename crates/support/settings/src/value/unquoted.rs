@@ -4,7 +4,7 @@
 //! There are no errors: a text that is neither a list nor a table stays a text.
 
 use crate::problem::ValueOrigin;
-use crate::value::{ValueSyntax, Table, Value};
+use crate::value::{Table, Value, ValueSyntax};
 
 /// Removes double quotes around a text.
 pub(crate) fn text(text: &str) -> String {
@@ -18,7 +18,9 @@ pub(crate) fn text(text: &str) -> String {
 /// Parses an unquoted text that is a table; returns other values unchanged.
 pub(crate) fn table(kind: ValueSyntax, origin: &ValueOrigin) -> ValueSyntax {
     match &kind {
-        ValueSyntax::Unquoted(text) if text.trim_start().starts_with('{') => whole(text, origin).unwrap_or(kind),
+        ValueSyntax::Unquoted(text) if text.trim_start().starts_with('{') => {
+            whole(text, origin).unwrap_or(kind)
+        }
         _ => kind,
     }
 }

@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use proxy::local_addresses::Flow;
-use sip::{MessageLimits, Message, Method, Name, ResponseWriter, Transport};
+use sip::{Message, MessageLimits, Method, Name, ResponseWriter, Transport};
 
 pub use dialog::{Dialog, ReceivedNotify};
 use draft::Author;
@@ -199,8 +199,8 @@ impl Phone {
         let author = Author { user: &self.user, via: &via, contact: &contact, nonce: self.nonce.as_deref() };
         let bytes = draft.write(&author);
         self.outgoing.push(bytes.clone());
-        let request =
-            Message::parse(bytes.clone(), &MessageLimits::default()).expect("the simulated phones write valid SIP");
+        let request = Message::parse(bytes.clone(), &MessageLimits::default())
+            .expect("the simulated phones write valid SIP");
         self.reports.push(Report::Sent { draft: draft.clone(), request });
         let gives_up_at = now + 64 * T1;
         let resend_at = if reliable { gives_up_at } else { now + T1 };

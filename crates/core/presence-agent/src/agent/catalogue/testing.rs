@@ -6,15 +6,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use placement::{GroupId, NodeId, Slot, SlotTable};
 use presence::time::Timestamp;
-use sip::{Instant, MessageLimits, Message, ResponseWriter};
+use sip::{Instant, Message, MessageLimits, ResponseWriter};
 
 use crate::agent::driver::{Input, Shell};
 use crate::agent::testing::{config, now};
 use crate::api::{ApiReply, ApiRequest, ApiTicket};
-use crate::auth::{Authorisation, AuthorisationRequest, AuthorisationPriority};
+use crate::auth::{Authorisation, AuthorisationPriority, AuthorisationRequest};
 use crate::exchange::{FeedUpdate, FromRouter, ToRouter};
 use crate::shard::Level;
-use crate::{Agent, AgentConfig, LeaderView, LogEntry, Now, AgentOutput, Silence, Ticket};
+use crate::{Agent, AgentConfig, AgentOutput, LeaderView, LogEntry, Now, Silence, Ticket};
 
 pub const ONE: NodeId = NodeId(1);
 pub const TWO: NodeId = NodeId(2);
@@ -45,7 +45,7 @@ pub struct Surroundings {
 
 impl TwoManagers {
     pub fn start(level: Level) -> TwoManagers {
-        let of_users = Slot::all().filter(|slot| *slot != Slot::of(&people::roster_key()));
+        let of_users = Slot::all().filter(|slot| *slot != Slot::of(&people::catalogue_key()));
         let slots = SlotTable::round_robin(1).with_moved(of_users.map(|slot| (slot, USERS)));
         let agents = [(ONE, HOME), (ONE, USERS), (TWO, HOME), (TWO, USERS)].map(|(node, group)| {
             let config = AgentConfig {

@@ -95,7 +95,7 @@ fn a_narrowing_write_succeeds_only_after_the_reachable_groups_have_recorded_it()
     assert_eq!(managers.ask(HOME, write()), ApiReply::Unknown);
     assert_eq!(managers.ask(HOME, write()), ApiReply::Unknown, "also its repeat");
     assert!(
-        matches!(set_eve(&mut managers, v1::Person::default()), ApiReply::RosterAt(_)),
+        matches!(set_eve(&mut managers, v1::Person::default()), ApiReply::CatalogueAt(_)),
         "it narrows nothing"
     );
     let unchanged = ChangeRoster { changes: Vec::new(), audit: Vec::new(), write: Write::internal() };
@@ -106,8 +106,8 @@ fn a_narrowing_write_succeeds_only_after_the_reachable_groups_have_recorded_it()
     managers.lab.lost = None;
     managers.paused.clear();
     assert!(matches!(managers.ask(HOME, write()), ApiReply::Done(_)));
-    let recorded = managers.agents[&(ONE, USERS)].shard.catalogue();
-    assert_eq!(recorded, managers.agents[&(ONE, HOME)].shard.roster().rights());
+    let recorded = managers.agents[&(ONE, USERS)].shard.recorded_rights();
+    assert_eq!(recorded, managers.agents[&(ONE, HOME)].shard.catalogue().rights());
 }
 
 #[test]
@@ -145,13 +145,13 @@ fn a_group_serves_by_its_recorded_version_while_the_catalogue_has_no_majority() 
 #[test]
 fn an_erasure_during_the_move_leaves_the_name_in_neither_place() {
     let mut managers = at_level_3();
-    let ApiReply::RosterAt(revision) = set_eve(&mut managers, v1::Person::default()) else {
+    let ApiReply::CatalogueAt(revision) = set_eve(&mut managers, v1::Person::default()) else {
         panic!("not added")
     };
     managers.finish_upgrade();
 
     set_eve(&mut managers, v1::Person { revision, erasure: 1, ..v1::Person::default() });
-    managers.until(|managers| managers.agents[&(ONE, HOME)].shard.roster().is_empty());
+    managers.until(|managers| managers.agents[&(ONE, HOME)].shard.catalogue().is_empty());
 
     assert!(!String::from_utf8_lossy(&documents(&managers)[0].0).contains("eve@"));
     assert!(managers.agents.values().all(|agent| !agent.shard.has_frozen()));
@@ -185,7 +185,7 @@ fn a_snapshot_keeps_the_catalogue_and_a_restore_forgets_the_recorded_version() {
     let restored = Shard::restore(converted, 99).unwrap();
 
     assert!(loaded.snapshot().chunks().eq(home.snapshot().chunks()));
-    assert_eq!(restored.roster().documents().iter().count(), 3);
+    assert_eq!(restored.catalogue().documents().iter().count(), 3);
     let older = people::Catalogue::default();
     assert!(loaded.is_ahead_of(&older) && !restored.is_ahead_of(&older));
 }
@@ -218,7 +218,7 @@ fn documents(managers: &TwoManagers) -> [(Bytes, Position); 3] {
 }
 
 fn has_moved(managers: &TwoManagers) -> bool {
-    managers.agents[&(TWO, HOME)].shard.roster().documents().unmoved_slots() == 0
+    managers.agents[&(TWO, HOME)].shard.catalogue().documents().unmoved_slots() == 0
 }
 
 fn blocking(user: &str) -> Bytes {

@@ -1,5 +1,5 @@
 use placement::PresentityKey;
-use sip::{MessageLimits, Message};
+use sip::{Message, MessageLimits};
 
 use crate::agent::testing::{Manager, agent, config, now};
 use crate::auth::{Authorisation, BillingDecision, LoginFailure, LoginRefused};

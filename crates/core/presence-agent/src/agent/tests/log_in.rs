@@ -38,7 +38,9 @@ fn check(agent: &mut Agent, used: &str, valid: &str) -> ApiReply {
         Authorisation { ha1_md5: ha1(valid), cache: Duration::from_secs(60), ..Authorisation::allowed() };
     loop {
         match agent.poll_output().expect("a reply") {
-            AgentOutput::Authorise { ticket, .. } => agent.handle_authorisation(ticket, answer.clone(), now()),
+            AgentOutput::Authorise { ticket, .. } => {
+                agent.handle_authorisation(ticket, answer.clone(), now())
+            }
             AgentOutput::Reply { reply, .. } => return reply,
             _ => {}
         }

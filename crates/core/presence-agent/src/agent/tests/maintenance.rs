@@ -2,7 +2,7 @@ use presence::time::Timestamp;
 use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
-use sip::{Instant, MessageLimits, Message};
+use sip::{Instant, Message, MessageLimits};
 
 use crate::agent::Agent;
 use crate::agent::testing::{Manager, agent, config, now};
@@ -23,7 +23,11 @@ fn answer_to_options(agent: &mut Agent, phone_via: &str) -> String {
          From: <sip:d@127.0.0.1:7000>;tag=a\r\nTo: <sip:ping@127.0.0.1>\r\nCall-ID: c\r\nCSeq: 1 OPTIONS\r\n\
          Max-Forwards: 70\r\nContent-Length: 0\r\n\r\n"
     );
-    agent.handle_request(LinkId(1), Message::parse(options.into(), &MessageLimits::default()).unwrap(), now());
+    agent.handle_request(
+        LinkId(1),
+        Message::parse(options.into(), &MessageLimits::default()).unwrap(),
+        now(),
+    );
     let mut outputs = std::iter::from_fn(|| agent.poll_output());
     let answer = outputs.find_map(|output| match output {
         AgentOutput::Respond { bytes, .. } => Some(String::from_utf8(bytes.into()).unwrap()),
@@ -74,7 +78,7 @@ fn no_leader_lets_a_record_expire_for_two_minutes_after_a_promotion() {
         source: "portal".into(),
         document: "away".into(),
         expires: 60,
-        repeat_key: vec![1; 16].into(),
+        idempotency_key: vec![1; 16].into(),
         ..Default::default()
     }));
     let expires_at = |state: &Manager, seconds: u64| {

@@ -1,4 +1,4 @@
-use sip::{FlowToken, MessageLimits, Message, Secret, Transport};
+use sip::{FlowToken, Message, MessageLimits, Secret, Transport};
 
 use crate::agent::testing::{Manager, config, now};
 use crate::config::AgentConfig;
@@ -27,7 +27,8 @@ fn a_promoted_site_accepts_the_retransmission_of_a_request_that_the_lost_one_has
         assert_eq!(lost.request(line, &refresh, ""), 200);
         let cluster = config(true).cluster.successor(7);
 
-        let mut promoted = Manager::start(AgentConfig { cluster, incarnation: 2, ..config(true) }, Some(&lost));
+        let mut promoted =
+            Manager::start(AgentConfig { cluster, incarnation: 2, ..config(true) }, Some(&lost));
 
         promoted.requests = 1;
         assert_eq!(promoted.request(line, &refresh, ""), 200, "{line}");

@@ -3,7 +3,7 @@ use std::io;
 use std::sync::Once;
 
 use presence::status::Status;
-use sip::{MessageLimits, Message, ResponseWriter};
+use sip::{Message, MessageLimits, ResponseWriter};
 
 use crate::agent::testing::{Manager, config, now};
 
@@ -45,7 +45,8 @@ fn the_log_explains_a_subscription_from_its_challenge_to_its_end() {
 
 fn answer_notify(manager: &mut Manager, status: u16) {
     let notify = Message::parse(manager.sent.clone().into(), &MessageLimits::default()).unwrap();
-    let response = Message::parse(ResponseWriter::new(&notify, status).finish(), &MessageLimits::default()).unwrap();
+    let response =
+        Message::parse(ResponseWriter::new(&notify, status).finish(), &MessageLimits::default()).unwrap();
     manager.agent.handle_response(&response, now());
     manager.perform();
 }

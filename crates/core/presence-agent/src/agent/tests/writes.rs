@@ -7,7 +7,7 @@ use sip::digest::{Algorithm, ha1};
 use crate::agent::testing::{Manager, agent, config, now};
 use crate::api::{ApiReply, ApiRequest, ApiTicket, Cause, ProgramCredentials, SetSource, SourceState, Write};
 use crate::auth::{Authorisation, BillingDecision, Proof};
-use crate::context::{MetricEvent, AgentOutput};
+use crate::context::{AgentOutput, MetricEvent};
 use crate::requests::feature_code::SOURCE;
 use crate::shard::Bound;
 
@@ -41,8 +41,14 @@ fn a_password_is_checked_against_the_ha1_of_billing() {
 fn billing_without_ha1s_decides_whether_a_program_may_change_a_source() {
     let says = |decision, status| Authorisation { decision, status, ..Authorisation::allowed() };
 
-    assert!(matches!(outcome("alice", "alicepw", says(BillingDecision::Allow, 0)), AgentOutput::Propose { .. }));
-    assert_eq!(reply(&outcome("alice", "x", says(BillingDecision::Deny, 401))), Some(&ApiReply::WrongCredentials));
+    assert!(matches!(
+        outcome("alice", "alicepw", says(BillingDecision::Allow, 0)),
+        AgentOutput::Propose { .. }
+    ));
+    assert_eq!(
+        reply(&outcome("alice", "x", says(BillingDecision::Deny, 401))),
+        Some(&ApiReply::WrongCredentials)
+    );
     assert_eq!(
         reply(&outcome("alice", "x", says(BillingDecision::Deny, 403))),
         Some(&ApiReply::Denied(String::new()))
@@ -130,7 +136,9 @@ fn change(username: &str, password: &str) -> SetSource {
 fn outcome(username: &str, password: &str, authorisation: Authorisation) -> AgentOutput {
     let mut agent = agent();
     agent.handle_api(TICKET, ApiRequest::SetSource(change(username, password)), now());
-    let Some(AgentOutput::Authorise { ticket, question, .. }) = agent.poll_output() else { panic!("not asked") };
+    let Some(AgentOutput::Authorise { ticket, question, .. }) = agent.poll_output() else {
+        panic!("not asked")
+    };
     assert!(matches!(question.proof, Proof::Digest(_)) && question.subject.method == "PUBLISH");
     agent.handle_authorisation(ticket, authorisation, now());
     agent.poll_output().expect("an answer or a command")

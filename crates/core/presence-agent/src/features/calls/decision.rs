@@ -21,7 +21,7 @@ use super::{onward, rules};
 use crate::api::{ApiReply, ApiTicket};
 use crate::auth::{Authorisation, AuthorisationRequest};
 use crate::context::pending::{AuthorisationPurpose, QuestionId};
-use crate::context::{Context, AgentOutput};
+use crate::context::{AgentOutput, Context};
 use crate::exchange::RoutedRequest;
 use crate::features::{addresses, wall_time};
 use crate::gate::Reader;
@@ -101,7 +101,8 @@ impl Decisions {
         }
         match question.asker {
             Asker::Api(ticket) if cx.shard.has_moved(Slot::of(&question.called)) => {
-                cx.outbox.push(AgentOutput::Reply { ticket, reply: ApiReply::Refused(CommandRefusal::Moved) });
+                cx.outbox
+                    .push(AgentOutput::Reply { ticket, reply: ApiReply::Refused(CommandRefusal::Moved) });
             }
             Asker::Dispatcher { link, request, .. } if !cx.env.holds(&question.called) => {
                 let group = cx.env.slots.group_of(Slot::of(&question.called));
@@ -224,7 +225,7 @@ fn is_busy(cx: &mut Context<'_>, user: &PresentityKey) -> bool {
 pub(crate) fn refuses_now(cx: &mut Context<'_>, called: &PresentityKey, caller: &str) -> bool {
     let sender = user_of(caller, called);
     let main = sender.as_ref().map(|sender| cx.shard.main_address(sender.as_str()).unwrap_or(sender));
-    let further = main.into_iter().flat_map(|main| cx.shard.further_addresses(main.as_str()));
+    let further = main.into_iter().flat_map(|main| cx.shard.aliases(main.as_str()));
     let aliases: Vec<_> = main.into_iter().chain(further).map(PresentityKey::uri).collect();
     let rules = permitted_rules(cx, called);
     matches!(decide(cx, called, &rules, (caller, &aliases), &[], None), Decision::Refuse { .. })
@@ -259,7 +260,7 @@ fn permitted_rules(cx: &mut Context<'_>, called: &PresentityKey) -> CallRules {
     cx.env.served.target_limits(called.domain()).iter().fold(rules, CallRules::within)
 }
 
-/// `watcher`: the main and the further addresses of the caller, if the caller may watch the called user. The reason of a refusal has
+/// `watcher`: the main and the aliases of the caller, if the caller may watch the called user. The reason of a refusal has
 /// no more than the view of that watcher.
 fn decide(
     cx: &mut Context<'_>,
@@ -289,7 +290,7 @@ fn has_rules(cx: &Context<'_>, user: &PresentityKey) -> bool {
     let owners = [user, &PresentityKey::of_domain(user.domain())];
     owners
         .into_iter()
-        .any(|owner| cx.shard.current_document(&cx.env.served.roster, owner, Fact::Rules).is_some())
+        .any(|owner| cx.shard.current_document(&cx.env.served.catalogue, owner, Fact::Rules).is_some())
 }
 
 /// Returns the address of a caller. A number is a user of the called domain.
@@ -423,7 +424,8 @@ mod tests {
 
     #[test]
     fn the_forward_for_a_busy_phone_applies_during_a_call_only_if_the_user_wants_that() {
-        let (alice, target) = (PresentityKey::restored("alice@lab.test"), "201".parse::<ForwardTarget>().unwrap());
+        let (alice, target) =
+            (PresentityKey::restored("alice@lab.test"), "201".parse::<ForwardTarget>().unwrap());
         let decide = |status, is_wanted| {
             let rules =
                 format!(r#"{{"busy_in_call": {is_wanted}, "forward": {{"default": {{"busy": "201"}}}}}}"#);

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use placement::PresentityKey;
 
 use super::rules;
-use crate::auth::roster::is_removed;
+use crate::auth::catalogue::is_removed;
 use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision};
 use crate::context::Context;
 
@@ -46,8 +46,8 @@ impl Denials {
     }
 
     pub fn ends_forwards(&self, cx: &Context<'_>, user: &PresentityKey) -> bool {
-        let roster = &cx.env.served.roster;
-        let person = roster.person(user.as_str()).unwrap_or_default();
+        let catalogue = &cx.env.served.catalogue;
+        let person = catalogue.person(user.as_str()).unwrap_or_default();
         if person.erasure > 0 || people::is_blocked(&person) || is_removed(cx.env, user) {
             return true;
         }
@@ -57,7 +57,7 @@ impl Denials {
             // An address that never was an account, such as a ring group, keeps its forwards. Only a directory that lists the
             // accounts can distinguish that address from a removed account.
             Some(Denial::NoAccount) => {
-                let lists_accounts = cx.config.has_accounts || roster.has_supplied_people();
+                let lists_accounts = cx.config.has_accounts || catalogue.has_supplied_people();
                 !lists_accounts || person.is_supplied || person.login_needs_account
             }
         }

@@ -10,7 +10,7 @@ use presence::status::Status;
 use sip::{CheckedHeaders, Message};
 
 use super::Calls;
-use crate::context::{Context, Outbox, AgentOutput};
+use crate::context::{AgentOutput, Context, Outbox};
 use crate::features::calls::dialogs::{OutgoingRequest, OwnVia};
 use crate::features::calls::sdp;
 use crate::requests::common::own_contact;

@@ -10,7 +10,7 @@ use placement::PresentityKey;
 use presence::format::feature_event::{FeatureChange, Forward};
 use presence::package;
 use presence::position::Position;
-use presence::repeat::RepeatKey;
+use presence::repeat::IdempotencyKey;
 use presence::status::Status;
 use proto::v1;
 use proto::v1::command::Kind;
@@ -20,7 +20,7 @@ use super::rules;
 use crate::api::Actor;
 use crate::context::Context;
 use crate::context::pending::Waiting;
-use crate::features::{audit, new_repeat_key};
+use crate::features::{audit, new_idempotency_key};
 use crate::gate::Reader;
 use crate::requests::feature_code::SOURCE;
 use crate::requests::responses::Refusal;
@@ -32,17 +32,17 @@ pub(crate) fn command(
     cx: &mut Context<'_>,
     user: &PresentityKey,
     change: &FeatureChange,
-    request: RepeatKey,
+    request: IdempotencyKey,
 ) -> Result<Kind, Refusal> {
-    let repeat_key = Bytes::copy_from_slice(&cx.keys.tags.own_key(&format!("key {request:?}")).0);
+    let idempotency_key = Bytes::copy_from_slice(&cx.keys.tags.own_key(&format!("key {request:?}")).0);
     match change {
         // As if the user had dialled the feature code.
         FeatureChange::DoNotDisturb(is_on) => {
             let status = if *is_on { Status::DoNotDisturb } else { Status::Available };
-            Ok(set_source(user, SOURCE, "", dialled(cx.shard, user, status, None), repeat_key))
+            Ok(set_source(user, SOURCE, "", dialled(cx.shard, user, status, None), idempotency_key))
         }
         FeatureChange::Forward(key) => {
-            set_forward(cx, user, key, repeat_key).map_err(|bad| Refusal::BadBody(bad.to_string()))
+            set_forward(cx, user, key, idempotency_key).map_err(|bad| Refusal::BadBody(bad.to_string()))
         }
     }
 }
@@ -55,7 +55,7 @@ pub(crate) fn remove_sources(cx: &mut Context<'_>, user: &PresentityKey, replace
         return;
     }
     for (name, _) in rules::key_sources(state) {
-        let removal = set_source(user, name, package::FEATURE_KEYS, Bytes::new(), new_repeat_key(cx));
+        let removal = set_source(user, name, package::FEATURE_KEYS, Bytes::new(), new_idempotency_key(cx));
         cx.outbox.propose(Waiting::Nothing, removal);
     }
 }
@@ -64,11 +64,10 @@ fn set_forward(
     cx: &mut Context<'_>,
     user: &PresentityKey,
     key: &Forward,
-    repeat_key: Bytes,
+    idempotency_key: Bytes,
 ) -> Result<Kind, BadRules> {
     let state = cx.shard.presentity(user);
-    let own: Vec<_> =
-        cx.shard.further_addresses(user.as_str()).chain([user]).map(PresentityKey::uri).collect();
+    let own: Vec<_> = cx.shard.aliases(user.as_str()).chain([user]).map(PresentityKey::uri).collect();
     let status = cx.gate.show(Reader::Operator, user.as_str(), package::presence()).status_for_calls;
     let stored = rules::without_keys(state)?;
     // A source applies in every status, so the press replaces it in every status.
@@ -88,7 +87,7 @@ fn set_forward(
         stored.clone().within(&limits).pressed(&key, status, &own)?.check_targets(&limits)?;
     }
     if cx.shard.level().has(Capability::CallRulesOnKeys) {
-        let mut set = set_rules(user, state, &pressed, repeat_key);
+        let mut set = set_rules(user, state, &pressed, idempotency_key);
         let actor = Actor { who: user.to_string(), door: "phone".to_owned(), ..Default::default() };
         set.audit = audit::of_document(cx, &actor, user, Fact::CallRules, &set.document);
         return Ok(Kind::SetDocument(set));
@@ -101,33 +100,39 @@ fn set_forward(
         cx.outbox.propose(Waiting::Nothing, Kind::SetDocument(set_rules(user, state, &rules, Bytes::new())));
     }
     let document = key.document(user.as_str()).into();
-    Ok(set_source(user, key.kind.as_str(), package::FEATURE_KEYS, document, repeat_key))
+    Ok(set_source(user, key.kind.as_str(), package::FEATURE_KEYS, document, idempotency_key))
 }
 
 fn set_rules(
     user: &PresentityKey,
     state: Option<&Presentity>,
     new: &CallRules,
-    repeat_key: Bytes,
+    idempotency_key: Bytes,
 ) -> v1::SetDocument {
     v1::SetDocument {
         presentity: user.to_string(),
         name: Fact::CallRules.name().to_owned(),
         document: rules::written(new),
         replaces: rules::position(state).0,
-        repeat_key,
+        idempotency_key,
         ..v1::SetDocument::default()
     }
 }
 
-fn set_source(user: &PresentityKey, source: &str, event: &str, document: Bytes, repeat_key: Bytes) -> Kind {
+fn set_source(
+    user: &PresentityKey,
+    source: &str,
+    event: &str,
+    document: Bytes,
+    idempotency_key: Bytes,
+) -> Kind {
     let (presentity, source, event) = (user.to_string(), source.to_owned(), event.to_owned());
     Kind::SetSource(v1::SetSource {
         presentity,
         source,
         event,
         document,
-        repeat_key,
+        idempotency_key,
         ..v1::SetSource::default()
     })
 }

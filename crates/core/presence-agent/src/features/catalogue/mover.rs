@@ -35,7 +35,7 @@ const UPLOAD_TIMEOUT: u64 = 60_000;
 impl DocumentMover {
     /// Returns the offer of this group's leader, if an offer is due.
     pub fn offer(&mut self, cx: &Context<'_>) -> Option<Arc<FrozenDocuments>> {
-        let catalogue = cx.env.served.roster.documents();
+        let catalogue = cx.env.served.catalogue.documents();
         if catalogue.unmoved_slots() == 0 || cx.now.monotonic < self.next_offer {
             return None;
         }
@@ -48,7 +48,7 @@ impl DocumentMover {
 
     /// Takes an offer, if this is the catalogue's group.
     pub fn handle_frozen(&mut self, cx: &mut Context<'_>, group: GroupId, frozen: Arc<FrozenDocuments>) {
-        if cx.env.holds(&people::roster_key()) && cx.shard.level().has(Capability::Catalogue) {
+        if cx.env.holds(&people::catalogue_key()) && cx.shard.level().has(Capability::Catalogue) {
             self.offers.insert(group, frozen);
             self.propose_next(cx);
         }
@@ -69,7 +69,7 @@ impl DocumentMover {
         if self.is_proposed {
             return;
         }
-        let moved = cx.shard.roster().documents().moved_slots();
+        let moved = cx.shard.catalogue().documents().moved_slots();
         self.offers.retain(|_, frozen| !frozen.slots.is_subset(moved));
         if self.commands.is_empty()
             && let Some(frozen) = self.offers.values().next()
@@ -85,7 +85,7 @@ impl DocumentMover {
 
 /// Returns the commands that copy the next document, or the mark if the catalogue has all documents.
 fn next_step(cx: &mut Context<'_>, frozen: &FrozenDocuments) -> Vec<Kind> {
-    let catalogue = cx.shard.roster().documents();
+    let catalogue = cx.shard.catalogue().documents();
     let mut unmoved = frozen.documents.iter().filter(|(key, fact, _)| !catalogue.has_moved(key, *fact));
     let missing = unmoved.find(|(key, fact, stored)| catalogue.get(key, *fact) != Some(stored));
     let Some((key, fact, stored)) = missing.filter(|_| !broken(Mutant::MarkBeforeCopy)) else {

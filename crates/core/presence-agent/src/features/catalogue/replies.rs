@@ -9,7 +9,7 @@ use sip::Instant;
 use tracing::debug;
 
 use crate::api::{ApiReply, ApiTicket};
-use crate::context::{Context, Outbox, AgentOutput};
+use crate::context::{AgentOutput, Context, Outbox};
 use crate::environment::Environment;
 use crate::features::progress::GroupProgress;
 use crate::mutants::{Mutant, broken};
@@ -39,7 +39,7 @@ impl HeldReplies {
             cx.outbox.note_full(Bound::Pending);
             return cx.outbox.push(AgentOutput::Reply { ticket, reply: ApiReply::Unknown });
         }
-        let version = cx.shard.roster().rights().version;
+        let version = cx.shard.catalogue().rights().version;
         self.replies.push_back(HeldReply {
             ticket,
             reply,

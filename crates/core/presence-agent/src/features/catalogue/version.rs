@@ -51,12 +51,12 @@ impl VersionRecorder {
         if self.is_proposed {
             return;
         }
-        let rights = cx.env.served.roster.rights();
+        let rights = cx.env.served.catalogue.rights();
         let removes_frozen = self.may_remove_frozen(cx);
         let command = if self.lags != cx.shard.is_lagging(node) {
             debug!(group = %cx.config.group, lags = self.lags, "Reporting whether this manager lacks the recorded catalogue");
             Kind::ReportLag(v1::ReportLag { node: node.0, lags: self.lags })
-        } else if rights > cx.shard.catalogue() || removes_frozen {
+        } else if rights > cx.shard.recorded_rights() || removes_frozen {
             let RightsVersion { version, rules_version } = rights;
             Kind::RecordCatalogue(v1::RecordCatalogue { version, rules_version, removes_frozen })
         } else {
@@ -74,16 +74,16 @@ impl VersionRecorder {
     }
 
     fn measure_lag(&mut self, cx: &Context<'_>) {
-        let catalogue = &cx.env.served.roster;
+        let catalogue = &cx.env.served.catalogue;
         self.awaited.take_if(|(version, _)| *version <= catalogue.version());
         if cx.shard.is_ahead_of(catalogue) {
-            self.awaited.get_or_insert((cx.shard.catalogue().version, cx.now.monotonic));
+            self.awaited.get_or_insert((cx.shard.recorded_rights().version, cx.now.monotonic));
         }
         self.lags = self.awaited.is_some_and(|(_, since)| cx.now.monotonic - since >= MAX_LAG);
     }
 
     fn may_remove_frozen(&mut self, cx: &Context<'_>) -> bool {
-        let catalogue = &cx.env.served.roster;
+        let catalogue = &cx.env.served.catalogue;
         if !cx.shard.has_frozen() || catalogue.documents().unmoved_slots() > 0 {
             return false;
         }

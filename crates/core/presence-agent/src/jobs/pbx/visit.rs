@@ -14,7 +14,7 @@ use sip::Instant;
 use super::{BY_AMI, BY_SIP, Known, Pbx, PbxSources, Watched, is_pbx_source, shows_call};
 use crate::auth::Authorisation;
 use crate::context::Context;
-use crate::features::new_repeat_key;
+use crate::features::new_idempotency_key;
 use crate::jobs::{Job, Next};
 use crate::mutants::{Mutant, broken};
 use crate::shard::{Bound, Capability, Presentity};
@@ -246,7 +246,7 @@ impl PbxSources {
             source: name.clone(),
             event: source_event(event).to_owned(),
             document,
-            repeat_key: new_repeat_key(cx),
+            idempotency_key: new_idempotency_key(cx),
             ..v1::SetSource::default()
         })
     }

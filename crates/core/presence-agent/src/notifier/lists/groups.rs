@@ -217,7 +217,8 @@ mod tests {
     #[test]
     fn a_feed_that_begins_again_removes_what_it_lacks_when_it_is_complete_and_only_in_its_own_slots() {
         let moved = [("a", 2), ("b", 2), ("c", 3)].map(|(name, group)| (Slot::of_text(name), GroupId(group)));
-        let config = AgentConfig { initial_slots: config(true).initial_slots.with_moved(moved), ..config(true) };
+        let config =
+            AgentConfig { initial_slots: config(true).initial_slots.with_moved(moved), ..config(true) };
         let mut lists = Lists::new(&Environment::new(config.clone()));
         let mut manager = Manager::start(config, None);
         let mut known_after = |group, piece: &[FeedUpdate]| {

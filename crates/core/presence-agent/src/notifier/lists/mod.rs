@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use body::Fresh;
 use groups::Groups;
-use people::{RosterNews, Served};
+use people::{CatalogueNews, Served};
 use placement::PresentityKey;
 use presence::format::resource_lists::MAX_ENTRIES;
 use presence::position::Position;
@@ -50,7 +50,7 @@ pub(crate) struct Lists {
     timers: BTreeSet<(Instant, SubscriptionId)>,
     /// The subscriptions whose watchers may lack something, until [`Self::next_woken`].
     woken: BTreeSet<SubscriptionId>,
-    /// The lists that are made again from the roster, a few with each tick.
+    /// The lists that are made again from the catalogue, a few with each tick.
     outdated: BTreeSet<SubscriptionId>,
     generations: u64,
     /// Whether the log took billing's decisions at the last tick.
@@ -75,7 +75,7 @@ struct List {
     generation: u64,
     watches: Vec<Watch>,
     sources: Vec<PresentityKey>,
-    /// The further addresses of the watcher, from billing's last answer.
+    /// The aliases of the watcher, from billing's last answer.
     addresses: Vec<PresentityKey>,
     rights: rights::Progress,
     stale: BTreeSet<Place>,
@@ -165,8 +165,8 @@ impl Lists {
         self.stored.addresses().cloned().collect()
     }
 
-    /// Notes the lists whose entries or names may differ in a new roster.
-    pub fn handle_roster(&mut self, served: &Served, news: &RosterNews) {
+    /// Notes the lists whose entries or names may differ in a new catalogue.
+    pub fn handle_catalogue(&mut self, served: &Served, news: &CatalogueNews) {
         if news.concerns_all && news.people.is_empty() {
             return self.outdated.extend(self.lists.keys());
         }
@@ -174,8 +174,8 @@ impl Lists {
             news.people.iter().filter_map(|key| served.tenant_of(key.domain())).collect();
         for prefix in people::LIST_PREFIXES.into_iter().filter(|_| !tenants.is_empty()) {
             let from = self.index.range((PresentityKey::restored(prefix), SubscriptionId(0), 0)..);
-            let of_roster = from.take_while(|(key, ..)| key.as_str().starts_with(prefix));
-            let concerned = of_roster.filter(|(key, ..)| {
+            let of_catalogue = from.take_while(|(key, ..)| key.as_str().starts_with(prefix));
+            let concerned = of_catalogue.filter(|(key, ..)| {
                 served.tenant_of(key.domain()).is_some_and(|tenant| tenants.contains(tenant))
             });
             self.outdated.extend(concerned.map(|(_, id, _)| *id));
@@ -337,7 +337,7 @@ impl Lists {
         if !elsewhere.is_empty() {
             let subscription = list.subscription.clone();
             // Billing may not have answered this owner yet, and the other group may lack the copies.
-            let copied = cx.shard.further_addresses(subscription.dialog.watcher());
+            let copied = cx.shard.aliases(subscription.dialog.watcher());
             let addresses = list
                 .addresses
                 .iter()

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use facts::Fact;
 use placement::PresentityKey;
-use presence::format::resource_lists::{self, ResourceEntry, MAX_ENTRIES};
+use presence::format::resource_lists::{self, MAX_ENTRIES, ResourceEntry};
 
 use crate::context::Context;
 use crate::exchange::ListDocuments;
@@ -97,7 +97,7 @@ impl StoredLists {
         // A list at the watcher's own address is not meant by an entry with that address.
         let mut open = |key: &PresentityKey, is_inner: bool| {
             let entry = |key: PresentityKey| ResourceEntry { uri: key.uri(), name: String::new() };
-            let of_roster = || {
+            let of_catalogue = || {
                 Some(
                     served
                         .list(key.as_str(), watcher.as_str(), MAX_ENTRIES)?
@@ -108,7 +108,7 @@ impl StoredLists {
             };
             self.list(key)
                 .or_else(|| own.remove(key.as_str()).filter(|_| !is_inner || *key != watcher))
-                .or_else(of_roster)
+                .or_else(of_catalogue)
         };
         let is_requested = dialog.entries() != STORED;
         let first =

@@ -67,8 +67,11 @@ fn the_subscription_at_the_peer_ends_with_its_watch() {
     assert!(office.is_lit(&fetch) && office.subscribed().len() == 2, "{:?}", office.subscribed());
 
     office.billing = |subject, answer| {
-        answer.decision =
-            if subject.presentity == PIA && subject.account != BOB { BillingDecision::Deny } else { BillingDecision::Allow }
+        answer.decision = if subject.presentity == PIA && subject.account != BOB {
+            BillingDecision::Deny
+        } else {
+            BillingDecision::Allow
+        }
     };
     office.input(Input::Invalidated(Invalidated::All));
     office.wait(61_000);
@@ -115,8 +118,11 @@ fn the_users_of_a_peer_need_no_account_and_see_what_watched_by_gives_them() {
     let mut office = with_peer(Tenants::new(vec![tenant("lab", &["globex"]), tenant("closed", &[])]));
     office.billing = |subject, answer| {
         answer.approves_watchers = subject.account.starts_with("boss");
-        (answer.decision, answer.is_unknown) =
-            if subject.account == PIA { (BillingDecision::Deny, true) } else { (BillingDecision::Allow, false) };
+        (answer.decision, answer.is_unknown) = if subject.account == PIA {
+            (BillingDecision::Deny, true)
+        } else {
+            (BillingDecision::Allow, false)
+        };
     };
     let mut status = |user, event| {
         let call = office.subscribe(PIA, user, &format!("Event: {event}\r\n"), "");
@@ -148,8 +154,12 @@ fn with_peer(tenants: Tenants) -> Office {
         max_subscriptions: 100,
     };
     let domains = vec!["lab.test".into(), "closed.test".into()];
-    let mut office =
-        Office::start(AgentConfig { peers: vec![peer], configured_tenants: tenants, domains, ..config(false) });
+    let mut office = Office::start(AgentConfig {
+        peers: vec![peer],
+        configured_tenants: tenants,
+        domains,
+        ..config(false)
+    });
     office.input(Input::Peer("globex".into(), remote(None)));
     office
 }

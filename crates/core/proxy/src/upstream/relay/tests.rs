@@ -237,7 +237,11 @@ fn for_phone(message: Message) -> Result<Bytes, ProxyRefusal> {
 }
 
 fn relay(upstream_path: Path) -> Relay {
-    Relay::new(&Secret::new("test"), &ProxySettings { upstream_path, ..ProxySettings::default() }, local().inner())
+    Relay::new(
+        &Secret::new("test"),
+        &ProxySettings { upstream_path, ..ProxySettings::default() },
+        local().inner(),
+    )
 }
 
 fn forwarder() -> Forwarder {

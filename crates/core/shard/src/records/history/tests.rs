@@ -78,20 +78,20 @@ fn source(number: u64, name: &str, status: &str) -> v1::SetSource {
         presentity: ALICE.into(),
         source: name.into(),
         document: status.to_owned().into(),
-        repeat_key: repeat_key(number),
+        repeat_key: idempotency_key(number),
         summary: summary(status),
         keep: DAY,
         ..v1::SetSource::default()
     }
 }
 
-fn repeat_key(number: u64) -> Bytes {
+fn idempotency_key(number: u64) -> Bytes {
     u128::from(number).to_be_bytes().to_vec().into()
 }
 
 fn publish(number: u64, if_match: &str, status: &str, expires: u32) -> v1::Publish {
     v1::Publish {
-        repeat_key: repeat_key(number),
+        repeat_key: idempotency_key(number),
         presentity: ALICE.into(),
         event: "presence".into(),
         if_match: if_match.into(),

@@ -48,7 +48,7 @@ fn an_ended_token_is_deleted_only_by_age() {
 
     let is_kept = [1, 5, 6].map(|day| {
         apply(&mut shard, token(1 + day, 0, 0), day.into(), JUMPED);
-        shard.roster().pass(&[1], 0).is_some()
+        shard.catalogue().credential(&[1], 0).is_some()
     });
 
     assert_eq!(is_kept, [true, true, false]);
@@ -63,7 +63,7 @@ fn a_token_from_the_wrong_time_keeps_its_lifetime_when_the_calendar_goes_back() 
 
     apply(&mut shard, Kind::Read(v1::Read::default()), 1, CalendarClock::default());
 
-    assert_eq!(shard.roster().pass(&[1], 0).unwrap().ends, 3 * DAY);
+    assert_eq!(shard.catalogue().credential(&[1], 0).unwrap().ends, 3 * DAY);
 }
 
 #[test]

@@ -123,6 +123,6 @@ fn the_maker_of_a_token_is_stored_from_level_4_on() {
             Timestamp(0),
         );
 
-        assert_eq!(shard.roster().pass(b"key", 0), Some(stored));
+        assert_eq!(shard.catalogue().credential(b"key", 0), Some(stored));
     }
 }

@@ -41,7 +41,7 @@ use placement::PresentityKey;
 use proto::v1::AccountHolder;
 use serde::Deserialize;
 use serde::de::Error;
-use settings::{ValueSyntax, ValueOrigin, Problem, Value};
+use settings::{Problem, Value, ValueOrigin, ValueSyntax};
 use sheets::{Content, HolderField};
 use sip::digest::{self, Algorithm};
 

@@ -36,7 +36,7 @@ pub struct Mapping {
     pub presentity: Option<String>,
     /// The main address of the account, as `presentity`.
     pub identity: Option<String>,
-    /// The further addresses of the account: a list or one value, each as `presentity`.
+    /// The aliases of the account: a list or one value, each as `presentity`.
     pub addresses: Option<String>,
     /// As `found`, for the user to whom `{presentity}` belongs.
     pub presentity_found: Option<String>,
@@ -113,7 +113,9 @@ impl Mapping {
             }
             Some(Some(account)) if values::is_nothing(account) => return Ok(Read::Unknown),
             None if self.pointers().all(|at| json.pointer(at).is_none()) => {
-                return Err(BillingFailure::Bad("nothing that `auth.http.answer` names is in the answer".into()));
+                return Err(BillingFailure::Bad(
+                    "nothing that `auth.http.answer` names is in the answer".into(),
+                ));
             }
             Some(Some(_)) | None => {}
         }
@@ -204,7 +206,9 @@ impl Mapping {
         }
         // The message does not contain the value, which may be a record with a password.
         unclear.map_or(Ok(None), |Deny { at, equals, .. }| {
-            Err(BillingFailure::Unclear(format!("the value at {at} cannot be compared with {equals} (`deny`)")))
+            Err(BillingFailure::Unclear(format!(
+                "the value at {at} cannot be compared with {equals} (`deny`)"
+            )))
         })
     }
 }
@@ -224,7 +228,11 @@ fn is_true(json: &Value, pointer: Option<&String>) -> bool {
 
 /// Returns the address of a user, who is in `domain` if the value has none. An invalid one is refused: ignoring it would
 /// store the state under another address.
-fn address(json: &Value, pointer: Option<&String>, domain: &str) -> Result<Option<PresentityKey>, BillingFailure> {
+fn address(
+    json: &Value,
+    pointer: Option<&String>,
+    domain: &str,
+) -> Result<Option<PresentityKey>, BillingFailure> {
     let found = pointer.and_then(|at| Some((at, json.pointer(at)?)));
     let Some((at, value)) = found.filter(|(_, value)| !values::is_nothing(value)) else { return Ok(None) };
     let read = |text: String| match text.trim() {
@@ -414,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn further_addresses_are_read_for_granted_and_denied_accounts() {
+    fn aliases_are_read_for_granted_and_denied_accounts() {
         let addresses = |aliases: Value, blocked: &str| {
             let json = json!({ "account_info": { "aliases": aliases, "blocked": blocked } });
             match read(json, Proof::Dialog)? {

@@ -34,7 +34,7 @@ use std::time::Duration;
 
 use http_client::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use http_client::http::{self, Request};
-use http_client::{BadProxy, Bytes, HttpClient, HttpRequest, Method, HttpProxy, StatusCode, Timeouts, Uri};
+use http_client::{BadProxy, Bytes, HttpClient, HttpProxy, HttpRequest, Method, StatusCode, Timeouts, Uri};
 pub use mapping::{Deny, Mapping};
 use proto::v1::AuthoriseResponse;
 use serde::Deserialize;
@@ -167,7 +167,11 @@ fn get() -> String {
 }
 
 impl HttpJson {
-    pub fn new(config: HttpBillingConfig, files: ExternalTlsFiles, life: Duration) -> Result<HttpJson, BadBackend> {
+    pub fn new(
+        config: HttpBillingConfig,
+        files: ExternalTlsFiles,
+        life: Duration,
+    ) -> Result<HttpJson, BadBackend> {
         // The files apply to both URLs, and are an error only if neither uses TLS.
         let login_url =
             config.login.as_ref().map(|login| &login.url).filter(|url| url.starts_with("https://"));
@@ -184,7 +188,8 @@ impl HttpJson {
         }
         let body = Template::parse(&config.body, Escape::Json)
             .map_err(|name| BadHttpConfig::Placeholder("body", name))?;
-        let proxy = config.proxy.as_deref().map(HttpProxy::parse).transpose().map_err(BadHttpConfig::Proxy)?;
+        let proxy =
+            config.proxy.as_deref().map(HttpProxy::parse).transpose().map_err(BadHttpConfig::Proxy)?;
         let client = match proxy.clone() {
             Some(proxy) => HttpClient::through(proxy, connector.connector(Protocol::Http)),
             None => HttpClient::new(connector.connector(Protocol::Http)),
@@ -386,7 +391,8 @@ impl Backend for HttpJson {
 
 fn read(body: &[u8]) -> Result<Value, BillingFailure> {
     let body = body.strip_prefix(BYTE_ORDER_MARK).unwrap_or(body);
-    serde_json::from_slice(body).map_err(|error| BillingFailure::Bad(format!("the answer is not JSON: {error}")))
+    serde_json::from_slice(body)
+        .map_err(|error| BillingFailure::Bad(format!("the answer is not JSON: {error}")))
 }
 
 fn printable(code: &str) -> String {
@@ -400,7 +406,8 @@ fn url(text: &str) -> Result<Template, BadHttpConfig> {
     if authority.contains('{') {
         return Err(BadHttpConfig::HostChosen);
     }
-    let template = Template::parse(text, Escape::Url).map_err(|name| BadHttpConfig::Placeholder("url", name))?;
+    let template =
+        Template::parse(text, Escape::Url).map_err(|name| BadHttpConfig::Placeholder("url", name))?;
     let uri = Uri::try_from(template.sample()).map_err(|_| bad())?;
     uri.host().filter(|host| !host.is_empty()).map(|_| template).ok_or_else(bad)
 }

@@ -135,8 +135,12 @@ impl Session {
         let settled = state.wait_for(|state| !matches!(state, State::LoggingIn)).await;
         match settled.as_deref() {
             Ok(State::In(token)) => Ok(token.clone()),
-            Ok(State::Failed(reason)) => Err(BillingFailure::Unanswered(format!("the login failed: {reason}"))),
-            Ok(State::LoggingIn) | Err(_) => Err(BillingFailure::Unanswered("the login task has ended".into())),
+            Ok(State::Failed(reason)) => {
+                Err(BillingFailure::Unanswered(format!("the login failed: {reason}")))
+            }
+            Ok(State::LoggingIn) | Err(_) => {
+                Err(BillingFailure::Unanswered("the login task has ended".into()))
+            }
         }
     }
 

@@ -7,7 +7,7 @@ use placement::PresentityKey;
 use presence::compositor::Composed;
 use presence::format::pidf::Basic;
 use presence::position::Position;
-use presence::repeat::RepeatKey;
+use presence::repeat::IdempotencyKey;
 use presence::status::{AltContact, Status};
 use presence::time::Timestamp;
 use presence_agent::exchange::{ListDocuments, WatchQuestion, WatchState};
@@ -59,7 +59,7 @@ variants! { api::BoardReader, frozen::BoardReader {
     Token = Token,
 }}
 
-fields! { api::Write, frozen::Write { repeat_key, deadline, actor } local {
+fields! { api::Write, frozen::Write { repeat_key as idempotency_key, deadline, actor } local {
     admitted_at: None, condition: proto::Precondition::default()
 }}
 fields! { api::SetSource, frozen::SetSource { presentity, source, state, credentials, write } }
@@ -75,7 +75,7 @@ convert!(api::Actor, frozen::AuditEntry, |actor| actor.entry().to_wire()?, |entr
 
 variants! { api::ApiReply, frozen::ApiReply {
     Done(position) = Done(position),
-    RosterAt(version) = RosterAt(version),
+    CatalogueAt(version) = RosterAt(version),
     Refused(refusal) = Refused(refusal),
     Admitted(watch) = Admitted(watch),
     Glanced(glances) = Glanced(glances),
@@ -202,7 +202,7 @@ names! { Bound, frozen::Bound {
 
 convert!(Box<str>, String, |text| text.to_string(), |text| text.into());
 convert!(Box<[u8]>, Vec<u8>, |bytes| bytes.to_vec(), |bytes| bytes.into());
-convert!(RepeatKey, [u8; 16], |key| key.0, |bytes| RepeatKey(bytes));
+convert!(IdempotencyKey, [u8; 16], |key| key.0, |bytes| IdempotencyKey(bytes));
 convert!(Subscription, Bytes, |subscription| subscription.record().encode_to_vec().into(), |bytes| {
     Subscription::from_wire(v1::SubscriptionRecord::decode(bytes).map_err(WireFault::invalid)?)?
 });

@@ -78,7 +78,11 @@ impl ReplicaCodec for Level3Replica {
         Ok(kinds.into_iter().map(|kind| FromHolder { kind: Some(kind) }).collect())
     }
 
-    fn decode(&mut self, message: ToHolder, limits: &sip::MessageLimits) -> Result<Vec<ToReplica>, WireError> {
+    fn decode(
+        &mut self,
+        message: ToHolder,
+        limits: &sip::MessageLimits,
+    ) -> Result<Vec<ToReplica>, WireError> {
         let message = match message.kind.ok_or(WireFault::Unknown("kind"))? {
             Asked::Again(_) => ToReplica::BeginAgain,
             Asked::Request(request) => request_of(request, limits)?,

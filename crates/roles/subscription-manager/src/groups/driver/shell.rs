@@ -10,11 +10,11 @@ use facts::Fact;
 use metrics::counter;
 use placement::{GroupId, PresentityKey};
 use presence::time::Timestamp;
-use presence_agent::api::{ApiReply, ApiTicket, RosterState};
-use presence_agent::auth::{Authorisation, AuthorisationRequest, AuthorisationPriority};
+use presence_agent::api::{ApiReply, ApiTicket, CatalogueState};
+use presence_agent::auth::{Authorisation, AuthorisationPriority, AuthorisationRequest};
 use presence_agent::driver::Shell;
 use presence_agent::exchange::{FeedUpdate, ToRouter};
-use presence_agent::{Agent, MetricEvent, Now, AgentOutput, Ticket};
+use presence_agent::{Agent, AgentOutput, MetricEvent, Now, Ticket};
 use router::GroupRoutes;
 use sip::Instant;
 use tls::LogLimit;
@@ -49,7 +49,7 @@ pub struct ManagerShell {
     /// The API requests without a reply yet.
     pub replies: BTreeMap<ApiTicket, oneshot::Sender<ApiReply>>,
     pub boards: Boards,
-    pub rosters: watch::Sender<Option<RosterState>>,
+    pub catalogues: watch::Sender<Option<CatalogueState>>,
     pub integrations: Integrations,
     pub jobs: JobLink,
     pub pbxs: PbxLink,
@@ -117,8 +117,8 @@ impl Shell for ManagerShell {
                 self.boards.handle_changes_in(|slot| slots.group_of(slot) != self.group.id());
             }
             AgentOutput::Roster(state) => {
-                self.integrations.set_catalogue(state.served.roster.documents());
-                self.rosters.send_replace(Some(*state));
+                self.integrations.set_catalogue(state.served.catalogue.documents());
+                self.catalogues.send_replace(Some(*state));
             }
             AgentOutput::Invalidated(invalidated) => self.boards.handle_invalidated(&invalidated),
             AgentOutput::Changed(key) => self.boards.handle_change(&key),
@@ -140,7 +140,9 @@ impl Shell for ManagerShell {
             }
             AgentOutput::Traced(step) => self.tracer.note(step),
             AgentOutput::Metric(MetricEvent::NotifyDone(disposition)) => self.meters.notified(disposition),
-            AgentOutput::Metric(MetricEvent::ChangeNotified(delay)) => self.meters.publish_to_notify.record(delay),
+            AgentOutput::Metric(MetricEvent::ChangeNotified(delay)) => {
+                self.meters.publish_to_notify.record(delay)
+            }
             AgentOutput::Metric(note) => count(note),
             AgentOutput::LoginRefused(refused) => billing::login_refused(&refused),
             AgentOutput::Diverged { index, slot, nodes: [one, other] } => {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use futures_util::StreamExt;
-use history::{SourceChange, ChangeKind, Query, Recorder, Who};
+use history::{ChangeKind, Query, Recorder, SourceChange, Who};
 use people::Served;
 use placement::PresentityKey;
 use prost::Message as _;
@@ -35,8 +35,8 @@ pub async fn read(service: &PeopleService, request: AuditRequest) -> Result<Piec
         }
     }
     let warning = if is_complete { String::new() } else { INCOMPLETE.to_owned() };
-    let state = api.roster()?;
-    let now = api.roster_time();
+    let state = api.catalogue()?;
+    let now = api.catalogue_time();
     let first = AuditPiece { lines: Vec::new(), is_partial: !state.is_audited, warning };
     let pieces = record.stream_with(place, first, move |recorder, send| {
         newest_first(recorder, &state.served, &request, now, |lines| {
@@ -66,7 +66,7 @@ fn newest_first(
         let is_covered = rights.is_operator || since.get(&entry.domain).is_some_and(is_own);
         let name = |address: &str| {
             served
-                .roster
+                .catalogue
                 .present(address)
                 .filter(|person| person.address == address && person.since <= at)
                 .unwrap_or_default()

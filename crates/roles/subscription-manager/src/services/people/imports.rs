@@ -18,7 +18,7 @@ use tonic::{Code, Status};
 use super::{PeopleService, Pieces};
 use crate::config::LinkLimits;
 use crate::groups::api_link::{Api, ApiLink, failure, refused};
-use crate::groups::roster_link::{new_id, refuse_lists};
+use crate::groups::catalogue_link::{new_id, refuse_lists};
 use crate::refusals::refusal;
 use crate::services::writes::time_left;
 
@@ -67,7 +67,7 @@ pub async fn import(
     };
     let mut plan = allocator::spawn_large(plan).await.map_err(|error| Status::internal(error.to_string()))?;
     if api.auth.is_some() && source != ImportSource::Accounts {
-        skip_further_addresses(link, &api.limits, &mut plan).await;
+        skip_aliases(link, &api.limits, &mut plan).await;
     }
     for (person, _) in
         plan.changes.iter_mut().filter(|(person, _)| !has_accounts && person.role() != v1::Role::User)
@@ -98,7 +98,7 @@ pub async fn import(
         rows: plan.rows,
         warnings,
         stored: 0,
-        version: served.roster.version(),
+        version: served.catalogue.version(),
     }));
     if !request.is_preview && plan.refused == 0 {
         let link = link.clone();
@@ -119,7 +119,7 @@ pub async fn import(
                 if plan.moves.is_empty() {
                     return Ok(());
                 }
-                let moves = link.catalogue().newest().await?.roster.with_addresses(plan.moves);
+                let moves = link.catalogue().newest().await?.catalogue.with_addresses(plan.moves);
                 link.catalogue()
                     .store_people(moves, &write, |_, version| progress(all, version), is_awaited)
                     .await
@@ -139,7 +139,7 @@ pub async fn import(
 }
 
 /// Asks billing about the address of each new person, until billing fails or the time is over.
-async fn skip_further_addresses(link: &ApiLink, limits: &LinkLimits, plan: &mut ImportPlan) {
+async fn skip_aliases(link: &ApiLink, limits: &LinkLimits, plan: &mut ImportPlan) {
     let added = plan.changes.iter().filter(|(person, _)| person.revision == 0);
     let added: Vec<_> = added.map(|(person, _)| PresentityKey::restored(&person.address)).collect();
     let (mut unasked, mut owners) = (added.len(), BTreeMap::new());
@@ -223,7 +223,7 @@ async fn of_pbx(
     let fields = listed.into_iter().map(|(extension, name)| {
         let address = format!("{extension}@{domain}");
         let is_named = served
-            .roster
+            .catalogue
             .present(&address)
             .is_some_and(|owner| owner.address != address && !owner.name.is_empty());
         PersonFields {

@@ -4,7 +4,8 @@ use people::{BadChangeKind, Maker, PeopleQuery, Served};
 use placement::PresentityKey;
 use presence::status::Status as PresenceStatus;
 use presence_agent::api::{
-    BoardAdmission, ApiReply, ApiRequest, BoardReader, ChangeRoster, Glance, PersonEdit, Write, check_condition,
+    ApiReply, ApiRequest, BoardAdmission, BoardReader, ChangeRoster, Glance, PersonEdit, Write,
+    check_condition,
 };
 use presence_agent::shard::WatcherStatus;
 use proto::v1::roster_change::Kind;
@@ -12,7 +13,7 @@ use proto::v1::{self, AuditEntry, Person};
 use tonic::Status;
 
 use crate::groups::api_link::{ApiLink, call, failure};
-use crate::groups::roster_link::{new_id, refuse_lists};
+use crate::groups::catalogue_link::{new_id, refuse_lists};
 use crate::refusals::refusal;
 use crate::services::views::{MAX_PLACES, ReaderViews};
 
@@ -22,12 +23,13 @@ const PAGE: usize = 100;
 const MAX_PAGE: usize = 20_000;
 
 pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::FoundPeople, Status> {
-    let (served, rights) = (link.api()?.roster()?.served, request.rights.unwrap_or_default());
+    let (served, rights) = (link.api()?.catalogue()?.served, request.rights.unwrap_or_default());
     let views = ReaderViews::of(link, request.reader.clone()).await?;
     let own = match &views.reader {
-        BoardReader::User(user) => {
-            Some((served.roster.person(user.as_str()).unwrap_or_default(), served.tenant_of(user.domain())))
-        }
+        BoardReader::User(user) => Some((
+            served.catalogue.person(user.as_str()).unwrap_or_default(),
+            served.tenant_of(user.domain()),
+        )),
         _ => None,
     };
     let is_open = |domain: &&String| match &own {
@@ -44,7 +46,7 @@ pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::
         has_hidden: request.reader.is_none(),
     };
     let addresses =
-        || served.roster.find(query).map(|found| PresentityKey::restored(found.address())).collect();
+        || served.catalogue.find(query).map(|found| PresentityKey::restored(found.address())).collect();
     let selected = match &*request.status {
         "" => None,
         status => Some(with_status(&views, addresses(), status).await?),
@@ -52,7 +54,7 @@ pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::
     let selects = |address: &str| selected.as_ref().is_none_or(|selected| selected.contains(address));
     let first = request.offset as usize;
     let limit = if request.limit == 0 { PAGE } else { MAX_PAGE.min(request.limit as usize) };
-    let page = served.roster.page(query, selects, first..first.saturating_add(limit));
+    let page = served.catalogue.page(query, selects, first..first.saturating_add(limit));
     let people = page.people.iter().map(|found| match found.person() {
         person if request.reader.is_none() => people::shown(person),
         Person { address, addresses, name, department, .. } => {
@@ -102,11 +104,11 @@ async fn with_status(
 
 pub async fn details(link: &ApiLink, request: v1::GetPersonRequest) -> Result<v1::PersonDetails, Status> {
     let (api, rights) = (link.api()?, request.rights.unwrap_or_default());
-    let served = api.roster()?.served;
+    let served = api.catalogue()?.served;
     let address = api.editor(&served, &rights).address(&request.address).map_err(refusal)?;
     link.catalogue().refuse_moved(&served, &address).await?;
-    let (main, group) = match served.roster.person(address.as_str()) {
-        // The address of a person without an account may be a further address of another account by now.
+    let (main, group) = match served.catalogue.person(address.as_str()) {
+        // The address of a person without an account may be an alias of another account by now.
         Some(person) if person.address == address.as_str() => (address.clone(), api.demux.group_of(&address)),
         _ => link.kept(address.clone()).await?,
     };
@@ -115,7 +117,7 @@ pub async fn details(link: &ApiLink, request: v1::GetPersonRequest) -> Result<v1
         call!(link, group, ApiRequest::Belongings(main.clone()), Belongings(phones, messages));
     let pbx = api.integrations.entries().pbx(main.domain());
     let calls = pbx.as_ref().and_then(|pbx| pbx.settings.ami.as_ref()?.calls.as_ref());
-    let person = served.roster.person(main.as_str()).or_else(|| served.roster.person(address.as_str()));
+    let person = served.catalogue.person(main.as_str()).or_else(|| served.catalogue.person(address.as_str()));
     let options = served.options_of(main.domain()).cloned().unwrap_or_default();
     Ok(v1::PersonDetails {
         forbidden_targets: options.forbidden_targets,
@@ -142,12 +144,12 @@ pub async fn set(
     let mut fields = request.fields.ok_or_else(|| Status::invalid_argument("the request lacks `fields`"))?;
     let before = link.catalogue().newest().await?;
     let typed = api.editor(&before, &rights).address(&fields.address).map_err(refusal)?;
-    let address = match before.roster.person(typed.as_str()) {
+    let address = match before.catalogue.person(typed.as_str()) {
         Some(person) if !request.is_new => PresentityKey::restored(&person.address),
         _ => typed,
     };
     let owner = link.resolve(address.clone()).await?;
-    if owner.main != address && !api.has_accounts && before.roster.person(address.as_str()).is_none() {
+    if owner.main != address && !api.has_accounts && before.catalogue.person(address.as_str()).is_none() {
         return Err(refusal(BadChangeKind::Conflict.because(
             format!("{address} is a further address of an account"),
             "use the main address of that account",
@@ -177,13 +179,13 @@ pub async fn set(
         // The person is stored, so the answer must not say that nothing was changed.
         version = ended.map_err(|_| failure(ApiReply::Unknown))?;
     }
-    let person = api.known_roster().roster.person(address.as_str()).unwrap_or_default();
+    let person = api.known_catalogue().catalogue.person(address.as_str()).unwrap_or_default();
     let has_other_addresses =
         person.addresses.iter().any(|address| !owner.addresses.iter().any(|known| known.as_str() == address));
     let texts = |person: &Person| [person.name.clone(), person.department.clone(), person.email.clone()];
-    let is_replaced = api.roster().is_ok_and(|state| state.is_supplied)
+    let is_replaced = api.catalogue().is_ok_and(|state| state.is_supplied)
         && before
-            .roster
+            .catalogue
             .present(address.as_str())
             .is_some_and(|before| before.is_supplied && texts(&before) != texts(&person));
     let warning = match api.auth.is_some() {
@@ -206,23 +208,26 @@ pub async fn set(
 /// Ends the invitation and the sessions of a person, also those that began with the SIP password, and the invitations that the
 /// person made. Returns the version.
 async fn end_logins(link: &ApiLink, write: Write, address: &PresentityKey) -> Result<u64, Status> {
-    let roster = link.catalogue().newest().await?.roster;
-    let now = link.api()?.roster_time();
-    let open = roster.passes(now).filter(|pass| {
-        let is_own = pass.address == address.as_str();
-        match pass.kind() {
+    let catalogue = link.catalogue().newest().await?.catalogue;
+    let now = link.api()?.catalogue_time();
+    let open = catalogue.credentials(now).filter(|credential| {
+        let is_own = credential.address == address.as_str();
+        match credential.kind() {
             v1::PassKind::Token => false,
-            v1::PassKind::Invitation => is_own || Maker::of(pass) == Some(Maker::Person(address.as_str())),
+            v1::PassKind::Invitation => {
+                is_own || Maker::of(credential) == Some(Maker::Person(address.as_str()))
+            }
             v1::PassKind::Session => is_own,
         }
     });
-    match open.map(|pass| people::change(Kind::RemovePass(pass.key.clone()))).collect::<Vec<_>>() {
-        none if none.is_empty() => Ok(roster.version()),
+    match open.map(|credential| people::change(Kind::RemovePass(credential.key.clone()))).collect::<Vec<_>>()
+    {
+        none if none.is_empty() => Ok(catalogue.version()),
         removals => link.catalogue().change(write, removals, Vec::new()).await,
     }
 }
 
-/// Also erases the holder of an address that the roster does not have.
+/// Also erases the holder of an address that the catalogue does not have.
 pub async fn erase(
     link: &ApiLink,
     write: &Write,
@@ -232,7 +237,8 @@ pub async fn erase(
     let before = link.catalogue().newest().await?;
     let editor = api.editor(&before, &rights);
     let typed = editor.address(&request.address).map_err(refusal)?;
-    let known = before.roster.person(typed.as_str()).map(|person| PresentityKey::restored(&person.address));
+    let known =
+        before.catalogue.person(typed.as_str()).map(|person| PresentityKey::restored(&person.address));
     let owner = link.resolve(typed.clone()).await?;
     let main = editor.address(known.as_ref().unwrap_or(&owner.main).as_str()).map_err(refusal)?;
     let lists = link.catalogue().stored_lists().await?;
@@ -249,20 +255,20 @@ pub async fn erase(
             format!("name {main} to erase that person, or else remove the address from that person first"),
         )));
     }
-    editor.check_role(&before.roster.person(main.as_str()).unwrap_or_default()).map_err(refusal)?;
+    editor.check_role(&before.catalogue.person(main.as_str()).unwrap_or_default()).map_err(refusal)?;
     let own = link
         .catalogue()
-        .addresses_to_erase(&before, &before.roster.person(main.as_str()).unwrap_or_default())
+        .addresses_to_erase(&before, &before.catalogue.person(main.as_str()).unwrap_or_default())
         .await?;
     let plan = |served: &Served| {
-        check_condition(write, &served.roster, &main).map_err(refusal)?;
+        check_condition(write, &served.catalogue, &main).map_err(refusal)?;
         let unlisted = || Person { id: new_id(), address: main.to_string(), ..Person::default() };
-        let mut person = served.roster.person(main.as_str()).unwrap_or_else(unlisted);
+        let mut person = served.catalogue.person(main.as_str()).unwrap_or_else(unlisted);
         person.addresses.clone_from(&own);
         let is_free = |address: &&PresentityKey| {
             owner.main == main
                 && !lists.contains(*address)
-                && served.roster.person(address.as_str()).is_none()
+                && served.catalogue.person(address.as_str()).is_none()
                 && !own.contains(&address.to_string())
         };
         person.addresses.extend(owner.addresses.iter().filter(is_free).map(ToString::to_string));

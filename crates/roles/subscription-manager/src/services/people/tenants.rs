@@ -10,7 +10,7 @@ use super::PeopleService;
 use crate::groups::api_link::{ApiLink, call};
 use crate::refusals::{full, refusal};
 
-/// Returns the version of the roster with the change.
+/// Returns the version of the catalogue with the change.
 pub async fn set(
     service: &PeopleService,
     write: &Write,
@@ -25,7 +25,7 @@ pub async fn set(
     let plan = |served: &Served| {
         let change = served.change_tenant(request).map_err(refusal)?;
         if let Kind::SetTenant(tenant) = &change {
-            if tenant.revision == 0 && served.roster.tenants().len() >= api.limits.tenants {
+            if tenant.revision == 0 && served.catalogue.tenants().len() >= api.limits.tenants {
                 return Err(full("tenants", api.limits.tenants));
             }
             if let Some(issuer) = tenant.issuer.as_ref().filter(|_| request.issuer.is_some()) {

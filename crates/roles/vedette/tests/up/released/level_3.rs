@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use serde_json::json;
-use sip::{MessageLimits, Message, Name, ResponseWriter, digest};
+use sip::{Message, MessageLimits, Name, ResponseWriter, digest};
 
 use super::fixture::{Fixture, address};
 use super::office::{Office, list, text};
@@ -126,8 +126,8 @@ fn assert_pbx_gets_its_password(office: &Office) {
     let mut buffer = [0; 65_535];
     loop {
         let (length, dispatcher) = pbx.recv_from(&mut buffer).expect("the server subscribes at the PBX");
-        let request =
-            Message::parse(Bytes::copy_from_slice(&buffer[..length]), &MessageLimits::default()).expect("it is SIP");
+        let request = Message::parse(Bytes::copy_from_slice(&buffer[..length]), &MessageLimits::default())
+            .expect("it is SIP");
         if let Some(header) = request.text(Name::Authorization) {
             let sent = digest::Credentials::parse(header.as_bytes()).expect("it is a digest");
             let ha1 = digest::ha1(sent.algorithm, "199", "pbx", "pbx-key");

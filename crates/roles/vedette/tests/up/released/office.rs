@@ -126,7 +126,7 @@ impl Office {
         self.assert_has(server, "/v1/presence/alice#@vedette.test", alice);
         let source = &self.get(server, "/v1/presence/alice#@vedette.test/sources")["sources"][0];
         self.assert_fields(source, json!({ "source": "büro", "status": "away", "expires": 0 }));
-        // A permanent status, the do-not-disturb key, and a further address.
+        // A permanent status, the do-not-disturb key, and an alias.
         self.assert_has(server, "/v1/presence/carol#@vedette.test", json!({ "notes": ["Write to me"] }));
         self.assert_has(server, "/v1/presence/grace#@vedette.test", json!({ "status": "donotdisturb" }));
         self.assert_has(

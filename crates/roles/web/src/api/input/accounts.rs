@@ -41,8 +41,8 @@ fn lookups(service: &Service, names: usize) -> usize {
     asked
 }
 
-/// Returns the further addresses of a user; none if billing does not answer at once.
-pub async fn further_addresses(service: &Service, user: &PresentityKey) -> Vec<PresentityKey> {
+/// Returns the aliases of a user; none if billing does not answer at once.
+pub async fn aliases(service: &Service, user: &PresentityKey) -> Vec<PresentityKey> {
     let owner = timeout(PATIENCE, service.readers.resolve(RequestKind::Read, user)).await;
     owner
         .into_iter()

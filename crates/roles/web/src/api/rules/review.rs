@@ -21,7 +21,7 @@ struct Sample {
     /// As the rule has it.
     text: String,
     address: String,
-    further_addresses: Vec<PresentityKey>,
+    aliases: Vec<PresentityKey>,
 }
 
 /// Returns the warning about one of the owner's rules; empty if there is none.
@@ -40,7 +40,7 @@ pub async fn warning(service: &Service, owner: &PresentityKey, rule: &Rule, rule
         let mut sample = Sample::of(text);
         let user = PresentityKey::restored(&sample.address);
         if !text.starts_with('*') && user.domain() == owner.domain() {
-            sample.further_addresses = accounts::further_addresses(service, &user).await;
+            sample.aliases = accounts::aliases(service, &user).await;
         }
         sample
     });
@@ -50,8 +50,7 @@ pub async fn warning(service: &Service, owner: &PresentityKey, rule: &Rule, rule
     let now = Timestamp(now.as_millisecond().unsigned_abs());
     let conflict = outweighed(rule, rules, &samples, now).or_else(|| outweighs_domain(rule, rules, now));
     let is_excepted = |sample: &Sample| {
-        except.contains(&sample.text)
-            || sample.further_addresses.iter().any(|other| except.contains(&other.uri()))
+        except.contains(&sample.text) || sample.aliases.iter().any(|other| except.contains(&other.uri()))
     };
     let is_empty = samples.len() == watchers.len() && samples.iter().all(is_excepted);
     let conflict =
@@ -103,14 +102,13 @@ impl Sample {
             Some(domain) => format!("{}@{}", STRANGER.0, domain.strip_prefix('@').unwrap_or(STRANGER.1)),
             None => PresentityKey::read(text).map(|key| key.to_string()).unwrap_or_default(),
         };
-        Sample { text: text.to_owned(), address, further_addresses: Vec::new() }
+        Sample { text: text.to_owned(), address, aliases: Vec::new() }
     }
 
     /// Returns the rule that decides instead of `rule`, at the first moment and in the first sphere in which `rule` applies.
     fn stronger_rule<'r>(&self, rule: &Rule, rules: &'r Ruleset, now: Timestamp) -> Option<&'r Rule> {
-        let further_addresses: Vec<_> = self.further_addresses.iter().map(PresentityKey::as_str).collect();
-        let mut watcher =
-            Watcher { address: &self.address, further_addresses: &further_addresses, sphere: None, now };
+        let aliases: Vec<_> = self.aliases.iter().map(PresentityKey::as_str).collect();
+        let mut watcher = Watcher { address: &self.address, aliases: &aliases, sphere: None, now };
         for condition in &rule.conditions {
             match condition {
                 Condition::Validity(periods) => {

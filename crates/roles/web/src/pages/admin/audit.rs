@@ -8,7 +8,7 @@ use proto::v1;
 use super::form::{Form, answer};
 use super::timeline::begin_of;
 use super::{Visit, link};
-use crate::api::passes::audit_table;
+use crate::api::credentials::audit_table;
 use crate::error::ApiError;
 use crate::pages::view::Moment;
 use crate::pages::visitor::{Answer, Fields, Frame};

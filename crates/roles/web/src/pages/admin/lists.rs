@@ -6,7 +6,7 @@ use axum::http::Uri;
 use facts::Fact;
 use http_api::json;
 use placement::PresentityKey;
-use presence::format::resource_lists::{self, ResourceEntry, MAX_ENTRIES};
+use presence::format::resource_lists::{self, MAX_ENTRIES, ResourceEntry};
 use proto::v1;
 
 use super::form::{Done, Form, Outcome, answer};

@@ -64,10 +64,12 @@ impl Editor for PersonEditor {
                     service.credentials.tokens_left_by(caller, people::Maker::Person(&person.address)).await;
                 return answer(form, |form| ErasePage { frame, form, person, tokens_left });
             }
-            let passes =
+            let credentials =
                 service.credentials.sessions(caller, &PresentityKey::restored(&person.address)).await?;
-            let row = |pass: v1::Pass| (people::pass_id(&pass), pass.clone(), Moment::of(pass.began));
-            sessions = passes.into_iter().rev().map(row).collect();
+            let row = |credential: v1::Pass| {
+                (people::credential_id(&credential), credential.clone(), Moment::of(credential.began))
+            };
+            sessions = credentials.into_iter().rev().map(row).collect();
         }
         let request = v1::FindPeopleRequest { limit: 1, ..Default::default() };
         let mut departments = service.people.find(caller, request).await?.departments;

@@ -79,7 +79,8 @@ fn stated(change: &v1::Change) -> Option<Status> {
 /// Do not disturb and calls come first, then the last choice of the person, then the status with the highest precedence. A choice
 /// hides older choices and meetings.
 fn decided(sources: &[(&str, Status)]) -> Option<Status> {
-    let chosen = sources.iter().rposition(|(source, _)| SourceOrigin::of_source(source) == SourceOrigin::Person);
+    let chosen =
+        sources.iter().rposition(|(source, _)| SourceOrigin::of_source(source) == SourceOrigin::Person);
     let counting = sources.iter().enumerate().filter(|(place, (source, _))| {
         chosen.is_none_or(|chosen| *place >= chosen) || !SourceOrigin::of_source(source).ends_with_available()
     });

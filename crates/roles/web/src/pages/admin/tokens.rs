@@ -90,7 +90,7 @@ impl Editor for TokensEditor {
             // 0 would mean no end.
             day => time("Last day", day, DayEdge::End)?.max(1),
         };
-        let pass = v1::Pass {
+        let credential = v1::Pass {
             name: fields.get("name").to_owned(),
             role: role.into(),
             scope,
@@ -99,23 +99,23 @@ impl Editor for TokensEditor {
             ..Default::default()
         };
         // The page shows the end of the token in its list.
-        let (new, _) = service.credentials.add_token(caller, pass).await?;
-        let notice = format!("Copy the token “{}” now. It is not shown again.", new.pass.name);
+        let (new, _) = service.credentials.add_token(caller, credential).await?;
+        let notice = format!("Copy the token “{}” now. It is not shown again.", new.credential.name);
         Ok(Outcome::secret(notice, new.secret))
     }
 }
 
 impl Token {
-    fn of(pass: v1::Pass) -> Token {
+    fn of(credential: v1::Pass) -> Token {
         Token {
-            id: people::pass_id(&pass),
-            role: people::role_name(pass.role()).into(),
-            name: pass.name,
-            scope: if pass.address.is_empty() { pass.scope } else { pass.address },
-            sees_colleagues: pass.sees_colleagues,
-            maker: pass.origin,
-            began: Moment::of(pass.began),
-            ends: (pass.ends > 0).then(|| Moment::of(pass.ends)),
+            id: people::credential_id(&credential),
+            role: people::role_name(credential.role()).into(),
+            name: credential.name,
+            scope: if credential.address.is_empty() { credential.scope } else { credential.address },
+            sees_colleagues: credential.sees_colleagues,
+            maker: credential.origin,
+            began: Moment::of(credential.began),
+            ends: (credential.ends > 0).then(|| Moment::of(credential.ends)),
         }
     }
 }

@@ -20,7 +20,7 @@ struct AccountPage {
     frame: Frame,
     address: String,
     role: &'static str,
-    /// `None` while the managers have no roster.
+    /// `None` while the managers have no catalogue.
     person: Option<v1::ShownPerson>,
     sessions: Vec<SessionRow>,
     notice: &'static str,
@@ -69,14 +69,17 @@ pub async fn set_password(pages: Shared, visitor: Visitor, body: Bytes) -> Answe
 /// Ends the session with the id in the form, or else all sessions but the visitor's.
 pub async fn end_sessions(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let (fields, address) = (Fields::of_form(&pages, &visitor, &body)?, own_address(&visitor)?);
-    let (service, id, current) = (&pages.service, fields.get("id"), visitor.session.pass().key);
-    let is_chosen =
-        |pass: &v1::Pass| if id.is_empty() { pass.key != current } else { people::pass_id(pass) == id };
+    let (service, id, current) = (&pages.service, fields.get("id"), visitor.session.credential().key);
+    let is_chosen = |credential: &v1::Pass| {
+        if id.is_empty() { credential.key != current } else { people::credential_id(credential) == id }
+    };
     let sessions = service.credentials.sessions(&visitor.caller, address).await?;
-    let ends = sessions.into_iter().filter(is_chosen).map(async |pass| {
-        let ended =
-            service.credentials.end_sessions(&visitor.caller, address, Some(&people::pass_id(&pass))).await;
-        pass.key[..]
+    let ends = sessions.into_iter().filter(is_chosen).map(async |credential| {
+        let ended = service
+            .credentials
+            .end_sessions(&visitor.caller, address, Some(&people::credential_id(&credential)))
+            .await;
+        credential.key[..]
             .try_into()
             .into_iter()
             .for_each(|id| service.readers.forget_session(u128::from_be_bytes(id)));
@@ -92,12 +95,12 @@ async fn account_page(pages: &Pages, visitor: &Visitor) -> Result<AccountPage, R
         tokio::try_join!(service.people.get(caller, address), service.credentials.sessions(caller, address))?;
     let person = details.person.unwrap_or_default();
     let record = person.person.as_ref();
-    let row = |pass: v1::Pass| SessionRow {
-        id: people::pass_id(&pass),
-        is_current: pass.key == visitor.session.pass().key,
-        began: Moment::of(pass.began),
-        how: pass.name,
-        origin: pass.origin,
+    let row = |credential: v1::Pass| SessionRow {
+        id: people::credential_id(&credential),
+        is_current: credential.key == visitor.session.credential().key,
+        began: Moment::of(credential.began),
+        how: credential.name,
+        origin: credential.origin,
     };
     Ok(AccountPage {
         frame: visitor.frame(),

@@ -26,8 +26,8 @@ const MAX_NAMED: usize = 20;
 const INVITATION_TIME: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// A token or an invitation that was just stored.
-pub struct NewPass {
-    pub pass: v1::Pass,
+pub struct NewCredential {
+    pub credential: v1::Pass,
     pub secret: String,
 }
 
@@ -43,14 +43,18 @@ impl CredentialApi {
         Ok(self.gate.call::<op::FindPasses>(caller, among(PassKind::Token, "")).await?.passes)
     }
 
-    /// Makes a token with the name, role, scope and end of `pass`. Also returns a warning if the token got an earlier end.
-    pub async fn add_token(&self, caller: &Caller, pass: v1::Pass) -> Result<(NewPass, String), ApiError> {
-        let v1::Pass { name, role, scope, ends, sees_colleagues, .. } = pass;
+    /// Makes a token with the name, role, scope and end of `credential`. Also returns a warning if the token got an earlier end.
+    pub async fn add_token(
+        &self,
+        caller: &Caller,
+        credential: v1::Pass,
+    ) -> Result<(NewCredential, String), ApiError> {
+        let v1::Pass { name, role, scope, ends, sees_colleagues, .. } = credential;
         // A manager of level 3 would store the token without this right.
         if sees_colleagues {
             self.managers.check_level(COLLEAGUES_LEVEL).await?;
         }
-        let pass = v1::Pass {
+        let credential = v1::Pass {
             kind: PassKind::Token.into(),
             name,
             role,
@@ -59,12 +63,12 @@ impl CredentialApi {
             sees_colleagues,
             ..Default::default()
         };
-        let new = self.store_with_secret(caller, pass).await?;
+        let new = self.store_with_secret(caller, credential).await?;
         let mut warning = String::new();
-        if new.pass.ends != ends {
+        if new.credential.ends != ends {
             warning = format!(
                 "the token ends with the token that made it, at {}",
-                http_api::json::date(new.pass.ends)
+                http_api::json::date(new.credential.ends)
             );
         }
         Ok((new, warning))
@@ -74,7 +78,7 @@ impl CredentialApi {
     pub async fn revoke_token(&self, caller: &Caller, id: &str) -> Result<v1::Pass, ApiError> {
         let request = v1::RemovePassRequest { among: Some(among(PassKind::Token, "")), id: id.to_owned() };
         let request = self.gate.admit::<op::RemovePass>(caller, request).await?;
-        self.remove_pass(caller, request.among.unwrap_or_default(), id).await
+        self.remove_credential(caller, request.among.unwrap_or_default(), id).await
     }
 
     /// Returns a warning that names the tokens which outlast their maker; empty if there are none.
@@ -85,7 +89,7 @@ impl CredentialApi {
         };
         let listed = async {
             let rights = Some(self.gate.access.check::<op::FindPasses>(caller)?);
-            self.passes(v1::FindPassesRequest { rights, ..among(PassKind::Token, "") }).await
+            self.credentials(v1::FindPassesRequest { rights, ..among(PassKind::Token, "") }).await
         };
         // The change of the maker is stored, so the request must not fail.
         let Ok(mut tokens) = listed.await else {
@@ -105,15 +109,15 @@ impl CredentialApi {
     }
 
     /// Makes an invitation, with which a person sets a password or binds an identity.
-    pub async fn invite(&self, caller: &Caller, address: &PresentityKey) -> Result<NewPass, ApiError> {
+    pub async fn invite(&self, caller: &Caller, address: &PresentityKey) -> Result<NewCredential, ApiError> {
         let ends = clock::now().0 + INVITATION_TIME.as_millis() as u64;
-        let pass = v1::Pass {
+        let credential = v1::Pass {
             kind: PassKind::Invitation.into(),
             address: address.to_string(),
             ends,
             ..Default::default()
         };
-        self.store_with_secret(caller, pass).await
+        self.store_with_secret(caller, credential).await
     }
 
     /// Returns the sessions of a person, oldest first, to an administrator or to that person.
@@ -138,11 +142,11 @@ impl CredentialApi {
         };
         let among = self.gate.admit::<op::RemovePass>(caller, request).await?.among.unwrap_or_default();
         if let Some(id) = id {
-            return Ok(vec![self.remove_pass(caller, among, id).await?]);
+            return Ok(vec![self.remove_credential(caller, among, id).await?]);
         }
-        let sessions = self.passes(among.clone()).await?;
+        let sessions = self.credentials(among.clone()).await?;
         let removals = sessions.iter().map(async |session| {
-            match self.remove_pass(caller, among.clone(), &people::pass_id(session)).await {
+            match self.remove_credential(caller, among.clone(), &people::credential_id(session)).await {
                 // The session has ended meanwhile.
                 Err(refusal) if refusal.status() == axum::http::StatusCode::NOT_FOUND => Ok(()),
                 removed => removed.map(drop),
@@ -152,21 +156,21 @@ impl CredentialApi {
         Ok(sessions)
     }
 
-    /// Stores a pass for a caller whose rights were checked. Returns the pass as it is stored.
-    pub async fn store_pass(
+    /// Stores a credential for a caller whose rights were checked. Returns the credential as it is stored.
+    pub async fn store_credential(
         &self,
         caller: &Caller,
         rights: v1::ConnectorRights,
-        pass: v1::Pass,
+        credential: v1::Pass,
     ) -> Result<v1::Pass, ApiError> {
-        let request = v1::AddPassRequest { rights: Some(rights), pass: Some(pass) };
+        let request = v1::AddPassRequest { rights: Some(rights), pass: Some(credential) };
         let added = self.managers.perform::<op::AddPass>(caller, request).await?;
         self.managers.reach(added.version).await;
         Ok(added.pass.unwrap_or_default())
     }
 
-    /// Removes a pass for a caller whose rights were checked.
-    pub async fn remove_pass(
+    /// Removes a credential for a caller whose rights were checked.
+    pub async fn remove_credential(
         &self,
         caller: &Caller,
         among: v1::FindPassesRequest,
@@ -178,12 +182,16 @@ impl CredentialApi {
         Ok(removed.pass.unwrap_or_default())
     }
 
-    /// Returns passes to a caller whose rights were checked.
-    pub async fn passes(&self, among: v1::FindPassesRequest) -> Result<Vec<v1::Pass>, ApiError> {
+    /// Returns credentials to a caller whose rights were checked.
+    pub async fn credentials(&self, among: v1::FindPassesRequest) -> Result<Vec<v1::Pass>, ApiError> {
         Ok(self.managers.read::<op::FindPasses>(among).await?.passes)
     }
 
-    async fn store_with_secret(&self, caller: &Caller, pass: v1::Pass) -> Result<NewPass, ApiError> {
+    async fn store_with_secret(
+        &self,
+        caller: &Caller,
+        credential: v1::Pass,
+    ) -> Result<NewCredential, ApiError> {
         let rights =
             self.gate.admit::<op::AddPass>(caller, Default::default()).await?.rights.unwrap_or_default();
         let secret = format!("{TOKEN_PREFIX}{}", URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>()));
@@ -191,17 +199,17 @@ impl CredentialApi {
             Some(TokenId::Stored(key)) => key.to_vec().into(),
             _ => Default::default(),
         };
-        let pass = v1::Pass {
+        let credential = v1::Pass {
             maker_token,
             key: tokens::hash(&secret).to_vec().into(),
             origin: caller.who.clone(),
-            ..pass
+            ..credential
         };
-        Ok(NewPass { pass: self.store_pass(caller, rights, pass).await?, secret })
+        Ok(NewCredential { credential: self.store_credential(caller, rights, credential).await?, secret })
     }
 }
 
-/// Selects the passes of a kind; with an address only those of that person.
+/// Selects the credentials of a kind; with an address only those of that person.
 pub fn among(kind: PassKind, address: &str) -> v1::FindPassesRequest {
     v1::FindPassesRequest { rights: None, kind: kind.into(), address: address.to_owned() }
 }

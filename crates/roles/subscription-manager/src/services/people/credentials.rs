@@ -15,7 +15,7 @@ pub fn find(api: &Api, served: &Served, request: &v1::FindPassesRequest) -> Resu
         (!request.address.is_empty()).then(|| api.editor(served, &rights).address(&request.address));
     let address =
         address.transpose().map_err(refusal)?.map(|address| address.to_string()).unwrap_or_default();
-    Ok(served.passes(&rights, request.kind(), &address, api.roster_time()))
+    Ok(served.credentials(&rights, request.kind(), &address, api.catalogue_time()))
 }
 
 pub async fn add(
@@ -24,7 +24,7 @@ pub async fn add(
     request: v1::AddPassRequest,
 ) -> Result<v1::PassAdded, Status> {
     let (api, rights, mut typed) =
-        (link.api()?, request.rights.unwrap_or_default(), request.pass.unwrap_or_default());
+        (link.api()?, request.rights.unwrap_or_default(), request.credential.unwrap_or_default());
     if typed.kind() == PassKind::Invitation
         || typed.kind() == PassKind::Token && typed.role() == v1::Role::User
     {
@@ -32,31 +32,35 @@ pub async fn add(
         let named = if typed.kind() == PassKind::Token { &mut typed.scope } else { &mut typed.address };
         if let Ok(address) = api.editor(&served, &rights).address(named) {
             link.catalogue().refuse_moved(&served, &address).await?;
-            // Only billing may know a further address.
-            if served.roster.person(address.as_str()).is_none() {
+            // Only billing may know an alias.
+            if served.catalogue.person(address.as_str()).is_none() {
                 *named = link.resolve(address).await?.main.uri();
             }
         }
     }
     let plan = |served: &Served| {
-        let now = api.roster_time();
+        let now = api.catalogue_time();
         // The request was repeated.
-        if served.roster.pass(&typed.key, now).is_some() {
+        if served.catalogue.credential(&typed.key, now).is_some() {
             return Ok(None);
         }
-        let pass = api.editor(served, &rights).new_pass(typed.clone(), now).map_err(refusal)?;
-        if pass.kind() == PassKind::Token
+        let credential = api.editor(served, &rights).new_credential(typed.clone(), now).map_err(refusal)?;
+        if credential.kind() == PassKind::Token
             && !rights.is_operator
-            && served.passes(&rights, PassKind::Token, "", now).len() >= api.limits.tokens
+            && served.credentials(&rights, PassKind::Token, "", now).len() >= api.limits.tokens
         {
             return Err(full("tokens", api.limits.tokens));
         }
-        let entry = entry(&write.audit_entry(), served, &pass, ["token made", "person invited", "logged in"]);
-        let is_audited = pass.kind() != PassKind::Session || api.roster()?.is_audited;
-        Ok(Some(ChangeRoster::one(write, Kind::AddPass(pass), is_audited.then_some(entry))))
+        let entry =
+            entry(&write.audit_entry(), served, &credential, ["token made", "person invited", "logged in"]);
+        let is_audited = credential.kind() != PassKind::Session || api.catalogue()?.is_audited;
+        Ok(Some(ChangeRoster::one(write, Kind::AddPass(credential), is_audited.then_some(entry))))
     };
     let version = link.catalogue().edit(plan).await?;
-    Ok(v1::PassAdded { version, pass: api.known_roster().roster.pass(&typed.key, 0).cloned() })
+    Ok(v1::PassAdded {
+        version,
+        credential: api.known_catalogue().catalogue.credential(&typed.key, 0).cloned(),
+    })
 }
 
 pub async fn remove(
@@ -66,11 +70,12 @@ pub async fn remove(
 ) -> Result<v1::PassRemoved, Status> {
     let (among, id, served) =
         (request.among.unwrap_or_default(), request.id.trim(), link.catalogue().newest().await?);
-    let mut passes = find(link.api()?, &served, &among)?;
+    let mut credentials = find(link.api()?, &served, &among)?;
     let is_token = among.kind() == PassKind::Token;
-    passes.retain(|pass| people::pass_id(pass) == id || is_token && pass.name == id);
-    let pass = match <[Pass; 1]>::try_from(passes) {
-        Ok([pass]) => pass,
+    credentials
+        .retain(|credential| people::credential_id(credential) == id || is_token && credential.name == id);
+    let credential = match <[Pass; 1]>::try_from(credentials) {
+        Ok([credential]) => credential,
         Err(none) if none.is_empty() => {
             let what = if is_token { "token" } else { "session" };
             return Err(refusal(
@@ -84,37 +89,43 @@ pub async fn remove(
             ));
         }
     };
-    let entry =
-        entry(&write.audit_entry(), &served, &pass, ["token revoked", "invitation revoked", "session ended"]);
-    let is_audited = among.kind() != PassKind::Session || link.api()?.roster()?.is_audited;
+    let entry = entry(
+        &write.audit_entry(),
+        &served,
+        &credential,
+        ["token revoked", "invitation revoked", "session ended"],
+    );
+    let is_audited = among.kind() != PassKind::Session || link.api()?.catalogue()?.is_audited;
     let version = link
         .catalogue()
         .change(
             write.clone(),
-            vec![people::change(Kind::RemovePass(pass.key.clone()))],
+            vec![people::change(Kind::RemovePass(credential.key.clone()))],
             is_audited.then_some(entry).into_iter().collect(),
         )
         .await?;
-    Ok(v1::PassRemoved { version, pass: Some(pass) })
+    Ok(v1::PassRemoved { version, credential: Some(credential) })
 }
 
 fn entry(
     actor: &AuditEntry,
     served: &Served,
-    pass: &Pass,
+    credential: &Pass,
     [token, invitation, session]: [&str; 3],
 ) -> AuditEntry {
     let domain = served
-        .domains_of(&pass.scope)
+        .domains_of(&credential.scope)
         .into_iter()
         .next()
-        .unwrap_or_else(|| people::domain_of(&pass.address).to_owned());
-    let (what, whom, detail) = match pass.kind() {
-        PassKind::Token => {
-            (token, &pass.name, format!("{} {}{}", people::role_name(pass.role()), pass.scope, pass.address))
-        }
-        PassKind::Invitation => (invitation, &pass.address, String::new()),
-        PassKind::Session => (session, &pass.address, pass.name.clone()),
+        .unwrap_or_else(|| people::domain_of(&credential.address).to_owned());
+    let (what, whom, detail) = match credential.kind() {
+        PassKind::Token => (
+            token,
+            &credential.name,
+            format!("{} {}{}", people::role_name(credential.role()), credential.scope, credential.address),
+        ),
+        PassKind::Invitation => (invitation, &credential.address, String::new()),
+        PassKind::Session => (session, &credential.address, credential.name.clone()),
     };
     AuditEntry {
         what: what.to_owned(),

@@ -1,10 +1,10 @@
-//! Converts the directory and its changes to the messages of `directory.proto` and `membership.proto`, and back.
+//! Converts the topology and its changes to the messages of `directory.proto` and `membership.proto`, and back.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use placement::directory::{TopologyChange, GroupReplicas, Member, MembersVersion, Withdrawal};
-use placement::{ClusterId, Topology, GroupId, NodeId, Slot, SlotTable, Split};
+use placement::topology::{GroupReplicas, Member, MembersVersion, TopologyChange, Withdrawal};
+use placement::{ClusterId, GroupId, NodeId, Slot, SlotTable, Split, Topology};
 use prost::Message;
 use proto::v1::{self, directory_change::Kind};
 
@@ -19,33 +19,33 @@ pub enum BadRecord {
     Part(&'static str),
 }
 
-pub fn state(directory: &Topology) -> v1::DirectoryState {
-    let is_standby = |member: &v1::DirectoryMember| directory.standby.contains(&NodeId(member.node));
-    let (standby, members) = members(&directory.members).into_iter().partition(is_standby);
+pub fn state(topology: &Topology) -> v1::DirectoryState {
+    let is_standby = |member: &v1::DirectoryMember| topology.standby.contains(&NodeId(member.node));
+    let (standby, members) = members(&topology.members).into_iter().partition(is_standby);
     v1::DirectoryState {
-        cluster: directory.cluster.0,
-        version: directory.version,
-        level: directory.level,
-        slots: slots(&directory.slots),
+        cluster: topology.cluster.0,
+        version: topology.version,
+        level: topology.level,
+        slots: slots(&topology.slots),
         members,
         standby,
-        copies: directory.copies as u32,
-        holders: holders(directory),
+        copies: topology.copies as u32,
+        holders: replicas(topology),
     }
 }
 
-pub fn holders(directory: &Topology) -> Vec<v1::GroupHolders> {
-    let of_group = |(group, holders): (&GroupId, &GroupReplicas)| v1::GroupHolders {
+pub fn replicas(topology: &Topology) -> Vec<v1::GroupHolders> {
+    let of_group = |(group, replicas): (&GroupId, &GroupReplicas)| v1::GroupHolders {
         group: group.0,
-        voters: holders.voters.iter().map(|node| node.0).collect(),
-        former: holders.former.iter().map(|node| node.0).collect(),
-        moving_since: holders.moving_since,
+        voters: replicas.voters.iter().map(|node| node.0).collect(),
+        former: replicas.former.iter().map(|node| node.0).collect(),
+        moving_since: replicas.moving_since,
     };
-    directory.holders.iter().map(of_group).collect()
+    topology.replicas.iter().map(of_group).collect()
 }
 
-fn read_holders(holders: v1::GroupHolders) -> Result<(GroupId, GroupReplicas), BadRecord> {
-    let v1::GroupHolders { group, voters, former, moving_since } = holders;
+fn read_replicas(replicas: v1::GroupHolders) -> Result<(GroupId, GroupReplicas), BadRecord> {
+    let v1::GroupHolders { group, voters, former, moving_since } = replicas;
     let (voters, former): (Vec<_>, _) =
         (voters.into_iter().map(NodeId).collect(), former.into_iter().map(NodeId).collect());
     match voters.is_empty() {
@@ -54,20 +54,20 @@ fn read_holders(holders: v1::GroupHolders) -> Result<(GroupId, GroupReplicas), B
     }
 }
 
-pub fn record(directory: &Topology) -> v1::DirectoryRecord {
-    let gone = directory.gone.iter().map(|(node, at)| v1::GoneNode { node: node.0, at: *at });
-    let withdrawn = directory.withdrawn.iter().map(|(node, withdrawal)| v1::WithdrawnMember {
+pub fn record(topology: &Topology) -> v1::DirectoryRecord {
+    let gone = topology.gone.iter().map(|(node, at)| v1::GoneNode { node: node.0, at: *at });
+    let withdrawn = topology.withdrawn.iter().map(|(node, withdrawal)| v1::WithdrawnMember {
         node: node.0,
         withdrawal: write_withdrawal(Some(*withdrawal)).into(),
     });
-    let barred = directory.barred.iter().map(|(name, at)| v1::BarredName { name: name.clone(), at: *at });
+    let barred = topology.barred.iter().map(|(name, at)| v1::BarredName { name: name.clone(), at: *at });
     let parents =
-        directory.parents.iter().map(|(group, parent)| v1::GroupParent { group: group.0, parent: parent.0 });
+        topology.parents.iter().map(|(group, parent)| v1::GroupParent { group: group.0, parent: parent.0 });
     v1::DirectoryRecord {
-        splitting: directory.splitting.as_ref().map(split),
+        splitting: topology.splitting.as_ref().map(split),
         parents: parents.collect(),
-        state: Some(state(directory)),
-        members_version: directory.members_version,
+        state: Some(state(topology)),
+        members_version: topology.members_version,
         gone: gone.collect(),
         withdrawn: withdrawn.collect(),
         barred: barred.collect(),
@@ -86,7 +86,7 @@ pub fn read_record(record: v1::DirectoryRecord) -> Result<Topology, BadRecord> {
         members_version: record.members_version,
         level: state.level,
         copies: state.copies as usize,
-        holders: state.holders.into_iter().map(read_holders).collect::<Result<_, _>>()?,
+        replicas: state.holders.into_iter().map(read_replicas).collect::<Result<_, _>>()?,
         slots: read_slots(state.slots)?,
         standby: state.standby.iter().map(|member| NodeId(member.node)).collect(),
         members: read_members([state.members, state.standby].concat()),
@@ -262,8 +262,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_is_decoded_as_it_was_encoded() {
-        let directory = Topology {
+    fn a_topology_is_decoded_as_it_was_encoded() {
+        let topology = Topology {
             version: 40,
             members_version: 30,
             level: 2,
@@ -273,7 +273,7 @@ mod tests {
             ..Topology::initial(ClusterId(7), SlotTable::round_robin(3), founders())
         };
 
-        assert_eq!(read_record(record(&directory)).unwrap(), directory);
+        assert_eq!(read_record(record(&topology)).unwrap(), topology);
     }
 
     #[test]

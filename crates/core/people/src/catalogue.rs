@@ -1,6 +1,6 @@
-//! The replicated records of people, tenants and passes.
+//! The replicated records of people, tenants and credentials.
 //!
-//! A clone shares the records, so every group and the API read a roster of their own without a lock. People are kept encoded: a decoded
+//! A clone shares the records, so every group and the API read a catalogue of their own without a lock. People are kept encoded: a decoded
 //! record takes three times the memory.
 
 mod dates;
@@ -29,11 +29,11 @@ type SharedMap<K, V> = Map<K, V, 8>;
 
 #[derive(Clone, Debug, Default)]
 pub struct Catalogue {
-    /// The number of commands that have changed the roster.
+    /// The number of commands that have changed the catalogue.
     version: u64,
     rights: RightsVersion,
     documents: Arc<CatalogueDocuments>,
-    /// By main address, further addresses and logins.
+    /// By main address, aliases and logins.
     names: SharedMap<PresentityKey, Encoded>,
     /// By [`sort_key`].
     sorted: SharedMap<Arc<str>, Encoded>,
@@ -46,8 +46,8 @@ pub struct Catalogue {
     tenants: Arc<BTreeMap<String, Tenant>>,
     /// The name of the tenant of each domain.
     domains: Arc<BTreeMap<String, String>>,
-    passes: SharedMap<Bytes, Arc<Pass>>,
-    /// The keys of the passes by their ends, and by [`owner`].
+    credentials: SharedMap<Bytes, Arc<Pass>>,
+    /// The keys of the credentials by their ends, and by [`owner`].
     ends: SharedMap<(u64, Bytes), ()>,
     owners: SharedMap<(Arc<str>, Bytes), ()>,
 }
@@ -57,16 +57,16 @@ pub(crate) struct Encoded(Arc<[u8]>);
 
 /// What has changed for phones and boards.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct RosterNews {
+pub struct CatalogueNews {
     /// All names of the people whose records have changed.
     pub people: BTreeSet<PresentityKey>,
-    /// Tenants or further addresses have changed, so any subscription may have another result.
+    /// Tenants or aliases have changed, so any subscription may have another result.
     pub concerns_all: bool,
 }
 
 /// Why the log refuses a change.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
-pub enum RosterRefusal {
+pub enum CatalogueRefusal {
     #[error("the record has been changed meanwhile")]
     Changed,
     #[error("{name} belongs to {owner}")]
@@ -85,7 +85,7 @@ impl Catalogue {
         self.version
     }
 
-    /// Two rosters with the same pointer have the same documents.
+    /// Two catalogues with the same pointer have the same documents.
     pub fn documents(&self) -> &Arc<CatalogueDocuments> {
         &self.documents
     }
@@ -100,17 +100,21 @@ impl Catalogue {
     }
 
     /// Applies all changes, or none. `now` is the calendar time in milliseconds.
-    pub fn apply(&mut self, changes: Vec<v1::RosterChange>, now: u64) -> Result<RosterNews, RosterRefusal> {
+    pub fn apply(
+        &mut self,
+        changes: Vec<v1::RosterChange>,
+        now: u64,
+    ) -> Result<CatalogueNews, CatalogueRefusal> {
         let (mut next, mut news) =
-            (Catalogue { version: self.version + 1, ..self.clone() }, RosterNews::default());
+            (Catalogue { version: self.version + 1, ..self.clone() }, CatalogueNews::default());
         for change in changes {
-            match change.kind.ok_or(RosterRefusal::Unknown)? {
+            match change.kind.ok_or(CatalogueRefusal::Unknown)? {
                 Kind::SetPerson(person) => next.set_person(person, now, &mut news)?,
                 Kind::FinishErasures(upto) => next.finish_erasures(upto, &mut news),
                 Kind::SetTenant(tenant) => next.set_tenant(tenant, now, &mut news)?,
                 Kind::RemoveTenant(name) => next.remove_tenant(&name, &mut news)?,
-                Kind::AddPass(pass) => next.add_pass(pass)?,
-                Kind::RemovePass(key) => next.remove_pass(&key).ok_or(RosterRefusal::Changed)?,
+                Kind::AddPass(credential) => next.add_credential(credential)?,
+                Kind::RemovePass(key) => next.remove_credential(&key).ok_or(CatalogueRefusal::Changed)?,
             }
         }
         *self = next;
@@ -127,7 +131,7 @@ impl Catalogue {
         self.person(name).filter(|person| person.erasure == 0 && !person.is_missing)
     }
 
-    /// Returns the name of the person with this address; `None` if the roster has no name.
+    /// Returns the name of the person with this address; `None` if the catalogue has no name.
     pub fn name_of(&self, address: &str) -> Option<String> {
         self.present(address).map(|person| person.name).filter(|name| !name.is_empty())
     }
@@ -205,24 +209,27 @@ impl Catalogue {
         &self.domains
     }
 
-    /// Returns a pass that has not ended.
-    pub fn pass(&self, key: &[u8], now: u64) -> Option<&Pass> {
-        self.passes.get(key).map(Arc::as_ref).filter(|pass| lasts(pass, now))
+    /// Returns a credential that has not ended.
+    pub fn credential(&self, key: &[u8], now: u64) -> Option<&Pass> {
+        self.credentials.get(key).map(Arc::as_ref).filter(|credential| lasts(credential, now))
     }
 
-    pub fn passes(&self, now: u64) -> impl Iterator<Item = &Pass> {
-        self.passes.into_iter().map(|(_, pass)| &**pass).filter(move |pass| lasts(pass, now))
+    pub fn credentials(&self, now: u64) -> impl Iterator<Item = &Pass> {
+        self.credentials
+            .into_iter()
+            .map(|(_, credential)| &**credential)
+            .filter(move |credential| lasts(credential, now))
     }
 
-    /// Returns the passes of a person, also those that have ended.
-    pub fn passes_of(&self, address: &str) -> impl Iterator<Item = &Pass> {
+    /// Returns the credentials of a person, also those that have ended.
+    pub fn credentials_of(&self, address: &str) -> impl Iterator<Item = &Pass> {
         let owner = Arc::<str>::from(address);
         let keys =
             self.owners.range((owner.clone(), Bytes::new())..).take_while(move |((of, _), ())| *of == owner);
-        keys.filter_map(|((_, key), ())| self.passes.get(key).map(Arc::as_ref))
+        keys.filter_map(|((_, key), ())| self.credentials.get(key).map(Arc::as_ref))
     }
 
-    /// Returns the parts for a snapshot; none if the roster was never changed.
+    /// Returns the parts for a snapshot; none if the catalogue was never changed.
     pub fn into_parts(self) -> impl Iterator<Item = v1::RosterPart> + Send {
         let part = v1::RosterPart { version: self.version, ..v1::RosterPart::default() };
         let people: Vec<_> =
@@ -230,16 +237,20 @@ impl Catalogue {
         // The order of the names is the same in every build; that of the sort keys may differ.
         let people = people.into_iter().filter(|(name, person)| person.decoded().address == name.as_str());
         let people = chunks(people.map(|(_, person)| Bytes::from_owner(person.0)));
-        let passes: Vec<_> = self.passes.into_iter().map(|(_, pass)| pass.clone()).collect();
-        let passes = chunks(passes.into_iter().map(Arc::unwrap_or_clone));
+        let credentials: Vec<_> =
+            self.credentials.into_iter().map(|(_, credential)| credential.clone()).collect();
+        let credentials = chunks(credentials.into_iter().map(Arc::unwrap_or_clone));
         let tenants = chunks(self.tenants.values().cloned().collect::<Vec<_>>().into_iter());
-        let [of_people, of_passes, of_tenants] = [part.clone(), part.clone(), part.clone()];
+        let [of_people, of_credentials, of_tenants] = [part.clone(), part.clone(), part.clone()];
         (self.version > 0)
             .then_some(part)
             .into_iter()
             .chain(tenants.map(move |tenants| v1::RosterPart { tenants, ..of_tenants.clone() }))
             .chain(people.map(move |people| v1::RosterPart { people, ..of_people.clone() }))
-            .chain(passes.map(move |passes| v1::RosterPart { passes, ..of_passes.clone() }))
+            .chain(
+                credentials
+                    .map(move |credentials| v1::RosterPart { passes: credentials, ..of_credentials.clone() }),
+            )
     }
 
     pub fn restore(&mut self, part: v1::RosterPart) -> Result<(), prost::DecodeError> {
@@ -248,7 +259,7 @@ impl Catalogue {
             self.insert(&Person::decode(&*encoded)?);
         }
         part.tenants.into_iter().for_each(|tenant| self.insert_tenant(tenant));
-        part.passes.into_iter().for_each(|pass| self.insert_pass(pass));
+        part.passes.into_iter().for_each(|credential| self.insert_credential(credential));
         Ok(())
     }
 
@@ -256,20 +267,22 @@ impl Catalogue {
         &mut self,
         mut person: Person,
         now: u64,
-        news: &mut RosterNews,
-    ) -> Result<(), RosterRefusal> {
-        let taken =
-            |name: &str, owner: Person| RosterRefusal::Taken { name: name.to_owned(), owner: owner.address };
+        news: &mut CatalogueNews,
+    ) -> Result<(), CatalogueRefusal> {
+        let taken = |name: &str, owner: Person| CatalogueRefusal::Taken {
+            name: name.to_owned(),
+            owner: owner.address,
+        };
         let before = self.person(&person.address);
         match &before {
             Some(before) if before.address != person.address => {
                 return Err(taken(&person.address, before.clone()));
             }
             Some(before) if before.revision != person.revision || before.erasure > 0 => {
-                return Err(RosterRefusal::Changed);
+                return Err(CatalogueRefusal::Changed);
             }
             Some(before) => self.remove(before),
-            None if person.revision > 0 => return Err(RosterRefusal::Changed),
+            None if person.revision > 0 => return Err(CatalogueRefusal::Changed),
             None => {}
         }
         if let Some((name, owner)) = names(&person)
@@ -294,12 +307,17 @@ impl Catalogue {
         });
         let is_outdated =
             |session: &Pass| has_lost_login || old_ha1s != new_ha1s && session.name == crate::BY_SIP_PASSWORD;
-        let ends = |pass: &&Pass| {
-            person.erasure > 0 || is_replaced || pass.kind() == PassKind::Session && is_outdated(pass)
+        let ends = |credential: &&Pass| {
+            person.erasure > 0
+                || is_replaced
+                || credential.kind() == PassKind::Session && is_outdated(credential)
         };
-        let ended: Vec<_> =
-            self.passes_of(&person.address).filter(ends).map(|pass| pass.key.clone()).collect();
-        ended.iter().for_each(|key| _ = self.remove_pass(key));
+        let ended: Vec<_> = self
+            .credentials_of(&person.address)
+            .filter(ends)
+            .map(|credential| credential.key.clone())
+            .collect();
+        ended.iter().for_each(|key| _ = self.remove_credential(key));
         news.people.extend(
             names(&before).chain(names(&person)).filter(|name| !name.is_empty()).map(PresentityKey::restored),
         );
@@ -308,7 +326,7 @@ impl Catalogue {
         Ok(())
     }
 
-    fn finish_erasures(&mut self, upto: u64, news: &mut RosterNews) {
+    fn finish_erasures(&mut self, upto: u64, news: &mut CatalogueNews) {
         let erased = self.leaving().filter(|(_, since)| *since <= upto);
         for person in erased.filter_map(|(address, _)| self.person(address.as_str())).collect::<Vec<_>>() {
             news.people.extend(names(&person).map(PresentityKey::restored));
@@ -339,16 +357,21 @@ impl Catalogue {
         self.passwords -= usize::from(!person.password_hash.is_empty());
     }
 
-    fn set_tenant(&mut self, tenant: Tenant, now: u64, news: &mut RosterNews) -> Result<(), RosterRefusal> {
+    fn set_tenant(
+        &mut self,
+        tenant: Tenant,
+        now: u64,
+        news: &mut CatalogueNews,
+    ) -> Result<(), CatalogueRefusal> {
         let before = self.tenants.get(&tenant.name).cloned().unwrap_or_default();
         if before.revision != tenant.revision {
-            return Err(RosterRefusal::Changed);
+            return Err(CatalogueRefusal::Changed);
         }
         let other = |domain: &String| {
             Some((domain.clone(), self.domains.get(domain).filter(|name| **name != tenant.name)?))
         };
         if let Some((name, owner)) = tenant.domains.iter().find_map(other) {
-            return Err(RosterRefusal::Taken { name, owner: format!("the tenant {owner}") });
+            return Err(CatalogueRefusal::Taken { name, owner: format!("the tenant {owner}") });
         }
         news.concerns_all |= (&before.domains, &before.watched_by) != (&tenant.domains, &tenant.watched_by);
         self.remove_tokens(|scope| before.domains.contains(scope) && !tenant.domains.contains(scope));
@@ -373,9 +396,9 @@ impl Catalogue {
     }
 
     /// The tokens of the tenant and its right to watch others end, so that a later tenant with the same name has neither.
-    fn remove_tenant(&mut self, name: &str, news: &mut RosterNews) -> Result<(), RosterRefusal> {
+    fn remove_tenant(&mut self, name: &str, news: &mut CatalogueNews) -> Result<(), CatalogueRefusal> {
         let tenants = Arc::make_mut(&mut self.tenants);
-        let tenant = tenants.remove(name).ok_or(RosterRefusal::Changed)?;
+        let tenant = tenants.remove(name).ok_or(CatalogueRefusal::Changed)?;
         if tenant.domains.is_empty() {
             return Ok(());
         }
@@ -392,46 +415,49 @@ impl Catalogue {
     }
 
     fn remove_tokens(&mut self, has_ended: impl Fn(&String) -> bool) {
-        let ended: Vec<_> =
-            self.passes(0).filter(|pass| has_ended(&pass.scope)).map(|pass| pass.key.clone()).collect();
-        ended.iter().for_each(|key| _ = self.remove_pass(key));
+        let ended: Vec<_> = self
+            .credentials(0)
+            .filter(|credential| has_ended(&credential.scope))
+            .map(|credential| credential.key.clone())
+            .collect();
+        ended.iter().for_each(|key| _ = self.remove_credential(key));
     }
 
     /// A new invitation replaces the earlier one.
-    fn add_pass(&mut self, pass: Pass) -> Result<(), RosterRefusal> {
-        let is_of_holder = |person: Person| person.id == pass.person && person.erasure == 0;
-        if self.passes.get(&pass.key).is_some()
-            || pass.person != 0 && !self.person(&pass.address).is_some_and(is_of_holder)
+    fn add_credential(&mut self, credential: Pass) -> Result<(), CatalogueRefusal> {
+        let is_of_holder = |person: Person| person.id == credential.person && person.erasure == 0;
+        if self.credentials.get(&credential.key).is_some()
+            || credential.person != 0 && !self.person(&credential.address).is_some_and(is_of_holder)
         {
-            return Err(RosterRefusal::Changed);
+            return Err(CatalogueRefusal::Changed);
         }
-        let room = match pass.kind() {
+        let room = match credential.kind() {
             PassKind::Token => usize::MAX,
             PassKind::Invitation => 0,
             PassKind::Session => Catalogue::MAX_SESSIONS - 1,
         };
-        let alike = self.passes_of(owner(&pass)).filter(|other| other.kind == pass.kind);
+        let alike = self.credentials_of(owner(&credential)).filter(|other| other.kind == credential.kind);
         let mut alike: Vec<_> = alike.map(|other| (other.began, other.key.clone())).collect();
         alike.sort_unstable();
-        alike.iter().rev().skip(room).for_each(|(_, key)| _ = self.remove_pass(key));
-        self.insert_pass(pass);
+        alike.iter().rev().skip(room).for_each(|(_, key)| _ = self.remove_credential(key));
+        self.insert_credential(credential);
         Ok(())
     }
 
-    fn insert_pass(&mut self, pass: Pass) {
+    fn insert_credential(&mut self, credential: Pass) {
         // The bytes of a command share the memory of the whole log entry.
-        let key = Bytes::copy_from_slice(&pass.key);
-        if pass.ends > 0 {
-            self.ends.insert_cow((pass.ends, key.clone()), ());
+        let key = Bytes::copy_from_slice(&credential.key);
+        if credential.ends > 0 {
+            self.ends.insert_cow((credential.ends, key.clone()), ());
         }
-        self.owners.insert_cow((owner(&pass).into(), key.clone()), ());
-        self.passes.insert_cow(key.clone(), Arc::new(Pass { key, ..pass }));
+        self.owners.insert_cow((owner(&credential).into(), key.clone()), ());
+        self.credentials.insert_cow(key.clone(), Arc::new(Pass { key, ..credential }));
     }
 
-    pub(crate) fn remove_pass(&mut self, key: &Bytes) -> Option<()> {
-        let pass = self.passes.remove_cow(key)?;
-        self.ends.remove_cow(&(pass.ends, key.clone()));
-        self.owners.remove_cow(&(Arc::<str>::from(owner(&pass)), key.clone()))
+    pub(crate) fn remove_credential(&mut self, key: &Bytes) -> Option<()> {
+        let credential = self.credentials.remove_cow(key)?;
+        self.ends.remove_cow(&(credential.ends, key.clone()));
+        self.owners.remove_cow(&(Arc::<str>::from(owner(&credential)), key.clone()))
     }
 }
 
@@ -442,8 +468,8 @@ impl Encoded {
     }
 }
 
-impl RosterNews {
-    pub fn add(&mut self, other: RosterNews) {
+impl CatalogueNews {
+    pub fn add(&mut self, other: CatalogueNews) {
         self.people.extend(other.people);
         self.concerns_all |= other.concerns_all;
     }
@@ -455,7 +481,7 @@ pub(crate) fn has_lost_page_login(before: &Person, after: &Person) -> bool {
         || before.identity.is_some() && before.identity != after.identity
 }
 
-/// Returns the main address, the further addresses and the logins of a person.
+/// Returns the main address, the aliases and the logins of a person.
 pub fn names(person: &Person) -> impl Iterator<Item = &str> {
     let logins = person.account.iter().flat_map(|account| &account.logins);
     [&person.address].into_iter().chain(&person.addresses).chain(logins).map(String::as_str)
@@ -477,13 +503,13 @@ fn hash(text: &str) -> u64 {
     placement::hash(text.as_bytes())
 }
 
-/// Returns the address of the person of a pass; otherwise the name of the token.
-fn owner(pass: &Pass) -> &str {
-    if pass.address.is_empty() { &pass.name } else { &pass.address }
+/// Returns the address of the person of a credential; otherwise the name of the token.
+fn owner(credential: &Pass) -> &str {
+    if credential.address.is_empty() { &credential.name } else { &credential.address }
 }
 
-fn lasts(pass: &Pass, now: u64) -> bool {
-    pass.ends == 0 || now < pass.ends
+fn lasts(credential: &Pass, now: u64) -> bool {
+    credential.ends == 0 || now < credential.ends
 }
 
 fn chunks<T>(mut items: impl Iterator<Item = T>) -> impl Iterator<Item = Vec<T>> {

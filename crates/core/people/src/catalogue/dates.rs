@@ -1,4 +1,4 @@
-//! What calendar time does to the roster: credentials end, and dates from a wrong clock are corrected. Times are milliseconds since 1970.
+//! What calendar time does to the catalogue: credentials end, and dates from a wrong clock are corrected. Times are milliseconds since 1970.
 
 use bytes::Bytes;
 use proto::v1::{Pass, Person};
@@ -11,11 +11,11 @@ impl Catalogue {
         self.ends.range((time.saturating_add(1), Bytes::new())..).next().map(|((ends, _), ())| *ends)
     }
 
-    /// Returns the roster without the credentials that had ended at `time`.
+    /// Returns the catalogue without the credentials that had ended at `time`.
     pub fn without_ended(&self, time: u64) -> Catalogue {
         let mut rest = self.clone();
         for ((_, key), ()) in self.ends.into_iter().take_while(|((ends, _), ())| *ends <= time) {
-            rest.remove_pass(key);
+            rest.remove_credential(key);
         }
         rest
     }
@@ -24,10 +24,11 @@ impl Catalogue {
     /// a tenant would see no history before it.
     pub fn set_back(&mut self, now: u64) {
         let before = self.clone();
-        for pass in before.passes(0).filter(|pass| pass.began > now) {
-            let ends = if pass.ends == 0 { 0 } else { now + pass.ends.saturating_sub(pass.began) };
-            self.remove_pass(&pass.key);
-            self.insert_pass(Pass { began: now, ends, ..pass.clone() });
+        for credential in before.credentials(0).filter(|credential| credential.began > now) {
+            let ends =
+                if credential.ends == 0 { 0 } else { now + credential.ends.saturating_sub(credential.began) };
+            self.remove_credential(&credential.key);
+            self.insert_credential(Pass { began: now, ends, ..credential.clone() });
         }
         for person in before.people().filter(|person| person.since > now) {
             self.remove(&person);

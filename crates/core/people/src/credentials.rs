@@ -1,6 +1,6 @@
 //! Tokens, invitations and sessions: who may make and see them, and the rights that they give.
 //!
-//! A pass stores no rights but a role and the name of a scope. The domains of the scope and the role of a person are read at each use.
+//! A credential stores no rights but a role and the name of a scope. The domains of the scope and the role of a person are read at each use.
 
 use proto::v1::{ConnectorRights, Holder, Pass, PassKind, Person, Role};
 
@@ -10,30 +10,32 @@ use crate::{BadChange, Editor, Maker, Served, covers, domain_of};
 
 const MAX_NAME: usize = 64;
 
-/// Returns the id by which people name a pass. The rest of the key cannot be derived from it.
-pub fn pass_id(pass: &Pass) -> String {
-    sip::hex(pass.key.get(..6).unwrap_or_default())
+/// Returns the id by which people name a credential. The rest of the key cannot be derived from it.
+pub fn credential_id(credential: &Pass) -> String {
+    sip::hex(credential.key.get(..6).unwrap_or_default())
 }
 
 impl Served {
-    /// Returns the holder of a token, an invitation or a session; `None` if the pass or its person or scope is gone.
+    /// Returns the holder of a token, an invitation or a session; `None` if the credential or its person or scope is gone.
     pub fn holder(&self, kind: PassKind, key: &[u8], now: u64) -> Option<Holder> {
-        let pass = self.roster.pass(key, now).filter(|pass| pass.kind() == kind)?;
-        let person = self.roster.present(&pass.address).filter(|person| person.id == pass.person);
-        let holder = Holder { name: pass.name.clone(), role: pass.role, ..Holder::default() };
-        match (kind, pass.role()) {
+        let credential =
+            self.catalogue.credential(key, now).filter(|credential| credential.kind() == kind)?;
+        let person =
+            self.catalogue.present(&credential.address).filter(|person| person.id == credential.person);
+        let holder = Holder { name: credential.name.clone(), role: credential.role, ..Holder::default() };
+        match (kind, credential.role()) {
             (PassKind::Token, Role::Operator) => Some(holder),
             (PassKind::Token, Role::User) => {
                 person.filter(|person| !is_blocked(person)).map(|person| Holder {
                     address: person.address,
-                    starts_no_calls: pass.starts_no_calls,
-                    sees_colleagues: pass.sees_colleagues,
+                    starts_no_calls: credential.starts_no_calls,
+                    sees_colleagues: credential.sees_colleagues,
                     ..holder
                 })
             }
-            (PassKind::Token, _) => Some(Holder { domains: self.domains_of(&pass.scope), ..holder })
+            (PassKind::Token, _) => Some(Holder { domains: self.domains_of(&credential.scope), ..holder })
                 .filter(|holder| !holder.domains.is_empty()),
-            (PassKind::Invitation, _) if !self.has_maker(pass, now) => None,
+            (PassKind::Invitation, _) if !self.has_maker(credential, now) => None,
             _ => self.holder_of(&person?),
         }
     }
@@ -48,59 +50,67 @@ impl Served {
             domains: self.domains_of(tenant),
             address: person.address.clone(),
             has_issuer: self.options_of(domain).is_some_and(|tenant| tenant.issuer.is_some()),
-            version: self.roster.version(),
+            version: self.catalogue.version(),
             starts_no_calls: false,
             sees_colleagues: false,
         })
     }
 
-    /// Returns the passes of a kind that the rights cover, oldest first; with an address only those of that person.
-    pub fn passes(&self, rights: &ConnectorRights, kind: PassKind, address: &str, now: u64) -> Vec<Pass> {
-        let main = self.roster.person(address).map_or_else(|| address.to_owned(), |person| person.address);
-        let is_listed = |pass: &&Pass| {
-            pass.kind() == kind && (pass.ends == 0 || now < pass.ends) && self.covers_pass(rights, pass)
+    /// Returns the credentials of a kind that the rights cover, oldest first; with an address only those of that person.
+    pub fn credentials(
+        &self,
+        rights: &ConnectorRights,
+        kind: PassKind,
+        address: &str,
+        now: u64,
+    ) -> Vec<Pass> {
+        let main = self.catalogue.person(address).map_or_else(|| address.to_owned(), |person| person.address);
+        let is_listed = |credential: &&Pass| {
+            credential.kind() == kind
+                && (credential.ends == 0 || now < credential.ends)
+                && self.covers_credential(rights, credential)
         };
-        let mut passes: Vec<_> = match address {
-            "" => self.roster.passes(now).filter(is_listed).cloned().collect(),
-            _ => self.roster.passes_of(&main).filter(is_listed).cloned().collect(),
+        let mut credentials: Vec<_> = match address {
+            "" => self.catalogue.credentials(now).filter(is_listed).cloned().collect(),
+            _ => self.catalogue.credentials_of(&main).filter(is_listed).cloned().collect(),
         };
-        passes.sort_by_key(|pass| pass.began);
-        passes
+        credentials.sort_by_key(|credential| credential.began);
+        credentials
     }
 
-    fn covers_pass(&self, rights: &ConnectorRights, pass: &Pass) -> bool {
-        let domains = if pass.address.is_empty() {
-            self.domains_of(&pass.scope)
+    fn covers_credential(&self, rights: &ConnectorRights, credential: &Pass) -> bool {
+        let domains = if credential.address.is_empty() {
+            self.domains_of(&credential.scope)
         } else {
-            vec![domain_of(&pass.address).to_owned()]
+            vec![domain_of(&credential.address).to_owned()]
         };
         rights.is_operator || !domains.is_empty() && domains.iter().all(|domain| covers(rights, domain))
     }
 }
 
 impl Editor<'_> {
-    /// Checks and completes a new pass. No pass has more rights or a later end than its maker.
-    pub fn new_pass(&self, mut pass: Pass, now: u64) -> Result<Pass, BadChange> {
-        pass.began = now;
-        if pass.ends != 0 && pass.ends <= now {
+    /// Checks and completes a new credential. No credential has more rights or a later end than its maker.
+    pub fn new_credential(&self, mut credential: Pass, now: u64) -> Result<Pass, BadChange> {
+        credential.began = now;
+        if credential.ends != 0 && credential.ends <= now {
             return Err(Invalid.because("the end is in the past", "write a later one, or none"));
         }
-        if let Some(Maker::Token(key)) = Maker::of(&pass) {
+        if let Some(Maker::Token(key)) = Maker::of(&credential) {
             let ended = || Forbidden.because("this token was revoked or has ended", "use another token");
-            let maker = self.served.roster.pass(key, now).ok_or_else(ended)?;
-            if maker.ends != 0 && (pass.ends == 0 || pass.ends > maker.ends) {
-                pass.ends = maker.ends;
+            let maker = self.served.catalogue.credential(key, now).ok_or_else(ended)?;
+            if maker.ends != 0 && (credential.ends == 0 || credential.ends > maker.ends) {
+                credential.ends = maker.ends;
             }
         }
-        if pass.kind() == PassKind::Token {
-            self.check_token(&mut pass, now)?;
+        if credential.kind() == PassKind::Token {
+            self.check_token(&mut credential, now)?;
         }
-        if pass.kind() == PassKind::Invitation || !pass.address.is_empty() {
-            let address = self.address(&pass.address)?;
-            match self.served.roster.present(address.as_str()) {
+        if credential.kind() == PassKind::Invitation || !credential.address.is_empty() {
+            let address = self.address(&credential.address)?;
+            match self.served.catalogue.present(address.as_str()) {
                 Some(person) => {
-                    // A further address may be in another tenant than its owner.
-                    if pass.kind() != PassKind::Session {
+                    // An alias may be in another tenant than its owner.
+                    if credential.kind() != PassKind::Session {
                         self.address(&person.address)?;
                         self.check_role(&person)?;
                     }
@@ -110,10 +120,10 @@ impl Editor<'_> {
                             "an administrator must end the block first",
                         ));
                     }
-                    (pass.address, pass.person) = (person.address, person.id);
+                    (credential.address, credential.person) = (person.address, person.id);
                 }
-                None if pass.kind() == PassKind::Session => {}
-                None if self.served.roster.person(address.as_str()).is_some() => {
+                None if credential.kind() == PassKind::Session => {}
+                None if self.served.catalogue.person(address.as_str()).is_some() => {
                     return Err(Conflict.because(
                         format!("{address} has no account any more, or is being erased"),
                         "bring the account back first",
@@ -128,32 +138,32 @@ impl Editor<'_> {
             }
         }
         let maker_starts_calls =
-            self.rights.is_operator || Maker::of(&pass) == Some(Maker::Person(&pass.address));
-        pass.starts_no_calls =
-            pass.kind() == PassKind::Token && pass.role() == Role::User && !maker_starts_calls;
-        Ok(pass)
+            self.rights.is_operator || Maker::of(&credential) == Some(Maker::Person(&credential.address));
+        credential.starts_no_calls =
+            credential.kind() == PassKind::Token && credential.role() == Role::User && !maker_starts_calls;
+        Ok(credential)
     }
 
-    fn check_token(&self, pass: &mut Pass, now: u64) -> Result<(), BadChange> {
+    fn check_token(&self, credential: &mut Pass, now: u64) -> Result<(), BadChange> {
         let (served, rights) = (self.served, self.rights);
-        pass.name = pass.name.trim().to_owned();
-        if pass.name.is_empty()
-            || pass.name.chars().count() > MAX_NAME
-            || pass.name.contains(|letter: char| letter.is_control() || letter == '@')
+        credential.name = credential.name.trim().to_owned();
+        if credential.name.is_empty()
+            || credential.name.chars().count() > MAX_NAME
+            || credential.name.contains(|letter: char| letter.is_control() || letter == '@')
         {
             return Err(Invalid.because(
-                format!("{:?} cannot be the name of a token", pass.name),
+                format!("{:?} cannot be the name of a token", credential.name),
                 format!("write 1 to {MAX_NAME} characters without @"),
             ));
         }
-        if pass.sees_colleagues && pass.role() != Role::User {
+        if credential.sees_colleagues && credential.role() != Role::User {
             return Err(Invalid.because(
                 "only the token of a user has colleagues",
                 "leave `colleagues` out, or use the role user",
             ));
         }
-        let scope = std::mem::take(&mut pass.scope).trim().to_owned();
-        match pass.role() {
+        let scope = std::mem::take(&mut credential.scope).trim().to_owned();
+        match credential.role() {
             Role::Operator if !rights.is_operator => {
                 return Err(Forbidden
                     .because("only an operator makes the token of an operator", "choose another role"));
@@ -169,17 +179,17 @@ impl Editor<'_> {
                 return Err(Invalid
                     .because("the token of a user needs the address as its scope", "write the address"));
             }
-            Role::User => pass.address = scope,
-            _ => pass.scope = self.scope(scope)?,
+            Role::User => credential.address = scope,
+            _ => credential.scope = self.scope(scope)?,
         }
         let has_name = |other: &Pass| {
-            other.name == pass.name
-                && other.scope == pass.scope
-                && domain_of(&other.address) == domain_of(&pass.address)
+            other.name == credential.name
+                && other.scope == credential.scope
+                && domain_of(&other.address) == domain_of(&credential.address)
         };
-        match served.passes(rights, PassKind::Token, "", now).iter().any(has_name) {
+        match served.credentials(rights, PassKind::Token, "", now).iter().any(has_name) {
             true => Err(Conflict.because(
-                format!("there is a token {:?} already", pass.name),
+                format!("there is a token {:?} already", credential.name),
                 "choose another name, or revoke that token",
             )),
             false => Ok(()),
@@ -224,29 +234,32 @@ mod tests {
 
     #[test]
     fn a_block_ends_sessions_and_prevents_an_invitation() {
-        let bob = company().roster.person("bob@lab.test").unwrap();
-        let pass = |kind: PassKind| Pass {
+        let bob = company().catalogue.person("bob@lab.test").unwrap();
+        let credential = |kind: PassKind| Pass {
             key: b"key"[..].into(),
             kind: kind.into(),
             address: bob.address.clone(),
             person: bob.id,
             ..Pass::default()
         };
-        let served = applied(&company(), Kind::AddPass(pass(PassKind::Session)));
+        let served = applied(&company(), Kind::AddPass(credential(PassKind::Session)));
         let account = Some(proto::v1::SipAccount { is_blocked: true, ..Default::default() });
 
         let served = applied(&served, Kind::SetPerson(Person { account, ..bob.clone() }));
 
-        assert_eq!(served.roster.passes(0).count(), 0);
+        assert_eq!(served.catalogue.credentials(0).count(), 0);
         assert_eq!(
-            crate::testing::editor(&served).new_pass(pass(PassKind::Invitation), 1).unwrap_err().kind,
+            crate::testing::editor(&served)
+                .new_credential(credential(PassKind::Invitation), 1)
+                .unwrap_err()
+                .kind,
             Forbidden
         );
     }
 
     #[test]
     fn a_new_sip_password_ends_only_the_sessions_that_began_with_the_old_one() {
-        let bob = company().roster.person("bob@lab.test").unwrap();
+        let bob = company().catalogue.person("bob@lab.test").unwrap();
         let served = ["password", crate::BY_SIP_PASSWORD].into_iter().fold(company(), |served, name| {
             let (kind, address) = (PassKind::Session.into(), bob.address.clone());
             let session = Pass {
@@ -264,15 +277,20 @@ mod tests {
         let renamed = applied(&served, Kind::SetPerson(Person { name: "Rob".into(), ..bob.clone() }));
         let changed = applied(&served, Kind::SetPerson(Person { account, ..bob }));
 
-        assert_eq!(renamed.roster.passes(0).count(), 2);
-        assert_eq!(changed.roster.passes(0).map(|pass| &pass.name).collect::<Vec<_>>(), ["password"]);
+        assert_eq!(renamed.catalogue.credentials(0).count(), 2);
+        assert_eq!(
+            changed.catalogue.credentials(0).map(|credential| &credential.name).collect::<Vec<_>>(),
+            ["password"]
+        );
     }
 
     #[test]
     fn no_token_has_more_rights_than_its_maker() {
         let (served, own) = (company(), rights("lab.test"));
         let made = |role, scope| {
-            new(&served, &own, role, scope).map(|pass| pass.scope + &pass.address).map_err(|bad| bad.kind)
+            new(&served, &own, role, scope)
+                .map(|credential| credential.scope + &credential.address)
+                .map_err(|bad| bad.kind)
         };
 
         assert_eq!(made(Role::Screen, ""), Ok("lab".into()));
@@ -284,17 +302,17 @@ mod tests {
 
     #[test]
     fn a_token_has_a_holder_until_its_end_and_is_no_invitation() {
-        let pass = new(&company(), &OPERATOR, Role::Reception, "lab").unwrap();
-        let served = applied(&company(), Kind::AddPass(pass));
+        let credential = new(&company(), &OPERATOR, Role::Reception, "lab").unwrap();
+        let served = applied(&company(), Kind::AddPass(credential));
 
         assert_eq!(served.holder(PassKind::Token, b"key", 999).unwrap().domains, ["lab.test"]);
         assert_eq!(served.holder(PassKind::Token, b"key", 1_000), None);
         assert_eq!(served.holder(PassKind::Invitation, b"key", 999), None);
-        assert!(served.passes(&rights("other.test"), PassKind::Token, "", 999).is_empty());
+        assert!(served.credentials(&rights("other.test"), PassKind::Token, "", 999).is_empty());
     }
 
     fn new(served: &Served, rights: &ConnectorRights, role: Role, scope: &str) -> Result<Pass, BadChange> {
-        let pass = Pass {
+        let credential = Pass {
             key: b"key"[..].into(),
             name: "lobby".into(),
             role: role.into(),
@@ -302,6 +320,6 @@ mod tests {
             ends: 1_000,
             ..Pass::default()
         };
-        Editor { served, rights, has_accounts: false }.new_pass(pass, 1)
+        Editor { served, rights, has_accounts: false }.new_credential(credential, 1)
     }
 }

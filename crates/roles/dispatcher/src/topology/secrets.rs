@@ -1,6 +1,6 @@
 //! Checks that managers and this dispatcher accept each other's signatures; see [`placement::secrets`].
 //!
-//! The directory contains the secrets that each manager had when it last started. A manager that is down may return with other
+//! The topology contains the secrets that each manager had when it last started. A manager that is down may return with other
 //! secrets, so a conflict is confirmed with the managers that answer.
 
 use std::cmp::Ordering;

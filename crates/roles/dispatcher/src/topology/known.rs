@@ -1,6 +1,6 @@
-//! The directory as it was last received.
+//! The topology as it was last received.
 //!
-//! Older versions are ignored, so an outdated manager changes nothing. A dispatcher belongs to the cluster whose directory it
+//! Older versions are ignored, so an outdated manager changes nothing. A dispatcher belongs to the cluster whose topology it
 //! received first, and rejects that of any other: otherwise a wrong address would send all requests to managers without their
 //! dialogs. It does follow a cluster that was restored or promoted from its own.
 
@@ -14,8 +14,8 @@ use proxy::managers::ManagerId;
 use super::locate::{Host, ListedManager, SipAddress};
 
 #[derive(Debug, Default)]
-pub struct KnownDirectory {
-    /// The cluster and the version; `None` before the first directory.
+pub struct KnownTopology {
+    /// The cluster and the version; `None` before the first topology.
     at: Option<(u64, u64)>,
     managers: Vec<ListedManager>,
     addresses: Vec<String>,
@@ -24,7 +24,7 @@ pub struct KnownDirectory {
 }
 
 #[derive(Debug, PartialEq, thiserror::Error)]
-pub enum DirectoryRefused {
+pub enum TopologyRefused {
     #[error("it belongs to cluster {received:016x}, and this dispatcher to {own:016x}")]
     Foreign { own: u64, received: u64 },
     #[error("version {0} names no manager with a usable address")]
@@ -34,9 +34,9 @@ pub enum DirectoryRefused {
 /// In bytes. Names are labels of metrics and appear in logs.
 const LONGEST_NAME: usize = 255;
 
-impl KnownDirectory {
-    /// Stores a newer directory and returns how many of its members have no usable address. Returns `None` for an older one.
-    pub fn learn(&mut self, state: &DirectoryState) -> Result<Option<usize>, DirectoryRefused> {
+impl KnownTopology {
+    /// Stores a newer topology and returns how many of its members have no usable address. Returns `None` for an older one.
+    pub fn learn(&mut self, state: &DirectoryState) -> Result<Option<usize>, TopologyRefused> {
         if state.cluster == 0 {
             // The cluster is not bootstrapped yet.
             return Ok(None);
@@ -44,14 +44,14 @@ impl KnownDirectory {
         match self.at {
             Some((known, _)) if ClusterId(state.cluster).succeeds(ClusterId(known)) => {}
             Some((known, _)) if known != state.cluster => {
-                return Err(DirectoryRefused::Foreign { own: known, received: state.cluster });
+                return Err(TopologyRefused::Foreign { own: known, received: state.cluster });
             }
             Some((_, version)) if version >= state.version => return Ok(None),
             _ => {}
         }
         let managers = managers(&state.members);
         if managers.is_empty() {
-            return Err(DirectoryRefused::NoManager(state.version));
+            return Err(TopologyRefused::NoManager(state.version));
         }
         let started = state.members.iter().filter(|member| !has_not_started(member)).count();
         let skipped = started - managers.len();
@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     fn a_promoted_cluster_is_followed_at_the_address_of_a_standby_and_the_former_one_never_again() {
-        let (mut known, promoted) = (KnownDirectory::default(), ClusterId(1).successor(7).0);
+        let (mut known, promoted) = (KnownTopology::default(), ClusterId(1).successor(7).0);
         let first = DirectoryState { standby: state(1, 9, &["far"]).members, ..state(1, 9, &["near"]) };
         known.learn(&first).unwrap();
         assert_eq!((names(&known), known.addresses().len()), (vec!["near"], 2));
@@ -141,8 +141,8 @@ mod tests {
     }
 
     #[test]
-    fn only_a_newer_version_replaces_the_directory() {
-        let mut known = KnownDirectory::default();
+    fn only_a_newer_version_replaces_the_topology() {
+        let mut known = KnownTopology::default();
 
         assert_eq!(known.learn(&state(1, 7, &["a"])), Ok(Some(0)));
         assert_eq!(known.learn(&state(1, 7, &["b"])), Ok(None));
@@ -155,19 +155,19 @@ mod tests {
     }
 
     #[test]
-    fn the_directory_of_another_cluster_is_rejected_whatever_its_version() {
-        let mut known = KnownDirectory::default();
+    fn the_topology_of_another_cluster_is_rejected_whatever_its_version() {
+        let mut known = KnownTopology::default();
         known.learn(&state(1, 7, &["a"])).unwrap();
 
         let refused = known.learn(&state(2, 9, &["b"]));
 
-        assert_eq!(refused, Err(DirectoryRefused::Foreign { own: 1, received: 2 }));
+        assert_eq!(refused, Err(TopologyRefused::Foreign { own: 1, received: 2 }));
         assert_eq!(names(&known), ["a"]);
     }
 
     #[test]
     fn a_cluster_that_is_not_bootstrapped_is_ignored() {
-        let mut known = KnownDirectory::default();
+        let mut known = KnownTopology::default();
 
         assert_eq!(known.learn(&state(0, 1, &["a"])), Ok(None));
         assert!(known.learn(&state(5, 1, &["a"])).is_ok());
@@ -176,14 +176,14 @@ mod tests {
 
     #[test]
     fn members_without_a_usable_address_are_skipped() {
-        let mut directory = state(1, 7, &["a", "b", "c", "d", "e", "a", "f"]);
-        directory.members[1].sip = "manager-2".into();
-        directory.members[2].sip = "0.0.0.0:7101".into();
-        directory.members[3].name = String::new();
-        directory.members[4].name = "a\nb".into();
-        let mut known = KnownDirectory::default();
+        let mut topology = state(1, 7, &["a", "b", "c", "d", "e", "a", "f"]);
+        topology.members[1].sip = "manager-2".into();
+        topology.members[2].sip = "0.0.0.0:7101".into();
+        topology.members[3].name = String::new();
+        topology.members[4].name = "a\nb".into();
+        let mut known = KnownTopology::default();
 
-        let learned = known.learn(&directory);
+        let learned = known.learn(&topology);
 
         assert_eq!(learned, Ok(Some(5)));
         assert_eq!(names(&known), ["a", "f"]);
@@ -204,12 +204,12 @@ mod tests {
 
     #[test]
     fn an_advertised_address_is_used_with_the_configured_host_name() {
-        let mut directory = state(1, 7, &["a", "b"]);
-        directory.members[0].advertise = "10.0.0.11:7201".into();
-        directory.members[1].advertise = "nowhere".into();
-        let mut known = KnownDirectory::default();
+        let mut topology = state(1, 7, &["a", "b"]);
+        topology.members[0].advertise = "10.0.0.11:7201".into();
+        topology.members[1].advertise = "nowhere".into();
+        let mut known = KnownTopology::default();
 
-        known.learn(&directory).unwrap();
+        known.learn(&topology).unwrap();
 
         assert_eq!(*known.advertised(), [("a.test:7201".into(), "10.0.0.11:7201".into())].into());
         let certified: Vec<_> = known.managers().iter().map(|manager| manager.certified.as_deref()).collect();
@@ -218,21 +218,21 @@ mod tests {
 
     #[test]
     fn a_member_that_never_started_causes_no_warning() {
-        let mut directory = state(1, 7, &["a", "b"]);
-        directory.members[1] =
-            DirectoryMember { sip: String::new(), incarnation: 0, ..directory.members[1].clone() };
-        let mut known = KnownDirectory::default();
+        let mut topology = state(1, 7, &["a", "b"]);
+        topology.members[1] =
+            DirectoryMember { sip: String::new(), incarnation: 0, ..topology.members[1].clone() };
+        let mut known = KnownTopology::default();
 
-        assert_eq!(known.learn(&directory), Ok(Some(0)));
+        assert_eq!(known.learn(&topology), Ok(Some(0)));
         assert_eq!(names(&known), ["a"]);
     }
 
     #[test]
-    fn a_directory_without_managers_is_rejected() {
-        let mut known = KnownDirectory::default();
+    fn a_topology_without_managers_is_rejected() {
+        let mut known = KnownTopology::default();
         known.learn(&state(1, 7, &["a"])).unwrap();
 
-        assert_eq!(known.learn(&state(1, 8, &[])), Err(DirectoryRefused::NoManager(8)));
+        assert_eq!(known.learn(&state(1, 8, &[])), Err(TopologyRefused::NoManager(8)));
         assert_eq!(names(&known), ["a"]);
     }
 
@@ -240,7 +240,7 @@ mod tests {
     fn the_number_of_managers_is_limited() {
         let names: Vec<_> = (0..1_000).map(|n| format!("m{n}")).collect();
         let names: Vec<_> = names.iter().map(String::as_str).collect();
-        let mut known = KnownDirectory::default();
+        let mut known = KnownTopology::default();
 
         known.learn(&state(1, 7, &names)).unwrap();
 
@@ -273,7 +273,7 @@ mod tests {
         }
     }
 
-    fn names(known: &KnownDirectory) -> Vec<&str> {
+    fn names(known: &KnownTopology) -> Vec<&str> {
         known.managers().iter().map(|manager| manager.name.as_str()).collect()
     }
 }

@@ -1,4 +1,4 @@
-//! The directory is the same on all nodes, and clients can follow it.
+//! The topology is the same on all nodes, and clients can follow it.
 
 use bytes::Bytes;
 use cluster::NodeLimits;
@@ -12,7 +12,7 @@ use tonic::transport::Endpoint;
 use crate::harness::{Cluster, GROUP, PATIENCE, patient, until};
 
 #[test]
-fn a_client_receives_the_directory_and_every_change() {
+fn a_client_receives_the_topology_and_every_change() {
     let mut cluster = Cluster::start(1, patient());
     let (asked, restarted) = (0, 1);
     let runtime = Runtime::new().unwrap();
@@ -27,18 +27,18 @@ fn a_client_receives_the_directory_and_every_change() {
     };
     let mut second = runtime.block_on(next(&mut states));
     // After the bootstrap each member adds its addresses and secrets.
-    while incarnation(&second) == 1 || second.version < cluster.directory(asked).version {
+    while incarnation(&second) == 1 || second.version < cluster.topology(asked).version {
         second = runtime.block_on(next(&mut states));
     }
 
-    let directory = cluster.directory(asked);
-    assert_eq!((first.cluster, first.slots.len(), first.level), (directory.cluster.0, 1_024, cluster::LEVEL));
+    let topology = cluster.topology(asked);
+    assert_eq!((first.cluster, first.slots.len(), first.level), (topology.cluster.0, 1_024, cluster::LEVEL));
     assert_eq!((incarnation(&first), incarnation(&second)), (1, 2));
-    assert!(second.version > first.version && second.version == directory.version);
+    assert!(second.version > first.version && second.version == topology.version);
 }
 
 #[test]
-fn a_member_behind_the_purged_log_of_the_directory_gets_its_snapshot() {
+fn a_member_behind_the_purged_log_of_the_topology_gets_its_snapshot() {
     let mut cluster = Cluster::start(1, NodeLimits { snapshot_every: 2, log_kept: 1, ..patient() });
     // Every start of a member is a change.
     for _ in 0..3 {
@@ -56,17 +56,17 @@ fn a_member_behind_the_purged_log_of_the_directory_gets_its_snapshot() {
 
     cluster.run(lost);
     cluster.until_voters(&[0, 1, 2]);
-    until("it is the same", || cluster.directory(lost) == cluster.directory(other));
+    until("it is the same", || cluster.topology(lost) == cluster.topology(other));
     cluster.stop(lost);
     cluster.run(lost);
 
     until("its start is known", || (0..3).all(|at| cluster.knows_start_of(at, lost)));
     assert!(cluster.node(lost).system().status().snapshot > 4);
-    until("it is the same", || cluster.directory(lost) == cluster.directory(other));
+    until("it is the same", || cluster.topology(lost) == cluster.topology(other));
 }
 
 #[test]
-fn an_invalid_change_of_the_directory_stops_no_node_now_or_at_a_restart() {
+fn an_invalid_change_of_the_topology_stops_no_node_now_or_at_a_restart() {
     let mut cluster = Cluster::start(1, patient());
     let nonsense = cluster.node(0).system();
     let before = nonsense.status().applied;

@@ -1,4 +1,4 @@
-//! The addresses of the managers. The directory names some managers by host (`manager.advertise_sip`), and an orchestrator may
+//! The addresses of the managers. The topology names some managers by host (`manager.advertise_sip`), and an orchestrator may
 //! restart them at another address. So host names are looked up again every 10 s, and at once when a manager cannot be reached.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ use tracing::{debug, warn};
 use crate::cluster::Cluster;
 use crate::config::ManagerAddress;
 
-/// A manager in the directory.
+/// A manager in the topology.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedManager {
     pub name: String,
@@ -36,7 +36,7 @@ pub struct Host {
     pub port: u16,
 }
 
-/// Looks up the addresses of the managers in the directory.
+/// Looks up the addresses of the managers in the topology.
 pub struct Locator {
     listed: watch::Receiver<Vec<ListedManager>>,
     found: watch::Sender<Vec<ManagerAddress>>,
@@ -63,7 +63,7 @@ impl Locator {
         Locator { listed, found, cluster, known: BTreeMap::new(), unknown: BTreeSet::new() }
     }
 
-    /// Runs until the directory is dropped. `look_up` resolves a host name.
+    /// Runs until the topology is dropped. `look_up` resolves a host name.
     pub async fn run<F>(mut self, look_up: impl Fn(Host) -> F)
     where
         F: Future<Output = io::Result<Vec<SocketAddr>>>,

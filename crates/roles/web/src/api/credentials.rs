@@ -18,7 +18,7 @@ use super::input::{Parameters, Reply, Segments, Sent, Shared, body, parameters, 
 use super::{csv, warning};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::features::passes::NewPass;
+use crate::features::credentials::NewCredential;
 use crate::managers::clock;
 use crate::server::base_path::BaseUrl;
 use crate::service::Service;
@@ -48,7 +48,7 @@ pub async fn add_token(
             "write user, reception, screen, administrator or operator",
         )
     })?;
-    let pass = v1::Pass {
+    let credential = v1::Pass {
         ends: end_of(&new, clock::now().0)?,
         name: new.name,
         role: role.into(),
@@ -56,8 +56,9 @@ pub async fn add_token(
         sees_colleagues: new.colleagues,
         ..Default::default()
     };
-    let (NewPass { pass, secret }, warning) = service.credentials.add_token(&caller, pass).await?;
-    Ok(Json(json::StoredToken { token: secret, warning, ..pass.into() }))
+    let (NewCredential { credential, secret }, warning) =
+        service.credentials.add_token(&caller, credential).await?;
+    Ok(Json(json::StoredToken { token: secret, warning, ..credential.into() }))
 }
 
 pub async fn revoke_token(
@@ -76,10 +77,15 @@ pub async fn invite(
     BaseUrl(base): BaseUrl,
     Segments(address): Segments<String>,
 ) -> Reply<json::PersonInvited> {
-    let NewPass { pass, secret } =
+    let NewCredential { credential, secret } =
         service.credentials.invite(&caller, &service.addresses.person_address(&caller, &address)?).await?;
     let link = format!("{base}/invitation?code={secret}");
-    Ok(Json(json::PersonInvited { address: pass.address, link, code: secret, ends: json::date(pass.ends) }))
+    Ok(Json(json::PersonInvited {
+        address: credential.address,
+        link,
+        code: secret,
+        ends: json::date(credential.ends),
+    }))
 }
 
 pub async fn sessions(

@@ -1,6 +1,6 @@
-//! The authorisation of requests by the roster, in place of billing or beside it.
+//! The authorisation of requests by the catalogue, in place of billing or beside it.
 //!
-//! Where the roster has the accounts, its answers are those of an accounts file: an account may watch everybody, and acts only for
+//! Where the catalogue has the accounts, its answers are those of an accounts file: an account may watch everybody, and acts only for
 //! itself unless it is a PBX. The tenants and the rules then decide.
 
 use people::Catalogue;
@@ -13,33 +13,33 @@ use crate::environment::Environment;
 
 /// Returns the answer if billing is not asked.
 pub(crate) fn answer(env: &Environment, question: &AuthorisationRequest) -> Option<Authorisation> {
-    let (roster, subject) = (&env.served.roster, &question.subject);
+    let (catalogue, subject) = (&env.served.catalogue, &question.subject);
     // The client tries again after the erasure. Watchers stay, and see the address go offline.
-    if roster.is_leaving(&subject.account)
-        || subject.method != "SUBSCRIBE" && roster.is_leaving(&subject.presentity)
+    if catalogue.is_leaving(&subject.account)
+        || subject.method != "SUBSCRIBE" && catalogue.is_leaving(&subject.presentity)
     {
         return Some(Authorisation::unavailable());
     }
-    env.config.has_accounts.then(|| match sender(roster, question) {
-        Some(person) => of_account(roster, question, &person),
-        None => unknown(&env.config, roster, subject),
+    env.config.has_accounts.then(|| match sender(catalogue, question) {
+        Some(person) => of_account(catalogue, question, &person),
+        None => unknown(&env.config, catalogue, subject),
     })
 }
 
-/// Returns whether the roster has the accounts, and the account of this person was removed. [`answer`] still allows the person.
+/// Returns whether the catalogue has the accounts, and the account of this person was removed. [`answer`] still allows the person.
 pub(crate) fn is_removed(env: &Environment, user: &PresentityKey) -> bool {
     env.config.has_accounts
-        && env.served.roster.person(user.as_str()).is_some_and(|person| people::has_lost_account(&person))
+        && env.served.catalogue.person(user.as_str()).is_some_and(|person| people::has_lost_account(&person))
 }
 
 /// A person without an account for phones can still be watched, and can watch on pages.
-fn sender(roster: &Catalogue, question: &AuthorisationRequest) -> Option<Person> {
-    roster
+fn sender(catalogue: &Catalogue, question: &AuthorisationRequest) -> Option<Person> {
+    catalogue
         .present(&question.subject.account)
         .filter(|person| person.account.is_some() || !question.proof.is_digest())
 }
 
-fn of_account(roster: &Catalogue, question: &AuthorisationRequest, person: &Person) -> Authorisation {
+fn of_account(catalogue: &Catalogue, question: &AuthorisationRequest, person: &Person) -> Authorisation {
     let (Subject { presentity: requested, .. }, account) =
         (&question.subject, person.account.clone().unwrap_or_default());
     let [ha1_md5, ha1_sha256, ha1_sha512_256] = match &question.proof {
@@ -52,7 +52,7 @@ fn of_account(roster: &Catalogue, question: &AuthorisationRequest, person: &Pers
     let main = if is_own(requested) {
         Some(person.address.clone())
     } else {
-        roster.present(requested).map(|other| other.address)
+        catalogue.present(requested).map(|other| other.address)
     };
     Authorisation {
         decision: match &question.proof {
@@ -76,7 +76,7 @@ fn of_account(roster: &Catalogue, question: &AuthorisationRequest, person: &Pers
 }
 
 /// The HA1s match no password, so that the response is that to a wrong password.
-fn unknown(config: &AgentConfig, roster: &Catalogue, subject: &Subject) -> Authorisation {
+fn unknown(config: &AgentConfig, catalogue: &Catalogue, subject: &Subject) -> Authorisation {
     let ha1 = sip::hex(&config.secret.sign(&[b"unknown account"]));
     Authorisation {
         decision: BillingDecision::Deny,
@@ -86,7 +86,7 @@ fn unknown(config: &AgentConfig, roster: &Catalogue, subject: &Subject) -> Autho
         ha1_sha256: ha1.clone(),
         ha1_sha512_256: ha1,
         is_unknown: true,
-        unknown_presentity: roster.present(&subject.presentity).is_none(),
+        unknown_presentity: catalogue.present(&subject.presentity).is_none(),
         ..Authorisation::default()
     }
 }

@@ -17,7 +17,7 @@ pub struct ForeignClusters(BTreeMap<String, LastAnswer>);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LastAnswer {
     Ours,
-    /// The directory of another cluster, since this time.
+    /// The topology of another cluster, since this time.
     Other(u64, Instant),
 }
 
@@ -38,7 +38,7 @@ impl ForeignClusters {
     }
 
     /// Returns the cluster that has answered at all `configured` addresses for this time. `learned` are the addresses in the
-    /// directory.
+    /// topology.
     pub fn successor(
         &mut self,
         configured: &[String],

@@ -6,14 +6,14 @@ use std::ops::Range;
 use placement::PresentityKey;
 use proto::v1::{self, Person};
 
+use crate::catalogue::{Catalogue, Encoded};
 use crate::domain_of;
-use crate::roster::{Encoded, Catalogue};
 use crate::words::{Words, fold};
 
 /// The user in the address of a tenant's list, and the begin of that of a department's.
 pub(crate) const EVERYBODY: &str = "everybody";
 pub(crate) const DEPARTMENT: &str = "department.";
-/// The address of each list that follows from the roster begins with one of these.
+/// The address of each list that follows from the catalogue begins with one of these.
 pub const LIST_PREFIXES: [&str; 2] = [EVERYBODY, DEPARTMENT];
 /// Separates the parts of a sort key. It is lower than any character of a name.
 const NEXT: char = '\0';
@@ -202,7 +202,7 @@ mod tests {
         let served = company();
         let found = |search| {
             let query = PeopleQuery { domains: served.domains(), search, ..PeopleQuery::default() };
-            served.roster.find(query).map(|found| found.address().to_owned()).collect::<Vec<_>>()
+            served.catalogue.find(query).map(|found| found.address().to_owned()).collect::<Vec<_>>()
         };
 
         assert_eq!(found("muller"), ["101@lab.test"]);

@@ -1,4 +1,4 @@
-//! The directory: the members of the cluster, their addresses, and the group of each slot.
+//! The topology: the members of the cluster, their addresses, and the group of each slot.
 //!
 //! It is the state machine of the system group: every member applies the same changes at the same positions of its log.
 //! Only [`Topology::apply`] changes it. A change that the state does not allow is refused on every node.
@@ -18,14 +18,14 @@
 //! A member that joins from another site than that of the voters is a standby: it follows every log, never votes and serves nothing. It stays
 //! one for the life of its id, so that renaming a site changes no majority.
 //!
-//! One group is split at a time. The directory announces the split, an entry in the log of the parent performs it, and the table of slots
+//! One group is split at a time. The topology announces the split, an entry in the log of the parent performs it, and the table of slots
 //! follows when a majority has the new group. No member is admitted or removed in between, because the new group has the voters of that entry.
 
-mod holders;
+mod replicas;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use self::holders::GroupReplicas;
+pub use self::replicas::GroupReplicas;
 use crate::{ClusterId, GroupId, NodeId, Slot, SlotTable, Split};
 
 /// The replicated state. It begins as [`Topology::default`], and every member calls [`Topology::apply`] for each log entry,
@@ -56,7 +56,7 @@ pub struct Topology {
     /// The number of members that hold each group; 0: all.
     pub copies: usize,
     /// Every member holds the groups that are not here.
-    pub holders: BTreeMap<GroupId, GroupReplicas>,
+    pub replicas: BTreeMap<GroupId, GroupReplicas>,
 }
 
 /// Why a member leads no group and notifies no watcher.
@@ -235,7 +235,7 @@ impl Default for Topology {
 }
 
 impl Topology {
-    /// Returns the directory that the first members agree on before the bootstrap is in the log.
+    /// Returns the topology that the first members agree on before the bootstrap is in the log.
     pub fn initial(cluster: ClusterId, slots: SlotTable, members: BTreeMap<NodeId, Member>) -> Topology {
         let level = lowest_level(&members);
         Topology {
@@ -252,7 +252,7 @@ impl Topology {
             splitting: None,
             parents: BTreeMap::new(),
             copies: 0,
-            holders: BTreeMap::new(),
+            replicas: BTreeMap::new(),
         }
     }
 
@@ -293,12 +293,13 @@ impl Topology {
 
     /// Returns the slots that splits have moved from a group, each with the group that has it now.
     pub fn moved_from(&self, group: GroupId) -> impl Iterator<Item = (Slot, GroupId)> {
-        let ancestors = |holder| std::iter::successors(self.parents.get(&holder), |of| self.parents.get(of));
-        let holders = Slot::all().zip(self.slots.iter());
-        holders.filter(move |(_, holder)| ancestors(*holder).any(|ancestor| *ancestor == group))
+        let ancestors =
+            |replica| std::iter::successors(self.parents.get(&replica), |of| self.parents.get(of));
+        let replicas = Slot::all().zip(self.slots.iter());
+        replicas.filter(move |(_, replica)| ancestors(*replica).any(|ancestor| *ancestor == group))
     }
 
-    /// Returns the directory of a member whose logs are before or after the splits that the directory knows. `has_state`: whether the member
+    /// Returns the topology of a member whose logs are before or after the splits that the topology knows. `has_state`: whether the member
     /// has the state of a group that a split has made. Otherwise the parent still has these slots there.
     pub fn with_states(mut self, has_state: impl Fn(GroupId) -> bool) -> Topology {
         self.end_split();
@@ -306,7 +307,7 @@ impl Topology {
         {
             self.slots = self.slots.without(child, parent);
             self.parents.remove(&child);
-            self.holders.remove(&child);
+            self.replicas.remove(&child);
             self.parents.values_mut().filter(|of| **of == child).for_each(|of| *of = parent);
         }
         self
@@ -367,7 +368,7 @@ impl Topology {
                 let is_standby = self.standby.contains(&old);
                 self.remove(position, old)?;
                 self.add(position, new, member, is_standby);
-                self.replace_holder(position, old, new);
+                self.replace_replica(position, old, new);
             }
             TopologyChange::MemberAdded { seen, node, member } => {
                 self.check_version(seen)?;
@@ -406,7 +407,7 @@ impl Topology {
         }
         if (&before.members, &before.withdrawn, &before.barred, &before.splitting)
             != (&self.members, &self.withdrawn, &self.barred, &self.splitting)
-            || (before.copies, &before.holders) != (self.copies, &self.holders)
+            || (before.copies, &before.replicas) != (self.copies, &self.replicas)
         {
             self.version = position;
             self.level = self.level.max(lowest_level(&self.members));
@@ -492,8 +493,8 @@ impl Topology {
         if let Some(split) = self.splitting.take() {
             self.slots = self.slots.with_moved(split.moves());
             self.parents.insert(split.child, split.parent);
-            let inherited = self.holders.get(&split.parent).cloned();
-            self.holders.extend(inherited.map(|holders| (split.child, holders)));
+            let inherited = self.replicas.get(&split.parent).cloned();
+            self.replicas.extend(inherited.map(|replicas| (split.child, replicas)));
         }
     }
 
@@ -511,7 +512,7 @@ impl Topology {
             return Err(ChangeRefused::UsedId(node));
         }
         match self.id_of(&member.name) {
-            Some(holder) if Some(holder) != instead_of => Err(ChangeRefused::UsedName(member.name.clone())),
+            Some(replica) if Some(replica) != instead_of => Err(ChangeRefused::UsedName(member.name.clone())),
             _ => Ok(()),
         }
     }

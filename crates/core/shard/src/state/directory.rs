@@ -1,4 +1,4 @@
-//! Commands about the directory of people. The group of [`people::roster_key`] has the roster; every group erases its own part of a
+//! Commands about the directory of people. The group of [`people::catalogue_key`] has the catalogue; every group erases its own part of a
 //! person.
 
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use facts::Fact;
 use mutants::{Mutant, broken};
-use people::{Catalogue, RosterNews, RosterRefusal};
+use people::{Catalogue, CatalogueNews, CatalogueRefusal};
 use placement::{PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::repeat::RequestId;
@@ -20,11 +20,11 @@ use crate::records::{CommandRefusal, HistoryEntry, Moment, Outcome, Subscription
 
 impl Shard {
     /// Empty in all groups but one. Agents read `Config::served`.
-    pub fn roster(&self) -> &Catalogue {
-        &self.roster
+    pub fn catalogue(&self) -> &Catalogue {
+        &self.catalogue
     }
 
-    /// Returns the version of the roster up to which this group has done all erasures.
+    /// Returns the version of the catalogue up to which this group has done all erasures.
     pub fn erased(&self) -> u64 {
         self.erased
     }
@@ -40,10 +40,10 @@ impl Shard {
             && !broken(Mutant::ErasureUnchecked)
     }
 
-    pub(super) fn change_roster(&mut self, command: v1::ChangeRoster, moment: Moment) -> Applied {
-        let (key, request) = (people::roster_key(), RequestId::asked(&command.repeat_key, moment.now));
+    pub(super) fn change_catalogue(&mut self, command: v1::ChangeRoster, moment: Moment) -> Applied {
+        let (key, request) = (people::catalogue_key(), RequestId::asked(&command.repeat_key, moment.now));
         if self.find_tombstone(Slot::of(&key), &request).is_some() {
-            return Applied::outcome(Outcome::RosterAt(self.roster.version()));
+            return Applied::outcome(Outcome::CatalogueAt(self.catalogue.version()));
         }
         if moment.is_after(command.deadline) {
             return Applied::refused(CommandRefusal::Late);
@@ -52,13 +52,13 @@ impl Shard {
         if !command.changes.is_empty() {
             let ends_erasures =
                 command.changes.iter().any(|change| matches!(change.kind, Some(Kind::FinishErasures(_))));
-            let may_narrow = command.changes.iter().any(|change| self.roster.may_narrow(change));
-            let mut roster = self.roster.without_ended(self.deletion_time(moment.now).0);
-            match self.apply_to_roster(&mut roster, command.changes, moment.date.0) {
+            let may_narrow = command.changes.iter().any(|change| self.catalogue.may_narrow(change));
+            let mut catalogue = self.catalogue.without_ended(self.deletion_time(moment.now).0);
+            match self.apply_to_catalogue(&mut catalogue, command.changes, moment.date.0) {
                 Ok(news) => effects.push(Effect::RosterChanged(news)),
                 Err(refusal) => return Applied::refused(refusal),
             }
-            self.roster = roster;
+            self.catalogue = catalogue;
             if may_narrow && self.level.has(Capability::Catalogue) {
                 self.note_narrowed(Narrowed::Other, moment);
             }
@@ -66,18 +66,18 @@ impl Shard {
             effects.extend(ends_erasures.then(|| self.delete_history(&key, moment)));
         }
         self.add_tombstone(Slot::of(&key), request, EntityTag::default(), moment);
-        Applied { outcome: Outcome::RosterAt(self.roster.version()), effects }
+        Applied { outcome: Outcome::CatalogueAt(self.catalogue.version()), effects }
             .with(audited(&command.audit, moment))
     }
 
-    fn apply_to_roster(
+    fn apply_to_catalogue(
         &self,
-        roster: &mut Catalogue,
+        catalogue: &mut Catalogue,
         mut changes: Vec<v1::RosterChange>,
         now: u64,
-    ) -> Result<RosterNews, RosterRefusal> {
+    ) -> Result<CatalogueNews, CatalogueRefusal> {
         if self.level.has(Capability::Makers) {
-            return roster.apply_with_makers(changes, now);
+            return catalogue.apply_with_makers(changes, now);
         }
         // A replica of level 3 drops these fields when it decodes the command.
         for change in &mut changes {
@@ -87,7 +87,7 @@ impl Shard {
                 pass.sees_colleagues = false;
             }
         }
-        roster.apply(changes, now)
+        catalogue.apply(changes, now)
     }
 
     /// The subscriptions to an address stay, because keys of phones watch the number and not its holder.

@@ -1,12 +1,12 @@
 //! Which members hold each group.
 //!
 //! Every member holds every group until the cluster has more members than [`Topology::copies`]. From then on each group has [`GroupReplicas`]. A
-//! change of them is a move: the leader of the group changes its Raft members, and then settles the move, after which the former holders
+//! change of them is a move: the leader of the group changes its Raft members, and then settles the move, after which the former replicas
 //! remove their copies. Standbys hold every group.
 
 use std::collections::BTreeSet;
 
-use super::{ChangeRefused, Topology, SPLIT_LEVEL};
+use super::{ChangeRefused, SPLIT_LEVEL, Topology};
 use crate::{GroupId, NodeId};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,37 +32,37 @@ impl GroupReplicas {
 impl Topology {
     /// Returns whether some group is not held by every member.
     pub fn is_placed(&self) -> bool {
-        !self.holders.is_empty()
+        !self.replicas.is_empty()
     }
 
-    /// Returns `None` if every member holds the group. The new group of a split has the holders of its parent.
-    pub fn holders_of(&self, group: GroupId) -> Option<&GroupReplicas> {
+    /// Returns `None` if every member holds the group. The new group of a split has the replicas of its parent.
+    pub fn replicas_of(&self, group: GroupId) -> Option<&GroupReplicas> {
         let split = self.splitting.as_ref().filter(|split| split.child == group);
-        self.holders.get(&split.map_or(group, |split| split.parent))
+        self.replicas.get(&split.map_or(group, |split| split.parent))
     }
 
     /// Returns whether a member has a copy of the group, or is to get one.
     pub fn holds(&self, node: NodeId, group: GroupId) -> bool {
-        self.standby.contains(&node) || self.holders_of(group).is_none_or(|holders| holders.contains(node))
+        self.standby.contains(&node) || self.replicas_of(group).is_none_or(|replicas| replicas.contains(node))
     }
 
     /// Returns whether a member holds a group that others lack.
     pub fn holds_placed(&self, node: NodeId) -> bool {
-        self.holders.values().any(|holders| holders.contains(node))
+        self.replicas.values().any(|replicas| replicas.contains(node))
     }
 
     pub fn is_moving(&self, group: GroupId) -> bool {
-        self.holders_of(group).is_some_and(GroupReplicas::is_moving)
+        self.replicas_of(group).is_some_and(GroupReplicas::is_moving)
     }
 
-    /// Returns whether the group has too few copies without that of this member: the member holds it, and no former holder stands in.
+    /// Returns whether the group has too few copies without that of this member: the member holds it, and no former replica stands in.
     pub fn needs(&self, node: NodeId, group: GroupId) -> bool {
-        self.holds(node, group) && self.holders_of(group).is_none_or(|holders| holders.former.is_empty())
+        self.holds(node, group) && self.replicas_of(group).is_none_or(|replicas| replicas.former.is_empty())
     }
 
     /// Returns the members that should neither lead this group nor notify its watchers.
     pub fn withdrawn_from(&self, group: GroupId) -> impl Iterator<Item = NodeId> {
-        let former = self.holders_of(group).into_iter().flat_map(|holders| &holders.former);
+        let former = self.replicas_of(group).into_iter().flat_map(|replicas| &replicas.former);
         self.withdrawn.keys().chain(former).copied()
     }
 
@@ -76,11 +76,11 @@ impl Topology {
         Ok(())
     }
 
-    /// Gives each group the present members as its holders, if these and `joining` more exceed the copies.
+    /// Gives each group the present members as its replicas, if these and `joining` more exceed the copies.
     pub(super) fn pin_groups(&mut self, joining: usize) {
         if self.copies > 0 && !self.is_placed() && self.staying().len() + joining > self.copies {
-            let holders = GroupReplicas { voters: self.active().collect(), ..GroupReplicas::default() };
-            self.holders = self.slots.groups().into_iter().map(|group| (group, holders.clone())).collect();
+            let replicas = GroupReplicas { voters: self.active().collect(), ..GroupReplicas::default() };
+            self.replicas = self.slots.groups().into_iter().map(|group| (group, replicas.clone())).collect();
         }
     }
 
@@ -96,32 +96,34 @@ impl Topology {
         }
         let new = BTreeSet::from_iter(voters.iter().copied());
         let are_members = new.len() == voters.len() && new.is_subset(&self.active().collect());
-        let holders = self.holders.get_mut(&group).filter(|_| are_members).ok_or(ChangeRefused::Overtaken)?;
+        let replicas =
+            self.replicas.get_mut(&group).filter(|_| are_members).ok_or(ChangeRefused::Overtaken)?;
         if voters.is_empty() {
-            self.holders.remove(&group);
+            self.replicas.remove(&group);
             return Ok(());
         }
-        let old = BTreeSet::from_iter(std::mem::replace(&mut holders.voters, voters));
+        let old = BTreeSet::from_iter(std::mem::replace(&mut replicas.voters, voters));
         if old != new {
-            holders.former = holders.former.union(&old).copied().filter(|node| !new.contains(node)).collect();
-            holders.moving_since = position;
+            replicas.former =
+                replicas.former.union(&old).copied().filter(|node| !new.contains(node)).collect();
+            replicas.moving_since = position;
         }
         Ok(())
     }
 
     pub(super) fn settle(&mut self, group: GroupId, moving_since: u64) -> Result<(), ChangeRefused> {
-        let holders = self.holders.get_mut(&group).filter(|holders| holders.moving_since == moving_since);
-        let holders = holders.ok_or(ChangeRefused::Overtaken)?;
-        (holders.former, holders.moving_since) = (BTreeSet::new(), 0);
+        let replicas = self.replicas.get_mut(&group).filter(|replicas| replicas.moving_since == moving_since);
+        let replicas = replicas.ok_or(ChangeRefused::Overtaken)?;
+        (replicas.former, replicas.moving_since) = (BTreeSet::new(), 0);
         Ok(())
     }
 
     /// The successor of a member with a lost disk gets its groups.
-    pub(super) fn replace_holder(&mut self, position: u64, old: NodeId, new: NodeId) {
-        for holders in self.holders.values_mut() {
-            holders.former.remove(&old);
-            if let Some(voter) = holders.voters.iter_mut().find(|voter| **voter == old) {
-                (*voter, holders.moving_since) = (new, position);
+    pub(super) fn replace_replica(&mut self, position: u64, old: NodeId, new: NodeId) {
+        for replicas in self.replicas.values_mut() {
+            replicas.former.remove(&old);
+            if let Some(voter) = replicas.voters.iter_mut().find(|voter| **voter == old) {
+                (*voter, replicas.moving_since) = (new, position);
             }
         }
     }

@@ -1,14 +1,14 @@
-//! Reads and changes the roster for the services and jobs of a manager.
+//! Reads and changes the catalogue for the services and jobs of a manager.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use people::{BadChangeKind, Editor, PersonChange, RosterRefusal, Served};
+use people::{BadChangeKind, CatalogueRefusal, Editor, PersonChange, Served};
 use placement::{GroupId, PresentityKey};
 use presence::format::resource_lists::MAX_ENTRIES;
-use presence_agent::api::{ApiReply, ApiRequest, Cause, ChangeRoster, RosterState, Write};
+use presence_agent::api::{ApiReply, ApiRequest, CatalogueState, Cause, ChangeRoster, Write};
 use presence_agent::shard::CommandRefusal;
 use prost::Message as _;
 use proto::v1::roster_change::Kind;
@@ -35,24 +35,24 @@ pub struct CatalogueLink<'a> {
 }
 
 /// Returns the slot that every manager needs.
-pub fn roster_slot() -> placement::Slot {
-    placement::Slot::of(&people::roster_key())
+pub fn catalogue_slot() -> placement::Slot {
+    placement::Slot::of(&people::catalogue_key())
 }
 
 impl Api {
-    /// Returns the group that stores the roster.
+    /// Returns the group that stores the catalogue.
     pub fn home(&self) -> GroupId {
-        self.demux.group_of(&people::roster_key())
+        self.demux.group_of(&people::catalogue_key())
     }
 
-    /// Returns the served domains: those of the settings, and those of the roster.
+    /// Returns the served domains: those of the settings, and those of the catalogue.
     pub fn domains(&self) -> Result<Arc<[String]>, Status> {
-        self.roster.borrow().as_ref().map(|state| state.served.domains().clone()).ok_or_else(not_serving)
+        self.catalogue.borrow().as_ref().map(|state| state.served.domains().clone()).ok_or_else(not_serving)
     }
 
-    /// Returns the roster of this replica. A manager without a majority has none, because it would accept revoked tokens.
-    pub fn roster(&self) -> Result<RosterState, Status> {
-        let state = self.roster.borrow().clone().ok_or_else(not_serving)?;
+    /// Returns the catalogue of this replica. A manager without a majority has none, because it would accept revoked tokens.
+    pub fn catalogue(&self) -> Result<CatalogueState, Status> {
+        let state = self.catalogue.borrow().clone().ok_or_else(not_serving)?;
         match self.demux.serves(self.home()) {
             true => Ok(state),
             false => Err(Status::unavailable(
@@ -61,28 +61,28 @@ impl Api {
         }
     }
 
-    /// Returns the last roster of this replica, also without a majority.
-    pub fn known_roster(&self) -> Served {
-        self.roster.borrow().as_ref().map(|state| state.served.clone()).unwrap_or_default()
+    /// Returns the last catalogue of this replica, also without a majority.
+    pub fn known_catalogue(&self) -> Served {
+        self.catalogue.borrow().as_ref().map(|state| state.served.clone()).unwrap_or_default()
     }
 
     pub fn editor<'a>(&self, served: &'a Served, rights: &'a ConnectorRights) -> Editor<'a> {
         Editor { served, rights, has_accounts: self.has_accounts }
     }
 
-    /// Returns the calendar time of the roster in milliseconds, by which passes end.
-    pub fn roster_time(&self) -> u64 {
-        self.roster_stamp().calendar_time()
+    /// Returns the calendar time of the catalogue in milliseconds, by which passes end.
+    pub fn catalogue_time(&self) -> u64 {
+        self.catalogue_stamp().calendar_time()
     }
 
-    pub fn roster_stamp(&self) -> cluster::Stamp {
+    pub fn catalogue_stamp(&self) -> cluster::Stamp {
         self.demux.group(self.home()).as_ref().unwrap_or(&self.system).now()
     }
 
     /// Returns the list of a department or a tenant as a stored list; empty if the address has none.
-    pub fn list_of_roster(&self, address: &PresentityKey) -> Result<Bytes, Status> {
+    pub fn list_of_catalogue(&self, address: &PresentityKey) -> Result<Bytes, Status> {
         let people =
-            self.roster()?.served.list(address.as_str(), address.as_str(), usize::MAX).unwrap_or_default();
+            self.catalogue()?.served.list(address.as_str(), address.as_str(), usize::MAX).unwrap_or_default();
         if people.len() > MAX_ENTRIES {
             let fault =
                 format!("{address} has {} people, and a list has at most {MAX_ENTRIES}", people.len());
@@ -96,7 +96,7 @@ impl Api {
 
     /// Refuses to add so many people if they would exceed the limit.
     pub fn check_room(&self, served: &Served, added: usize) -> Result<(), Status> {
-        match added > 0 && served.roster.len() + added > self.limits.people {
+        match added > 0 && served.catalogue.len() + added > self.limits.people {
             true => Err(full("people", self.limits.people)),
             false => Ok(()),
         }
@@ -110,10 +110,10 @@ impl ApiLink {
 }
 
 impl CatalogueLink<'_> {
-    /// Returns the roster with every change that was committed before.
+    /// Returns the catalogue with every change that was committed before.
     pub(crate) async fn newest(self) -> Result<Served, Status> {
         self.link.catch_up(self.link.api()?.home()).await?;
-        Ok(self.link.api()?.roster()?.served)
+        Ok(self.link.api()?.catalogue()?.served)
     }
 
     /// Returns the version with the changes, once this manager has it. ABORTED if a record has changed since it was read.
@@ -125,19 +125,19 @@ impl CatalogueLink<'_> {
     ) -> Result<u64, Status> {
         let request = ApiRequest::ChangeRoster(ChangeRoster { changes, audit, write });
         match self.link.call(self.link.api()?.home(), request).await? {
-            ApiReply::RosterAt(version) => {
+            ApiReply::CatalogueAt(version) => {
                 // The change is stored, so the answer must not say that nothing was changed.
                 self.reach(version).await.map_err(|_| failure(ApiReply::Unknown))?;
                 Ok(version)
             }
-            ApiReply::Refused(CommandRefusal::Roster(changed @ RosterRefusal::Changed)) => {
+            ApiReply::Refused(CommandRefusal::Roster(changed @ CatalogueRefusal::Changed)) => {
                 Err(Status::aborted(format!("{changed}; retry")))
             }
             reply => Err(failure(reply)),
         }
     }
 
-    /// Makes the change that `plan` derives from the newest roster, again if another change came between. Returns the version.
+    /// Makes the change that `plan` derives from the newest catalogue, again if another change came between. Returns the version.
     pub(crate) async fn edit(
         self,
         plan: impl Fn(&Served) -> Result<Option<ChangeRoster>, Status>,
@@ -170,7 +170,7 @@ impl CatalogueLink<'_> {
             .collect())
     }
 
-    /// Returns the present and former further addresses of a person, without those that another person, an account or a list has by now.
+    /// Returns the present and former aliases of a person, without those that another person, an account or a list has by now.
     pub(crate) async fn addresses_to_erase(
         self,
         served: &Served,
@@ -188,7 +188,8 @@ impl CatalogueLink<'_> {
         };
         let mut own = Vec::new();
         for address in aliases().filter(|alias| !lists.contains(alias.as_str())) {
-            let is_free = served.roster.person(address).is_none_or(|owner| owner.address == person.address);
+            let is_free =
+                served.catalogue.person(address).is_none_or(|owner| owner.address == person.address);
             let account = self.link.resolve(PresentityKey::restored(address)).await?;
             let is_foreign =
                 !api.has_accounts && account.is_account && account.main.as_str() != person.address;
@@ -199,10 +200,10 @@ impl CatalogueLink<'_> {
         Ok(own)
     }
 
-    /// Refuses a further address of a person that billing gives to another account, because the request may mean either of the two.
+    /// Refuses an alias of a person that billing gives to another account, because the request may mean either of the two.
     pub(crate) async fn refuse_moved(self, served: &Served, address: &PresentityKey) -> Result<(), Status> {
         let person =
-            served.roster.present(address.as_str()).filter(|person| person.address != address.as_str());
+            served.catalogue.present(address.as_str()).filter(|person| person.address != address.as_str());
         let Some(person) = person.filter(|_| self.link.api().is_ok_and(|api| !api.has_accounts)) else {
             return Ok(());
         };
@@ -248,18 +249,18 @@ impl CatalogueLink<'_> {
     }
 
     pub(crate) async fn reach(self, version: u64) -> Result<(), Status> {
-        let mut roster = self.link.api()?.roster.clone();
-        let has_version = |state: &Option<RosterState>| {
-            state.as_ref().is_some_and(|state| state.served.roster.version() >= version)
+        let mut catalogue = self.link.api()?.catalogue.clone();
+        let has_version = |state: &Option<CatalogueState>| {
+            state.as_ref().is_some_and(|state| state.served.catalogue.version() >= version)
         };
-        match tokio::time::timeout(REACH, roster.wait_for(has_version)).await {
+        match tokio::time::timeout(REACH, catalogue.wait_for(has_version)).await {
             Ok(Ok(_)) => Ok(()),
             _ => Err(not_serving()),
         }
     }
 }
 
-/// Encodes the commands. Decoded people take three times the memory, and the growing roster would settle in the pages between them.
+/// Encodes the commands. Decoded people take three times the memory, and the growing catalogue would settle in the pages between them.
 fn batches(mut people: Vec<PersonChange>, actor: &AuditEntry) -> Vec<Vec<u8>> {
     // A command copies the parts of the indexes that it changes, so its people should be neighbours by department as well as by their
     // lines. Only new people can be stored in any order.
@@ -284,7 +285,8 @@ fn batches(mut people: Vec<PersonChange>, actor: &AuditEntry) -> Vec<Vec<u8>> {
 
 /// Refuses a new address of a person that a stored list has: phones would get the list, and an erasure would remove it.
 pub fn refuse_lists(served: &Served, lists: &BTreeSet<PresentityKey>, person: &Person) -> Result<(), Status> {
-    match people::names(person).find(|name| lists.contains(*name) && served.roster.person(name).is_none()) {
+    match people::names(person).find(|name| lists.contains(*name) && served.catalogue.person(name).is_none())
+    {
         Some(list) => Err(refusal(BadChangeKind::Conflict.because(
             format!("{list} is the address of a list"),
             "choose another address, or remove the list first",

@@ -1,10 +1,10 @@
-//! The directory of the cluster, from managers that send it and managers that fail.
+//! The topology of the cluster, from managers that send it and managers that fail.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use dispatcher::ManagerAddress;
-use dispatcher::directory::{self, AddressError, TopologyTimings};
+use dispatcher::topology::{self, AddressError, TopologyTimings};
 use futures_util::FutureExt;
 use proto::v1::directory_server::{Directory, DirectoryServer};
 use proto::v1::membership_server::{Membership, MembershipServer};
@@ -25,8 +25,8 @@ use crate::support::{FakeManager, Phone, Running, Stream, following, loopback, o
 const CLUSTER: u64 = 0xc1;
 
 #[tokio::test]
-async fn the_managers_follow_the_directory() {
-    let place = FakeDirectory::start(state(1, &["a"])).await;
+async fn the_managers_follow_the_topology() {
+    let place = FakeTopology::start(state(1, &["a"])).await;
     let mut managers = follow(&[place.address()], hasty()).unwrap();
     assert_eq!(named(&mut managers, &["a"]).await[0].sip, sip(1));
 
@@ -36,8 +36,8 @@ async fn the_managers_follow_the_directory() {
 }
 
 #[tokio::test]
-async fn when_a_manager_fails_the_next_one_sends_the_directory() {
-    let (one, other) = (FakeDirectory::start(state(1, &["a"])).await, FakeDirectory::start(unborn()).await);
+async fn when_a_manager_fails_the_next_one_sends_the_topology() {
+    let (one, other) = (FakeTopology::start(state(1, &["a"])).await, FakeTopology::start(unborn()).await);
     let mut managers = follow(&[one.address(), other.address()], hasty()).unwrap();
     named(&mut managers, &["a"]).await;
 
@@ -48,14 +48,14 @@ async fn when_a_manager_fails_the_next_one_sends_the_directory() {
 }
 
 #[tokio::test]
-async fn addresses_that_only_the_directory_contains_are_asked_too() {
+async fn addresses_that_only_the_topology_contains_are_asked_too() {
     let places: [fn(&mut DirectoryMember) -> &mut String; 2] =
         [|member| &mut member.grpc, |member| &mut member.advertise];
     for place in places {
-        let learned = FakeDirectory::start(unborn()).await;
+        let learned = FakeTopology::start(unborn()).await;
         let mut first = state(1, &["a"]);
         *place(&mut first.members[0]) = learned.address();
-        let configured = FakeDirectory::start(first).await;
+        let configured = FakeTopology::start(first).await;
         let mut managers = follow(&[configured.address()], hasty()).unwrap();
         named(&mut managers, &["a"]).await;
 
@@ -69,18 +69,19 @@ async fn addresses_that_only_the_directory_contains_are_asked_too() {
 #[tokio::test]
 async fn an_address_that_accepts_the_connection_and_sends_nothing_is_skipped() {
     let mute = TcpListener::bind(loopback()).await.unwrap();
-    let place = FakeDirectory::start(state(1, &["a"])).await;
+    let place = FakeTopology::start(state(1, &["a"])).await;
 
     let addresses = [mute.local_addr().unwrap().to_string(), place.address()];
-    let mut managers = follow(&addresses, TopologyTimings { answer: Duration::from_millis(50), ..hasty() }).unwrap();
+    let mut managers =
+        follow(&addresses, TopologyTimings { answer: Duration::from_millis(50), ..hasty() }).unwrap();
 
     named(&mut managers, &["a"]).await;
 }
 
 #[tokio::test]
 async fn after_a_silence_the_next_manager_is_asked() {
-    let lagging = FakeDirectory::start(state(1, &["a"])).await;
-    let ahead = FakeDirectory::start(state(2, &["b"])).await;
+    let lagging = FakeTopology::start(state(1, &["a"])).await;
+    let ahead = FakeTopology::start(state(2, &["b"])).await;
     let timings = TopologyTimings { silence: Duration::from_millis(50), ..hasty() };
 
     let mut managers = follow(&[lagging.address(), ahead.address()], timings).unwrap();
@@ -89,13 +90,16 @@ async fn after_a_silence_the_next_manager_is_asked() {
 }
 
 #[tokio::test]
-async fn the_directory_of_another_cluster_is_not_used_and_a_replaced_cluster_is_reported() {
+async fn the_topology_of_another_cluster_is_not_used_and_a_replaced_cluster_is_reported() {
     let (one, other) =
-        (FakeDirectory::start(state(1, &["a"])).await, FakeDirectory::start(state(1, &["a"])).await);
-    let timings =
-        TopologyTimings { successor: Duration::from_millis(50), silence: Duration::from_millis(20), ..hasty() };
+        (FakeTopology::start(state(1, &["a"])).await, FakeTopology::start(state(1, &["a"])).await);
+    let timings = TopologyTimings {
+        successor: Duration::from_millis(50),
+        silence: Duration::from_millis(20),
+        ..hasty()
+    };
     let addresses = [one.address(), other.address()];
-    let mut followed = directory::follow_cluster(&addresses, timings, InternalTls::plain()).unwrap();
+    let mut followed = topology::follow_cluster(&addresses, timings, InternalTls::plain()).unwrap();
     named(&mut followed.managers, &["a"]).await;
     let mut replaced = std::pin::pin!(followed.cluster.replaced());
 
@@ -110,11 +114,11 @@ async fn the_directory_of_another_cluster_is_not_used_and_a_replaced_cluster_is_
 }
 
 #[tokio::test]
-async fn without_a_directory_the_last_one_stays_in_use() {
+async fn without_a_topology_the_last_one_stays_in_use() {
     let mut manager = FakeManager::start().await;
-    let mut directory = state(1, &["a"]);
-    directory.members[0].sip = manager.address.to_string();
-    let place = FakeDirectory::start(directory).await;
+    let mut topology = state(1, &["a"]);
+    topology.members[0].sip = manager.address.to_string();
+    let place = FakeTopology::start(topology).await;
     let next = TcpListener::bind(loopback()).await.unwrap();
     let addresses = [place.address(), next.local_addr().unwrap().to_string()];
     let managers = follow(&addresses, hasty()).unwrap();
@@ -129,15 +133,15 @@ async fn without_a_directory_the_last_one_stays_in_use() {
     assert_eq!(phone.receive().await.status(), Some(200));
 }
 
-/// With `manager.advertise_sip = "localhost:PORT"` the manager has its host name in the directory and in its Via.
+/// With `manager.advertise_sip = "localhost:PORT"` the manager has its host name in the topology and in its Via.
 #[tokio::test]
 async fn a_manager_with_a_host_name_gets_requests_and_responses() {
     let mut manager = FakeManager::start().await;
     let named = format!("localhost:{}", manager.address.port());
-    let mut directory = state(1, &["a"]);
-    directory.members[0].sip = named.clone();
-    let place = FakeDirectory::start(directory).await;
-    let followed = directory::follow_cluster(&[place.address()], hasty(), InternalTls::plain()).unwrap();
+    let mut topology = state(1, &["a"]);
+    topology.members[0].sip = named.clone();
+    let place = FakeTopology::start(topology).await;
+    let followed = topology::follow_cluster(&[place.address()], hasty(), InternalTls::plain()).unwrap();
     let mut config = following(followed.managers);
     config.cluster = followed.cluster;
     let server = Running::serving(config).await;
@@ -161,8 +165,8 @@ async fn a_manager_with_a_host_name_gets_requests_and_responses() {
 #[tokio::test]
 async fn the_managers_address_is_hidden_from_phones() {
     let mut manager = FakeManager::start().await;
-    let place = FakeDirectory::start(state(1, &["a"])).await;
-    let mut followed = directory::follow_cluster(&[place.address()], hasty(), InternalTls::plain()).unwrap();
+    let place = FakeTopology::start(state(1, &["a"])).await;
+    let mut followed = topology::follow_cluster(&[place.address()], hasty(), InternalTls::plain()).unwrap();
     named(&mut followed.managers, &["a"]).await;
     let mut config = following(watch::Sender::new(vec![manager.named("a")]).subscribe());
     config.cluster = followed.cluster;
@@ -181,7 +185,7 @@ async fn the_managers_address_is_hidden_from_phones() {
 
 #[tokio::test]
 async fn following_ends_when_the_receiver_is_dropped() {
-    let place = FakeDirectory::start(state(1, &["a"])).await;
+    let place = FakeTopology::start(state(1, &["a"])).await;
     let mut managers = follow(&[place.address()], hasty()).unwrap();
     named(&mut managers, &["a"]).await;
 
@@ -201,15 +205,15 @@ async fn an_invalid_address_is_refused_at_the_start() {
 #[tokio::test]
 async fn a_dispatcher_with_another_secret_than_the_managers_is_refused() {
     let having = |version, names: &[&str], grpc: String| {
-        let mut directory = state(version, names);
-        directory.members.iter_mut().for_each(|member| member.secrets = vec![OLD]);
-        directory.members[0].grpc = grpc;
-        directory
+        let mut topology = state(version, names);
+        topology.members.iter_mut().for_each(|member| member.secrets = vec![OLD]);
+        topology.members[0].grpc = grpc;
+        topology
     };
     let silent = TcpListener::bind(loopback()).await.unwrap();
-    let place = FakeDirectory::start(having(1, &["a", "b"], silent.local_addr().unwrap().to_string())).await;
-    let followed = directory::follow_cluster(&[place.address()], hasty(), InternalTls::plain()).unwrap();
-    let refused = directory::secrets::refused(followed.cluster, vec![NEW], InternalTls::plain());
+    let place = FakeTopology::start(having(1, &["a", "b"], silent.local_addr().unwrap().to_string())).await;
+    let followed = topology::follow_cluster(&[place.address()], hasty(), InternalTls::plain()).unwrap();
+    let refused = topology::secrets::refused(followed.cluster, vec![NEW], InternalTls::plain());
     let refused = tokio::spawn(refused);
 
     // A manager that does not answer may return with other secrets.
@@ -225,7 +229,7 @@ const OLD: u64 = 0xa;
 const NEW: u64 = 0xb;
 
 /// The gRPC server of a manager.
-struct FakeDirectory {
+struct FakeTopology {
     address: SocketAddr,
     states: watch::Sender<DirectoryState>,
     asked: watch::Receiver<usize>,
@@ -263,8 +267,8 @@ impl Membership for ManagerA {
     }
 }
 
-impl FakeDirectory {
-    async fn start(state: DirectoryState) -> FakeDirectory {
+impl FakeTopology {
+    async fn start(state: DirectoryState) -> FakeTopology {
         let runtime = runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let listener = runtime.spawn(TcpListener::bind(loopback())).await.unwrap().unwrap();
         let address = listener.local_addr().unwrap();
@@ -277,7 +281,7 @@ impl FakeDirectory {
                 .add_service(MembershipServer::new(ManagerA));
             server.serve_with_incoming(TcpListenerStream::new(listener)).await.unwrap();
         });
-        FakeDirectory { address, states, asked, runtime: Some(runtime) }
+        FakeTopology { address, states, asked, runtime: Some(runtime) }
     }
 
     fn address(&self) -> String {
@@ -293,7 +297,7 @@ impl FakeDirectory {
     }
 }
 
-impl Drop for FakeDirectory {
+impl Drop for FakeTopology {
     /// Breaks all connections, like a killed process.
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
@@ -302,12 +306,18 @@ impl Drop for FakeDirectory {
     }
 }
 
-fn follow(addresses: &[String], timings: TopologyTimings) -> Result<watch::Receiver<Vec<ManagerAddress>>, AddressError> {
-    directory::follow_cluster(addresses, timings, tls::InternalTls::plain()).map(|followed| followed.managers)
+fn follow(
+    addresses: &[String],
+    timings: TopologyTimings,
+) -> Result<watch::Receiver<Vec<ManagerAddress>>, AddressError> {
+    topology::follow_cluster(addresses, timings, tls::InternalTls::plain()).map(|followed| followed.managers)
 }
 
 fn hasty() -> TopologyTimings {
-    TopologyTimings { retry: (Duration::from_millis(1), Duration::from_millis(10)), ..TopologyTimings::default() }
+    TopologyTimings {
+        retry: (Duration::from_millis(1), Duration::from_millis(10)),
+        ..TopologyTimings::default()
+    }
 }
 
 fn state(version: u64, names: &[&str]) -> DirectoryState {

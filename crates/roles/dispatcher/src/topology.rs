@@ -1,8 +1,8 @@
-//! The directory of the cluster, which names its managers.
+//! The topology of the cluster, which names its managers.
 //!
-//! Each manager sends the directory and its changes. The dispatcher follows one manager at a time, and asks the next when the
-//! stream ends or has had no change for a while: a manager that is separated from the others has an outdated directory. While none
-//! answers, the last directory stays in use. [`known`] checks what is received.
+//! Each manager sends the topology and its changes. The dispatcher follows one manager at a time, and asks the next when the
+//! stream ends or has had no change for a while: a manager that is separated from the others has an outdated topology. While none
+//! answers, the last topology stays in use. [`known`] checks what is received.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use tracing::{debug, info, warn};
 
 use crate::cluster::{Cluster, Replaced};
 use crate::config::ManagerAddress;
-use crate::metrics::{DIRECTORY_LOST, DIRECTORY_VERSION};
+use crate::metrics::{TOPOLOGY_LOST, TOPOLOGY_VERSION};
 
 pub(crate) mod domains;
 mod foreign_clusters;
@@ -28,7 +28,7 @@ pub mod locate;
 pub mod secrets;
 
 use foreign_clusters::ForeignClusters;
-use known::{DirectoryRefused, KnownDirectory};
+use known::{KnownTopology, TopologyRefused};
 use locate::{ListedManager, Locator};
 
 /// The managers as they change, and other data of their cluster.
@@ -39,7 +39,7 @@ pub struct Followed {
 
 #[derive(Clone, Copy, Debug)]
 pub struct TopologyTimings {
-    /// Time for a manager to send the directory.
+    /// Time for a manager to send the topology.
     pub answer: Duration,
     /// Time without a change after which the next manager is asked.
     pub silence: Duration,
@@ -60,10 +60,10 @@ pub enum AddressError {
 
 /// Interval and time-out of HTTP/2 pings, which detect a paused process or a broken network.
 const PING_EVERY: Duration = Duration::from_secs(2);
-/// Largest size of a directory in bytes. A thousand slots and 64 members need a tenth of it.
+/// Largest size of a topology in bytes. A thousand slots and 64 members need a tenth of it.
 const LARGEST: usize = 256 << 10;
 
-/// Follows the directory at these addresses (`host:port`) and at those that it contains, until the receiver of the managers is
+/// Follows the topology at these addresses (`host:port`) and at those that it contains, until the receiver of the managers is
 /// dropped.
 pub fn follow_cluster(
     addresses: &[String],
@@ -78,7 +78,7 @@ pub fn follow_cluster(
     let wait = timings.retry.0;
     let follower = TopologyWatcher {
         configured: addresses.to_vec(),
-        known: KnownDirectory::default(),
+        known: KnownTopology::default(),
         listed: list,
         cluster: cluster.clone(),
         timings,
@@ -109,7 +109,7 @@ pub fn check(addresses: &[String]) -> Result<(), AddressError> {
 
 struct TopologyWatcher {
     configured: Vec<String>,
-    known: KnownDirectory,
+    known: KnownTopology,
     listed: watch::Sender<Vec<ListedManager>>,
     cluster: Arc<Cluster>,
     timings: TopologyTimings,
@@ -134,7 +134,7 @@ impl TopologyWatcher {
         for turn in 0_usize.. {
             let address = self.address(turn);
             if let Err(reason) = self.listen(&address).await {
-                counter!(DIRECTORY_LOST).increment(1);
+                counter!(TOPOLOGY_LOST).increment(1);
                 debug!(address, reason, "The directory is followed at another address");
             }
             self.look_for_successor();
@@ -143,7 +143,7 @@ impl TopologyWatcher {
         }
     }
 
-    /// Returns a configured address and one of the directory in turns. All of either kind may be at a site that is lost.
+    /// Returns a configured address and one of the topology in turns. All of either kind may be at a site that is lost.
     fn address(&self, turn: usize) -> String {
         let learned: Vec<_> =
             self.known.addresses().iter().filter(|address| !self.configured.contains(address)).collect();
@@ -167,7 +167,7 @@ impl TopologyWatcher {
         }
     }
 
-    /// Reads the directory from one manager until the stream ends or is silent.
+    /// Reads the topology from one manager until the stream ends or is silent.
     async fn listen(&mut self, address: &str) -> Result<(), String> {
         let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(reason)?;
         let endpoint = endpoint
@@ -198,7 +198,7 @@ impl TopologyWatcher {
     fn learn(&mut self, state: &DirectoryState, address: &str) -> Result<(), String> {
         let skipped = self.known.learn(state).map_err(|refused| {
             warn!(address, %refused, "The directory of this address is rejected");
-            if let DirectoryRefused::Foreign { received, .. } = refused {
+            if let TopologyRefused::Foreign { received, .. } = refused {
                 self.foreign_clusters.other(address, received, Instant::now());
             }
             refused.to_string()
@@ -220,10 +220,10 @@ impl TopologyWatcher {
             );
         }
         self.internal_tls.advertised().replace(self.known.advertised().clone());
-        self.cluster.set_directory(state);
+        self.cluster.set_topology(state);
         let managers = self.known.managers();
         info!(address, version = state.version, managers = managers.len(), "Received a directory");
-        gauge!(DIRECTORY_VERSION).set(state.version as f64);
+        gauge!(TOPOLOGY_VERSION).set(state.version as f64);
         self.listed.send_if_modified(|listed| {
             let changed = listed.as_slice() != managers;
             *listed = managers.to_vec();

@@ -1,7 +1,7 @@
-//! A copy of the latest directory beside the log. After a restart it has the other members' addresses and the groups,
+//! A copy of the latest topology beside the log. After a restart it has the other members' addresses and the groups,
 //! before other nodes are asked and before the system group's log is read.
 //!
-//! A founder's first copy is the initial directory of its cluster. The copy may be behind the log, but never ahead of
+//! A founder's first copy is the initial topology of its cluster. The copy may be behind the log, but never ahead of
 //! what is committed.
 
 use std::path::{Path, PathBuf};
@@ -13,8 +13,8 @@ use proto::v1::DirectoryRecord;
 use super::wire;
 use crate::atomic_file::{self, FileError};
 
-pub fn write(data: &Path, directory: &Topology) -> Result<(), FileError> {
-    atomic_file::write(&path(data), &wire::record(directory).encode_to_vec())
+pub fn write(data: &Path, topology: &Topology) -> Result<(), FileError> {
+    atomic_file::write(&path(data), &wire::record(topology).encode_to_vec())
 }
 
 /// Returns `None` if there is no copy.
@@ -36,14 +36,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_directory_is_read_back_and_damage_is_detected() {
+    fn the_topology_is_read_back_and_damage_is_detected() {
         let data = tempfile::tempdir().unwrap();
         assert_eq!(read(data.path()).unwrap(), None);
-        let directory = Topology::initial(ClusterId(7), SlotTable::round_robin(3), [].into());
+        let topology = Topology::initial(ClusterId(7), SlotTable::round_robin(3), [].into());
 
-        write(data.path(), &directory).unwrap();
+        write(data.path(), &topology).unwrap();
 
-        assert_eq!(read(data.path()).unwrap(), Some(directory));
+        assert_eq!(read(data.path()).unwrap(), Some(topology));
         std::fs::write(data.path().join("directory"), "nonsense and more").unwrap();
         assert!(matches!(read(data.path()), Err(FileError::Damaged { .. })));
     }

@@ -29,7 +29,7 @@ pub async fn follow(cluster: &Cluster, local: &LocalAddresses, internal_tls: &tl
             .map(|members| members[turn % members.len()].grpc.clone());
         let id = cluster.id();
         let take = |added: AddedDomains| {
-            // A cluster that was restored from a backup has an older roster.
+            // A cluster that was restored from a backup has an older catalogue.
             if id != newest.0 || added.version >= newest.1 {
                 newest = (id, added.version);
                 local.set_added_domains(&added.domains);

@@ -148,16 +148,16 @@ text_enum! {
 }
 
 impl From<v1::Pass> for StoredToken {
-    fn from(pass: v1::Pass) -> StoredToken {
+    fn from(credential: v1::Pass) -> StoredToken {
         StoredToken {
-            id: people::pass_id(&pass),
-            role: people::role_name(pass.role()).into(),
-            name: pass.name,
-            scope: if pass.address.is_empty() { pass.scope } else { pass.address },
-            colleagues: pass.sees_colleagues,
-            created: date(pass.began),
-            created_by: pass.origin,
-            ends: (pass.ends > 0).then(|| date(pass.ends)),
+            id: people::credential_id(&credential),
+            role: people::role_name(credential.role()).into(),
+            name: credential.name,
+            scope: if credential.address.is_empty() { credential.scope } else { credential.address },
+            colleagues: credential.sees_colleagues,
+            created: date(credential.began),
+            created_by: credential.origin,
+            ends: (credential.ends > 0).then(|| date(credential.ends)),
             token: String::new(),
             warning: String::new(),
         }
@@ -165,10 +165,13 @@ impl From<v1::Pass> for StoredToken {
 }
 
 impl From<v1::Pass> for PersonSession {
-    fn from(pass: v1::Pass) -> PersonSession {
-        let (id, began, ends) =
-            (people::pass_id(&pass), date(pass.began), (pass.ends > 0).then(|| date(pass.ends)));
-        PersonSession { id, login: pass.name, client: pass.origin, began, ends }
+    fn from(credential: v1::Pass) -> PersonSession {
+        let (id, began, ends) = (
+            people::credential_id(&credential),
+            date(credential.began),
+            (credential.ends > 0).then(|| date(credential.ends)),
+        );
+        PersonSession { id, login: credential.name, client: credential.origin, began, ends }
     }
 }
 
