@@ -231,10 +231,12 @@ fn the_top_level_modules_of_a_crate_import_each_other_in_no_circle() {
 }
 
 #[test]
-fn a_pure_crate_has_no_mutex() {
+fn a_pure_crate_has_no_lock() {
     for folder in PURE {
         for (file, text) in texts(&root().join(folder).join("src")) {
-            assert!(!text.contains("Mutex"), "{folder}/src/{file} has a mutex");
+            for lock in ["Mutex", "RwLock"] {
+                assert!(!text.contains(lock), "{folder}/src/{file} uses {lock}");
+            }
         }
     }
 }

@@ -6,8 +6,8 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{PoisonError, RwLock};
 
 use serde::Deserialize;
 use sip::control::UdpListeners;
@@ -43,6 +43,7 @@ impl ListenerProtocol {
     }
 }
 
+#[derive(Clone)]
 pub struct LocalAddresses {
     inner: SocketAddr,
     inner_via: String,
@@ -50,21 +51,23 @@ pub struct LocalAddresses {
     after_token: String,
     listeners: Vec<PublicListener>,
     domains: Vec<String>,
-    /// The domains of the tenants in the directory of people, in lower case.
-    added_domains: RwLock<BTreeSet<String>>,
+    /// The domains of the tenants in the directory of people, in lower case. Only the clone in the proxy has these domains.
+    added_domains: BTreeSet<String>,
     /// The host in the routes of phones, in place of the address of a listener.
     public_name: Option<String>,
 }
 
+#[derive(Clone)]
 struct PublicListener {
     address: SocketAddr,
-    /// Whether this host has the address that the listener is bound to. A virtual address comes and goes.
-    is_present: AtomicBool,
+    /// Whether this host has the address that the listener is bound to. A virtual address comes and goes. Clones share the flag.
+    is_present: Arc<AtomicBool>,
     /// Never empty; the last is the one over connections.
     transports: Vec<TransportNames>,
 }
 
 /// The header values of a listener for one of its transports.
+#[derive(Clone)]
 pub(crate) struct TransportNames {
     transport: Transport,
     via: String,
@@ -112,7 +115,7 @@ impl LocalAddresses {
             after_token: format!("@{inner};transport=tcp;lr>"),
             listeners,
             domains: domains.to_vec(),
-            added_domains: RwLock::default(),
+            added_domains: BTreeSet::new(),
             public_name: None,
         }
     }
@@ -152,21 +155,16 @@ impl LocalAddresses {
 
     pub fn serves(&self, domain: &str) -> bool {
         self.domains.iter().any(|served| served.eq_ignore_ascii_case(domain))
-            || self
-                .added_domains
-                .read()
-                .is_ok_and(|added| !added.is_empty() && added.contains(&domain.to_ascii_lowercase()))
+            || !self.added_domains.is_empty() && self.added_domains.contains(&domain.to_ascii_lowercase())
     }
 
-    pub fn set_added_domains(&self, domains: &[String]) {
-        *self.added_domains.write().unwrap_or_else(PoisonError::into_inner) =
-            domains.iter().cloned().collect();
+    pub(crate) fn set_added_domains(&mut self, domains: &[String]) {
+        self.added_domains = domains.iter().cloned().collect();
     }
 
     /// Returns the first result for a served domain. The domains of the settings come first.
     pub fn find_in_domains<T>(&self, find: impl FnMut(&str) -> Option<T>) -> Option<T> {
-        let added = self.added_domains.read().unwrap_or_else(PoisonError::into_inner);
-        self.domains.iter().chain(added.iter()).map(String::as_str).find_map(find)
+        self.domains.iter().chain(&self.added_domains).map(String::as_str).find_map(find)
     }
 
     /// Returns the flow of a token, to observe its messages. A listener of another dispatcher counts as the first one.
@@ -343,7 +341,7 @@ impl PublicListener {
     fn new(address: SocketAddr, protocol: ListenerProtocol) -> PublicListener {
         let transports =
             protocol.transports().iter().map(|transport| TransportNames::new(address, *transport, None));
-        PublicListener { address, is_present: AtomicBool::new(true), transports: transports.collect() }
+        PublicListener { address, is_present: Arc::new(AtomicBool::new(true)), transports: transports.collect() }
     }
 
     fn is_present(&self) -> bool {
@@ -464,6 +462,18 @@ mod tests {
         {
             assert!(!local().is_local(&Uri::parse(uri).unwrap()), "{uri}");
         }
+    }
+
+    #[test]
+    fn a_clone_with_added_domains_still_sees_that_an_address_has_left() {
+        let of_shell = local();
+        let mut of_proxy = of_shell.clone();
+
+        of_proxy.set_added_domains(&["tenant.test".to_owned()]);
+        of_shell.set_present(0, false);
+
+        assert!(of_proxy.serves("Tenant.test") && of_proxy.serves("lab.test"));
+        assert!(!of_proxy.is_present(0));
     }
 
     #[test]

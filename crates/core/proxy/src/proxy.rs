@@ -151,6 +151,11 @@ impl Proxy {
         self.level = level;
     }
 
+    /// Replaces the domains that are served besides those of the settings. `domains` are in lower case.
+    pub fn set_added_domains(&mut self, domains: &[String]) {
+        Arc::make_mut(&mut self.local).set_added_domains(domains);
+    }
+
     /// Returns the number of requests that wait for a response of a manager or the upstream.
     pub fn pending(&self) -> usize {
         self.pending.len()

@@ -314,7 +314,7 @@ async fn keep_placement(receiver: Arc<Receiver>) {
 async fn keep_domains(receiver: Arc<Receiver>) {
     crate::topology::domains::follow(
         &receiver.config.cluster,
-        &receiver.local,
+        &receiver.proxy,
         &receiver.config.internal_tls,
     )
     .await;

@@ -5,9 +5,10 @@
 
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use proto::v1::people_client::PeopleClient;
 use proto::v1::{AddedDomains, FollowDomainsRequest};
-use proxy::local_addresses::LocalAddresses;
+use proxy::Proxy;
 use tokio::time::{sleep, timeout};
 use tonic::transport::Endpoint;
 
@@ -20,7 +21,7 @@ const TURN: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// Never returns.
-pub async fn follow(cluster: &Cluster, local: &LocalAddresses, internal_tls: &tls::InternalTls) {
+pub async fn follow(cluster: &Cluster, proxy: &Mutex<Proxy>, internal_tls: &tls::InternalTls) {
     let (mut members, mut newest) = (cluster.members(), (0, 0));
     for turn in 0_usize.. {
         let member = members
@@ -32,7 +33,7 @@ pub async fn follow(cluster: &Cluster, local: &LocalAddresses, internal_tls: &tl
             // A cluster that was restored from a backup has an older catalogue.
             if id != newest.0 || added.version >= newest.1 {
                 newest = (id, added.version);
-                local.set_added_domains(&added.domains);
+                proxy.lock().set_added_domains(&added.domains);
             }
         };
         if let Some(address) = member.ok().filter(|_| cluster.level() >= LEVEL) {
