@@ -278,8 +278,10 @@ fn perform(
             return Ok(ChangeOutcome::Unknown);
         }
     };
+    let before = cfg!(debug_assertions).then(|| state.clone());
     let done = state.apply(at, change);
     if let Err(refused) = &done {
+        debug_assert_eq!(before.as_ref(), Some(&*state), "a refused change leaves the topology as it was");
         metrics::counter!(TOPOLOGY_REFUSED, "reason" => "invalid").increment(1);
         debug!(%origin, %refused, "A change of the directory was refused");
     }

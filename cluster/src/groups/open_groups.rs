@@ -160,6 +160,11 @@ impl GroupStarter {
         id: GroupId,
         parent: Option<RaftGroup>,
     ) -> Result<(Group, GroupEvents), StartError> {
+        debug_assert_eq!(
+            self.local.identity().cluster,
+            Some(self.local.topology().cluster),
+            "a group opens only after the node has stored the id of its cluster"
+        );
         let NodeConfig { limits, timings, .. } = &self.config;
         let header = self.local.header();
         let clock = SharedClock::new(self.local.wall_clocks().clone());

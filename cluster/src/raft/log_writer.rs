@@ -180,6 +180,10 @@ impl WriterLoop {
     fn perform(&mut self, round: Round) {
         let started = Instant::now();
         let result = self.write(round.writes, &round.marks);
+        if result.is_ok() {
+            debug_assert!(!self.broken, "no write is acknowledged after a failed write");
+            debug_assert!(self.watermark.has(&round.marks), "the watermark has each acknowledged write");
+        }
         let took = started.elapsed();
         self.sync_time.note(took);
         self.seconds.record(took);

@@ -74,6 +74,15 @@ impl Watermark {
         &self.marks
     }
 
+    /// Returns whether each group is at the last of its `marks`.
+    pub fn has(&self, marks: &[(GroupId, Mark)]) -> bool {
+        let mut last_marks = BTreeMap::new();
+        for (group, mark) in marks {
+            last_marks.insert(*group, *mark);
+        }
+        last_marks.iter().all(|(group, mark)| self.marks.get(group) == Some(mark))
+    }
+
     /// Lowers the marks before records are truncated. `marks`: those of the logs after each of the next writes.
     pub fn lower(&mut self, marks: &[(GroupId, Mark)]) -> io::Result<()> {
         let mut lowered = false;
