@@ -75,7 +75,7 @@ fn declared_modules(code: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Removes the comments, and the items that are marked `#[cfg(test)]`.
-fn production_code(text: &str) -> String {
+pub fn production_code(text: &str) -> String {
     let mut code = String::new();
     let mut lines = text.lines().filter(|line| !line.trim_start().starts_with("//"));
     while let Some(line) = lines.next() {
@@ -109,7 +109,7 @@ fn first_segments(text: &str) -> Vec<&str> {
     segments
 }
 
-fn words(text: &str) -> impl Iterator<Item = &str> {
+pub fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|letter: char| !letter.is_alphanumeric() && letter != '_').filter(|word| !word.is_empty())
 }
 

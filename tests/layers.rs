@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use crate::exports::exported_types;
 use crate::imports::Imports;
 
 /// Crate folder, and the crates of the workspace that it may depend on outside its tests.
@@ -228,6 +229,24 @@ fn the_top_level_modules_of_a_crate_import_each_other_in_no_circle() {
     }
 
     assert!(in_circles.is_empty(), "move what both need to a lower module:\n{}", in_circles.join("\n"));
+}
+
+#[test]
+fn the_name_of_an_exported_type_is_used_once() {
+    let mut places: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (folder, _) in MAY_IMPORT {
+        let files = texts(&root().join(folder).join("src"));
+        for (name, file) in exported_types(&files) {
+            let place = format!("{folder}/src/{file}");
+            // Clients see the names of these types in the OpenAPI description.
+            if !place.starts_with("crates/core/http-api/src/json") {
+                places.entry(name).or_default().push(place);
+            }
+        }
+    }
+
+    places.retain(|_, files| files.len() > 1);
+    assert!(places.is_empty(), "give each type a name of its own: {places:#?}");
 }
 
 #[test]
