@@ -28,7 +28,7 @@ pub struct NodeConfig {
     pub advertise: Option<String>,
     /// The folder of this node's identity, logs and snapshots; created at the first start.
     pub data: PathBuf,
-    /// Addresses to dial instead of the declared ones. For tests that put a relay between nodes; empty otherwise.
+    /// Addresses to dial instead of the declared ones. For tests that put a TCP proxy between nodes; empty otherwise.
     pub detours: BTreeMap<String, String>,
     /// TLS of the connections between nodes.
     pub internal_tls: tls::InternalTls,

@@ -50,7 +50,7 @@ metric_list! {
     counter MESSAGES_REFUSED = "vedette_cluster_messages_refused_total"
         "Messages between managers that were refused because sender or receiver is not the one named, by `reason`.";
     gauge MEMBERS = "vedette_cluster_members"
-        "Managers in the cluster directory; with two sites, those of this manager's site.";
+        "Managers in the topology; with two sites, those of this manager's site.";
     gauge SLOTS_HELD = "vedette_cluster_slots_held"
         "The slots, of 1,024, whose groups this manager holds.";
     gauge GROUPS_MOVING = "vedette_cluster_groups_moving"
@@ -58,9 +58,9 @@ metric_list! {
     gauge LEVEL = "vedette_cluster_level"
         "Level of the cluster: the features that every member supports.";
     counter TOPOLOGY_REFUSED = "vedette_cluster_directory_changes_refused_total"
-        "Changes of the cluster directory that were refused, by `reason`.";
+        "Changes of the topology that were refused, by `reason`.";
     gauge TOPOLOGY_VERSION = "vedette_cluster_directory_version"
-        "Log position of the latest change of the cluster directory.";
+        "Log position of the latest change of the topology.";
     counter ELECTIONS_BEGUN = "vedette_log_elections_begun_total"
         "Elections that this node began, by `group`.";
     counter PREVOTES_REFUSED = "vedette_log_prevotes_refused_total"

@@ -3,7 +3,7 @@
 //! | file | job |
 //! |---|---|
 //! | `startup` | opens the data folder, finds or founds the cluster, starts the node |
-//! | `service`, `follow` | the gRPC services `Raft` and `Topology` |
+//! | `service`, `follow` | the gRPC services `Raft` and `Directory` |
 //! | `early_appends` | how a far standby keeps up after a split |
 //! | `opener` | starts and removes the groups of splits and moves |
 //! | `supervisor` | ends a node that must not continue |

@@ -16,11 +16,11 @@ use crate::snapshots::format::{Snapshot, SnapshotReader};
 const PIECE: u64 = 256 * 1024;
 
 pub struct Contents {
-    pub record: Vec<HistoryFile>,
+    pub history: Vec<HistoryFile>,
     pub groups: Vec<GroupContents>,
 }
 
-/// A file of the record of changes. Its first `bytes` do not change while it is open.
+/// A file of the history. Its first `bytes` do not change while it is open.
 pub struct HistoryFile {
     pub name: String,
     pub file: File,
@@ -51,8 +51,8 @@ impl Contents {
 
     /// Returns the parts after `Begin`. Each is read when the iterator advances, which blocks. An error ends the backup.
     pub fn parts(self) -> impl Iterator<Item = io::Result<BackupPart>> + Send {
-        let mut record = self.record;
-        let groups = self.groups.into_iter().flat_map(move |group| group.parts(std::mem::take(&mut record)));
+        let mut history = self.history;
+        let groups = self.groups.into_iter().flat_map(move |group| group.parts(std::mem::take(&mut history)));
         groups.chain([Ok(BackupPart::End)])
     }
 }
@@ -66,7 +66,7 @@ impl GroupContents {
         self.entries.last().map_or(of_snapshot, |entry| crate::entry::stamp(&entry.data)).calendar_time()
     }
 
-    fn parts(self, record: Vec<HistoryFile>) -> impl Iterator<Item = io::Result<BackupPart>> + Send {
+    fn parts(self, history: Vec<HistoryFile>) -> impl Iterator<Item = io::Result<BackupPart>> + Send {
         let header = self.snapshot.as_ref().map(|snapshot| snapshot.header.clone()).unwrap_or_default();
         let group = BackupGroup {
             group: self.id.0,
@@ -74,10 +74,10 @@ impl GroupContents {
             stamp_ms: header.stamp_ms,
             calendar: header.calendar,
             chunks: header.chunks,
-            file_pieces: record.iter().map(|file| file.bytes.div_ceil(PIECE)).sum(),
+            file_pieces: history.iter().map(|file| file.bytes.div_ceil(PIECE)).sum(),
         };
         std::iter::once(Ok(BackupPart::Group(group)))
-            .chain(record.into_iter().flat_map(HistoryFile::parts))
+            .chain(history.into_iter().flat_map(HistoryFile::parts))
             .chain(self.snapshot.into_iter().flat_map(move |snapshot| chunks(self.id, snapshot)))
             .chain(self.entries.into_iter().map(|entry| Ok(BackupPart::Entry(entry))))
     }

@@ -27,7 +27,7 @@ use crate::snapshots::format::{Snapshot, SnapshotReader};
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 const PIECE: usize = 512 * 1024;
 /// For the snapshot of another node, and for each piece of it.
-const PATIENCE: Duration = Duration::from_secs(120);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub async fn of_own(group: &RaftGroup, reached: Option<u64>) -> Result<GroupContents, String> {
     let Some(reached) = reached else {
@@ -117,7 +117,7 @@ async fn ask(
     let request = CopyRequest { to: Some(peers.local.header().to(id, node)), reached };
     // The first refusal may bring the nonce for the proof.
     for _ in 0..2 {
-        match timeout(PATIENCE, peers.get(node)?.snapshots().read_copy(request)).await.ok()? {
+        match timeout(RESPONSE_TIMEOUT, peers.get(node)?.snapshots().read_copy(request)).await.ok()? {
             Ok(response) => {
                 let mut pieces = response.into_inner();
                 let Part::Offer(offer) = next(&mut pieces).await.ok()? else { return None };
@@ -159,7 +159,7 @@ async fn receive(
 }
 
 async fn next(pieces: &mut Streaming<CopyPiece>) -> io::Result<Part> {
-    let piece = timeout(PATIENCE, pieces.message())
+    let piece = timeout(RESPONSE_TIMEOUT, pieces.message())
         .await?
         .map_err(|status| io::Error::other(proto::reason(&status)))?;
     piece.and_then(|piece| piece.part).ok_or_else(|| io::ErrorKind::UnexpectedEof.into())

@@ -25,7 +25,7 @@ const HEAD: usize = 4 + 4;
 /// Far above the largest chunk of a snapshot. Limits the memory that a damaged length can cause to be used.
 const MAX_PART: usize = 32 * 1024 * 1024;
 /// The chunk that comes with a file piece: an empty header of a snapshot. Release ff99d2f ignores the piece, and replaces this
-/// header by the real one, which follows. So its `ctl backup` and `restore` accept a backup with a record.
+/// header by the real one, which follows. So its `ctl backup` and `restore` accept a backup with a history.
 const EMPTY_CHUNK: Bytes = Bytes::from_static(&[0x0a, 0]);
 
 /// The first part of a backup.
@@ -48,7 +48,7 @@ pub enum BackupPart {
     Begin(BackupBegin),
     /// Its `chunks` do not count the file pieces.
     Group(BackupGroup),
-    /// The next bytes of a file of the record. Its name is no path.
+    /// The next bytes of a file of the history. Its name is no path.
     File(BackupFilePiece),
     /// A chunk of the preceding group.
     Chunk(Bytes),
@@ -259,7 +259,7 @@ impl BackupDecoder {
     }
 }
 
-/// Returns whether a finished file of the record may have this name.
+/// Returns whether a finished file of the history may have this name.
 pub fn is_file_name(name: &str) -> bool {
     !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }

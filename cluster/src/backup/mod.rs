@@ -1,6 +1,6 @@
 //! Backups of a whole cluster, and the restore of a backup as a new cluster.
 //!
-//! A backup is one file (`format`): the topology, the files of the record of changes, and for each presence group a
+//! A backup is one file (`format`): the topology, the files of the history, and for each presence group a
 //! snapshot at a position of its log.
 //! Any manager writes it (`take`) from the same snapshots that it writes for itself, so a backup costs the service as
 //! much as a snapshot. It contains every change that was acknowledged before it was requested. The groups are at
@@ -31,8 +31,8 @@
 //! time since the backup: see `presence_agent::shard::Founding`, which converts the state chunk by chunk.
 //!
 //! **Ids** of the cluster and its founder are new. So returning members of the lost cluster are rejected
-//! (`membership::succession`), event ids that programs have stored do not match, and dispatchers must be restarted. The keys that identify copies of a
-//! request contain the cluster's id, so a copy of a request that the lost cluster answered counts as a new request.
+//! (`membership::succession`), event ids that programs have stored do not match, and dispatchers must be restarted. Idempotency keys
+//! contain the cluster's id, so a copy of a request that the lost cluster answered counts as a new request.
 //! Its answer was lost, so the phone accepts the new one.
 //!
 //! The clocks of the machines that take and restore a backup may differ by [`SKEW`].

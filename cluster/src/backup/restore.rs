@@ -65,7 +65,7 @@ pub struct LostGroup {
 pub struct GroupStart<'a> {
     pub lost: ClusterId,
     pub cluster: ClusterId,
-    /// The folder with the files of the record, if the backup has any.
+    /// The folder with the files of the history, if the backup has any.
     pub record: Option<&'a Path>,
     pub founder: NodeId,
     /// The last index before the new cluster's own entries.
@@ -205,9 +205,9 @@ fn in_empty_folder(
 /// Returns the quarantine folder. The earlier identity leaves first and the new one arrives last.
 fn replace_files(data: &Path, staging: &Path) -> io::Result<PathBuf> {
     let quarantine = data_folder::quarantine(data)?;
-    // The earlier record stays if the backup has none.
+    // The earlier history stays if the backup has none.
     if staging.join(RECORD).exists() {
-        data_folder::set_record_aside(data, &quarantine)?;
+        data_folder::set_history_aside(data, &quarantine)?;
     }
     for name in OURS {
         existing(fs::rename(staging.join(name), data.join(name)))?;
@@ -268,7 +268,7 @@ fn write_folder<E: Display>(
     let moments = moments.after_restores(restores);
     let (id, cluster) = (data_folder::fresh_id(), succession::successor_id(latest));
     let unfinished = Unfinished::begin(data)?;
-    let mut record = HistoryFolder { path: data.join(RECORD), last: None };
+    let mut history = HistoryFolder { path: data.join(RECORD), last: None };
     let mut group: Option<ReadGroup> = None;
     for part in parts {
         let part = part?;
@@ -280,7 +280,7 @@ fn write_folder<E: Display>(
             let start = GroupStart {
                 lost: topology.cluster,
                 cluster,
-                record: record.sync()?,
+                record: history.sync()?,
                 founder: id,
                 index: moments.first_index(last),
                 founded_at: moments.founded_at(),
@@ -291,7 +291,7 @@ fn write_folder<E: Display>(
         }
         match (part, &mut group) {
             (BackupPart::Group(next), _) => group = Some(ReadGroup::begin(&next, topology)),
-            (BackupPart::File(piece), _) => record.append(&piece).map_err(unwritten(&record.path))?,
+            (BackupPart::File(piece), _) => history.append(&piece).map_err(unwritten(&history.path))?,
             (BackupPart::Chunk(chunk), Some(group)) => group.lost.chunks.push(chunk),
             (BackupPart::Entry(next), Some(ReadGroup { lost, stamp })) => {
                 let entry = entry::decode(next.term, next.index, next.data);
@@ -310,7 +310,7 @@ fn write_folder<E: Display>(
     Identity { id, name: name.clone(), incarnation: 0, cluster: Some(cluster), set_aside: false }
         .save(data)?;
     unfinished.keep();
-    Ok(Founded { cluster, name, backup, has_record: record.last.is_some(), set_aside: None })
+    Ok(Founded { cluster, name, backup, has_record: history.last.is_some(), set_aside: None })
 }
 
 /// Returns the topology with the founder only, which adds its address when it starts. Its level is the highest one:
@@ -390,7 +390,7 @@ impl ReadGroup {
     }
 }
 
-/// The files of the record. The folder is created with the first piece.
+/// The files of the history. The folder is created with the first piece.
 struct HistoryFolder {
     path: PathBuf,
     /// The file of the last piece, and its name.

@@ -80,11 +80,11 @@ pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
         }
         groups.push(GroupContents { id, snapshot, entries: tail.entries });
     }
-    let record = open_record(&folder.join(RECORD)).map_err(NotRestored::Unread)?;
+    let history = open_history(&folder.join(RECORD)).map_err(NotRestored::Unread)?;
     let taken_at = groups.iter().map(GroupContents::last_time).max().filter(|stamp| *stamp > 0);
     let taken_at = taken_at.ok_or(NotRestored::NoCluster)?;
     let begin = BackupBegin { topology, taken_at, release: String::new(), without_majority: true, lacks };
-    let contents = Contents { record, groups };
+    let contents = Contents { history, groups };
     match contents.missing_child(&known) {
         Some(group) => Err(NotRestored::State {
             group,
@@ -116,7 +116,7 @@ fn open_snapshot(folder: &Path, group: GroupId) -> Result<Option<Snapshot>, Snap
     Ok(Some(Snapshot { header, file, bytes }))
 }
 
-fn open_record(folder: &Path) -> io::Result<Vec<HistoryFile>> {
+fn open_history(folder: &Path) -> io::Result<Vec<HistoryFile>> {
     let mut files = Vec::new();
     for entry in existing(fs::read_dir(folder))?.into_iter().flatten() {
         let entry = entry?;

@@ -1,4 +1,4 @@
-//! Takes a backup at a running node: requests a snapshot of each group, and sends them with the record of changes.
+//! Takes a backup at a running node: requests a snapshot of each group, and sends them with the history.
 //!
 //! One backup at a time. A slow reader delays only itself: the rest of its backup stays readable in files that newer
 //! snapshots have replaced. The backup is given up if its reader accepts nothing for a while or a group cannot write
@@ -28,7 +28,7 @@ use crate::peers::Peers;
 /// Pieces that wait for the reader, each about 256 KiB.
 const PIECES: usize = 4;
 /// A reader that accepts no piece for this time is gone.
-const PATIENCE: Duration = Duration::from_secs(60);
+const READER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval at which an empty part is sent while a snapshot is written.
 const SIGN_EVERY: Duration = Duration::from_secs(5);
 
@@ -49,9 +49,9 @@ pub struct BackupOrder {
     pub reached: Option<BTreeMap<GroupId, u64>>,
     /// Names this build.
     pub release: String,
-    /// What the record may lack.
+    /// What the history may lack.
     pub lacks: Vec<String>,
-    /// Opens the files of the record. It is called once the snapshots are written, and may block.
+    /// Opens the files of the history. It is called once the snapshots are written, and may block.
     pub open_record: Box<dyn FnOnce() -> io::Result<Vec<HistoryFile>> + Send>,
 }
 
@@ -142,7 +142,7 @@ impl Backups {
             let reached = reached.as_ref().map(|reached| reached.get(&id).copied().unwrap_or_default());
             groups.push(output.while_waiting(self.contents(id, reached)).await?.map_err(Ended::Failed)?);
         }
-        let contents = Contents { record: blocking(open_record).await?, groups };
+        let contents = Contents { history: blocking(open_record).await?, groups };
         if let Some(child) = contents.missing_child(&self.peers.local.topology()) {
             return Err(Ended::Failed(format!(
                 "a split has made group {child}, and this manager did not have it when the backup began; take the backup again"
@@ -196,7 +196,7 @@ impl Output {
 
     async fn send(&mut self, piece: Bytes) -> Result<(), Ended> {
         self.bytes += piece.len() as u64;
-        match timeout(PATIENCE, self.pieces.send(piece)).await {
+        match timeout(READER_TIMEOUT, self.pieces.send(piece)).await {
             Ok(Ok(())) => Ok(()),
             _ => Err(Ended::Unread),
         }

@@ -228,7 +228,7 @@ impl TopologyKeeper {
             version = topology.version,
             level = topology.level,
             members = topology.members.len(),
-            "The directory changed"
+            "The topology changed"
         );
         if known.is_bootstrapped() && topology.level > known.level {
             info!(
@@ -250,7 +250,7 @@ impl TopologyKeeper {
         let (data, copied) = (self.data.clone(), topology.clone());
         // An older copy remains valid.
         if let Err(error) = blocking(move || Ok(copy::write(&data, &copied)?)).await {
-            error!(%error, "Cannot keep a copy of the directory");
+            error!(%error, "Cannot keep a copy of the topology");
         }
         self.local.set_topology(topology);
     }
@@ -274,7 +274,7 @@ fn perform(
         Err(wire::BadRecord::UnknownKind) => return Err(wire::BadRecord::UnknownKind),
         Err(unreadable) => {
             metrics::counter!(TOPOLOGY_REFUSED, "reason" => "unreadable").increment(1);
-            warn!(%origin, %unreadable, "Refused an invalid change of the directory");
+            warn!(%origin, %unreadable, "Refused an invalid change of the topology");
             return Ok(ChangeOutcome::Unknown);
         }
     };
@@ -283,7 +283,7 @@ fn perform(
     if let Err(refused) = &done {
         debug_assert_eq!(before.as_ref(), Some(&*state), "a refused change leaves the topology as it was");
         metrics::counter!(TOPOLOGY_REFUSED, "reason" => "invalid").increment(1);
-        debug!(%origin, %refused, "A change of the directory was refused");
+        debug!(%origin, %refused, "A change of the topology was refused");
     }
     Ok(ChangeOutcome::Committed(done))
 }

@@ -2,7 +2,7 @@
 //!
 //! 1. The leader of the system group commits the next step of [`placement::plan`] to the topology.
 //! 2. A new replica starts the group with an empty log (`opener`). The leader of the group makes it a learner and then a voter, and removes the
-//!    former replica some seconds later (`raft/member_sync`).
+//!    former replica some seconds later (`member_sync`).
 //! 3. That leader settles the move in the topology, and the former replica removes its copy (`raft/removal`).
 //!
 //! So a group never has fewer copies than before, and any node continues after a failure.

@@ -1,8 +1,8 @@
 //! Decides whether the second site may become the cluster. One standby then restores its own data folder (`backup/restore`), and all
 //! other managers join it (`succession`).
 //!
-//! A majority of the standbys, and all that answer, must agree to the same founder. The founder does not answer while it restores, so a repeated command would
-//! otherwise choose another one, and each would found a cluster.
+//! A majority of the standbys, and all that answer, must agree to the same founder. The founder does not answer
+//! while it restores, so a repeated command would otherwise choose another one, and each would found a cluster.
 
 use std::time::Duration;
 

@@ -113,9 +113,9 @@ impl GroupStarter {
     pub fn stored_groups(&self) -> Vec<GroupId> {
         let topology = self.local.topology();
         let is_child = |id: &GroupId| topology.children().any(|(child, _)| child == *id);
-        let held =
+        let own_groups =
             presence_groups(&topology).into_iter().filter(|id| topology.holds(self.local.identity().id, *id));
-        held.filter(|id| !is_child(id) || self.has_snapshot(*id)).collect()
+        own_groups.filter(|id| !is_child(id) || self.has_snapshot(*id)).collect()
     }
 
     /// Removes what the disk has of groups that have moved away, and completes removals that a crash has interrupted.

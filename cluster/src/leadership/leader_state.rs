@@ -1,6 +1,6 @@
 //! What this node knows about its group's leader and members, with the machine's clock.
 //!
-//! `raft/network` and `raft/service` report messages here; elections, leases and silences are read from it. The rules
+//! `raft/network` and `raft/incoming` report messages here; elections, leases and silences are read from it. The rules
 //! are in `lease`, `election_timer` and `last_heard`.
 
 use std::time::Duration;

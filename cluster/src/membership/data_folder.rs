@@ -122,7 +122,7 @@ const PREFIX: &str = "quarantine-";
 /// the next start completes an interrupted move.
 const OURS: [&str; 5] = ["node", "directory", "watermark", "snapshots", "log"];
 
-/// The record of presence changes. It checks itself, so it stays when the log goes to quarantine.
+/// The history. It checks itself, so it stays when the log goes to quarantine.
 pub const RECORD: &str = "record";
 /// The file in which the consumer keeps the outcome of the latest backups.
 pub const BACKUP_HEALTH: &str = "backup-health";
@@ -177,8 +177,8 @@ pub fn take_back(data: &Path, quarantine: &Path) -> io::Result<()> {
     fs::remove_dir(quarantine)
 }
 
-/// Moves the record, if there is one, to a quarantine folder.
-pub fn set_record_aside(data: &Path, quarantine: &Path) -> io::Result<()> {
+/// Moves the history, if there is one, to a quarantine folder.
+pub fn set_history_aside(data: &Path, quarantine: &Path) -> io::Result<()> {
     atomic_file::existing(fs::rename(data.join(RECORD), quarantine.join(RECORD)))?;
     File::open(quarantine)?.sync_all()
 }

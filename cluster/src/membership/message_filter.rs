@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_start_earlier_than_the_directorys_is_rejected() {
+    fn a_start_earlier_than_that_in_the_topology_is_rejected() {
         assert_eq!(reason_for(&mut filter(), Envelope { incarnation: 2, ..OURS }), Rejection::OldCopy);
     }
 

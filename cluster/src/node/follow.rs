@@ -14,7 +14,7 @@ use crate::membership::local_node::LocalNode;
 use crate::topology::wire;
 
 /// Concurrent streams. Further ones are refused with RESOURCE_EXHAUSTED.
-const FOLLOWERS: usize = 1_024;
+const MAX_STREAMS: usize = 1_024;
 
 #[derive(Clone)]
 pub struct Follow {
@@ -24,7 +24,7 @@ pub struct Follow {
 
 impl Follow {
     pub fn server(local: LocalNode) -> DirectoryServer<Follow> {
-        DirectoryServer::new(Follow { local, places: Arc::new(Semaphore::new(FOLLOWERS)) })
+        DirectoryServer::new(Follow { local, places: Arc::new(Semaphore::new(MAX_STREAMS)) })
     }
 }
 

@@ -155,14 +155,14 @@ impl Startup {
 
     async fn use_new_id(&mut self, refusal: StartRefusal) -> Result<WaitReason, StartError> {
         let quarantine = self.reset_data(&refusal.to_string()).await?;
-        // The record of another cluster may have changes that the managers of this one lack.
+        // The history of another cluster may have changes that the managers of this one lack.
         if matches!(refusal, StartRefusal::Replaced { .. } | StartRefusal::SiteReturned(_)) {
             let path = self.config.data.clone();
-            let move_record = move || {
-                data_folder::set_record_aside(&path, &quarantine)
+            let move_history = move || {
+                data_folder::set_history_aside(&path, &quarantine)
                     .map_err(|error| StartError::Storage { path, error })
             };
-            blocking(move_record).await?;
+            blocking(move_history).await?;
         }
         Ok(WaitReason::Admission("under a new id".to_owned()))
     }
@@ -203,7 +203,7 @@ impl Startup {
                 Ok(topology) if topology.cluster == cluster && topology.members.contains_key(&me) => {
                     return Ok(topology);
                 }
-                Ok(_) => reason = format!("{address} returned a directory without this node"),
+                Ok(_) => reason = format!("{address} returned a topology without this node"),
                 Err(refused) => reason = refused,
             }
         }

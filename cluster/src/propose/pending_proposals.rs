@@ -212,7 +212,7 @@ pub struct QueueFull;
 mod tests {
     use super::*;
 
-    const PATIENCE: ProposalTimeouts = ProposalTimeouts {
+    const TIMEOUTS: ProposalTimeouts = ProposalTimeouts {
         leaderless_wait: Duration::from_secs(3),
         repropose_after: Duration::from_secs(2),
         give_up: Duration::from_secs(10),
@@ -233,7 +233,7 @@ mod tests {
     #[test]
     fn a_batch_keeps_its_limit_of_bytes_but_a_large_command_is_sent_alone() {
         let now = Instant::now();
-        let mut pending = PendingProposals::new(10, MANY, PATIENCE);
+        let mut pending = PendingProposals::new(10, MANY, TIMEOUTS);
         for (ticket, len) in [(1, 900), (2, 10), (3, 10)] {
             pending.propose(ticket, Bytes::from(vec![0; len]), now).unwrap();
         }
@@ -245,7 +245,7 @@ mod tests {
     #[test]
     fn a_full_queue_refuses_until_a_command_ends() {
         let now = Instant::now();
-        let mut pending = PendingProposals::new(1, MANY, PATIENCE);
+        let mut pending = PendingProposals::new(1, MANY, TIMEOUTS);
         pending.propose(1, Bytes::new(), now).unwrap();
 
         assert_eq!(pending.propose(2, Bytes::new(), now), Err(QueueFull));
@@ -256,7 +256,7 @@ mod tests {
     #[test]
     fn the_limit_of_bytes_applies_but_one_command_always_fits() {
         let now = Instant::now();
-        let mut pending = PendingProposals::new(10, 1_000, PATIENCE);
+        let mut pending = PendingProposals::new(10, 1_000, TIMEOUTS);
         let propose =
             |pending: &mut PendingProposals, ticket, len| pending.propose(ticket, vec![0; len].into(), now);
 
@@ -338,7 +338,7 @@ mod tests {
 
     fn pending(tickets: &[u64]) -> (PendingProposals, Instant) {
         let now = Instant::now();
-        let mut pending = PendingProposals::new(10, MANY, PATIENCE);
+        let mut pending = PendingProposals::new(10, MANY, TIMEOUTS);
         for &ticket in tickets {
             pending.propose(ticket, Bytes::from_static(b"x"), now).unwrap();
         }

@@ -26,7 +26,7 @@ use crate::leadership::leader_balancer::{GroupHealth, LeaderBalancer};
 use crate::leadership::transfer_order::{TransferOrder, preferred_leader};
 
 /// Time limit of a transfer, beyond two elections. Afterwards the others elect a leader as after a crash.
-const PATIENCE: Duration = Duration::from_millis(750);
+const TRANSFER_TIMEOUT: Duration = Duration::from_millis(750);
 /// Maximum time of an election without its syncs, among managers that are close to each other.
 const MESSAGES: Duration = Duration::from_millis(100);
 /// How long the group accepts no proposals while it waits for a successor that lags.
@@ -109,8 +109,8 @@ impl RaftGroup {
     }
 
     async fn find_successor(&self, wanted: Option<NodeId>) -> bool {
-        let patience = PATIENCE + 2 * self.election_time();
-        tokio::time::timeout(patience, self.ask_successors(wanted)).await.unwrap_or(false)
+        let time_limit = TRANSFER_TIMEOUT + 2 * self.election_time();
+        tokio::time::timeout(time_limit, self.ask_successors(wanted)).await.unwrap_or(false)
     }
 
     /// Asks the successors to start an election until another node leads: first `wanted`, or the preferred leader.
@@ -185,7 +185,7 @@ impl RaftGroup {
     /// Returns whether the member sent something lately or is this node.
     pub fn is_live(&self, node: NodeId) -> bool {
         let last_heard = self.leader_state().last_heard(node);
-        node == self.0.network.header.node || last_heard.is_some_and(|at| at.elapsed() < PATIENCE)
+        node == self.0.network.header.node || last_heard.is_some_and(|at| at.elapsed() < TRANSFER_TIMEOUT)
     }
 
     /// Returns whether the member may lead; a drained or leaving one may not, nor a former replica.

@@ -26,7 +26,7 @@ use crate::metrics::SYNC_SECONDS;
 
 /// The value of all releases: sled refuses to open a file with another one.
 const SLED_SEGMENT: usize = 4 * 1024 * 1024;
-const LOCK_PATIENCE: Duration = Duration::from_secs(3);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 const LOCK_POLL: Duration = Duration::from_millis(20);
 /// Bytes of entries that are moved at a time.
 const MOVED: usize = 1024 * 1024;
@@ -71,7 +71,7 @@ impl LogFiles {
             }
             Ok(Files { marks, entries: Segments::open(&entries)? })
         })?;
-        // The directory entries must survive a power cut as well.
+        // The entries of the folder must survive a power cut as well.
         File::open(folder)?.sync_all()?;
         let (open, sync_seconds) = (RwLock::new(Some(files)), metrics::histogram!(SYNC_SECONDS));
         Ok(LogFiles { open, sync_seconds })
@@ -276,7 +276,7 @@ fn decoded((key, value): (sled::IVec, sled::IVec)) -> Option<(Key, Vec<u8>)> {
 /// again in one process finds it locked for a while. A lock that is held for longer belongs to another process.
 fn open_db(folder: &Path) -> sled::Result<sled::Db> {
     let config = sled::Config::new().path(folder).segment_size(SLED_SEGMENT).flush_every_ms(None);
-    let give_up = Instant::now() + LOCK_PATIENCE;
+    let give_up = Instant::now() + LOCK_TIMEOUT;
     loop {
         match config.open() {
             Err(error) if is_locked(&error) && Instant::now() < give_up => thread::sleep(LOCK_POLL),

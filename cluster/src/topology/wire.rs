@@ -11,11 +11,11 @@ use proto::v1::{self, directory_change::Kind};
 /// The bytes are not a valid record for this build. Only `UnknownKind` may be valid for newer builds.
 #[derive(Debug, thiserror::Error)]
 pub enum BadRecord {
-    #[error("a change of the directory cannot be read: {0}")]
+    #[error("a change of the topology cannot be read: {0}")]
     Bytes(#[from] prost::DecodeError),
-    #[error("a change of the directory is of a kind that this build does not know")]
+    #[error("a change of the topology is of a kind that this build does not know")]
     UnknownKind,
-    #[error("{0} of the directory is missing or invalid")]
+    #[error("{0} of the topology is missing or invalid")]
     Part(&'static str),
 }
 
@@ -49,7 +49,7 @@ fn read_replicas(replicas: v1::GroupHolders) -> Result<(GroupId, GroupReplicas),
     let (voters, former): (Vec<_>, _) =
         (voters.into_iter().map(NodeId).collect(), former.into_iter().map(NodeId).collect());
     match voters.is_empty() {
-        true => Err(BadRecord::Part("a holder")),
+        true => Err(BadRecord::Part("a replica")),
         false => Ok((GroupId(group), GroupReplicas { voters, former, moving_since })),
     }
 }

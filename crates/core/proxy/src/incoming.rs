@@ -3,7 +3,7 @@
 //! A manager returns a [`CallDecision`]. The upstream gets its 302 or 480, because the upstream routes and bills. A call whose phone is
 //! busy or does not answer gets the 302 later. Without an upstream the calling phone takes its place.
 //!
-//! A call is never lost because of this: without an answer within [`PATIENCE`], and without room here, it rings.
+//! A call is never lost because of this: without an answer within [`DECISION_TIMEOUT`], and without room here, it rings.
 //!
 //! Pure. The proxy performs each [`Step`], and calls [`Incoming::handle_timeout`] at the time that [`Incoming::poll_timeout`] returns.
 
@@ -22,7 +22,7 @@ use crate::local_addresses::Flow;
 pub mod diversion;
 
 /// How long a call waits for the decision of a manager.
-const PATIENCE: Duration = Duration::from_millis(100);
+const DECISION_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long a phone may ring, and how long repeats of an answered request arrive (Timer B).
 const LONGEST: Duration = Duration::from_secs(600);
 const REPEATS: Duration = Duration::from_secs(32);
@@ -107,7 +107,7 @@ impl Incoming {
         let Some(entry) = self.entries.get(&key) else {
             return match method {
                 Method::Invite | Method::Message if is_new && self.entries.len() < self.max_entries => {
-                    let due = now + PATIENCE;
+                    let due = now + DECISION_TIMEOUT;
                     self.timers.insert((due, key));
                     self.entries.insert(key, Entry { request: request.clone(), phase: Phase::Asked, due });
                     vec![Step::Ask(request)]

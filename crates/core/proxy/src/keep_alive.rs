@@ -26,7 +26,7 @@ pub struct UdpFlow {
 
 pub struct KeptFlows {
     /// A datagram is sent after this time without any; 0: never.
-    silence: Duration,
+    interval: Duration,
     max_flows: usize,
     flows: BTreeMap<UdpFlow, Kept>,
     /// When to check each flow next.
@@ -43,8 +43,8 @@ struct Kept {
 }
 
 impl KeptFlows {
-    pub fn new(silence: Duration, max_flows: usize) -> KeptFlows {
-        KeptFlows { silence, max_flows, flows: BTreeMap::new(), due: BTreeSet::new(), refused: 0 }
+    pub fn new(interval: Duration, max_flows: usize) -> KeptFlows {
+        KeptFlows { interval, max_flows, flows: BTreeMap::new(), due: BTreeSet::new(), refused: 0 }
     }
 
     /// Records a message over this flow, for a registration or subscription that ends after `expires`.
@@ -52,12 +52,12 @@ impl KeptFlows {
         let until = now + expires;
         if let Some(kept) = self.flows.get_mut(&flow) {
             *kept = Kept { last: now, until: kept.until.max(until) };
-        } else if self.silence.is_zero() {
+        } else if self.interval.is_zero() {
         } else if self.flows.len() >= self.max_flows {
             self.refused += 1;
         } else {
             self.flows.insert(flow, Kept { last: now, until });
-            self.due.insert((now + self.silence, flow));
+            self.due.insert((now + self.interval, flow));
         }
     }
 
@@ -77,11 +77,11 @@ impl KeptFlows {
                 self.flows.remove(&flow);
                 continue;
             }
-            let is_silent = now - kept.last >= self.silence;
+            let is_silent = now - kept.last >= self.interval;
             if is_silent {
                 kept.last = now;
             }
-            self.due.insert((kept.last + self.silence, flow));
+            self.due.insert((kept.last + self.interval, flow));
             if is_silent {
                 return Some(flow);
             }
@@ -107,7 +107,7 @@ impl KeptFlows {
 mod tests {
     use super::*;
 
-    const SILENCE: Duration = Duration::from_secs(25);
+    const INTERVAL: Duration = Duration::from_secs(25);
     const HOUR: Duration = Duration::from_secs(3_600);
 
     #[test]
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silence_of_0_turns_keep_alives_off() {
+    fn an_interval_of_0_turns_keep_alives_off() {
         let mut flows = KeptFlows::new(Duration::ZERO, 10);
 
         flows.used(flow(1), HOUR, at(0));
@@ -158,7 +158,7 @@ mod tests {
     }
 
     fn flows(max_flows: usize) -> KeptFlows {
-        KeptFlows::new(SILENCE, max_flows)
+        KeptFlows::new(INTERVAL, max_flows)
     }
 
     fn flow(port: u16) -> UdpFlow {

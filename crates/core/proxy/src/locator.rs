@@ -67,8 +67,8 @@ pub struct Located {
 }
 
 /// How long a request waits for a manager if this dispatcher knows the phone too, and if not: longer than one retry.
-const PATIENCE: Duration = Duration::from_millis(100);
-const LONG_PATIENCE: Duration = Duration::from_millis(1_500);
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(100);
+const LONG_LOOKUP_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Longer than a phone may ring.
 const CALL_LIFETIME: Duration = Duration::from_secs(660);
 
@@ -101,7 +101,7 @@ impl Locator {
     }
 
     pub fn wait(&mut self, lookup: Lookup, now: Instant) {
-        let due = now + if lookup.fallback.is_some() { PATIENCE } else { LONG_PATIENCE };
+        let due = now + if lookup.fallback.is_some() { LOOKUP_TIMEOUT } else { LONG_LOOKUP_TIMEOUT };
         let question = Locator::question_key(lookup.key);
         self.timers.insert((due, question));
         self.waiting.insert(question, (due, lookup));

@@ -5,8 +5,8 @@
 //! Call-ID, so a dialog stays at the manager that owns it. The ranking covers all members, whatever their health: a manager that is
 //! down is skipped, and gets its requests again when it returns.
 //!
-//! If the managers hold different groups, the holders of the request's group come first, and for PUBLISH and REGISTER its planned leader. Any
-//! other manager passes the request on to a holder.
+//! If the managers hold different groups, the replicas of the request's group come first, and for PUBLISH and REGISTER its planned leader. Any
+//! other manager passes the request on to a replica.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn the_holders_of_a_group_come_first_and_for_a_publication_its_leader() {
+    fn the_replicas_of_a_group_come_first_and_for_a_publication_its_leader() {
         let mut managers = connected();
         let holders = [(GroupId(1), [NAMES[3], NAMES[1]].map(rendezvous::rank_of).to_vec())].into();
 

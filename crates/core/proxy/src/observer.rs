@@ -4,7 +4,7 @@
 //! to phone is two calls here, whatever Call-IDs the upstream uses, and any dispatcher recognises a later message of it. The
 //! user is that of the phone's registration ([`phones`]), never the dialled one: somebody else may have answered.
 //!
-//! Pure, and not on the way of the call: it reads messages that were handled. For each change there is a [`ObserverReport`], and
+//! Pure, and not on the way of the call: it reads messages that were handled. For each change there is an [`ObserverReport`], and
 //! the next one of a call follows when a manager has confirmed the last, so a later state is never overtaken.
 
 mod call;

@@ -19,7 +19,7 @@ pub struct Registrations {
     asked: Cache<Key, Asked>,
     users: Cache<PresentityKey, User>,
     /// The last users who registered a Contact with this user part, for requests without a token.
-    owners: Cache<String, Vec<PresentityKey>>,
+    contact_users: Cache<String, Vec<PresentityKey>>,
 }
 
 /// A REGISTER that waits for its response.
@@ -74,7 +74,7 @@ impl Registrations {
         Registrations {
             asked: Cache::new(MAX_ASKED),
             users: Cache::new(max_users),
-            owners: Cache::new(max_users),
+            contact_users: Cache::new(max_users),
         }
     }
 
@@ -120,9 +120,9 @@ impl Registrations {
                     expires_at: now + lifetime,
                 };
                 push_bounded(&mut user.phones, phone);
-                let owners = self.owners.get_or_default(user_part(contact));
-                owners.retain(|owner| *owner != asked.user);
-                push_bounded(owners, asked.user.clone());
+                let contact_users = self.contact_users.get_or_default(user_part(contact));
+                contact_users.retain(|contact_user| *contact_user != asked.user);
+                push_bounded(contact_users, asked.user.clone());
             }
         }
     }
@@ -134,8 +134,8 @@ impl Registrations {
     }
 
     /// Iterates over the users who have registered a Contact with the user part of this URI.
-    pub fn owners(&self, contact: &str) -> impl Iterator<Item = &PresentityKey> {
-        self.owners.peek(&user_part(contact)).into_iter().flatten()
+    pub fn contact_users(&self, contact: &str) -> impl Iterator<Item = &PresentityKey> {
+        self.contact_users.peek(&user_part(contact)).into_iter().flatten()
     }
 
     pub fn way(&self, user: &PresentityKey) -> Option<Way> {

@@ -134,9 +134,9 @@ pub struct ProxyTimings {
     /// Time after which an unanswered request is removed (Timer F of its sender).
     pub give_up: Duration,
     /// Time without a response after which a request goes to the next server of the upstream.
-    pub silence: Duration,
+    pub server_timeout: Duration,
     /// Time for which a failed server is tried last.
-    pub shun: Duration,
+    pub retry_after_failure: Duration,
     /// Interval of OPTIONS to the upstream while requests are unanswered and it sends nothing.
     pub upstream_probe: Duration,
     /// The same while no request waits.
@@ -213,8 +213,8 @@ impl Default for ProxyTimings {
             hold: Duration::from_secs(3),
             pause: Duration::from_millis(500),
             give_up: Duration::from_secs(32),
-            silence: Duration::from_secs(4),
-            shun: Duration::from_secs(30),
+            server_timeout: Duration::from_secs(4),
+            retry_after_failure: Duration::from_secs(30),
             upstream_probe: Duration::from_secs(2),
             upstream_idle: Duration::from_secs(10),
             upstream_silence: Duration::from_secs(8),

@@ -10,7 +10,7 @@
 //!
 //! A source whose count exceeds the burst may only send requests within dialogs or with credentials; above `CREDENTIALS_FACTOR`
 //! bursts only those within dialogs. Some of its other requests are answered 480, because a 503 would make a proxy avoid this
-//! service. The rest of the datagrams is dropped, which costs least and sends nothing to the owner of a forged
+//! service. The rest of the datagrams is dropped, which costs least and sends nothing to the host at a forged
 //! address.
 //!
 //! Beyond [`RefusalLimits::sources`] the sources that were idle for longest are forgotten, with their counts.

@@ -382,7 +382,7 @@ fn a_response_leaves_from_the_dispatcher_to_which_the_address_has_moved() {
     let phone = udp("198.51.100.7:40000");
     for (caller, callee) in [(phone, udp(PBX)), (udp(PBX), phone)] {
         let mut former = Lab::with_upstream(1);
-        let mut holder = Lab::with_upstream(2);
+        let mut successor = Lab::with_upstream(2);
         let (register, _) = former.register(phone);
         let invite = request("INVITE", contact(&register), "100@lab.test", "Vedette-Own-Call: yes\r\n");
         former.receive(&invite, caller);
@@ -390,13 +390,13 @@ fn a_response_leaves_from_the_dispatcher_to_which_the_address_has_moved() {
         let relayed = to_server.unwrap_or_else(|| former.sent.to_phones.pop().unwrap().1);
         former.local.set_present(0, false);
 
-        holder.receive(&parse(ResponseWriter::new(&relayed, 486).to_tag("b").finish()), callee);
-        holder.pass_envelope(&mut former);
-        former.pass_envelope(&mut holder);
+        successor.receive(&parse(ResponseWriter::new(&relayed, 486).to_tag("b").finish()), callee);
+        successor.pass_envelope(&mut former);
+        former.pass_envelope(&mut successor);
 
-        let (flow, response) = holder.sent.responses.pop().unwrap();
+        let (flow, response) = successor.sent.responses.pop().unwrap();
         assert_eq!((flow, response.status(), response.branch()), (caller, Some(486), invite.branch()));
-        assert!(former.sent.responses.is_empty() && holder.sent.to_dispatchers.is_empty());
+        assert!(former.sent.responses.is_empty() && successor.sent.to_dispatchers.is_empty());
     }
 }
 

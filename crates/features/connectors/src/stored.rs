@@ -108,7 +108,7 @@ impl StoredConnector {
             return Err(BadRequest::Name { sent, name: name.into() });
         }
         let kept = before.and_then(|before| keep_secrets(&mut settings, &before.settings));
-        // The owner of a tenant's URL decides by DNS where it leads, also after an operator has changed another setting.
+        // A tenant decides by DNS where its URL leads, also after an operator has changed another setting.
         let by_operator =
             matches!(author, Author::Operator) && before.is_none_or(|before| before.by_operator);
         let mut stored = StoredConnector { settings, by_operator };

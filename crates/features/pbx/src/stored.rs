@@ -50,7 +50,7 @@ impl StoredPbx {
         let mut stored = StoredPbx {
             password: settings.password.take().map(text),
             ami_password: settings.ami.as_mut().and_then(|ami| ami.password.take()).map(text),
-            // The owner of a tenant's host decides by DNS where it leads, also after an operator has changed another setting.
+            // A tenant decides by DNS where its host leads, also after an operator has changed another setting.
             by_operator: author == PbxAuthor::Operator && before.is_none_or(|before| before.by_operator),
             settings,
         };

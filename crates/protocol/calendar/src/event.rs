@@ -16,7 +16,7 @@ use crate::zone::{Instant, Zone, Zones};
 /// An event without its repetitions.
 #[derive(Debug)]
 pub struct Event {
-    /// `None` if the event does not keep the owner busy.
+    /// `None` if the event does not keep the user busy.
     pub appearance: Option<Appearance>,
     pub start: DateTime,
     pub zone: Zone,
@@ -41,7 +41,7 @@ pub struct Repetitions {
 pub struct EventReader {
     pub zones: Zones,
     pub passed_over: PassedOver,
-    /// The addresses of the owner, in lower case.
+    /// The addresses of the user, in lower case.
     pub owner: Vec<String>,
     /// The private series. A changed occurrence of one may lack CLASS.
     pub private: BTreeSet<Uid>,
@@ -96,7 +96,7 @@ impl EventReader {
         Ok(Event { appearance, start: start.written(), zone, length, is_all_day, is_floating })
     }
 
-    /// Returns `None` if an event does not keep the owner busy.
+    /// Returns `None` if an event does not keep the user busy.
     pub fn appearance(&self, component: &Component) -> Option<Appearance> {
         let has_declined = component.all("ATTENDEE").any(|attendee| {
             attendee.parameter("PARTSTAT").is_some_and(|status| status.eq_ignore_ascii_case("DECLINED"))
@@ -148,7 +148,7 @@ impl EventReader {
     ) -> Option<(EventKind, Vec<(Instant, Instant)>)> {
         let kind = match times.parameter("FBTYPE").map(str::to_ascii_uppercase).as_deref() {
             Some("FREE") => return None,
-            // Exchange publishes this type while the owner is out of office.
+            // Exchange publishes this type while the user is out of office.
             Some("BUSY-UNAVAILABLE") => EventKind::Away,
             _ => EventKind::Meeting,
         };
@@ -259,7 +259,7 @@ impl Event {
     }
 }
 
-/// Returns whether and how an event keeps its owner busy. A tentative one does (RFC 5545 section 3.2.9).
+/// Returns whether and how an event keeps its user busy. A tentative one does (RFC 5545 section 3.2.9).
 fn kind(component: &Component) -> Option<EventKind> {
     let has = |name, value| component.property(name).is_some_and(|property| property.is(value));
     let outlook = ["X-MICROSOFT-CDO-BUSYSTATUS", "X-MICROSOFT-CDO-INTENDEDSTATUS"];

@@ -1,4 +1,4 @@
-//! Reads calendars in the format iCalendar (RFC 5545), and returns when their owner is busy.
+//! Reads calendars in the format iCalendar (RFC 5545), and returns when their user is busy.
 //!
 //! Calendars are written by many programs and edited by hand. What is damaged in one event does not affect the others: the
 //! event is passed over, and the reason returned.
@@ -10,7 +10,7 @@
 //! |---|---|
 //! | `file` | gzip and ZIP |
 //! | `component` | encodings, folded lines, components and properties |
-//! | `survey` | the first pass: time zones and the owner |
+//! | `survey` | the first pass: time zones and the user |
 //! | `edits` | the second pass: versions of events, and changed occurrences |
 //! | `search` | the third pass: the occurrences of each event |
 //! | `event` | the properties of events and of published busy times |
@@ -60,9 +60,9 @@ pub struct BusyQuery<'q> {
     pub until: Timestamp,
     pub max_periods: usize,
     pub max_bytes: usize,
-    /// The mail addresses of the owner, whose declined events are left out.
+    /// The mail addresses of the user, whose declined events are left out.
     pub owner: &'q [String],
-    /// The addresses of the user's account. Without `owner` they count, and the owner is guessed if the file has none of them.
+    /// The addresses of the user's account. Without `owner` they count, and an address is guessed if the file has none of them.
     pub account: &'q [String],
     /// The zone of whole days and of times without one, unless the file declares a zone. If it is empty, the zone is guessed.
     pub time_zone: &'q str,
@@ -93,7 +93,7 @@ pub struct Guessed {
     pub time_zone: Option<String>,
 }
 
-/// A period in which the owner of the calendar is busy.
+/// A period in which the user of the calendar is busy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Busy {
     pub from: Timestamp,

@@ -55,7 +55,7 @@ impl Survey {
         if survey.is_calendar { Ok(survey) } else { Err(BadCalendar::NotCalendar) }
     }
 
-    /// Returns the owner that the file suggests, unless the file has an address of the user: the address in the name of the
+    /// Returns the address that the file suggests, unless the file has an address of the user: the address in the name of the
     /// calendar, or the address that takes part in more meetings than any other.
     pub fn guess_owner(&self) -> Option<String> {
         let mut frequent = self.people.most_frequent();

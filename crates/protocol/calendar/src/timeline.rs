@@ -76,7 +76,7 @@ impl Timeline {
     }
 }
 
-/// Returns periods in order that do not overlap. While the owner is away, meetings are not shown. Of several events of the same
+/// Returns periods in order that do not overlap. While the user is away, meetings are not shown. Of several events of the same
 /// kind the first is shown until its end.
 fn merge(periods: Vec<Period>) -> Vec<Period> {
     let (away, meetings): (Vec<_>, Vec<_>) =

@@ -222,7 +222,7 @@ fn put_attribute(
     body: &str,
 ) -> Result<(String, bool), XcapRefusal> {
     let value = quote(body.trim())?;
-    let element = selector.owner(document)?;
+    let element = selector.enclosing_element(document)?;
     let (place, body) = match element.attribute(name) {
         Some(attribute) => {
             let end = attribute.range.end;

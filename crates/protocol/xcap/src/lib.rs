@@ -1,7 +1,7 @@
 //! XCAP (RFC 4825) without I/O: phones read and change documents on the server, or single elements and attributes of them.
 //!
 //! `XcapTarget::parse` reads a request URI. `read`, `write` and `remove` are GET, PUT and DELETE: they get the stored document and
-//! return the answer or the next document, or a `XcapRefusal` with its HTTP status. The caller authenticates the user, stores the
+//! return the answer or the next document, or an `XcapRefusal` with its HTTP status. The caller authenticates the user, stores the
 //! document and gives it an entity-tag. `Stored` keeps the name of a document with it. `check` is the check of PUT for documents
 //! that come by other ways. `services_of` reads the lists to which a user can subscribe (RFC 4826), and `members_of` those to
 //! which rules refer. `without_users` removes users who have left.

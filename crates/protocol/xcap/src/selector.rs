@@ -93,7 +93,7 @@ impl NodeSelector {
     }
 
     /// Returns the element to which the selected attribute belongs.
-    pub(crate) fn owner<'t>(&self, document: &'t Document) -> Result<Element<'t>, XcapRefusal> {
+    pub(crate) fn enclosing_element<'t>(&self, document: &'t Document) -> Result<Element<'t>, XcapRefusal> {
         walk(&self.steps, document).map_err(|found| self.no_parent(found))
     }
 

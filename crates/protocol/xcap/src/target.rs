@@ -85,13 +85,13 @@ impl XcapTarget {
 
     /// Returns whether the document is one of this user. The same user is written with and without scheme and domain.
     pub(crate) fn is_of(&self, user: &str) -> bool {
-        let Some(owner) = self.user() else { return false };
+        let Some(own_user) = self.user() else { return false };
         let parts = |user: &str| {
             let address = user.strip_prefix("sip:").or(user.strip_prefix("sips:")).unwrap_or(user);
             let (name, domain) = address.split_once('@').unwrap_or((address, ""));
             (name.to_owned(), domain.to_ascii_lowercase())
         };
-        let ((name, domain), (other, other_domain)) = (parts(owner), parts(user));
+        let ((name, domain), (other, other_domain)) = (parts(own_user), parts(user));
         name == other && (domain == other_domain || domain.is_empty() || other_domain.is_empty())
     }
 }

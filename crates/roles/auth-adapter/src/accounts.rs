@@ -1,6 +1,6 @@
 //! Accounts as values: their names, secrets and rights, and the difference between two sets.
 //!
-//! A user has one main address, and may have further ones and a login name. Each of these names belongs to one account
+//! A user has one main address, and may have aliases and a login name. Each of these names belongs to one account
 //! only, because a manager may request an account by any of them.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +18,7 @@ pub struct Accounts {
     /// By main address.
     by_address: BTreeMap<PresentityKey, Account>,
     /// The main address to which each other name belongs.
-    owners: BTreeMap<PresentityKey, PresentityKey>,
+    main_addresses: BTreeMap<PresentityKey, PresentityKey>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -102,9 +102,9 @@ pub enum BadAccount {
     Tenant(String),
     #[error(
         "account {} cannot have {}, which is an address or the login of account {}: remove it from one of them",
-        .account.uri(), .name.uri(), .owner.uri()
+        .account.uri(), .name.uri(), .taken_by.uri()
     )]
-    Taken { name: PresentityKey, account: PresentityKey, owner: PresentityKey },
+    Taken { name: PresentityKey, account: PresentityKey, taken_by: PresentityKey },
     #[error(
         "the `login` {login:?} of account {account} cannot be a username: write it as the phone sends it"
     )]
@@ -131,12 +131,12 @@ impl Accounts {
 
     /// Returns the account with this address or login name.
     pub fn find(&self, name: &PresentityKey) -> Option<&Account> {
-        self.by_address.get(self.owner(name)?)
+        self.by_address.get(self.main_address(name)?)
     }
 
     /// Returns the main address of the account with this name.
-    fn owner<'a>(&'a self, name: &'a PresentityKey) -> Option<&'a PresentityKey> {
-        self.owners.get(name).or_else(|| self.by_address.contains_key(name).then_some(name))
+    fn main_address<'a>(&'a self, name: &'a PresentityKey) -> Option<&'a PresentityKey> {
+        self.main_addresses.get(name).or_else(|| self.by_address.contains_key(name).then_some(name))
     }
 
     pub fn len(&self) -> usize {
@@ -166,7 +166,7 @@ impl Accounts {
 
     /// Returns how many of these accounts are not among `others`.
     pub(crate) fn missing_in(&self, others: &Accounts) -> usize {
-        self.by_address.keys().filter(|address| others.owner(address).is_none()).count()
+        self.by_address.keys().filter(|address| others.main_address(address).is_none()).count()
     }
 
     /// Adds an account with this main address. A name that belongs to another account is refused.
@@ -176,13 +176,12 @@ impl Accounts {
             return Err(BadAccount::Twice(address));
         }
         account.address = Some(address.clone());
-        let taken = account.names().find_map(|name| Some((name, self.owner(name)?)));
-        if let Some((name, owner)) = taken {
-            let (name, owner) = (name.clone(), owner.clone());
-            return Err(BadAccount::Taken { name, account: address, owner });
+        let taken = account.names().find_map(|name| Some((name, self.main_address(name)?)));
+        if let Some((name, taken_by)) = taken {
+            return Err(BadAccount::Taken { name: name.clone(), account: address, taken_by: taken_by.clone() });
         }
         let others = account.names().filter(|name| **name != address);
-        self.owners.extend(others.map(|name| (name.clone(), address.clone())));
+        self.main_addresses.extend(others.map(|name| (name.clone(), address.clone())));
         self.by_address.insert(address, account);
         Ok(())
     }
@@ -225,7 +224,7 @@ impl Accounts {
         });
         allowed
             .flatten()
-            .filter(|name| domains.contains(name.domain()) && self.owner(name).is_none())
+            .filter(|name| domains.contains(name.domain()) && self.main_address(name).is_none())
             .collect()
     }
 
@@ -456,8 +455,8 @@ mod tests {
             for users in [[ann, other], [other, ann]] {
                 let refusal = with(&users).unwrap_err();
 
-                let BadAccount::Taken { name: taken, account, owner } = refusal else { panic!("{refusal}") };
-                assert_eq!((taken, owner, account), (key(name), key(users[0].0), key(users[1].0)));
+                let BadAccount::Taken { name: taken, account, taken_by } = refusal else { panic!("{refusal}") };
+                assert_eq!((taken, taken_by, account), (key(name), key(users[0].0), key(users[1].0)));
             }
         }
         assert!(with(&[ann, ("bob", &["102", "bob"], "bob")]).is_ok());

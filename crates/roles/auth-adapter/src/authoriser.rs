@@ -244,7 +244,7 @@ impl Authoriser {
         let result = call.wait_for(Option::is_some);
         // A call ends at its own deadline, so a request without a timeout waits no longer than that.
         let result = match request.timeout() {
-            Some(patience) => timeout(patience, result).await.ok()?,
+            Some(max_wait) => timeout(max_wait, result).await.ok()?,
             None => result.await,
         };
         result.ok()?.clone()

@@ -37,7 +37,7 @@ metric_list! {
         "Authorisation requests answered without billing while it was down, by SIP `method` and `answer`: open (allowed) or closed (unavailable).";
     counter INVALIDATIONS = "vedette_auth_invalidations_total"
         "Accounts reported as changed, by `scope`: account (each one is counted) or all (counted once).";
-    gauge FOLLOWERS = "vedette_auth_followers"
+    gauge OPEN_STREAMS = "vedette_auth_followers"
         "Managers that receive the changes of accounts.";
     counter LAGGED = "vedette_auth_followers_lagged_total"
         "Times that a manager missed changes of accounts and had to drop all cached answers.";
@@ -104,14 +104,14 @@ pub(crate) struct OpenStream;
 
 impl OpenStream {
     pub fn new() -> OpenStream {
-        gauge!(FOLLOWERS).increment(1);
+        gauge!(OPEN_STREAMS).increment(1);
         OpenStream
     }
 }
 
 impl Drop for OpenStream {
     fn drop(&mut self) {
-        gauge!(FOLLOWERS).decrement(1);
+        gauge!(OPEN_STREAMS).decrement(1);
     }
 }
 

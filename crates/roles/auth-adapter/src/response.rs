@@ -107,7 +107,7 @@ impl CheckedResponse {
         AuthoriseResponse { cache_seconds, ..self.response.clone() }
     }
 
-    /// The same for an answer from the cache. Its holder may be a former one, whose id would erase the present holder.
+    /// The same for an answer from the cache. Its `holder` may be a former user, whose id would erase the present user.
     pub fn repeated(&self, left: Duration) -> AuthoriseResponse {
         AuthoriseResponse { holder: None, ..self.with_lifetime(left) }
     }

@@ -188,9 +188,9 @@ impl Auth for Service {
         _: Request<InvalidateAccountsRequest>,
     ) -> Result<Response<Self::InvalidateAccountsStream>, Status> {
         let changes = BroadcastStream::new(self.authoriser.changes());
-        let follower = metrics::OpenStream::new();
+        let open_stream = metrics::OpenStream::new();
         let changes = changes.map(move |change| {
-            let _counted = &follower;
+            let _counted = &open_stream;
             change.unwrap_or_else(|_lagged| {
                 metrics::lagged();
                 InvalidatedAccounts { all: true, ..InvalidatedAccounts::default() }

@@ -140,7 +140,7 @@ pub struct SocketTimings {
     /// Interval of pings to each manager.
     pub ping: Duration,
     /// A manager's connection is reopened after this time without an answer to a ping.
-    pub link_silence: Duration,
+    pub link_timeout: Duration,
     /// Shortest and longest pause between attempts to connect; it doubles each time.
     pub reconnect: (Duration, Duration),
     /// A phone's connection is closed after this time without any data.
@@ -228,7 +228,7 @@ impl Default for SocketTimings {
     fn default() -> SocketTimings {
         SocketTimings {
             ping: Duration::from_millis(250),
-            link_silence: Duration::from_secs(5),
+            link_timeout: Duration::from_secs(5),
             reconnect: (Duration::from_millis(50), Duration::from_secs(2)),
             idle: Duration::from_secs(3600),
             handshake: Duration::from_secs(5),

@@ -163,9 +163,9 @@ impl Dispatcher {
         DispatcherStatus(self.receiver.clone())
     }
 
-    /// Runs until `shutdown`; then accepts no new requests, waits for pending ones for `Timings::last_answers`, and closes all
+    /// Runs until `shutdown`; then accepts no new requests, waits for pending ones for `SocketTimings::last_answers`, and closes all
     /// connections. If `drain` is cancelled before, the dispatcher is not ready from then on and closes its phones' connections within
-    /// `Timings::drain`, but serves until `shutdown`. Without that time and without a virtual address no other dispatcher takes over, so
+    /// `SocketTimings::drain`, but serves until `shutdown`. Without that time and without a virtual address no other dispatcher takes over, so
     /// the connections stay.
     pub async fn serve_until(self, drain: CancellationToken, shutdown: CancellationToken) {
         let (receiver, tasks, closing) = (self.receiver, TaskTracker::new(), CancellationToken::new());
@@ -392,7 +392,7 @@ async fn keep_upstream(position: usize, receiver: Arc<Receiver>) {
     tokio::join!(upstream.keep_located(position, &receiver.proxy), upstream.keep_fresh());
 }
 
-/// Runs the timers of the proxy. A new deadline is at least `Timings::pause` ahead, so it is rarely before the time that `tick`
+/// Runs the timers of the proxy. A new deadline is at least `SocketTimings::pause` ahead, so it is rarely before the time that `tick`
 /// returned; only the last deadline of a request that no manager accepts may be handled late.
 async fn keep_time(receiver: Arc<Receiver>) {
     loop {

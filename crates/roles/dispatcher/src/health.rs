@@ -134,8 +134,8 @@ impl OutageLog {
         self.managers.retain(|id, _| members.iter().any(|(member, _)| member == id));
         let any = members.iter().any(|(_, serves)| *serves);
         self.has_begun |= any;
-        let patience = if self.has_begun { LEAST_DURATION } else { START_TIME };
-        match self.service.note(any, patience, now) {
+        let min_duration = if self.has_begun { LEAST_DURATION } else { START_TIME };
+        match self.service.note(any, min_duration, now) {
             Some(false) => return vec![HealthEvent::NoneServes],
             Some(true) => {
                 // The line for all managers replaces their own; a manager that is still missing is logged later.
@@ -151,8 +151,8 @@ impl OutageLog {
         let changed = members.iter().filter_map(|(id, serves)| {
             let known = self.managers.get(id).copied();
             let mut state = known.unwrap_or(LoggedState { logged: false, differs_since: None });
-            let patience = if known.is_some() { LEAST_DURATION } else { Duration::ZERO };
-            let event = state.note(*serves, patience, now);
+            let min_duration = if known.is_some() { LEAST_DURATION } else { Duration::ZERO };
+            let event = state.note(*serves, min_duration, now);
             if known.is_some() || event.is_some() {
                 self.managers.insert(*id, state);
             }

@@ -39,9 +39,9 @@ metric_list! {
     counter CLOSED = "vedette_dispatcher_connections_closed_total"
         "Connections of phones that the dispatcher closed, by `transport` and `reason`.";
     gauge TOPOLOGY_VERSION = "vedette_dispatcher_directory_version"
-        "Version of the cluster directory in use; 0 before the first one.";
+        "Version of the topology in use; 0 before the first one.";
     counter TOPOLOGY_LOST = "vedette_dispatcher_directory_lost_total"
-        "Times that a manager did not send the cluster directory, or that its stream broke.";
+        "Times that a manager did not send the topology, or that its stream broke.";
     counter LOOKUPS = "vedette_dispatcher_dns_lookups_total"
         "DNS queries, by `result`: found, nothing or failed.";
     gauge MANAGER_LIVE = "vedette_dispatcher_manager_live"

@@ -76,7 +76,7 @@ pub fn follow_cluster(
     let cluster = Arc::new(Cluster::default());
     let locator = Locator::new(listed, found.clone(), cluster.clone());
     let wait = timings.retry.0;
-    let follower = TopologyWatcher {
+    let watcher = TopologyWatcher {
         configured: addresses.to_vec(),
         known: KnownTopology::default(),
         listed: list,
@@ -88,7 +88,7 @@ pub fn follow_cluster(
     };
     tokio::spawn(async move {
         tokio::select! {
-            () = follower.run() => {}
+            () = watcher.run() => {}
             () = locator.run(locate::look_up) => {}
             () = found.closed() => {}
         }
@@ -135,7 +135,7 @@ impl TopologyWatcher {
             let address = self.address(turn);
             if let Err(reason) = self.listen(&address).await {
                 counter!(TOPOLOGY_LOST).increment(1);
-                debug!(address, reason, "The directory is followed at another address");
+                debug!(address, reason, "The topology is followed at another address");
             }
             self.look_for_successor();
             sleep(self.wait).await;
@@ -183,7 +183,7 @@ impl TopologyWatcher {
             Ok::<_, String>((first, states))
         };
         let answer = timeout(self.timings.answer, ask).await;
-        let answer = answer.unwrap_or_else(|_| Err("no directory within the time-out".to_owned()));
+        let answer = answer.unwrap_or_else(|_| Err("no topology within the time-out".to_owned()));
         let (mut next, mut states) = answer.inspect_err(|_| self.foreign_clusters.silent(address))?;
         while let Some(state) = next {
             self.learn(&state, address)?;
@@ -197,7 +197,7 @@ impl TopologyWatcher {
 
     fn learn(&mut self, state: &DirectoryState, address: &str) -> Result<(), String> {
         let skipped = self.known.learn(state).map_err(|refused| {
-            warn!(address, %refused, "The directory of this address is rejected");
+            warn!(address, %refused, "The topology of this address is rejected");
             if let TopologyRefused::Foreign { received, .. } = refused {
                 self.foreign_clusters.other(address, received, Instant::now());
             }
@@ -222,7 +222,7 @@ impl TopologyWatcher {
         self.internal_tls.advertised().replace(self.known.advertised().clone());
         self.cluster.set_topology(state);
         let managers = self.known.managers();
-        info!(address, version = state.version, managers = managers.len(), "Received a directory");
+        info!(address, version = state.version, managers = managers.len(), "Received a topology");
         gauge!(TOPOLOGY_VERSION).set(state.version as f64);
         self.listed.send_if_modified(|listed| {
             let changed = listed.as_slice() != managers;

@@ -34,7 +34,7 @@ use crate::tally::{Refusal, Tally};
 ///    time that [`Self::poll_timeout`] returns.
 /// 3. After each of these, send what [`Self::poll_transmit`] returns, and take the ended jobs from [`Self::poll_finished`].
 ///
-/// Every job ends: its request is refused, times out after 32 s, or is accepted, and then its NOTIFYs have [`Settings::patience`].
+/// Every job ends: its request is refused, times out after 32 s, or is accepted, and then its NOTIFYs have [`Settings::notify_timeout`].
 pub struct Phones {
     pub tally: Tally,
     settings: Settings,
@@ -44,7 +44,7 @@ pub struct Phones {
     subscriptions: Vec<Subscription>,
     displays: Displays,
     running: HashMap<Subject, Running>,
-    /// The accepted jobs that wait for NOTIFYs, by the end of their patience.
+    /// The accepted jobs that wait for NOTIFYs, by their deadline.
     deadlines: BTreeSet<(Instant, Job)>,
     finished: VecDeque<(Job, Outcome)>,
 }
@@ -57,7 +57,7 @@ pub struct Settings {
     /// The lifetime of registrations, subscriptions and publications, in seconds.
     pub expires: u32,
     /// How long an accepted job waits for its NOTIFYs.
-    pub patience: Duration,
+    pub notify_timeout: Duration,
 }
 
 struct Running {
@@ -307,7 +307,7 @@ impl Phones {
 
     fn accept(&mut self, job: Job, now: Instant) {
         let running = self.running.get_mut(&job.subject()).expect("a job runs until its response");
-        let deadline = *running.deadline.insert(now + self.settings.patience);
+        let deadline = *running.deadline.insert(now + self.settings.notify_timeout);
         self.deadlines.insert((deadline, job));
         self.tally.of(job).to_response.record(now - running.due);
         self.finish_if_complete(job.subject(), now);

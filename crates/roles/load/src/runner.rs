@@ -41,7 +41,7 @@ enum Tolerance {
 const MIN_OUTSTANDING: usize = 64;
 const MAX_OUTSTANDING: usize = 256;
 /// How long requests may stay without any response. A failover takes less.
-const MAX_SILENCE: Duration = Duration::from_secs(20);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Failed requests after which a phase without an accepted request ends.
 const MAX_FAILURES: u64 = 100;
 /// The time without a NOTIFY after which a preparation is over, and how often to wait for it.
@@ -64,7 +64,7 @@ impl<'a> Runner<'a> {
         }
         let login = options.password.clone().map(|password| Login { password, nonces });
         let settings =
-            Settings { run: rand::random(), login, expires: options.expires, patience: options.patience };
+            Settings { run: rand::random(), login, expires: options.expires, notify_timeout: options.patience };
         let phones = Phones::new(settings, Instant::now());
         Ok(Runner {
             phones,
@@ -266,11 +266,11 @@ impl<'a> Runner<'a> {
     }
 
     fn check(&self, tolerance: Tolerance, silence: Duration, is_over: bool) -> anyhow::Result<()> {
-        let max_silence = MAX_SILENCE.max(self.options.patience);
-        if silence >= max_silence {
+        let response_timeout = RESPONSE_TIMEOUT.max(self.options.patience);
+        if silence >= response_timeout {
             let targets = self.options.target.join(", ");
             bail!(
-                "{targets} has not answered for {max_silence:?}; check that a dispatcher listens there, and that \
+                "{targets} has not answered for {response_timeout:?}; check that a dispatcher listens there, and that \
                  limits.requests_per_second and limits.refusals_per_second allow this load from one address"
             );
         }

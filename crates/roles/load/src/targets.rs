@@ -9,7 +9,7 @@ use crate::phones::Flow;
 use crate::sockets::Sockets;
 
 /// Longer than a dispatcher waits for a manager before it answers 503.
-const MAX_SILENCE: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a target may answer 503.
 const MAX_START: Duration = Duration::from_secs(30);
 const REPEAT_AFTER: Duration = Duration::from_millis(250);
@@ -20,8 +20,8 @@ pub fn wait_until_serving(sockets: &mut Sockets, flow: Flow) -> anyhow::Result<(
     let (mut status, mut sent_at) = (None, None);
     while status.is_none_or(|status| status == 503) {
         ensure!(
-            status.is_some() || start.elapsed() < MAX_SILENCE,
-            "{target} has not answered for {MAX_SILENCE:?}; check that a dispatcher listens there"
+            status.is_some() || start.elapsed() < RESPONSE_TIMEOUT,
+            "{target} has not answered for {RESPONSE_TIMEOUT:?}; check that a dispatcher listens there"
         );
         ensure!(
             start.elapsed() < MAX_START,

@@ -3,7 +3,7 @@
 //! Each request names its sender and accepts gzip; bodies are returned decompressed.
 //!
 //! The caller opens the connections, so it decides on TLS and on the addresses that may be reached. Redirects are returned, not
-//! followed. A [`HttpProxy`] is used only where a setting names it, never because of a variable such as HTTP_PROXY.
+//! followed. An [`HttpProxy`] is used only where a setting names it, never because of a variable such as HTTP_PROXY.
 //!
 //! No type here is generic and the futures are boxed, so that hyper's client is compiled once for all callers.
 

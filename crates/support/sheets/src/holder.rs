@@ -112,7 +112,7 @@ impl HolderField {
 }
 
 impl HolderColumns {
-    /// Another id in an accounts file erases the former holder, so only the column `person_id` has the id.
+    /// Another id in an accounts file erases the former user, so only the column `person_id` has the id.
     pub fn of_accounts(names: &Names) -> HolderColumns {
         let mut caller_id = names.each(&CALLER_ID);
         // FreePBX and FusionPBX show this column as the name of an extension.

@@ -46,7 +46,7 @@ const PHONE: [&str; 11] = [
     "telefon",
     "rufnummer",
 ];
-const FURTHER: [&str; 12] = [
+const ALIASES: [&str; 12] = [
     "addresses",
     "furtheraddresses",
     "furthernumbers",
@@ -104,7 +104,7 @@ struct PeopleColumns {
     domain: Option<usize>,
     /// As in [`Columns`].
     context: Option<usize>,
-    further: Vec<usize>,
+    aliases: Vec<usize>,
     role: Option<(usize, RoleTrust)>,
     /// Each with one of [`ACCOUNT`] or [`BLOCKS`].
     account: Vec<(usize, &'static str)>,
@@ -250,10 +250,10 @@ impl PeopleColumns {
         };
         let has_secret = matches!(account.first(), Some((_, "password" | "ha1"))) && !has_device_login;
         account.retain(|(_, key)| BLOCKS.contains(key) || has_secret && ACCOUNT.contains(key));
-        let mut further = names.each(&FURTHER);
+        let mut aliases = names.each(&ALIASES);
         // The `DID` of 3CX has patterns of the routes to an extension.
-        further.extend(names.each(&[&EXTENSION[..], &["did"]].concat()).into_iter().filter(|_| !is_foreign));
-        further.retain(|at| Some(*at) != main.column());
+        aliases.extend(names.each(&[&EXTENSION[..], &["did"]].concat()).into_iter().filter(|_| !is_foreign));
+        aliases.retain(|at| Some(*at) != main.column());
         let is_own = ["address", "uri", "user"].contains(&main.column().map_or("", |at| names.name(at)));
         let role = match (names.first(&["vedetterole"]), names.first(&["role", "rolle"])) {
             (Some(at), _) => Some((at, RoleTrust::Full)),
@@ -267,7 +267,7 @@ impl PeopleColumns {
         let texts = texts.iter().filter(|(key, _)| HolderField::ALL.iter().all(|field| field.key() != *key));
         let texts =
             texts.filter_map(|text| Some((names.first(&[&text.0.replace('_', "")])?, *text))).collect();
-        let columns = PeopleColumns { names, main, domain, context, further, role, account, holder, texts };
+        let columns = PeopleColumns { names, main, domain, context, aliases, role, account, holder, texts };
         Ok((columns.used().len() >= min_known).then_some(columns))
     }
 
@@ -277,7 +277,7 @@ impl PeopleColumns {
         single
             .into_iter()
             .flatten()
-            .chain(self.further.iter().copied())
+            .chain(self.aliases.iter().copied())
             .chain(account)
             .chain(self.holder.used())
             .chain(self.texts.iter().map(|(at, _)| *at))
@@ -397,9 +397,9 @@ impl PeopleColumns {
             }
         }
         let mut addresses = Vec::new();
-        for &at in &self.further {
+        for &at in &self.aliases {
             addresses
-                .extend(further(row, at).map_err(|reason| format!("`{}` {reason}", self.names.name(at)))?);
+                .extend(aliases(row, at).map_err(|reason| format!("`{}` {reason}", self.names.name(at)))?);
         }
         fields.addresses = (!addresses.is_empty()).then_some(Addresses { addresses });
         if let Some((at, trust)) = self.role {
@@ -473,8 +473,8 @@ fn business_phone(cell: &str) -> Result<String, String> {
         })
 }
 
-/// Returns the items of a cell with further numbers or addresses. The directory reads each item.
-fn further(row: &Row, column: usize) -> Result<Vec<String>, String> {
+/// Returns the items of a cell with aliases. The directory reads each item.
+fn aliases(row: &Row, column: usize) -> Result<Vec<String>, String> {
     let text = match row.cells.get(&column) {
         Some(cell) => plain(cell.as_ref().map_err(ToString::to_string)?),
         None => "",

@@ -12,9 +12,9 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::StreamConnector;
 
-/// The connection is replaced after this many consecutive calls without an answer, over at least [`SILENCE`].
+/// The connection is replaced after this many consecutive calls without an answer, over at least [`REPLACE_AFTER`].
 const UNANSWERED: u32 = 5;
-const SILENCE: Duration = Duration::from_secs(4);
+const REPLACE_AFTER: Duration = Duration::from_secs(4);
 
 /// A channel with replacement of hanging connections.
 ///
@@ -36,7 +36,7 @@ struct State {
 
 /// A call in progress. Counts as unanswered if it is dropped before [`Call::answered`].
 pub struct Call<'a> {
-    owner: &'a GrpcChannel,
+    grpc_channel: &'a GrpcChannel,
     is_answered: bool,
 }
 
@@ -53,7 +53,7 @@ impl GrpcChannel {
     }
 
     pub fn call(&self) -> Call<'_> {
-        Call { owner: self, is_answered: false }
+        Call { grpc_channel: self, is_answered: false }
     }
 
     /// Returns when the present connection is replaced. Streams on it receive nothing more.
@@ -72,7 +72,7 @@ impl GrpcChannel {
             state.since = Instant::now();
         }
         state.unanswered += 1;
-        if state.unanswered >= UNANSWERED && state.since.elapsed() >= SILENCE {
+        if state.unanswered >= UNANSWERED && state.since.elapsed() >= REPLACE_AFTER {
             state.channel = self.endpoint.connect_with_connector_lazy(self.connector.clone());
             state.unanswered = 0;
             self.given_up.send_modify(|count| *count += 1);
@@ -89,7 +89,7 @@ impl Call<'_> {
 
 impl Drop for Call<'_> {
     fn drop(&mut self) {
-        self.owner.note(self.is_answered);
+        self.grpc_channel.note(self.is_answered);
     }
 }
 

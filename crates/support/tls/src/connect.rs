@@ -22,7 +22,7 @@ use crate::{ExternalTls, InternalTls, Protocol, Stream};
 pub struct StreamConnector {
     to: To,
     /// See [`StreamConnector::with_keep_alive`].
-    silence: Option<Duration>,
+    keep_alive_timeout: Option<Duration>,
     /// See [`StreamConnector::at`].
     address: Option<SocketAddr>,
 }
@@ -38,7 +38,7 @@ enum To {
 impl InternalTls {
     /// Returns a connector for gRPC. The `Endpoint` has the scheme http, with TLS too.
     pub fn connector(&self) -> StreamConnector {
-        StreamConnector { to: To::Roles(self.clone()), silence: None, address: None }
+        StreamConnector { to: To::Roles(self.clone()), keep_alive_timeout: None, address: None }
     }
 }
 
@@ -46,15 +46,15 @@ impl ExternalTls {
     /// Returns a connector for an `Endpoint` of tonic or an HTTP client. The scheme of the URI decides between TLS
     /// (https) and plain TCP (http).
     pub fn connector(self: &Arc<Self>, protocol: Protocol) -> StreamConnector {
-        StreamConnector { to: To::Others(self.clone(), protocol), silence: None, address: None }
+        StreamConnector { to: To::Others(self.clone(), protocol), keep_alive_timeout: None, address: None }
     }
 }
 
 impl StreamConnector {
-    /// Closes connections, idle ones too, whose peer has not answered TCP for `silence` (at least 3 s). HTTP/2 pings cannot
+    /// Closes connections, idle ones too, whose peer has not answered TCP for `keep_alive_timeout` (at least 3 s). HTTP/2 pings cannot
     /// do that: gRPC servers close connections with more than one ping in five minutes.
-    pub fn with_keep_alive(self, silence: Duration) -> StreamConnector {
-        StreamConnector { silence: Some(silence), ..self }
+    pub fn with_keep_alive(self, keep_alive_timeout: Duration) -> StreamConnector {
+        StreamConnector { keep_alive_timeout: Some(keep_alive_timeout), ..self }
     }
 
     /// Connects to `address` instead of the URI's host. The certificate must still be valid for the host.
@@ -95,12 +95,12 @@ impl StreamConnector {
 
     /// Connects to `address`; with TLS the certificate must be valid for `host`.
     async fn open(&self, address: impl ToSocketAddrs, host: &str, secure: bool) -> io::Result<Stream> {
-        self.open_over(dial(address, self.silence).await?, host, secure).await
+        self.open_over(dial(address, self.keep_alive_timeout).await?, host, secure).await
     }
 
     async fn open_over(&self, socket: TcpStream, host: &str, secure: bool) -> io::Result<Stream> {
         match &self.to {
-            To::Roles(internal_tls) => internal_tls.open(socket, host, Protocol::Grpc, self.silence).await,
+            To::Roles(internal_tls) => internal_tls.open(socket, host, Protocol::Grpc, self.keep_alive_timeout).await,
             To::Others(outside, protocol) if secure => outside.open(socket, host, *protocol).await,
             To::Others(..) => {
                 let _ = socket.set_nodelay(true);

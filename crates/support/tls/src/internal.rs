@@ -100,10 +100,10 @@ impl InternalTls {
         self.connect_as(&address.ip().to_string(), address).await
     }
 
-    /// As [`Self::connect`]; the connection is closed if the peer has not answered TCP for `silence` (at least 3 s).
-    pub async fn connect_watched(&self, address: SocketAddr, silence: Duration) -> io::Result<Stream> {
-        let socket = dial::dial(address, Some(silence)).await?;
-        self.open(socket, &address.ip().to_string(), Protocol::Sip, Some(silence)).await
+    /// As [`Self::connect`]; the connection is closed if the peer has not answered TCP for `keep_alive_timeout` (at least 3 s).
+    pub async fn connect_watched(&self, address: SocketAddr, keep_alive_timeout: Duration) -> io::Result<Stream> {
+        let socket = dial::dial(address, Some(keep_alive_timeout)).await?;
+        self.open(socket, &address.ip().to_string(), Protocol::Sip, Some(keep_alive_timeout)).await
     }
 
     /// As [`Self::connect`], for an address of `host`: the certificate must be valid for `host`.
@@ -112,14 +112,14 @@ impl InternalTls {
         self.open(socket, host, Protocol::Sip, None).await
     }
 
-    /// Secures a connection to `host`. `silence` is for a second connection to the same peer, if the handshake fails and
+    /// Secures a connection to `host`. `keep_alive_timeout` is for a second connection to the same peer, if the handshake fails and
     /// plain connections are allowed.
     pub(crate) async fn open(
         &self,
         socket: TcpStream,
         host: &str,
         protocol: Protocol,
-        silence: Option<Duration>,
+        keep_alive_timeout: Option<Duration>,
     ) -> io::Result<Stream> {
         let _ = socket.set_nodelay(true);
         let Some(watched) = &self.mutual else { return Ok(Stream::plain(socket)) };
@@ -135,7 +135,7 @@ impl InternalTls {
             Err(Failed::Network(error)) => return Err(error),
             Err(Failed::Tls(reason)) => report_fallback(&peer.to_string(), &reason),
         }
-        let socket = dial::dial(peer, silence).await?;
+        let socket = dial::dial(peer, keep_alive_timeout).await?;
         let _ = socket.set_nodelay(true);
         Ok(Stream::plain(socket).dialled(OutboundConnection::new(plain, peer, true)))
     }

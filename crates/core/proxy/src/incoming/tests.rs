@@ -98,10 +98,10 @@ fn a_call_rings_without_a_decision_and_without_room() {
         ["deliver INVITE"]
     );
     assert_eq!(incoming.take_refused(), 1);
-    assert_eq!(incoming.poll_timeout(), Some(START + PATIENCE));
-    assert_eq!(named(incoming.handle_timeout(START + PATIENCE)), ["deliver INVITE"]);
+    assert_eq!(incoming.poll_timeout(), Some(START + DECISION_TIMEOUT));
+    assert_eq!(named(incoming.handle_timeout(START + DECISION_TIMEOUT)), ["deliver INVITE"]);
     let late = response("OPTIONS", "480 Do not disturb", "");
-    assert_eq!(named([incoming.decided(KEY, CallDecision::of(&late), START + PATIENCE)]), ["wait"]);
+    assert_eq!(named([incoming.decided(KEY, CallDecision::of(&late), START + DECISION_TIMEOUT)]), ["wait"]);
 }
 
 #[test]

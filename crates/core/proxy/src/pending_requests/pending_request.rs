@@ -103,9 +103,9 @@ impl PendingRequest {
     }
 
     /// Ends a round. The wait before the next one doubles from round to round.
-    pub fn rest(&mut self, patience: Duration) -> Duration {
+    pub fn rest(&mut self, response_timeout: Duration) -> Duration {
         self.at = None;
-        let wait = patience * (1 << self.rounds.min(4));
+        let wait = response_timeout * (1 << self.rounds.min(4));
         self.rounds += 1;
         wait
     }

@@ -1,7 +1,7 @@
 //! Requests to the upstream: which server has each, and when to try the next (RFC 3263 4.3).
 //!
-//! The next server is tried if one cannot be reached, answers 503, or does not respond within [`ProxyTimings::silence`]; the
-//! failed server is tried last for [`ProxyTimings::shun`]. Until the first response the request is retransmitted over UDP,
+//! The next server is tried if one cannot be reached, answers 503, or does not respond within [`ProxyTimings::server_timeout`]; the
+//! failed server is tried last for [`ProxyTimings::retry_after_failure`]. Until the first response the request is retransmitted over UDP,
 //! because its sender may use a connection. After that only its next hop is kept, for retransmissions, the CANCEL and the ACK.
 //!
 //! If no server responds, the sender gets no response either: 408 is not allowed for other methods than INVITE (RFC 4320), and an
@@ -33,7 +33,7 @@ pub struct Failover<R> {
     /// Of requests with a response.
     endings: BTreeSet<(Instant, Key)>,
     shares: Shares,
-    shunned: BTreeMap<ServerAddress, Instant>,
+    failed_until: BTreeMap<ServerAddress, Instant>,
     outputs: VecDeque<FailoverOutput<R>>,
 }
 
@@ -120,7 +120,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(4);
 /// Faster retransmissions are not forwarded; a correct sender waits at least T1, which is 500 ms.
 const BETWEEN_REPEATS: Duration = Duration::from_millis(200);
 /// Failed servers remembered at most; a [`super::servers::ServerList`] has fewer.
-const SHUNNED: usize = 64;
+const MAX_FAILED_SERVERS: usize = 64;
 
 impl<R: Clone> Failover<R> {
     pub fn new(limits: &ProxyLimits, timings: ProxyTimings) -> Failover<R> {
@@ -131,7 +131,7 @@ impl<R: Clone> Failover<R> {
             timers: BTreeSet::new(),
             endings: BTreeSet::new(),
             shares: Shares::new(limits.relayed, limits.relayed_bytes, limits.relayed_per_source),
-            shunned: BTreeMap::new(),
+            failed_until: BTreeMap::new(),
             outputs: VecDeque::new(),
         }
     }
@@ -181,7 +181,7 @@ impl<R: Clone> Failover<R> {
 
     /// Moves failed servers to the end.
     pub fn ranked(&self, mut targets: Targets, now: Instant) -> Targets {
-        targets.sort_by_key(|target| self.shunned.get(target).is_some_and(|until| now < *until));
+        targets.sort_by_key(|target| self.failed_until.get(target).is_some_and(|until| now < *until));
         targets
     }
 
@@ -201,7 +201,7 @@ impl<R: Clone> Failover<R> {
         let action = match entry.state {
             State::Tried { .. } if is_refused && is_current && entry.at + 1 < entry.targets.len() => {
                 let (next, action) = (entry.at + 1, entry.absorb(response));
-                self.shun(by, now);
+                self.mark_failed(by, now);
                 self.attempt(key, next, now);
                 return action;
             }
@@ -226,8 +226,8 @@ impl<R: Clone> Failover<R> {
             }
         };
         match by {
-            Some(by) if !is_refused => drop(self.shunned.remove(&by)),
-            by if is_current => self.shun(by, now),
+            Some(by) if !is_refused => drop(self.failed_until.remove(&by)),
+            by if is_current => self.mark_failed(by, now),
             _ => {}
         }
         action
@@ -235,7 +235,7 @@ impl<R: Clone> Failover<R> {
 
     /// A server cannot be reached: its unanswered requests go to the next server, and it is tried last.
     pub fn failed(&mut self, target: ServerAddress, now: Instant) {
-        self.shun(Some(target), now);
+        self.mark_failed(Some(target), now);
         self.lost(target, now);
     }
 
@@ -263,13 +263,13 @@ impl<R: Clone> Failover<R> {
         }
     }
 
-    /// The upstream has been silent since `silent_since`: refuses the requests that have waited for `patience` since then.
-    pub fn refuse_waiting(&mut self, silent_since: Instant, patience: Duration, now: Instant) {
+    /// The upstream has been silent since `silent_since`: refuses the requests that have waited for `max_wait` since then.
+    pub fn refuse_waiting(&mut self, silent_since: Instant, max_wait: Duration, now: Instant) {
         let give_up = self.timings.give_up;
         let waited = |entry: &Entry<R>| match &entry.state {
             // `ends_at` is `give_up` after the request was added.
             State::Tried { ends_at, .. } => {
-                now + give_up >= *ends_at + patience && now >= silent_since + patience
+                now + give_up >= *ends_at + max_wait && now >= silent_since + max_wait
             }
             _ => false,
         };
@@ -319,7 +319,7 @@ impl<R: Clone> Failover<R> {
             self.remove(key);
             self.outputs.push_back(FailoverOutput::GaveUp);
         } else if is_silent && at + 1 < entry.targets.len() {
-            self.shun(Some(target), now);
+            self.mark_failed(Some(target), now);
             self.attempt(key, at + 1, now);
         } else {
             self.repeat(key, now);
@@ -328,12 +328,12 @@ impl<R: Clone> Failover<R> {
 
     /// Sends the request to the server at this position.
     fn attempt(&mut self, key: Key, at: usize, now: Instant) {
-        let silence = self.timings.silence;
+        let server_timeout = self.timings.server_timeout;
         let Some(entry) = self.entries.get_mut(&key) else { return };
         entry.at = at;
         entry.reached = entry.reached.max(at);
         if let State::Tried { silent_at, pause, .. } = &mut entry.state {
-            *silent_at = now + silence;
+            *silent_at = now + server_timeout;
             *pause = FIRST_PAUSE;
         }
         self.repeat(key, now);
@@ -400,11 +400,11 @@ impl<R: Clone> Failover<R> {
         }
     }
 
-    fn shun(&mut self, target: Option<ServerAddress>, now: Instant) {
+    fn mark_failed(&mut self, target: Option<ServerAddress>, now: Instant) {
         let Some(target) = target else { return };
-        self.shunned.retain(|_, until| now < *until);
-        if self.shunned.len() < SHUNNED {
-            self.shunned.insert(target, now + self.timings.shun);
+        self.failed_until.retain(|_, until| now < *until);
+        if self.failed_until.len() < MAX_FAILED_SERVERS {
+            self.failed_until.insert(target, now + self.timings.retry_after_failure);
         }
     }
 

@@ -1,4 +1,4 @@
-//! Calendars as programs write them, and the times in which their owner is busy.
+//! Calendars as programs write them, and the times in which their user is busy.
 
 mod damage;
 mod exceptions;
@@ -26,7 +26,7 @@ fn days(from: &str, until: &str) -> BusyQuery<'static> {
     }
 }
 
-/// Returns the busy times, and what was passed over. Each busy time has the times in UTC, `away` if the owner is, and the summary:
+/// Returns the busy times, and what was passed over. Each busy time has the times in UTC, `away` if the user is, and the summary:
 /// `2026-03-27T08:00/09:30 Review`.
 #[track_caller]
 fn answer(query: BusyQuery<'_>, file: impl AsRef<[u8]>) -> (Vec<String>, Vec<String>) {

@@ -1,4 +1,4 @@
-//! Which events keep their owner busy.
+//! Which events keep their user busy.
 
 use calendar::BusyQuery;
 

@@ -369,14 +369,14 @@ fn a_condition_or_an_exception_that_names_any_address_of_a_watcher_names_the_wat
         .concat(),
     );
 
-    for (address, further, expected) in [
+    for (address, alias, expected) in [
         ("bob@lab.test", "202@lab.test", Some(Handling::Allow)),
         ("bob@lab.test", "201@lab.test", Some(Handling::Block)),
         ("bob@lab.test", "+4930123@lab.test", None),
         ("bob@other.test", "202@lab.test", Some(Handling::Allow)),
     ] {
-        let watcher = Watcher { address, aliases: &[further], sphere: None, now: Timestamp(0) };
-        assert_eq!(ruleset.decide(&watcher).map(|verdict| verdict.handling), expected, "{further}");
+        let watcher = Watcher { address, aliases: &[alias], sphere: None, now: Timestamp(0) };
+        assert_eq!(ruleset.decide(&watcher).map(|verdict| verdict.handling), expected, "{alias}");
     }
     assert_eq!(ruleset.named_watchers().collect::<Vec<_>>(), ["sip:201@lab.test", "tel:+4930123"]);
 }

@@ -1,6 +1,6 @@
 //! Timers of which most are stopped before they fire.
 //!
-//! They are grouped by millisecond, so that setting one is cheap. Stopping one needs no call: the owner compares a fired
+//! They are grouped by millisecond, so that setting one is cheap. Stopping one needs no call: the caller compares a fired
 //! timer with the time at which its transaction wants to wake, and ignores stale ones. Stale timers are swept when they
 //! outnumber the running ones.
 

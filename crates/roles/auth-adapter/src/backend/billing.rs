@@ -43,7 +43,7 @@ const UNSUPPORTED_WAIT: Duration = Duration::from_secs(60);
 pub const PING_EVERY: Duration = Duration::from_secs(330);
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// TCP keep-alive detects a host that is down, without HTTP/2 pings.
-pub const SILENCE: Duration = Duration::from_secs(9);
+pub const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(9);
 /// After a gap of the stream up to this time few changes were missed: cached answers stay valid and are confirmed one
 /// after the other.
 const SHORT_GAP: Duration = Duration::from_secs(10);
@@ -77,7 +77,7 @@ impl Billing {
             .keep_alive_timeout(PING_TIMEOUT)
             .keep_alive_while_idle(true);
         let channel =
-            GrpcChannel::new(endpoint, connector.connector(Protocol::Grpc).with_keep_alive(SILENCE));
+            GrpcChannel::new(endpoint, connector.connector(Protocol::Grpc).with_keep_alive(KEEP_ALIVE_TIMEOUT));
         Ok(Billing { url: url.to_owned(), channel, gives_ha1s: AtomicBool::new(false), connector })
     }
 

@@ -17,14 +17,14 @@ const CONNECT: Duration = Duration::from_secs(1);
 /// After a failed attempt a dispatcher counts as gone for this time.
 const PAUSE: Duration = Duration::from_secs(2);
 /// A connection is closed if the other machine acknowledges nothing for this time.
-const SILENCE: Duration = Duration::from_secs(3);
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 const IDLE: Duration = Duration::from_secs(300);
 
 /// Opens the connection and runs it until it ends. The proxy gets the envelopes that were not written.
 pub async fn run(link: HopLink, receiver: Arc<Receiver>) {
     static LOGGED: LogLimit<SocketAddr> = LogLimit::new();
     let (address, links) = (link.address, &receiver.hop_links);
-    let connected = timeout(CONNECT, receiver.config.internal_tls.connect_watched(address, SILENCE)).await;
+    let connected = timeout(CONNECT, receiver.config.internal_tls.connect_watched(address, KEEP_ALIVE_TIMEOUT)).await;
     let connected = connected.unwrap_or_else(|elapsed| Err(elapsed.into()));
     match connected {
         Ok(stream) => {

@@ -125,7 +125,7 @@ async fn ping(link: &Link, address: SocketAddr, receiver: &Receiver, outbox: &Ou
     loop {
         ticks.tick().await;
         let last_answer = receiver.proxy.lock().last_answer(link.id).unwrap_or(connected);
-        if receiver.now() - last_answer >= receiver.config.timings.link_silence {
+        if receiver.now() - last_answer >= receiver.config.timings.link_timeout {
             return;
         }
         // If the queue is full no ping is sent, and the missing answer has the same effect.

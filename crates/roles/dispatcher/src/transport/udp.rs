@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     /// Fails a test that waits longer.
-    const PATIENCE: std::time::Duration = std::time::Duration::from_secs(10);
+    const TEST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
     #[tokio::test]
     async fn a_batch_is_sent_in_order_at_its_end_and_other_datagrams_at_once() {
@@ -231,7 +231,7 @@ mod tests {
         let both = async { [all.recv().await, all.recv().await] };
         let got = tokio::select! {
             () = port.receive(8, || (), take) => unreachable!(),
-            got = tokio::time::timeout(PATIENCE, both) => got.expect("the second one is taken too"),
+            got = tokio::time::timeout(TEST_TIMEOUT, both) => got.expect("the second one is taken too"),
         };
 
         assert_eq!(got, ["1", "2"].map(|each| Some(each.into())));

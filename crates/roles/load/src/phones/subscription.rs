@@ -1,6 +1,6 @@
 //! A watcher's subscription to one user (RFC 6665), or to a list that it sends with the SUBSCRIBE (RFC 4662, RFC 5367).
 
-use sip::header::Substate as SubscriptionState;
+use sip::header::Substate;
 use sip::{Message, Method};
 
 use super::dialog::{Dialog, Request, User};
@@ -121,7 +121,7 @@ impl Subscription {
             return Notification::Repeated;
         }
         self.notified = cseq;
-        if matches!(notify.subscription_state(), Ok(Some(header)) if header.state == SubscriptionState::Terminated)
+        if matches!(notify.subscription_state(), Ok(Some(header)) if header.state == Substate::Terminated)
         {
             return match std::mem::replace(&mut self.phase, Phase::Ended) {
                 Phase::Ended => Notification::Unsubscribed,

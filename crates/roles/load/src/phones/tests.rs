@@ -5,7 +5,7 @@ use super::*;
 use crate::job::Direction;
 
 const SECOND: Duration = Duration::from_secs(1);
-const PATIENCE: Duration = Duration::from_secs(5);
+const NOTIFY_TIMEOUT: Duration = Duration::from_secs(5);
 const ALICE: PhoneId = PhoneId(0);
 
 #[test]
@@ -48,7 +48,7 @@ fn a_watcher_that_does_not_get_a_status_is_counted_as_missed() {
     lab.receive(&accept(&publish));
     lab.receive(&notify(&served, 2, "active", std::str::from_utf8(&publish.body()).unwrap()));
 
-    lab.wait(PATIENCE);
+    lab.wait(NOTIFY_TIMEOUT);
 
     assert_eq!(lab.phones.poll_finished(), Some((Job::Publish(ALICE), Outcome::NotifyMissed)));
     assert_eq!(lab.phones.tally.losses(), [("missed_notifies".to_owned(), 1)]);
@@ -229,7 +229,7 @@ impl Lab {
     fn new(nonces: Option<Nonces>) -> Lab {
         let login = nonces.map(|nonces| Login { password: Password("%u-pw".into()), nonces });
         let now = Instant::now();
-        let mut phones = Phones::new(Settings { run: 7, login, expires: 3600, patience: PATIENCE }, now);
+        let mut phones = Phones::new(Settings { run: 7, login, expires: 3600, notify_timeout: NOTIFY_TIMEOUT }, now);
         phones.add_phone(&user("alice"));
         Lab { phones, now }
     }

@@ -184,20 +184,20 @@ fn a_request_without_a_response_is_removed_without_a_408() {
 
 #[test]
 fn while_the_upstream_is_silent_waiting_requests_and_their_retransmissions_are_refused() {
-    let hold = Duration::from_secs(3);
+    let max_wait = Duration::from_secs(3);
     let mut failover = sent(1, &[A], 0);
     failover.admit(Key(2), "2", bytes(10), targets(&[A]), at(9_000)).unwrap();
     sends(&mut failover);
 
     // Silent since 8 s: the first request is refused at 11 s, the later one at 12 s.
-    failover.refuse_waiting(at(8_000), hold, at(10_999));
+    failover.refuse_waiting(at(8_000), max_wait, at(10_999));
     assert_eq!(failover.poll_output(), None);
-    failover.refuse_waiting(at(8_000), hold, at(11_000));
+    failover.refuse_waiting(at(8_000), max_wait, at(11_000));
     assert_eq!(
         (failover.poll_output(), failover.poll_output()),
         (Some(FailoverOutput::Refuse { request: "1" }), None)
     );
-    failover.refuse_waiting(at(8_000), hold, at(12_000));
+    failover.refuse_waiting(at(8_000), max_wait, at(12_000));
     assert_eq!(failover.poll_output(), Some(FailoverOutput::Refuse { request: "2" }));
     assert_eq!((failover.unanswered(), failover.shares.is_untaken()), (0, true));
 

@@ -22,7 +22,7 @@
 //! name = "Bob Stone"                        # these four are for the directory of people
 //! department = "Sales"
 //! email = "bob@example.com"
-//! person_id = "4711"                        # another id erases the former holder of the address
+//! person_id = "4711"                        # another id erases the former user of the address
 //! ```
 //!
 //! `uri` is the main address, under which watchers see the user. The other lists may contain any address of a user.
@@ -293,7 +293,8 @@ impl Entry {
     }
 }
 
-/// Returns the users of a range or of a number such as `+43-1-234` or `0664/123`, and refuses a pattern; `None` for another text. `101-2` is a name, as at some PBXs.
+/// Returns the users of a range or of a number such as `+43-1-234` or `0664/123`, and refuses a pattern; `None` for another text.
+/// `101-2` is a name, as at some PBXs.
 fn range(text: &str, domain: &str) -> Result<Option<Vec<PresentityKey>>, BadAccount> {
     let bounds =
         text.split_once("..").or_else(|| text.split_once('…')).or_else(|| text.split_once(notation::is_dash));
