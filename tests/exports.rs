@@ -13,15 +13,13 @@ pub fn exported_types(files: &BTreeMap<String, String>) -> Vec<(String, &str)> {
     let public_files = files.iter().filter(|(file, _)| is_public(&module_path(file), files));
     let public_code: String = public_files.map(|(_, text)| production_code(text)).collect();
     let statements = public_code.split("pub use ").skip(1).filter_map(|rest| rest.split(';').next());
-    let reexports: Vec<Vec<&str>> = statements.map(|statement| words(statement).collect()).collect();
+    let reexports: Vec<&str> = statements.collect();
 
     let mut types = Vec::new();
     for (file, text) in files {
         let path = module_path(file);
         for name in production_code(text).lines().filter_map(declared_type) {
-            let is_reexported = reexports
-                .iter()
-                .any(|names| names.contains(&name) && path.iter().any(|module| names.contains(module)));
+            let is_reexported = reexports.iter().any(|statement| exports(statement, &path, name));
             if is_reexported || is_public(&path, files) {
                 types.push((name.to_owned(), file.as_str()));
             }
@@ -39,6 +37,13 @@ fn is_public(path: &[&str], files: &BTreeMap<String, String>) -> bool {
     let declaration = format!("pub mod {name};");
     files.iter().any(|(file, text)| module_path(file) == parent && text.contains(&declaration))
         && is_public(parent, files)
+}
+
+/// Returns whether a `pub use` exports the type of this module under its own name.
+fn exports(statement: &str, path: &[&str], name: &str) -> bool {
+    let has_word = |wanted: &str| words(statement).any(|word| word == wanted);
+    let has_type = has_word(name) || statement.ends_with('*');
+    has_type && path.iter().copied().any(has_word) && !statement.contains(&format!("{name} as "))
 }
 
 fn declared_type(line: &str) -> Option<&str> {
