@@ -99,7 +99,8 @@ impl<C: Call> Calls<C> {
     pub async fn stay_connected_to_standbys(self) {
         loop {
             tokio::time::sleep(FAR_WAIT).await;
-            let (me, topology) = (self.peers.local.identity().id, self.peers.local.topology());
+            let me = self.peers.local.identity().id;
+            let topology = self.peers.local.topology();
             if !topology.standby.contains(&me) {
                 topology.standby.iter().for_each(|standby| drop(self.stream(*standby)));
             }

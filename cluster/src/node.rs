@@ -100,7 +100,8 @@ impl Node {
         let tasks = starter.tasks_of(GroupId::SYSTEM);
         let (keeper, requests) =
             TopologyKeeper::new(system.clone(), events, local.clone(), config.data.clone());
-        let (read, topology_group) = (keeper.read(), system.raft().clone());
+        let read = keeper.read();
+        let topology_group = system.raft().clone();
         tasks.spawn(supervisor::run_topology(keeper, ended.clone()));
         tasks.spawn(supervisor::recheck_membership(local.clone(), config.declared.clone(), ended.clone()));
         let guide = MemberSync {

@@ -44,7 +44,8 @@ impl Keys {
     /// Returns the sender of a valid proof; `nonce` is the receiver's.
     pub fn verify_proof(&self, proof: &[u8], nonce: &Nonce) -> Option<NodeId> {
         let (id, rest) = proof.split_first_chunk()?;
-        let (node, claimed) = (NodeId(u64::from_be_bytes(*id)), blake3::Hash::from_slice(rest).ok()?);
+        let node = NodeId(u64::from_be_bytes(*id));
+        let claimed = blake3::Hash::from_slice(rest).ok()?;
         // blake3 compares hashes in constant time.
         self.0.iter().any(|key| hash(key, node, nonce) == claimed).then_some(node)
     }

@@ -78,7 +78,8 @@ pub async fn of_replicas(
     reached: Option<u64>,
     folder: &Path,
 ) -> Result<GroupContents, String> {
-    let (topology, me) = (peers.local.topology(), peers.local.identity().id);
+    let topology = peers.local.topology();
+    let me = peers.local.identity().id;
     let others: Vec<_> = topology.active().filter(|node| *node != me && topology.holds(*node, id)).collect();
     let mut offers = Vec::new();
     for nodes in others.chunks(if reached.is_some() { 1 } else { others.len().max(1) }) {

@@ -266,7 +266,8 @@ fn write_folder<E: Display>(
     let latest = replaced.filter(|replaced| replaced.succeeds(topology.cluster)).unwrap_or(topology.cluster);
     let restores = latest.restores_since(topology.cluster);
     let moments = moments.after_restores(restores);
-    let (id, cluster) = (data_folder::fresh_id(), succession::successor_id(latest));
+    let id = data_folder::fresh_id();
+    let cluster = succession::successor_id(latest);
     let unfinished = Unfinished::begin(data)?;
     let mut history = HistoryFolder { path: data.join(RECORD), last: None };
     let mut group: Option<ReadGroup> = None;

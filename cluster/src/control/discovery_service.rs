@@ -120,7 +120,8 @@ impl Members {
             return Ok(Topology::clone(&topology));
         }
         let old = self.replaced_id(&topology, node, &member).await?;
-        let (seen, name) = (MembersVersion(topology.members_version), member.name.clone());
+        let seen = MembersVersion(topology.members_version);
+        let name = member.name.clone();
         let change = match old {
             Some(old) => TopologyChange::MemberReplaced { seen, old, new: node, member },
             None => TopologyChange::MemberAdded { seen, node, member },

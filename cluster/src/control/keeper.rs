@@ -193,7 +193,8 @@ impl TopologyKeeper {
             if published.is_bootstrapped() || !self.group.is_leader() {
                 return;
             }
-            let (cluster, slots) = (published.cluster, published.slots.clone());
+            let cluster = published.cluster;
+            let slots = published.slots.clone();
             let mut members = published.members.clone();
             // The initial topology may have an older address of this node; after a restore it has none.
             members.insert(self.group.node(), self.local.topology_entry());
@@ -236,7 +237,8 @@ impl TopologyKeeper {
                 "The cluster's level was raised: older releases cannot take part from now on"
             );
         }
-        let (node, own) = (self.group.node(), self.local.member().secrets);
+        let node = self.group.node();
+        let own = self.local.member().secrets;
         let others = topology.members.iter().filter(|(id, _)| **id != node);
         let members = others.map(|(_, member)| (member.name.as_str(), member.secrets.as_slice()));
         if let Some(conflict) = secrets::conflict(&own, members) {
@@ -247,7 +249,8 @@ impl TopologyKeeper {
         let of_site = if is_standby { topology.standby.len() } else { topology.active().count() };
         metrics::gauge!(MEMBERS).set(of_site as f64);
         metrics::gauge!(LEVEL).set(f64::from(topology.level));
-        let (data, copied) = (self.data.clone(), topology.clone());
+        let data = self.data.clone();
+        let copied = topology.clone();
         // An older copy remains valid.
         if let Err(error) = blocking(move || Ok(copy::write(&data, &copied)?)).await {
             error!(%error, "Cannot keep a copy of the topology");

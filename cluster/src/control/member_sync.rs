@@ -33,11 +33,15 @@ pub async fn sync_members(
     group: RaftGroup,
     MemberSync { local, system, groups, read, leave_grace }: MemberSync,
 ) {
-    let (me, name) = (local.identity().id, group.id().to_string());
-    let (mut leave_deadlines, mut lead_until) = (LeaveDeadlines::default(), Instant::now());
+    let me = local.identity().id;
+    let name = group.id().to_string();
+    let mut leave_deadlines = LeaveDeadlines::default();
+    let mut lead_until = Instant::now();
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
-        let (topology, members, leads) = (local.topology(), group.members(), group.is_leader());
+        let topology = local.topology();
+        let members = group.members();
+        let leads = group.is_leader();
         // Only a leader knows which members are silent.
         let live = if leads { members.live.clone() } else { topology.members.keys().copied().collect() };
         let wanted = match topology.replicas_of(group.id()) {

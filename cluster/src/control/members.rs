@@ -86,7 +86,8 @@ impl Members {
 
     /// Asks every member; takes as long as the slowest answer, at most 0.5 s, or 1.5 s with a second site.
     pub async fn status(&self) -> MembersStatus {
-        let (me, topology) = (self.local.identity().id, self.local.topology());
+        let me = self.local.identity().id;
+        let topology = self.local.topology();
         let answers = self.discovery.ask_members(&self.local).await;
         let common = self.groups.all().into_iter().filter(|group| topology.replicas_of(group.id()).is_none());
         let voters: Vec<_> = common.map(|group| group.members().voters).collect();
@@ -124,7 +125,8 @@ impl Members {
 
     /// Returns the groups of presentities that need the copy of this node.
     pub fn needed_groups(&self) -> Vec<GroupId> {
-        let (me, topology) = (self.local.identity().id, self.local.topology());
+        let me = self.local.identity().id;
+        let topology = self.local.topology();
         let groups = topology.slots.groups().into_iter();
         groups.filter(|group| topology.needs(me, *group)).collect()
     }
@@ -190,7 +192,8 @@ impl Members {
     /// which begins again while this node has groups that must move first.
     pub async fn leave(&self, wait: Duration) -> Result<(), String> {
         self.local.start_leaving();
-        let (me, mut deadline) = (self.local.identity(), Instant::now() + wait);
+        let me = self.local.identity();
+        let mut deadline = Instant::now() + wait;
         let mut reason = "the others do not answer".to_owned();
         while Instant::now() < deadline {
             // After losing its vote this node receives no more log entries, so it has to ask.
@@ -231,7 +234,8 @@ impl Members {
             let Some(node) = pending_removals.removable(&topology, &groups, Instant::now()) else {
                 continue;
             };
-            let (seen, name) = (MembersVersion(topology.members_version), topology.name_of(node));
+            let seen = MembersVersion(topology.members_version);
+            let name = topology.name_of(node);
             let change = TopologyChange::MemberRemoved { seen, node };
             match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
                 ChangeOutcome::Committed(Ok(())) => info!(name, id = %node, "A member has left the cluster"),

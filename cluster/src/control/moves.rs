@@ -42,9 +42,12 @@ impl Moves {
     /// Steps are a tenth of `settle` apart, and wait for three tenths after a change of the members, who often come or go together. A split is
     /// followed by a pause of its own length, up to `settle`, for the requests that have waited. Never returns.
     pub async fn run(self, settle: Duration) {
-        let (mut known, mut not_before) = (self.splits.local.topology(), Instant::now());
+        let mut known = self.splits.local.topology();
+        let mut not_before = Instant::now();
         let first = if known.is_bootstrapped() { 0 } else { self.spread.initial_copies };
-        let (mut counted, mut changed_at, mut led_term) = (None, Instant::now(), None);
+        let mut counted = None;
+        let mut changed_at = Instant::now();
+        let mut led_term = None;
         self.show(&known);
         loop {
             sleep(LOOK_EVERY).await;

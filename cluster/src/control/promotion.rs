@@ -47,7 +47,8 @@ impl Members {
 
     /// Agrees that `founder`, this node or another standby, founds the next cluster.
     pub async fn agree_to_promotion(&self, founder: NodeId) -> Result<(), NotPromoted> {
-        let (me, topology) = (self.local.identity().id, self.local.topology());
+        let me = self.local.identity().id;
+        let topology = self.local.topology();
         if let Some(other) = [me, founder].into_iter().find(|node| !topology.standby.contains(node)) {
             return Err(NotPromoted::NoStandby(topology.name_of(other)));
         }
@@ -66,7 +67,8 @@ impl Members {
         if has_majority(&topology, &answers) {
             return Err(NotPromoted::StillServes);
         }
-        let (mut agreed, now) = (self.agreed.lock(), Instant::now());
+        let mut agreed = self.agreed.lock();
+        let now = Instant::now();
         match agreed
             .filter(|(other, until)| *other != founder && now < *until && topology.standby.contains(other))
         {

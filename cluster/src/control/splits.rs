@@ -59,7 +59,8 @@ impl Splits {
         }
         // Older builds stop at a change that they do not know.
         topology.check_split(&split)?;
-        let (group, child) = (split.parent, split.child);
+        let group = split.parent;
+        let child = split.child;
         match keeper::commit(&self.requests, TopologyChange::SplitBegun(split), COMMIT_WAIT).await {
             ChangeOutcome::Committed(outcome) => outcome?,
             ChangeOutcome::Unknown => return Err(NotSplit::NotCommitted),

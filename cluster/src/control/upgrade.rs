@@ -80,7 +80,8 @@ impl Upgrade {
 
     /// Asks every member; takes as long as the slowest answer, at most 0.5 s.
     pub async fn status(&self) -> UpgradeStatus {
-        let (me, topology) = (self.local.info(), self.local.topology());
+        let me = self.local.info();
+        let topology = self.local.topology();
         let answers = self.discovery.ask_members(&self.local).await;
         let members = topology.members.iter().map(|(node, member)| {
             let supports = match *node == me.id {
@@ -167,7 +168,8 @@ impl Trial {
 /// Never returns.
 pub async fn raise_in_time(upgrade: Upgrade, system: Group, levels: Levels) {
     let (Levels { supports, raise_after }, mut topology) = (levels, upgrade.local.watch_topology());
-    let (mut trial, length) = (Trial::default(), raise_after.unwrap_or(Duration::MAX));
+    let mut trial = Trial::default();
+    let length = raise_after.unwrap_or(Duration::MAX);
     loop {
         // It cannot be closed: `upgrade` holds its sender.
         let _ = topology.wait_for(|topology| topology.is_bootstrapped() && topology.level < supports).await;

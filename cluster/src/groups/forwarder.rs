@@ -108,12 +108,15 @@ impl Forwarder {
         if batch.is_empty() {
             return;
         }
-        let (proposals, incarnation) = (proposals(&batch), self.proposals.incarnation);
+        let proposals = proposals(&batch);
+        let incarnation = self.proposals.incarnation;
         let answer = if self.leadership.mine {
-            let (queue, me) = (self.queue.clone(), self.proposals.node);
+            let queue = self.queue.clone();
+            let me = self.proposals.node;
             async move { Some(queue.accept(me, incarnation, proposals).await) }.boxed()
         } else {
-            let (client, group) = (self.client.clone(), self.proposals.group);
+            let client = self.client.clone();
+            let group = self.proposals.group;
             async move { client.send(leader, group, incarnation, proposals).await }.boxed()
         };
         self.sent = Some(SentBatch { batch, answer });

@@ -194,7 +194,9 @@ impl GroupStarter {
         if log.vote().is_none() && log.purged().is_some() {
             leader_state.await_parent();
         }
-        let (peers, appends, progress) = (self.peers.clone(), self.appends.clone(), applier.progress());
+        let peers = self.peers.clone();
+        let appends = self.appends.clone();
+        let progress = applier.progress();
         let network = Network {
             group: id,
             header,
@@ -219,7 +221,8 @@ impl GroupStarter {
 
         let (queue, items) =
             LeaderQueue::new(raft.clone(), proposals.clone(), limits.proposals.max(limits.entry_commands));
-        let (forward, watch) = (self.forward.clone(), raft.leadership());
+        let forward = self.forward.clone();
+        let watch = raft.leadership();
         let forwarder = Forwarder::new(proposals.clone(), queue.clone(), forward, sender, watch, limits);
         tasks.spawn(forwarder.run());
         let proposer = Proposer {
@@ -263,7 +266,8 @@ impl GroupStarter {
     /// Returns a number that no start of this node has had or will have. A group that returns needs one, because its log has the tickets of the
     /// earlier copy.
     async fn count_start(&self) -> Result<u64, StartError> {
-        let (data, running) = (self.config.data.clone(), self.local.identity());
+        let data = self.config.data.clone();
+        let running = self.local.identity();
         blocking(move || {
             let mut identity = data_folder::identity(&data)?.unwrap_or(running);
             identity.incarnation += 1;
@@ -279,9 +283,12 @@ impl GroupStarter {
         group: GroupId,
         clock: &SharedClock,
     ) -> Result<(GroupLog, Arc<Snapshots>, Vec<bytes::Bytes>), StartError> {
-        let (disk, writer, clock) = (self.store.disk.clone(), self.store.writer.clone(), clock.clone());
+        let disk = self.store.disk.clone();
+        let writer = self.store.writer.clone();
+        let clock = clock.clone();
         let mark = self.store.marks.get(&group).copied().unwrap_or_default();
-        let (logs, folder) = (self.store.folder.clone(), self.store.snapshots.clone());
+        let logs = self.store.folder.clone();
+        let folder = self.store.snapshots.clone();
         let recover = move || {
             let log = GroupLog::open(group, disk, writer, clock, mark)
                 .map_err(|error| StartError::Log { path: logs.clone(), error })?;

@@ -29,7 +29,8 @@ pub struct Store {
 impl Store {
     /// Blocks.
     pub fn open(data: &Path) -> Result<Store, StartError> {
-        let (folder, snapshots) = (data.join("log"), data.join("snapshots"));
+        let folder = data.join("log");
+        let snapshots = data.join("snapshots");
         let failed = |path: &Path| {
             let path = path.to_owned();
             move |error| StartError::Storage { path, error }

@@ -74,7 +74,8 @@ impl DiscoveryClient {
 
     /// Asks every other member of the topology at its latest known address.
     pub async fn ask_members(&self, local: &LocalNode) -> Vec<Answer> {
-        let (me, topology) = (local.header().node, local.topology());
+        let me = local.header().node;
+        let topology = local.topology();
         let others = topology.members.iter().filter(|(node, _)| **node != me);
         let places: Vec<_> = others
             .map(|(node, member)| (member.name.clone(), local.address_of(*node).unwrap_or_default()))

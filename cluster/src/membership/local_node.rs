@@ -262,7 +262,8 @@ impl LocalNode {
 
     /// Members with an advertised address; before there is a topology, all nodes that reported one.
     fn advertising(&self) -> BTreeMap<NodeId, Member> {
-        let (topology, moved) = (self.topology(), self.0.moved.read());
+        let topology = self.topology();
+        let moved = self.0.moved.read();
         let report = moved.iter().filter(|(node, report)| self.is_newer(&topology, **node, report));
         let members = topology.members.iter().chain(report).map(|(node, member)| (*node, member.clone()));
         // A reported address replaces the one in the topology.

@@ -90,7 +90,8 @@ pub fn member_to_replace(
     if topology.gone.contains_key(&node) {
         return Err(NotAdmitted::Gone(node));
     }
-    let (old, staying) = (topology.id_of(name), topology.staying());
+    let old = topology.id_of(name);
+    let staying = topology.staying();
     let is_free = match old {
         // It is removed first; its name is free or barred afterwards.
         Some(old) if topology.is_leaving(old) => false,
@@ -154,7 +155,8 @@ fn check_withdrawal(
     wanted: Withdrawal,
     silent: &BTreeSet<NodeId>,
 ) -> Result<(), NotChanged> {
-    let (name, mut rest) = (topology.name_of(node), topology.staying());
+    let name = topology.name_of(node);
+    let mut rest = topology.staying();
     let voters = if wanted == Withdrawal::Drained {
         rest.len()
     } else {

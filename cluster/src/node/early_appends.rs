@@ -30,7 +30,8 @@ impl EarlyAppends {
 
     /// Keeps an append that continues the kept ones. Returns the index of the last kept record.
     pub fn push(&mut self, group: GroupId, append: AppendRequest) -> Option<u64> {
-        let (kept, bytes) = (self.groups.entry(group).or_default(), append.encoded_len());
+        let kept = self.groups.entry(group).or_default();
+        let bytes = append.encoded_len();
         let end = kept.back().and_then(last_index);
         let leaves_gap = end.is_some() && append.previous.map(|id| id.index) > end;
         if last_index(&append) > end && !leaves_gap && !Planted::EarlyAppendsDropped.is_on() {

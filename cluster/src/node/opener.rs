@@ -52,7 +52,8 @@ impl Opener {
         if topology.children().next().is_none() && topology.copies == 0 {
             return None;
         }
-        let (me, groups) = (self.guide.local.identity().id, &self.guide.groups);
+        let me = self.guide.local.identity().id;
+        let groups = &self.guide.groups;
         let awaits_parent = |group: GroupId| {
             let parent = topology.children().find(|(child, _)| *child == group).map(|(_, parent)| parent);
             parent.is_some_and(|parent| match groups.get(parent) {
@@ -81,7 +82,8 @@ impl Opener {
             Change::Missing(id) => (id, None),
             Change::Made(made) => {
                 let NewChild { id, parent, header, chunks } = *made;
-                let (chunks, parent) = (chunks.await, starter.groups.get(parent));
+                let chunks = chunks.await;
+                let parent = starter.groups.get(parent);
                 // The parent has moved away meanwhile.
                 let Some(parent) = parent else { return Ok(()) };
                 let reason = "this node was stopping".to_owned();

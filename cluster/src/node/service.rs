@@ -154,7 +154,8 @@ impl Service {
     /// At a standby, keeps an append until its group has started. Returns the index of the last kept record.
     fn keep_early(&self, message: v1::AppendRequest) -> Option<u64> {
         let to = message.to.filter(|to| self.0.local.is_standby(NodeId(to.target)))?;
-        let (group, mut early) = (GroupId(to.group), self.0.early.lock());
+        let group = GroupId(to.group);
+        let mut early = self.0.early.lock();
         if !early.contains(group) {
             tokio::spawn(self.clone().deliver_early(group));
         }
@@ -162,7 +163,8 @@ impl Service {
     }
 
     async fn deliver_early(self, id: GroupId) {
-        let (started, began) = (|| self.0.serving.get()?.groups.get(id), Instant::now());
+        let started = || self.0.serving.get()?.groups.get(id);
+        let began = Instant::now();
         while started().is_none() && began.elapsed() < START_WAIT {
             tokio::time::sleep(START_LOOK).await;
         }
@@ -202,7 +204,8 @@ impl RaftService for Service {
         &self,
         request: Request<Streaming<v1::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
-        let (service, proven) = (self.clone(), self.proven(&request));
+        let service = self.clone();
+        let proven = self.proven(&request);
         let answer = move |request| {
             let service = service.clone();
             async move { service.append_one(request?, proven).await }
@@ -280,7 +283,8 @@ impl RaftService for Service {
         &self,
         request: Request<Streaming<v1::ProposeRequest>>,
     ) -> Result<Response<Self::ProposeStream>, Status> {
-        let (service, proven) = (self.clone(), self.proven(&request));
+        let service = self.clone();
+        let proven = self.proven(&request);
         let answer = move |request| {
             let service = service.clone();
             async move { service.accept(request?, proven).await }

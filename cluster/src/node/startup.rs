@@ -212,14 +212,17 @@ impl Startup {
 
     /// Saves the incarnation of this start. A later start from this folder, or from a copy of it, has another one.
     async fn save_incarnation(&self) -> Result<(), StartError> {
-        let (identity, data) = (self.local.identity(), self.config.data.clone());
+        let identity = self.local.identity();
+        let data = self.config.data.clone();
         blocking(move || Ok(identity.save(&data)?)).await
     }
 
     async fn save_membership(&self, topology: Topology) -> Result<(), StartError> {
         let cluster = topology.cluster;
         let identity = Identity { cluster: Some(cluster), ..self.local.identity() };
-        let (data, kept, known) = (self.config.data.clone(), topology.clone(), identity.clone());
+        let data = self.config.data.clone();
+        let kept = topology.clone();
+        let known = identity.clone();
         blocking(move || {
             copy::write(&data, &kept)?;
             Ok(known.save(&data)?)

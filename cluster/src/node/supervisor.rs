@@ -101,7 +101,8 @@ fn end(ended: &watch::Sender<Option<String>>, reason: String) {
 
 pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: watch::Sender<Option<String>>) {
     let discovery = DiscoveryClient::default();
-    let (mut changes, mut was_listed) = (local.watch_topology(), true);
+    let mut changes = local.watch_topology();
+    let mut was_listed = true;
     loop {
         let is_listed = declared.lists_any_of(&local.topology());
         if std::mem::replace(&mut was_listed, is_listed) && !is_listed {
@@ -120,7 +121,8 @@ pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: wat
             changed = changes.changed() => if changed.is_err() { return },
         }
         let answers = discovery.ask_known_nodes(&local, &declared).await;
-        let (me, own) = (local.info(), local.topology());
+        let me = local.info();
+        let own = local.topology();
         let action = rejoin_check::decide(&me, &own, &declared, &answers, Phase::Running);
         if matches!(action, RejoinAction::Refuse(StartRefusal::Replaced { .. })) {
             local.set_replaced();
@@ -150,7 +152,8 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers, members: Members)
     loop {
         tokio::time::sleep(LOOK).await;
         groups.all().iter().for_each(RaftGroup::show);
-        let (topology, me) = (peers.local.topology(), peers.local.identity().id);
+        let topology = peers.local.topology();
+        let me = peers.local.identity().id;
         let has_handed_over = topology.is_leaving(me) && !topology.holds_placed(me);
         let groups = groups.settled(&topology);
         let is_standby = groups.iter().any(RaftGroup::is_standby);

@@ -17,7 +17,8 @@ pub async fn append_to(group: &RaftGroup, message: v1::AppendRequest) -> Result<
     let call = message.call;
     let now = Stamp::new(message.log_now_ms, message.calendar);
     let quorum_age = message.quorum_age_ms.map(Duration::from_millis);
-    let (our_clock, log_end) = (message.your_clock_ms, message.log_end);
+    let our_clock = message.your_clock_ms;
+    let log_end = message.log_end;
     let request = read_append(message).map_err(malformed)?;
     let report = LeaderReport { leader_id: wire::leader_id(&request.vote), quorum_age, our_clock, log_end };
     let response = group.append(request, report, now).await.map_err(stopped)?;
@@ -71,7 +72,8 @@ pub fn read_offer(offer: v1::SnapshotOffer) -> Result<(Vote, SnapshotMeta), Malf
 }
 
 fn append_reply(response: AppendEntriesResponse<u64>) -> v1::AppendReply {
-    let (mut vote, mut matching) = (None, None);
+    let mut vote = None;
+    let mut matching = None;
     let outcome = match response {
         AppendEntriesResponse::Success => AppendOutcome::Success,
         AppendEntriesResponse::PartialSuccess(upto) => {

@@ -86,7 +86,8 @@ impl RaftGroup {
     /// Returns the health of the group, if this node leads it, all reachable members have the whole log, and no
     /// change of members is in progress.
     pub fn health(&self) -> Option<GroupHealth> {
-        let (members, topology) = (self.members(), self.0.network.peers.local.topology());
+        let members = self.members();
+        let topology = self.0.network.peers.local.topology();
         let is_steady = members.committed && members.learners.is_subset(&topology.standby);
         let ([voters], true) = (&members.voters[..], is_steady) else {
             return None;

@@ -17,8 +17,8 @@ impl RaftGroup {
     pub fn members(&self) -> GroupMembers {
         let metrics = self.0.raft.metrics();
         let metrics = metrics.borrow();
-        let (stored, membership) =
-            (metrics.membership_config.log_id(), metrics.membership_config.membership());
+        let stored = metrics.membership_config.log_id();
+        let membership = metrics.membership_config.membership();
         let ids = |set: &BTreeSet<u64>| set.iter().copied().map(NodeId).collect();
         let matched = metrics.replication.iter().flatten();
         GroupMembers {

@@ -58,7 +58,8 @@ impl Planner<'_> {
 
     /// Returns the number of splits and moves that will follow those in progress, if the members stay as they are.
     pub fn steps_left(&self) -> usize {
-        let (mut topology, mut count) = (self.topology.clone(), 0);
+        let mut topology = self.topology.clone();
+        let mut count = 0;
         while count < MAX_COUNTED {
             let moving = topology.replicas.iter().find(|(_, replicas)| replicas.is_moving());
             let change = match (&topology.splitting, moving) {
@@ -96,7 +97,8 @@ impl Planner<'_> {
         if is_splitting || 2 * answering.count() <= replicas.voters.len() {
             return None;
         }
-        let (loads, copies) = (self.loads(), self.topology.copies);
+        let loads = self.loads();
+        let copies = self.topology.copies;
         let stays = |node: &NodeId| !self.topology.is_leaving(*node) && !self.away.contains(node);
         let (mut voters, gone): (Vec<_>, Vec<_>) = replicas.voters.iter().copied().partition(stays);
         let crowding = |node: NodeId, voters: &[NodeId]| (self.neighbours(node, voters), loads[&node]);
@@ -123,7 +125,8 @@ impl Planner<'_> {
 
     /// Moves all other slots out of the common group, in pieces, and then gives it to every member.
     fn isolate_common(&self) -> Option<Step> {
-        let (parent, table) = (self.common_group(), &self.topology.slots);
+        let parent = self.common_group();
+        let table = &self.topology.slots;
         if self.topology.members.keys().any(|node| self.topology.is_leaving(*node)) {
             return None;
         }

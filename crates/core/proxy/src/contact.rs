@@ -93,7 +93,8 @@ pub fn with_tokens<'a>(
     let Some(user) = user.filter(|_| form != ContactForm::Unchanged) else { return edit };
     replace_contacts(register, edit, |text| {
         let uri = parse(text)?;
-        let (address, transport) = (host_port(&uri), uri.params.get("transport").flatten());
+        let address = host_port(&uri);
+        let transport = uri.params.get("transport").flatten();
         let token =
             URL_SAFE_NO_PAD.encode(format!("{user} {address} {}", transport.unwrap_or_default()).trim_end());
         let with = |token: &str| match (form, own) {

@@ -341,7 +341,11 @@ impl PublicListener {
     fn new(address: SocketAddr, protocol: ListenerProtocol) -> PublicListener {
         let transports =
             protocol.transports().iter().map(|transport| TransportNames::new(address, *transport, None));
-        PublicListener { address, is_present: Arc::new(AtomicBool::new(true)), transports: transports.collect() }
+        PublicListener {
+            address,
+            is_present: Arc::new(AtomicBool::new(true)),
+            transports: transports.collect(),
+        }
     }
 
     fn is_present(&self) -> bool {

@@ -121,7 +121,7 @@ impl Registrations {
                 };
                 push_bounded(&mut user.phones, phone);
                 let contact_users = self.contact_users.get_or_default(user_part(contact));
-                contact_users.retain(|contact_user| *contact_user != asked.user);
+                contact_users.retain(|user| *user != asked.user);
                 push_bounded(contact_users, asked.user.clone());
             }
         }
@@ -134,7 +134,7 @@ impl Registrations {
     }
 
     /// Iterates over the users who have registered a Contact with the user part of this URI.
-    pub fn contact_users(&self, contact: &str) -> impl Iterator<Item = &PresentityKey> {
+    pub fn users_of(&self, contact: &str) -> impl Iterator<Item = &PresentityKey> {
         self.contact_users.peek(&user_part(contact)).into_iter().flatten()
     }
 

@@ -26,7 +26,8 @@ pub fn invited(served: &Served, key: &[u8], now: u64) -> Result<Person, LoginRef
 /// Returns the tenant that a name, a domain, an address or a mail address means, with its issuer. An empty text means the only
 /// tenant with an issuer. Only the domain of an address counts, so the answer does not show who has an account.
 pub fn tenant_for(served: &Served, typed: &str) -> Result<(String, Issuer), LoginRefusal> {
-    let (typed, tenants) = (typed.trim(), served.catalogue.tenants());
+    let typed = typed.trim();
+    let tenants = served.catalogue.tenants();
     let domain = typed.rsplit('@').next().unwrap_or_default().to_lowercase();
     let name = if typed.is_empty() {
         let with_issuer = tenants.values().filter(|tenant| tenant.issuer.is_some());

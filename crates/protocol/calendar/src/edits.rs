@@ -77,8 +77,8 @@ impl Uid {
         line: usize,
         reader: &mut EventReader,
     ) -> impl Iterator<Item = Identity> + use<'p> {
-        let (zone, moments) =
-            (reader.named_zone(property, line), property.value.split(',').filter_map(Moment::parse));
+        let zone = reader.named_zone(property, line);
+        let moments = property.value.split(',').filter_map(Moment::parse);
         let names = moments.flat_map(move |moment| Occurrence::named(moment, zone.as_ref()));
         names.map(move |name| self.identity(Some(name)))
     }

@@ -178,7 +178,11 @@ impl Accounts {
         account.address = Some(address.clone());
         let taken = account.names().find_map(|name| Some((name, self.main_address(name)?)));
         if let Some((name, taken_by)) = taken {
-            return Err(BadAccount::Taken { name: name.clone(), account: address, taken_by: taken_by.clone() });
+            return Err(BadAccount::Taken {
+                name: name.clone(),
+                account: address,
+                taken_by: taken_by.clone(),
+            });
         }
         let others = account.names().filter(|name| **name != address);
         self.main_addresses.extend(others.map(|name| (name.clone(), address.clone())));
@@ -455,7 +459,9 @@ mod tests {
             for users in [[ann, other], [other, ann]] {
                 let refusal = with(&users).unwrap_err();
 
-                let BadAccount::Taken { name: taken, account, taken_by } = refusal else { panic!("{refusal}") };
+                let BadAccount::Taken { name: taken, account, taken_by } = refusal else {
+                    panic!("{refusal}")
+                };
                 assert_eq!((taken, taken_by, account), (key(name), key(users[0].0), key(users[1].0)));
             }
         }

@@ -63,8 +63,12 @@ impl<'a> Runner<'a> {
             targets::wait_until_serving(&mut sockets, flow)?;
         }
         let login = options.password.clone().map(|password| Login { password, nonces });
-        let settings =
-            Settings { run: rand::random(), login, expires: options.expires, notify_timeout: options.patience };
+        let settings = Settings {
+            run: rand::random(),
+            login,
+            expires: options.expires,
+            notify_timeout: options.patience,
+        };
         let phones = Phones::new(settings, Instant::now());
         Ok(Runner {
             phones,

@@ -208,7 +208,8 @@ impl Sockets {
         self.register(&stream)?;
         let local = stream.local_addr()?;
         let flow = Flow { socket: self.sockets.len(), transport: Transport::Tcp, local, remote };
-        let (framer, unsent) = (StreamFramer::new(MessageLimits::default()), BytesMut::new());
+        let framer = StreamFramer::new(MessageLimits::default());
+        let unsent = BytesMut::new();
         self.sockets.push(Socket::Tcp(Box::new(Connection { stream, flow, framer, unsent })));
         Ok(local)
     }

@@ -100,7 +100,9 @@ impl StreamConnector {
 
     async fn open_over(&self, socket: TcpStream, host: &str, secure: bool) -> io::Result<Stream> {
         match &self.to {
-            To::Roles(internal_tls) => internal_tls.open(socket, host, Protocol::Grpc, self.keep_alive_timeout).await,
+            To::Roles(internal_tls) => {
+                internal_tls.open(socket, host, Protocol::Grpc, self.keep_alive_timeout).await
+            }
             To::Others(outside, protocol) if secure => outside.open(socket, host, *protocol).await,
             To::Others(..) => {
                 let _ = socket.set_nodelay(true);

@@ -14,7 +14,10 @@ use crate::metrics::HANDSHAKES;
 use crate::reason::{Reason, report_failure};
 
 /// Opens a TCP connection. `keep_alive_timeout`: see [`crate::StreamConnector::with_keep_alive`].
-pub async fn dial(address: impl ToSocketAddrs, keep_alive_timeout: Option<Duration>) -> io::Result<TcpStream> {
+pub async fn dial(
+    address: impl ToSocketAddrs,
+    keep_alive_timeout: Option<Duration>,
+) -> io::Result<TcpStream> {
     let socket = TcpStream::connect(address).await?;
     if let Some(keep_alive_timeout) = keep_alive_timeout {
         keep_alive(&socket, keep_alive_timeout)?;
@@ -25,7 +28,10 @@ pub async fn dial(address: impl ToSocketAddrs, keep_alive_timeout: Option<Durati
 /// Sends probes after a third of `keep_alive_timeout` without traffic, and again after each further third.
 fn keep_alive(socket: &TcpStream, keep_alive_timeout: Duration) -> io::Result<()> {
     let socket = SockRef::from(socket);
-    let probes = TcpKeepalive::new().with_time(keep_alive_timeout / 3).with_interval(keep_alive_timeout / 3).with_retries(2);
+    let probes = TcpKeepalive::new()
+        .with_time(keep_alive_timeout / 3)
+        .with_interval(keep_alive_timeout / 3)
+        .with_retries(2);
     socket.set_tcp_keepalive(&probes)?;
     // Without this, unacknowledged data is retransmitted for a quarter of an hour, and no probes are sent.
     #[cfg(target_os = "linux")]

@@ -101,7 +101,11 @@ impl InternalTls {
     }
 
     /// As [`Self::connect`]; the connection is closed if the peer has not answered TCP for `keep_alive_timeout` (at least 3 s).
-    pub async fn connect_watched(&self, address: SocketAddr, keep_alive_timeout: Duration) -> io::Result<Stream> {
+    pub async fn connect_watched(
+        &self,
+        address: SocketAddr,
+        keep_alive_timeout: Duration,
+    ) -> io::Result<Stream> {
         let socket = dial::dial(address, Some(keep_alive_timeout)).await?;
         self.open(socket, &address.ip().to_string(), Protocol::Sip, Some(keep_alive_timeout)).await
     }

@@ -42,7 +42,7 @@ impl Proxy {
         if let Some(token) = ShortToken::of(&contact) {
             let served = self.local.find_in_domains(|domain| token.user_in(domain));
             let registered =
-                || self.registrations.contact_users(&contact).find_map(|contact_user| token.user_in(contact_user.domain()));
+                || self.registrations.users_of(&contact).find_map(|user| token.user_in(user.domain()));
             let user = served.or_else(registered);
             return Some(Wanted { contact, user, known_by: KnownBy::ShortToken(token) });
         }
@@ -68,11 +68,11 @@ impl Proxy {
         if let Some(id) = contact::push_id(&contact) {
             // An id for push matches only one app, but that app may have accounts in several domains.
             let domain = domain.filter(|domain| {
-                let contact_users = self.registrations.contact_users(&contact);
-                let others = contact_users.filter(|contact_user| {
-                    !contact_user.domain().eq_ignore_ascii_case(domain) && self.speaks_for(from, contact_user.domain())
+                let users = self.registrations.users_of(&contact);
+                let others = users.filter(|user| {
+                    !user.domain().eq_ignore_ascii_case(domain) && self.speaks_for(from, user.domain())
                 });
-                let mut phones = others.flat_map(|contact_user| self.registrations.phones(contact_user, now));
+                let mut phones = others.flat_map(|user| self.registrations.phones(user, now));
                 !phones.any(|phone| contact::push_id(&phone.contact).as_ref() == Some(&id))
             });
             return Some(Wanted { contact, user: domain.and_then(user_in), known_by });
@@ -249,7 +249,7 @@ impl Proxy {
             self.speaks_for(from, user.domain())
                 && called.as_ref().is_none_or(|called| called.domain() == user.domain())
         };
-        let mut found = self.registrations.contact_users(&wanted.contact).filter(may_be_called).filter_map(of);
+        let mut found = self.registrations.users_of(&wanted.contact).filter(may_be_called).filter_map(of);
         found.next().filter(|_| found.next().is_none())
     }
 

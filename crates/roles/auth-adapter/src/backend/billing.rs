@@ -76,8 +76,10 @@ impl Billing {
             .http2_keep_alive_interval(PING_EVERY)
             .keep_alive_timeout(PING_TIMEOUT)
             .keep_alive_while_idle(true);
-        let channel =
-            GrpcChannel::new(endpoint, connector.connector(Protocol::Grpc).with_keep_alive(KEEP_ALIVE_TIMEOUT));
+        let channel = GrpcChannel::new(
+            endpoint,
+            connector.connector(Protocol::Grpc).with_keep_alive(KEEP_ALIVE_TIMEOUT),
+        );
         Ok(Billing { url: url.to_owned(), channel, gives_ha1s: AtomicBool::new(false), connector })
     }
 

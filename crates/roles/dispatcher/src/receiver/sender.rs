@@ -112,7 +112,8 @@ impl Network for Sender<'_> {
     }
 
     fn note(&mut self, note: ProxyEvent<'_>) {
-        let (receiver, metrics) = (self.0, &self.0.metrics);
+        let receiver = self.0;
+        let metrics = &self.0.metrics;
         match note {
             ProxyEvent::Forwarded { key, request } => {
                 receiver.tracer.begin(key, request, &receiver.config.cluster)

@@ -23,8 +23,10 @@ const IDLE: Duration = Duration::from_secs(300);
 /// Opens the connection and runs it until it ends. The proxy gets the envelopes that were not written.
 pub async fn run(link: HopLink, receiver: Arc<Receiver>) {
     static LOGGED: LogLimit<SocketAddr> = LogLimit::new();
-    let (address, links) = (link.address, &receiver.hop_links);
-    let connected = timeout(CONNECT, receiver.config.internal_tls.connect_watched(address, KEEP_ALIVE_TIMEOUT)).await;
+    let address = link.address;
+    let links = &receiver.hop_links;
+    let connected =
+        timeout(CONNECT, receiver.config.internal_tls.connect_watched(address, KEEP_ALIVE_TIMEOUT)).await;
     let connected = connected.unwrap_or_else(|elapsed| Err(elapsed.into()));
     match connected {
         Ok(stream) => {

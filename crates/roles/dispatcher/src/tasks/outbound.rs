@@ -22,12 +22,14 @@ use crate::transport::outbound_connections::ConnectRequest;
 /// Opens the connection and runs it until it ends.
 pub async fn serve(request: ConnectRequest, receiver: Arc<Receiver>, closing: CancellationToken) {
     let ConnectRequest { target, host, connection } = request;
-    let (number, outbox) = (connection.number, connection.outbox.clone());
+    let number = connection.number;
+    let outbox = connection.outbox.clone();
     // Requests to this server are not counted here, so a drain must not close its connection.
     connection.pending_responses.prevent_dismissal();
     let mut reached = false;
     if let Some(listener) = receiver.local.listener_for(target.address, target.transport) {
-        let (transport, remote) = (target.transport, target.address);
+        let transport = target.transport;
+        let remote = target.address;
         let flow = Flow { transport, listener, remote, connection: number };
         let phone = Phone::new(flow, connection, receiver.clone(), closing);
         reached = match transport {

@@ -39,7 +39,8 @@ pub async fn serve_peer_or_phone(tls: tls::PhoneTls, socket: TcpStream, phone: P
 /// Exchanges SIP over a stream, with Content-Length as framing and line ends as keep-alives (RFC 5626 3.5.1).
 pub async fn exchange(reading: impl AsyncRead + Unpin, mut writing: impl AsyncWrite + Unpin, phone: &Phone) {
     let receiver = &phone.receiver;
-    let (limits, read_timeouts) = (&receiver.config.limits.message, Some(phone.read_timeouts()));
+    let limits = &receiver.config.limits.message;
+    let read_timeouts = Some(phone.read_timeouts());
     let read =
         stream::read(reading, limits, read_timeouts, || receiver.batch(), |frame| phone.handle_frame(frame));
     phone.exchange(read, phone.connection.outbox.write_to(&mut writing)).await;

@@ -22,7 +22,8 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 /// Never returns.
 pub async fn follow(cluster: &Cluster, proxy: &Mutex<Proxy>, internal_tls: &tls::InternalTls) {
-    let (mut members, mut newest) = (cluster.members(), (0, 0));
+    let mut members = cluster.members();
+    let mut newest = (0, 0);
     for turn in 0_usize.. {
         let member = members
             .wait_for(|members| !members.is_empty())

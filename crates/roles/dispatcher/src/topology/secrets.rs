@@ -27,7 +27,8 @@ pub async fn refused(
     ours: Vec<u64>,
     internal_tls: tls::InternalTls,
 ) -> SecretConflict {
-    let (mut members, mut has_fitted) = (cluster.members(), false);
+    let mut members = cluster.members();
+    let mut has_fitted = false;
     members.mark_changed();
     loop {
         // The sender lives as long as `cluster`.

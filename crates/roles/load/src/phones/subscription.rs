@@ -121,8 +121,7 @@ impl Subscription {
             return Notification::Repeated;
         }
         self.notified = cseq;
-        if matches!(notify.subscription_state(), Ok(Some(header)) if header.state == Substate::Terminated)
-        {
+        if matches!(notify.subscription_state(), Ok(Some(header)) if header.state == Substate::Terminated) {
             return match std::mem::replace(&mut self.phase, Phase::Ended) {
                 Phase::Ended => Notification::Unsubscribed,
                 Phase::New | Phase::Active => Notification::Terminated,

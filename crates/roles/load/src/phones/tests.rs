@@ -229,7 +229,8 @@ impl Lab {
     fn new(nonces: Option<Nonces>) -> Lab {
         let login = nonces.map(|nonces| Login { password: Password("%u-pw".into()), nonces });
         let now = Instant::now();
-        let mut phones = Phones::new(Settings { run: 7, login, expires: 3600, notify_timeout: NOTIFY_TIMEOUT }, now);
+        let mut phones =
+            Phones::new(Settings { run: 7, login, expires: 3600, notify_timeout: NOTIFY_TIMEOUT }, now);
         phones.add_phone(&user("alice"));
         Lab { phones, now }
     }
