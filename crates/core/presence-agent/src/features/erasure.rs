@@ -2,7 +2,7 @@
 //!
 //! 1. The leader reads the lists and rules of all presentities, and stores those that name the people without them. It repeats that
 //!    until a whole pass changes nothing.
-//! 2. `Erase` removes the state of the people in this group.
+//! 2. `Erase` removes the state of the people in this group, and their names from the frozen documents, which step 1 cannot store.
 //! 3. When all groups have done so, the leader of the catalogue's group removes the people from the catalogue's documents, and then
 //!    the records. The addresses are free.
 
@@ -45,8 +45,9 @@ const LOOK: usize = 32;
 
 impl Erasure {
     pub fn tick(&mut self, cx: &mut Context<'_>, leads: bool, progress: &GroupProgress) {
-        // Frozen documents cannot be changed. An erasure makes the group remove them as soon as they have moved.
-        if !leads || cx.shard.has_frozen() {
+        // `Erase` changes frozen documents without a new position or an effect, so it waits until they count nowhere.
+        let is_moving = cx.shard.has_frozen() && cx.env.served.catalogue.documents().unmoved_slots() > 0;
+        if !leads || is_moving {
             self.pass = None;
         } else if self.proposed == 0 && !self.finish(cx, progress) {
             self.step(cx);
@@ -132,7 +133,8 @@ impl Erasure {
         names: &BTreeSet<PresentityKey>,
     ) -> usize {
         for (name, stored) in presentity.documents.iter() {
-            if let Some(set) = Fact::of_stored(name).and_then(|fact| without(cx, key, fact, stored, names)) {
+            let fact = Fact::of_stored(name).filter(|fact| !cx.shard.is_frozen(key, *fact));
+            if let Some(set) = fact.and_then(|fact| without(cx, key, fact, stored, names)) {
                 self.store(cx, set);
             }
         }

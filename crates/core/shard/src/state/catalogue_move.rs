@@ -3,7 +3,7 @@
 //! 1. The Boot that raises a group to level 4 freezes its documents.
 //! 2. The catalogue stores copies, with the positions of the originals. The copies do not count yet.
 //! 3. `MarkMoved` makes the catalogue count for the slots of the group.
-//! 4. When all slots are marked, each group removes its frozen documents.
+//! 4. Some minutes after all slots are marked, each group removes its frozen documents.
 //!
 //! Frozen documents are equal at all replicas, and a copy is void after the mark. So any manager may repeat any step, and no step has a term.
 
@@ -121,6 +121,32 @@ impl Shard {
         let narrowed = if self.catalogue.documents().has_rules() { Narrowed::Rules } else { Narrowed::Other };
         self.note_narrowed(narrowed, moment);
         Applied::done().with(Some(Effect::RosterChanged(CatalogueNews::default())))
+    }
+
+    /// Removes the names of erased people from the frozen documents. The documents stay, because a backup may combine this group with
+    /// the catalogue from before the move.
+    pub(super) fn erase_in_frozen(&mut self, erase: &v1::Erase) {
+        if !self.has_frozen() {
+            return;
+        }
+        let names: BTreeSet<&str> = erase.addresses.iter().chain(&erase.others).map(String::as_str).collect();
+        let mut changed = Vec::new();
+        for (key, fact, stored) in self.catalogued() {
+            let rest = fact.without(&stored.document, key.domain(), |user| names.contains(user.as_str()));
+            if let Some(rest) = rest {
+                changed.push((key.clone(), fact, rest, stored.changed_at));
+            }
+        }
+        for (key, fact, rest, changed_at) in changed {
+            let documents = &mut self.slots.get_mut(Slot::of(&key)).presentity_mut(&key).documents;
+            if rest.is_empty() {
+                documents.remove(fact.name());
+            } else {
+                documents.restore(fact.name().to_owned(), &rest, changed_at);
+            }
+            self.update_indexes(&key);
+            self.index_documents(&key);
+        }
     }
 
     pub(super) fn remove_frozen(&mut self) {

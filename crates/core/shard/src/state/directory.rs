@@ -96,6 +96,7 @@ impl Shard {
             return Applied::done();
         }
         self.erased = erase.upto;
+        self.erase_in_frozen(erase);
         let mut effects = Vec::new();
         for address in erase.addresses.iter().chain(&erase.others) {
             let key = PresentityKey::restored(address);

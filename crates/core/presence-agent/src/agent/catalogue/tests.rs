@@ -145,16 +145,28 @@ fn a_group_serves_by_its_recorded_version_while_the_catalogue_has_no_majority() 
 #[test]
 fn an_erasure_during_the_move_leaves_the_name_in_neither_place() {
     let mut managers = at_level_3();
-    let ApiReply::CatalogueAt(revision) = set_eve(&mut managers, v1::Person::default()) else {
-        panic!("not added")
-    };
-    managers.finish_upgrade();
 
-    set_eve(&mut managers, v1::Person { revision, erasure: 1, ..v1::Person::default() });
-    managers.until(|managers| managers.agents[&(ONE, HOME)].shard.catalogue().is_empty());
+    erase_eve_during_the_move(&mut managers);
 
     assert!(!String::from_utf8_lossy(&documents(&managers)[0].0).contains("eve@"));
-    assert!(managers.agents.values().all(|agent| !agent.shard.has_frozen()));
+    for (_, _, frozen) in managers.agents.values().flat_map(|agent| agent.shard.catalogued()) {
+        assert!(!String::from_utf8_lossy(&frozen.document).contains("eve@"));
+    }
+}
+
+#[test]
+fn a_backup_with_the_catalogue_from_before_the_move_and_a_group_from_after_an_erasure_has_all_documents() {
+    let mut managers = at_level_3();
+    let older_catalogue = managers.agents[&(ONE, HOME)].shard.catalogue().clone();
+
+    erase_eve_during_the_move(&mut managers);
+    let group = Shard::restore(managers.agents[&(ONE, USERS)].shard.snapshot().chunks(), 99).unwrap();
+
+    for ((key, fact), (expected, _)) in names().into_iter().zip(documents(&managers)) {
+        let restored = group.current_document(&older_catalogue, &key, fact).expect("the group has it");
+        assert_eq!(restored.document, expected);
+    }
+    assert_eq!(group.frozen_documents(Slot::all()).unwrap().documents.len(), 3, "the move can begin again");
 }
 
 #[test]
@@ -255,6 +267,15 @@ fn set_eve(managers: &mut TwoManagers, person: v1::Person) -> ApiReply {
         HOME,
         ApiRequest::ChangeRoster(ChangeRoster { changes, audit: Vec::new(), write: Write::internal() }),
     )
+}
+
+fn erase_eve_during_the_move(managers: &mut TwoManagers) {
+    let ApiReply::CatalogueAt(revision) = set_eve(managers, v1::Person::default()) else {
+        panic!("not added")
+    };
+    managers.finish_upgrade();
+    set_eve(managers, v1::Person { revision, erasure: 1, ..v1::Person::default() });
+    managers.until(|managers| managers.agents[&(ONE, HOME)].shard.catalogue().is_empty());
 }
 
 /// Subscribes to alice at the second manager, and takes the first NOTIFY.

@@ -88,7 +88,6 @@ impl VersionRecorder {
             return false;
         }
         let since = *self.moved_since.get_or_insert(cx.now.monotonic);
-        // Frozen rules may name a person who is being erased.
-        cx.now.monotonic - since >= KEEP_FROZEN || catalogue.leaving().next().is_some()
+        cx.now.monotonic - since >= KEEP_FROZEN
     }
 }
