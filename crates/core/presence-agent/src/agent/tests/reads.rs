@@ -1,10 +1,14 @@
-use placement::PresentityKey;
+use std::sync::Arc;
+
+use placement::{GroupId, PresentityKey, Slot, SlotTable};
 use presence::position::Position;
 use proto::v1;
 use proto::v1::command::Kind;
 
 use crate::agent::testing::{Manager, config, now};
-use crate::api::{ApiReply, ApiRequest, ApiTicket};
+use crate::api::{ApiReply, ApiRequest, ApiTicket, Cause};
+use crate::config::AgentConfig;
+use crate::exchange::{FeedUpdate, FromRouter, ListDocuments};
 use crate::shard::{DialogFields, SharedValues};
 
 const TICKET: ApiTicket = ApiTicket(7);
@@ -47,7 +51,7 @@ fn the_sources_are_the_live_ones_of_programs_and_phones() {
 fn an_ended_subscription_is_not_listed_as_a_watcher() {
     let mut manager = Manager::start(config(false), None);
     let alice = PresentityKey::restored("alice@lab.test");
-    let local_tag = format!("{}-ours", placement::Slot::of(&alice));
+    let local_tag = format!("{}-ours", Slot::of(&alice));
     let fields = DialogFields {
         presentity: alice.as_str(),
         watcher: "bob@lab.test",
@@ -86,4 +90,30 @@ fn a_read_is_answered_with_its_log_position() {
     manager.perform();
 
     assert_eq!(manager.replied, Some(ApiReply::Done(Position::new(2, 0))));
+}
+
+#[test]
+fn the_lists_are_unavailable_and_not_absent_until_every_group_has_reported_after_a_start() {
+    let team = PresentityKey::restored("team@lab.test");
+    let other = GroupId(2);
+    let initial_slots = SlotTable::round_robin(1).with_moved([(Slot::of(&team), other)]);
+    let mut manager = Manager::start(AgentConfig { initial_slots, ..config(false) }, None);
+    let list = ListDocuments { list: Some("bob@lab.test".into()), ..ListDocuments::default() };
+    let feed = [
+        FeedUpdate::Begin,
+        FeedUpdate::Lists(team.clone(), Some(Arc::new(list))),
+        FeedUpdate::Complete { slots: Arc::new([Slot::of(&team)].into()), child: None },
+    ];
+    let all_lists = |manager: &mut Manager| {
+        manager.agent.handle_api(TICKET, ApiRequest::AllLists, now());
+        manager.perform();
+        manager.replied.take()
+    };
+
+    for update in feed {
+        assert_eq!(all_lists(&mut manager), Some(ApiReply::Unavailable(Cause::NoLeader)));
+        manager.receive(FromRouter::Feed(other, vec![update]));
+    }
+
+    assert_eq!(all_lists(&mut manager), Some(ApiReply::Addresses(vec![team])));
 }

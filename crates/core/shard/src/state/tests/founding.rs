@@ -74,6 +74,21 @@ fn a_publication_that_ran_out_meanwhile_can_be_refreshed_for_two_minutes() {
     assert_eq!([119, 120].map(is_refreshed), [true, false]);
 }
 
+#[test]
+fn an_erasure_is_performed_although_the_lost_cluster_had_used_its_version_of_the_catalogue() {
+    let erase = |address: &str| Kind::Erase(v1::Erase { upto: 7, addresses: vec![address.into()], others: Vec::new() });
+    let mut lost = booted(&[1]);
+    lost.apply(publish(1, "", "open", 7_200), at(2), Timestamp(0));
+    lost.apply(erase("zoe@lab.test"), at(3), Timestamp(0));
+    let mut new = founded(&lost);
+    assert_eq!([lost.erased(), new.erased()], [7, 0]);
+    assert_eq!(alice(&new).publications.len(), 1);
+
+    new.apply(erase(ALICE), at(INDEX + 1), FOUNDED);
+
+    assert!(alice(&new).publications.is_empty());
+}
+
 fn founded(lost: &Shard) -> Shard {
     let hour = Duration::from_millis(FOUNDED.0);
     let founding = Founding { founder: NodeId(9), index: INDEX, at: hour, since_backup: hour, restores: 0 };
