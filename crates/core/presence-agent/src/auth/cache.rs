@@ -59,7 +59,14 @@ impl AuthorisationCache {
         };
         match &question.proof {
             Proof::Dialog | Proof::Asserted(_) => find(Basis::Account),
-            Proof::Digest(digest) => find(Basis::Secret(digest)).or_else(|| find(Basis::Digest(digest))),
+            Proof::Digest(digest) => {
+                let of_user = find(Basis::Secret(digest));
+                debug_assert!(
+                    of_user.is_none_or(Authorisation::has_secret),
+                    "an answer without an HA1 counts for one digest only"
+                );
+                of_user.or_else(|| find(Basis::Digest(digest)))
+            }
         }
     }
 

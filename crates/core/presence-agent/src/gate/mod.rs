@@ -213,6 +213,12 @@ impl Gate<'_> {
             true => rules::sight(permit.as_ref()),
             false => Sight::Nothing,
         };
+        debug_assert!(
+            sight == Sight::Nothing
+                || self.may_reach(watcher, domain_of(presentity))
+                || broken(Mutant::RulesIgnored),
+            "no rule and no shared mailbox shows more than the tenants allow"
+        );
         self.caches.documents.shown_to(watcher, presentity, package, state, sight, self.now)
     }
 

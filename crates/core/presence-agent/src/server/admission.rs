@@ -24,6 +24,10 @@ impl Server<'_> {
             Ok(question) => question,
             Err(refusal) => return self.responder.refuse_stateless(cx, client, &refusal),
         };
+        debug_assert!(
+            cx.config.open || senders::has_credentials(&client.request, &intent),
+            "a request without credentials reaches neither billing nor the log"
+        );
         // Whether the presentity exists or not. A dialog created before the tenants were configured ends.
         let account = &question.subject.account;
         let domain = intent.presentity().domain();

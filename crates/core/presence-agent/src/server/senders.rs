@@ -191,6 +191,14 @@ impl Senders {
     }
 }
 
+/// Returns whether a request has anything that can identify its sender: a digest, an asserted identity, a signature or a dialog.
+pub(super) fn has_credentials(request: &Message, intent: &Intent) -> bool {
+    let names = [Name::Authorization, Name::ProxyAuthorization, Name::PAssertedIdentity];
+    names.into_iter().any(|name| request.headers(name).next().is_some())
+        || Signed::of(request) == Some(Signed::Sender)
+        || matches!(intent, Intent::Subscribe(subscribe) if subscribe.kind == SubscribeKind::InDialog)
+}
+
 /// Reports why a request with digest credentials was refused, if because of its digest or account.
 pub(super) fn note_login(
     cx: &mut Context<'_>,

@@ -132,7 +132,13 @@ impl Presentity {
         if is_initial && !is_level_2 && self.publications.len() >= Self::MAX_PUBLICATIONS {
             return Err(CommandRefusal::TooMany(Self::MAX_PUBLICATIONS, Bound::Publications));
         }
+        let id = request.id;
         let mut accepted = self.publications.apply(request, fresh, moment.at, moment.now)?;
+        debug_assert!(
+            self.publications.find_repeat(&id).is_some()
+                || accepted.forgotten.iter().any(|gone| gone.key == id.key),
+            "a repeat finds the publication or a tombstone"
+        );
         let full = (self.publications.len() > Self::MAX_PUBLICATIONS).then_some(Bound::Publications);
         while self.publications.len() > Self::MAX_PUBLICATIONS {
             accepted.forgotten.extend(self.publications.drop_stalest());

@@ -465,6 +465,12 @@ impl Shard {
         let state = self.slots.get_mut(slot);
         let presentity = state.presentity_mut(&key);
         let changed = change(presentity);
+        debug_assert!(
+            !matches!(changed, Ok((_, Changed { visibly: true, .. })))
+                || presentity.position == moment.at
+                || presentity.positions.iter().any(|(_, at)| at == moment.at),
+            "the state shows that a NOTIFY is due, also without the effect"
+        );
         let index_change = presentity.take_index_change();
         if index_change.is_empty {
             state.presentities.remove(&key);
