@@ -65,7 +65,7 @@ struct Kind {
     max_bytes: usize,
     /// The lowest level at which a change alters what watchers see.
     shown_from_level: Option<u32>,
-    /// `None`: only Vedette itself reads and writes the document. Otherwise also its owner and the tokens for its owner.
+    /// `None`: only Vedette itself reads and writes the document. Otherwise also its user and the tokens for its user.
     check: Option<Check>,
 }
 
@@ -171,7 +171,7 @@ impl Fact {
         self.kind().max_bytes
     }
 
-    /// Returns whether the owner and the tokens for the owner may read and write the document.
+    /// Returns whether the user and the tokens for the user may read and write the document.
     pub fn is_public(self) -> bool {
         self.kind().check.is_some()
     }
@@ -238,7 +238,7 @@ impl DocumentSubject<'_> {
     }
 }
 
-/// Parses stored rules, with the members of the lists to which they refer. `resource_lists` is the document of the same owner, or
+/// Parses stored rules, with the members of the lists to which they refer. `resource_lists` is the document of the same user, or
 /// empty. Returns `None` if one of the two cannot be read.
 pub fn rules_with_lists(rules: &[u8], resource_lists: &[u8]) -> Option<Ruleset> {
     let mut rules = Ruleset::parse(rules).ok()?;

@@ -1,4 +1,4 @@
-//! The accounts of phones in the catalogue. A password is stored only as its HA1s (RFC 7616 section 3.4.2), so it is valid in the realm of the
+//! The accounts of phones in the directory. A password is stored only as its HA1s (RFC 7616 section 3.4.2), so it is valid in the realm of the
 //! main address, with the username alone or with its domain.
 
 use placement::PresentityKey;
@@ -31,7 +31,7 @@ pub fn is_blocked(person: &Person) -> bool {
     person.account.as_ref().is_some_and(|account| account.is_blocked)
 }
 
-/// Returns whether a person had an account for phones, and has no account in the catalogue.
+/// Returns whether a person had an account for phones, and has no account in the directory.
 pub fn has_lost_account(person: &Person) -> bool {
     person.login_needs_account && stored_ha1s(person).is_empty()
 }

@@ -158,7 +158,7 @@ impl Catalogue {
         self.supplied > 0
     }
 
-    /// Returns whether the holder of an address or a login is being erased.
+    /// Returns whether the user of an address or a login is being erased.
     pub fn is_leaving(&self, name: &str) -> bool {
         self.leaving.len() > 0 && self.person(name).is_some_and(|person| person.erasure > 0)
     }
@@ -425,9 +425,9 @@ impl Catalogue {
 
     /// A new invitation replaces the earlier one.
     fn add_credential(&mut self, credential: Pass) -> Result<(), CatalogueRefusal> {
-        let is_of_holder = |person: Person| person.id == credential.person && person.erasure == 0;
+        let is_of_user = |person: Person| person.id == credential.person && person.erasure == 0;
         if self.credentials.get(&credential.key).is_some()
-            || credential.person != 0 && !self.person(&credential.address).is_some_and(is_of_holder)
+            || credential.person != 0 && !self.person(&credential.address).is_some_and(is_of_user)
         {
             return Err(CatalogueRefusal::Changed);
         }

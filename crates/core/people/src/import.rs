@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use proto::v1::{ImportRow, Person, PersonFields, PlannedRow, Role};
 
 use crate::catalogue::names;
-use crate::holders::{
-    for_new_holder, has_id_of, has_other_holder, id_key, is_name, is_renamed, is_same_name,
+use crate::person::changed;
+use crate::succession::{
+    for_new_user, has_id_of, has_other_user, id_key, is_name, is_renamed, is_same_name,
     may_be_other_than_stored, words,
 };
-use crate::person::changed;
 use crate::texts::PERSON_TEXTS;
 use crate::words::fold;
 use crate::{BadChange, Catalogue, Editor, PeopleQuery, covers, domain_of};
@@ -17,7 +17,7 @@ use crate::{BadChange, Catalogue, Editor, PeopleQuery, covers, domain_of};
 /// The lines that the warnings of one kind name.
 const MAX_WARNINGS: usize = 10;
 
-/// The main address of the holder of each domain and person id.
+/// The main address of the user of each domain and person id.
 type AddressesById = BTreeMap<(String, String), String>;
 
 /// The stored record, if there is one, and the record after a row.
@@ -55,10 +55,10 @@ struct Planner<'a> {
     freed: BTreeSet<String>,
     /// The main addresses that a row describes.
     described: BTreeSet<String>,
-    holders: AddressesById,
+    by_id: AddressesById,
     /// The line of each address and login in the accepted rows.
     lines: BTreeMap<String, u32>,
-    /// The addresses that may get another holder, each with its warning.
+    /// The addresses that may get another user, each with its warning.
     handovers: Vec<(String, String)>,
     doubts: Vec<String>,
     plan: ImportPlan,
@@ -139,7 +139,7 @@ impl Editor<'_> {
             are_accounts,
             freed: self.freed_by(&rows),
             described: addresses.map(|address| address.to_string()).collect(),
-            holders: self.holders_of_ids(&rows),
+            by_id: self.addresses_by_id(&rows),
             lines: BTreeMap::new(),
             handovers: Vec::new(),
             doubts: Vec::new(),
@@ -185,7 +185,7 @@ impl Editor<'_> {
         plan.changes.retain(|(person, _)| !skipped.contains(&person.address));
     }
 
-    /// Returns the aliases that rows remove from their owners, and that other rows may therefore give to other people.
+    /// Returns the aliases that rows remove from their users, and that other rows may therefore give to other people.
     fn freed_by(&self, rows: &[ImportRow]) -> BTreeSet<String> {
         let lost = |fields: &PersonFields| {
             let (typed, main) = (&fields.addresses.as_ref()?.addresses, self.address(&fields.address).ok()?);
@@ -194,19 +194,19 @@ impl Editor<'_> {
                 .catalogue
                 .person(main.as_str())
                 .filter(|person| person.address == main.as_str())?;
-            let kept = self.further(&main, typed).ok()?;
+            let kept = self.aliases(&main, typed).ok()?;
             Some(before.addresses.into_iter().filter(move |address| !kept.contains(address)))
         };
         rows.iter().flat_map(|row| &row.fields).filter_map(lost).flatten().collect()
     }
 
     /// Returns what may be a mistake in an accepted row.
-    fn doubt(&self, before: Option<&Person>, person: &Person, holders: &mut AddressesById) -> Option<String> {
+    fn doubt(&self, before: Option<&Person>, person: &Person, by_id: &mut AddressesById) -> Option<String> {
         if !person.supplier_id.is_empty() {
-            let holder = holders.entry(id_key(person)).or_insert_with(|| person.address.clone());
-            if before.is_none() && *holder != person.address {
+            let first = by_id.entry(id_key(person)).or_insert_with(|| person.address.clone());
+            if before.is_none() && *first != person.address {
                 return Some(format!(
-                    "{} is a second person with the id of {holder}; a further address keeps them one",
+                    "{} is a second person with the id of {first}; a further address keeps them one",
                     person.address
                 ));
             }
@@ -240,7 +240,7 @@ impl Editor<'_> {
     }
 
     /// Reads the people only if a row has an id.
-    fn holders_of_ids(&self, rows: &[ImportRow]) -> AddressesById {
+    fn addresses_by_id(&self, rows: &[ImportRow]) -> AddressesById {
         let has_ids = rows.iter().flat_map(|row| &row.fields).any(|fields| fields.supplier_id.is_some());
         let domains: Vec<_> = self
             .served
@@ -260,7 +260,7 @@ impl Editor<'_> {
             .collect()
     }
 
-    /// The export of a PBX has a row for each extension. A row for an alias describes its owner, unless it has another
+    /// The export of a PBX has a row for each extension. A row for an alias describes its user, unless it has another
     /// name. Its account and its addresses are those of the extension, so they are left out.
     fn of_owner(&self, fields: &PersonFields) -> Option<PersonFields> {
         let (address, name) = (self.address(&fields.address).ok()?, fields.name().trim());
@@ -293,7 +293,7 @@ impl Planner<'_> {
         let mut typed = fields.unwrap_or_default();
         editor.drop_placeholder(&mut typed);
         let fields = match self.owner_described_by(line, &typed) {
-            // Another row describes the owner.
+            // Another row describes the user.
             Some(owner) if problem.is_empty() && !self.described.insert(owner.address.clone()) => {
                 let detail = format!("a further address of {}", owner.address);
                 return planned(&typed.address, typed.name(), RowAction::Same, detail);
@@ -317,7 +317,7 @@ impl Planner<'_> {
                     "line {line}: {address} now belongs to {name}, without the role and the log-in of {former}; erase that person to remove the state too"
                 );
                 self.handovers.push((address.clone(), warning));
-                *person = for_new_holder(std::mem::take(person), &fields, new_id());
+                *person = for_new_user(std::mem::take(person), &fields, new_id());
             } else if is_renamed(before, person) && !has_id_of(&fields, before) {
                 let (address, former, name) = (&person.address, &before.name, &person.name);
                 let warning = format!(
@@ -345,7 +345,7 @@ impl Planner<'_> {
         PlannedRow { action: action.name().to_owned(), detail, ..same }
     }
 
-    /// Returns the fields for the owner, if the row has an alias that stays with its owner.
+    /// Returns the fields for the user, if the row has an alias that stays with its user.
     fn owner_described_by(&mut self, line: u32, typed: &PersonFields) -> Option<PersonFields> {
         let owner = self.editor.of_owner(typed)?;
         if self.editor.address(&typed.address).is_ok_and(|address| self.freed.contains(address.as_str())) {
@@ -357,18 +357,18 @@ impl Planner<'_> {
         Some(owner)
     }
 
-    /// Checks a record against the earlier rows and the stored holder.
+    /// Checks a record against the earlier rows and the stored user.
     fn accept(&mut self, line: u32, (before, person): Edited) -> Result<Edited, String> {
         if let Some((name, other)) = names(&person).find_map(|name| Some((name, *self.lines.get(name)?))) {
             return Err(format!("{name} is in line {other} too: keep one"));
         }
-        if has_other_holder(before.as_ref(), &person) {
+        if has_other_user(before.as_ref(), &person) {
             return Err(format!(
                 "{} belongs to a person with another id: erase that person first",
                 person.address
             ));
         }
-        let doubt = self.editor.doubt(before.as_ref(), &person, &mut self.holders);
+        let doubt = self.editor.doubt(before.as_ref(), &person, &mut self.by_id);
         self.doubts.extend(doubt.map(|doubt| format!("line {line}: {doubt}")));
         self.lines.extend(names(&person).map(|name| (name.to_owned(), line)));
         Ok((before, person))
@@ -432,7 +432,7 @@ mod tests {
     use crate::testing::{account, applied, company, editor, fields, supplied, texts};
 
     #[test]
-    fn no_row_takes_a_further_number_that_a_skipped_row_would_have_freed() {
+    fn no_row_takes_an_alias_that_a_skipped_row_would_have_freed() {
         let bob =
             Person { role: Role::Reception.into(), ..company().catalogue.person("bob@lab.test").unwrap() };
         let rows = [
@@ -542,7 +542,7 @@ mod tests {
     }
 
     #[test]
-    fn one_import_makes_a_person_of_a_further_number() {
+    fn one_import_makes_a_person_of_an_alias() {
         let rows = [fields("102@lab.test"), PersonFields { addresses: texts(&[]), ..fields("bob@lab.test") }];
         let rows = rows.map(|fields| ImportRow { line: 2, fields: Some(fields), problem: String::new() });
 
@@ -556,7 +556,7 @@ mod tests {
     }
 
     #[test]
-    fn one_import_swaps_two_further_numbers() {
+    fn one_import_swaps_two_aliases() {
         let row = |(address, number)| {
             let fields = PersonFields { addresses: texts(&[number]), ..fields(address) };
             ImportRow { line: 2, fields: Some(fields), problem: String::new() }

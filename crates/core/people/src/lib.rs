@@ -1,6 +1,6 @@
 //! The directory of people: tenants with their domains, people, and the tokens, invitations and sessions that identify them.
 //!
-//! The type is called [`Catalogue`], because `Directory` has the members of the cluster. One group stores the whole catalogue, so one log
+//! The [`Catalogue`] has the directory and the documents that all groups read. One group stores the whole catalogue, so one log
 //! decides who has an address.
 //!
 //! | file | what |
@@ -15,8 +15,8 @@
 //! | `texts` | the table of the texts that describe a person |
 //! | `import`, `supply` | what an import or a list of accounts would change |
 //! | `audit` | what the audit log says about a change of a person |
-//! | `holders` | whether an address has another holder than before |
-//! | `credentials` | tokens, invitations and sessions, and the rights of their holders |
+//! | `succession` | whether an address has another user than before |
+//! | `credentials` | tokens, invitations and sessions, and the rights of their users |
 //! | `makers` | who made a token or an invitation, and what ends with that maker |
 
 mod account;
@@ -24,7 +24,6 @@ mod audit;
 mod catalogue;
 mod credentials;
 mod documents;
-mod holders;
 mod import;
 mod layered;
 mod makers;
@@ -32,6 +31,7 @@ mod naming;
 mod person;
 mod roles;
 mod served;
+mod succession;
 mod supply;
 #[cfg(test)]
 mod testing;
@@ -91,7 +91,7 @@ pub fn catalogue_key() -> PresentityKey {
     PresentityKey::restored("roster:")
 }
 
-/// Returns the key under which the record of changes has the audit log.
+/// Returns the key under which the history has the audit log.
 pub fn audit_key() -> PresentityKey {
     PresentityKey::restored("audit:")
 }

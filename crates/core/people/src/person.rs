@@ -8,7 +8,7 @@ use proto::v1::{self, ConnectorRights, Person, PersonFields, Role};
 use crate::BadChangeKind::{Conflict, Forbidden, Invalid};
 use crate::account::is_blocked;
 use crate::catalogue::names;
-use crate::holders::{for_new_holder, has_id_of, is_name, is_same_name};
+use crate::succession::{for_new_user, has_id_of, is_name, is_same_name};
 use crate::texts::{PERSON_TEXTS, text};
 use crate::{BadChange, Served, account, covers, domain_of, role_of};
 
@@ -50,7 +50,7 @@ impl Editor<'_> {
         self.edit_after(&BTreeSet::new(), fields, new_id)
     }
 
-    /// The same for a change that is stored after the aliases in `freed` were removed from their owners.
+    /// The same for a change that is stored after the aliases in `freed` were removed from their users.
     pub(crate) fn edit_after(
         &self,
         freed: &BTreeSet<String>,
@@ -94,17 +94,17 @@ impl Editor<'_> {
                     || !has_id_of(fields, before) && !is_same_name(&before.name, &person.name))
         };
         if let Some(before) = before.as_ref().filter(is_replaced) {
-            // A form and an export repeat the values of the former holder.
+            // A form and an export repeat the values of the former user.
             let role = if person.role == before.role { Role::User.into() } else { person.role };
             for field in PERSON_TEXTS.iter().filter(|field| field.is_personal) {
                 if (field.stored)(&person) == (field.stored)(before) {
                     (field.store)(&mut person, String::new());
                 }
             }
-            person = Person { role, ..for_new_holder(person, fields, new_id) };
+            person = Person { role, ..for_new_user(person, fields, new_id) };
         }
         if let Some(typed) = &fields.addresses {
-            person.addresses = self.further(&address, &typed.addresses)?;
+            person.addresses = self.aliases(&address, &typed.addresses)?;
         }
         if fields.resets_login {
             person.password_hash.clear();
@@ -150,7 +150,7 @@ impl Editor<'_> {
         Ok((before, person))
     }
 
-    /// Removes a name that is none, such as `101`, from the fields for a person who has a name. The next holder is known by that name.
+    /// Removes a name that is none, such as `101`, from the fields for a person who has a name. The next user is known by that name.
     pub(crate) fn drop_placeholder(&self, fields: &mut PersonFields) {
         let address = self.address(&fields.address).ok();
         let stored = || self.served.catalogue.person(address?.as_str());
@@ -173,7 +173,7 @@ impl Editor<'_> {
     }
 
     /// A number or a name alone is in the domain of the main address. All addresses are in one tenant.
-    pub(crate) fn further(&self, main: &PresentityKey, typed: &[String]) -> Result<Vec<String>, BadChange> {
+    pub(crate) fn aliases(&self, main: &PresentityKey, typed: &[String]) -> Result<Vec<String>, BadChange> {
         let mut addresses = Vec::new();
         for text in typed {
             let invalid = |bad: notation::BadInput| Invalid.because(bad.fault(), bad.remedy);

@@ -1,4 +1,4 @@
-//! What the accounts of the accounts file or of billing change in the catalogue.
+//! What the accounts of the accounts file or of billing change in the directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,8 +6,8 @@ use proto::v1::{self, Person, PersonFields};
 
 use crate::Editor;
 use crate::catalogue::names;
-use crate::holders::{contradicts, for_new_holder, has_id_of, has_other_holder, is_name};
 use crate::person::changed;
+use crate::succession::{contradicts, for_new_user, has_id_of, has_other_user, is_name};
 
 /// What the accounts file or billing changes.
 #[derive(Debug, Default)]
@@ -15,12 +15,12 @@ pub struct Supply {
     pub changes: Vec<(Person, Vec<&'static str>)>,
     /// Why accounts were passed over.
     pub problems: Vec<String>,
-    /// People with a role whose accounts may have new holders.
+    /// People with a role whose accounts may have new users.
     pub doubts: Vec<String>,
 }
 
 impl Supply {
-    /// Hides the former holder of a list's address, because the erasure would remove the list.
+    /// Hides the former user of a list's address, because the erasure would remove the list.
     pub fn spare_lists(&mut self, is_list: impl Fn(&str) -> bool) {
         self.changes.retain_mut(|(person, fields)| {
             if person.erasure == 0 || !is_list(&person.address) {
@@ -38,8 +38,8 @@ impl Supply {
 }
 
 impl Editor<'_> {
-    /// Compares accounts with the catalogue. `is_complete`: the supplier has no other accounts, so the people that it has supplied
-    /// before and does not list are missing. An address with another holder begins the erasure of the former holder.
+    /// Compares accounts with the directory. `is_complete`: the supplier has no other accounts, so the people that it has supplied
+    /// before and does not list are missing. An address with another user begins the erasure of the former user.
     pub fn supply(
         &self,
         accounts: &[v1::ListedAccount],
@@ -58,7 +58,7 @@ impl Editor<'_> {
             let id =
                 |account: &v1::ListedAccount| account.holder.as_ref().map(|holder| holder.person_id.clone());
             let account = accounts[accounts.len() - 1];
-            // Each of the ids would erase the holder of the other, without end.
+            // Each of the ids would erase the user of the other, without end.
             if accounts.iter().any(|other| id(other) != id(account)) {
                 supply.problems.push(format!("{address} is listed with several person ids"));
                 continue;
@@ -71,43 +71,41 @@ impl Editor<'_> {
                 supplier_id: fields.supplier_id().to_owned(),
                 ..Person::default()
             };
-            // Nothing shows that the account has returned with its former holder.
+            // Nothing shows that the account has returned with its former user.
             let is_nameless = stored.as_ref().is_some_and(|stored| {
                 stored.is_missing && !is_name(fields.name()) && !has_id_of(&fields, stored)
             });
             if let Some(stored) =
-                stored.filter(|stored| fields.supplier_id.is_some() && has_other_holder(Some(stored), &next))
+                stored.filter(|stored| fields.supplier_id.is_some() && has_other_user(Some(stored), &next))
             {
                 supply.changes.push((Person { erasure: 1, ..stored }, vec!["holder"]));
                 continue;
             }
             // A later list enters such an address once it is free, so two accounts can swap their addresses.
-            let owner = |further: &String| {
-                catalogue
-                    .person(self.address(further).ok()?.as_str())
-                    .filter(|owner| owner.address != *address)
+            let owner = |alias: &String| {
+                catalogue.person(self.address(alias).ok()?.as_str()).filter(|owner| owner.address != *address)
             };
-            fields.addresses.get_or_insert_default().addresses.retain(|further| {
-                let problem = owner(further)
-                    .map(|owner| format!("{address}: {further} still belongs to {}", owner.address));
+            fields.addresses.get_or_insert_default().addresses.retain(|alias| {
+                let problem = owner(alias)
+                    .map(|owner| format!("{address}: {alias} still belongs to {}", owner.address));
                 problem.map(|problem| supply.problems.push(problem)).is_none()
             });
             match self.edit(&fields, new_id()) {
                 Ok((before, mut person)) if names(&person).all(|name| claimed.insert(name.to_owned())) => {
                     let is_other =
                         before.as_ref().is_some_and(|before| contradicts(before, &fields, &person));
-                    // While an account stays, only its id shows a new holder: names are corrected, and edited in the catalogue too.
-                    let is_new_holder = is_nameless || is_other && !person.is_supplied;
-                    if (is_new_holder || is_other) && person.role() != v1::Role::User {
-                        let outcome = if is_new_holder {
+                    // While an account stays, only its id shows a new user: names are corrected, and edited in the directory too.
+                    let is_new_user = is_nameless || is_other && !person.is_supplied;
+                    if (is_new_user || is_other) && person.role() != v1::Role::User {
+                        let outcome = if is_new_user {
                             "has lost its role and its log-in"
                         } else {
                             "keeps its role; erase the person if it has one"
                         };
                         supply.doubts.push(format!("{address} may have a new holder, and {outcome}"));
                     }
-                    if is_new_holder {
-                        person = for_new_holder(person, &fields, new_id());
+                    if is_new_user {
+                        person = for_new_user(person, &fields, new_id());
                     }
                     let person = Person {
                         is_supplied: true,
@@ -133,7 +131,7 @@ impl Editor<'_> {
         supply
     }
 
-    /// Returns what an account says about its holder. An empty text leaves what an administrator has entered.
+    /// Returns what an account says about its user. An empty text leaves what an administrator has entered.
     pub fn fields_of(&self, account: &v1::ListedAccount) -> PersonFields {
         let v1::AccountHolder { name, department, email, person_id } =
             account.holder.clone().unwrap_or_default();
@@ -185,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn the_former_holder_of_the_address_of_a_list_is_hidden_once_and_not_erased() {
+    fn the_former_user_of_the_address_of_a_list_is_hidden_once_and_not_erased() {
         let spared = |served: &crate::Served| {
             let mut supply = editor(served).supply(&[account("600", "b")], true, || 9);
             supply.spare_lists(|address| address == "600@lab.test");
@@ -201,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_holder_who_keeps_the_number_of_a_hidden_person_erases_the_former_holder_and_is_entered() {
+    fn a_new_user_who_keeps_the_number_of_a_hidden_person_erases_the_former_user_and_is_entered() {
         let served = supplied(&company(), &[account("201", "1"), account("202", "2")]);
         let moved = [v1::ListedAccount { addresses: vec!["sip:202@lab.test".into()], ..account("201", "2") }];
 
@@ -282,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_with_another_holder_begins_the_erasure_of_the_former_holder() {
+    fn an_address_with_another_user_begins_the_erasure_of_the_former_user() {
         let served = supplied(&company(), &[account("zoe", "1")]);
 
         let served = supplied(&served, &[account("zoe", "2")]);

@@ -36,7 +36,7 @@ pub enum ApiRequest {
     SetInCatalogue(SetDocument),
     /// Only for the group of [`people::catalogue_key`].
     ChangeRoster(ChangeRoster),
-    /// Billing's decision about a watch of a board. The address may be a further one.
+    /// Billing's decision about a watch of a board. The address may be an alias.
     Admit(BoardReader, PresentityKey),
     /// What a reader sees of these watches.
     Glance(BoardReader, Vec<BoardAdmission>),
@@ -55,7 +55,7 @@ pub enum ApiRequest {
     /// Done once every command committed before is applied at this replica.
     CatchUp,
     LogIn(LogIn),
-    /// The present owner of an address.
+    /// The present user of an address.
     Resolve(PresentityKey),
     /// What a subscription of this user to `presence` would be granted: `Admit` and `Show` in one request, as managers of level 3 send it.
     View {
@@ -374,7 +374,7 @@ pub enum ApiReply {
     Denied(String),
     /// The source has tried too many wrong passwords for the account.
     TooManyAttempts,
-    /// The present owner of an address.
+    /// The present user of an address.
     Resolved(AddressUser),
     /// The state of a watch, and the presentity as the watcher sees it while the watch is active.
     Viewed(WatcherStatus, Option<Box<PresentityState>>),

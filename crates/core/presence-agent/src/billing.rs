@@ -20,7 +20,7 @@ use crate::values::Ticket;
 
 pub(crate) struct Billing {
     cache: AuthorisationCache,
-    /// Until then billing is not asked for the owners of addresses, because it did not answer.
+    /// Until then billing is not asked for the users of addresses, because it did not answer.
     silent_until: Instant,
 }
 
@@ -32,7 +32,7 @@ pub(crate) struct Answered {
 }
 
 /// How long the copies of addresses count after billing did not answer.
-const SILENCE: Duration = Duration::from_secs(2);
+const RETRY_AFTER_FAILURE: Duration = Duration::from_secs(2);
 
 impl Billing {
     pub fn new(config: &AgentConfig) -> Billing {
@@ -91,11 +91,11 @@ impl Billing {
             return None;
         };
         let question = *question;
-        let is_further = authorisation
+        let is_alias = authorisation
             .presentity
             .as_ref()
             .is_some_and(|main| main.as_str() != question.subject.presentity);
-        if is_further || !authorisation.addresses.is_empty() {
+        if is_alias || !authorisation.addresses.is_empty() {
             cx.outbox.note_alias();
         }
         let instead = peers::question_for_billing(cx.config, &question);
@@ -108,7 +108,7 @@ impl Billing {
             return self.ask(cx, changes, purpose, question);
         }
         if authorisation.decision == BillingDecision::Unavailable {
-            self.silent_until = cx.now.monotonic + SILENCE;
+            self.silent_until = cx.now.monotonic + RETRY_AFTER_FAILURE;
         }
         self.cache.put(asked, &authorisation, cx.now.monotonic);
         Some(Answered { purpose, question, authorisation })

@@ -28,7 +28,7 @@ pub struct AgentConfig {
     pub secret: Secret,
     /// Disables authentication and authorisation, for load tests on closed networks.
     pub open: bool,
-    /// The catalogue has the accounts of phones, so billing is not asked.
+    /// The directory has the accounts of phones, so billing is not asked.
     pub has_accounts: bool,
     /// The groups of the presentities when the agent starts.
     pub initial_slots: SlotTable,

@@ -41,7 +41,7 @@ pub enum Capability {
     NamedLists,
     /// A dialog has extensions, the log has the watches of lists, and a watcher that waits for approval outlasts its subscription.
     Watches,
-    /// A subscription to an alias ends when the address gets another owner.
+    /// A subscription to an alias ends when the address gets another user.
     AddressOwners,
     /// A change of the call rules is shown on the keys of phones.
     CallRulesOnKeys,

@@ -198,9 +198,9 @@ impl Phones {
         self.watchers.iter().filter(is_behind).count()
     }
 
-    /// Runs the phones until the condition holds; returns false after `patience`.
-    pub fn run_until(&mut self, patience: Duration, mut done: impl FnMut(&Phones) -> bool) -> bool {
-        let end = self.now() + patience;
+    /// Runs the phones until the condition holds; returns false after `timeout`.
+    pub fn run_until(&mut self, timeout: Duration, mut done: impl FnMut(&Phones) -> bool) -> bool {
+        let end = self.now() + timeout;
         while !done(self) {
             if self.now() >= end {
                 return false;

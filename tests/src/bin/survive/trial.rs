@@ -80,8 +80,8 @@ impl Trial<'_> {
         let leader = self.leader()?;
         let victim = if a_leader { leader } else { self.next_besides(leader) };
         let outage = self.cause_outage(command, victim, leader)?;
-        let patience = Duration::from_secs_f64(self.args.patience);
-        self.phones.run_until(patience, Phones::all_notified);
+        let timeout = Duration::from_secs_f64(self.args.patience);
+        self.phones.run_until(timeout, Phones::all_notified);
         let away = Duration::from_secs_f64(self.args.away).saturating_sub(self.phones.now() - outage.at);
         self.phones.run_until(away, |_| false);
         let back = self.repair(repair, &outage)?;

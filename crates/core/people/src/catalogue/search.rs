@@ -13,7 +13,7 @@ use crate::words::{Words, fold};
 /// The user in the address of a tenant's list, and the begin of that of a department's.
 pub(crate) const EVERYBODY: &str = "everybody";
 pub(crate) const DEPARTMENT: &str = "department.";
-/// The address of each list that follows from the catalogue begins with one of these.
+/// The address of each list that follows from the directory begins with one of these.
 pub const LIST_PREFIXES: [&str; 2] = [EVERYBODY, DEPARTMENT];
 /// Separates the parts of a sort key. It is lower than any character of a name.
 const NEXT: char = '\0';

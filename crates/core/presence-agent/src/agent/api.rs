@@ -23,7 +23,7 @@ use crate::shard::Presentity;
 use crate::values::Now;
 
 impl Agent {
-    /// Handles a request of the API. `Output::Reply` has the reply. While the agent does not serve, its state may be incomplete.
+    /// Handles a request of the API. `AgentOutput::Reply` has the reply. While the agent does not serve, its state may be incomplete.
     pub(crate) fn handle_api(&mut self, ticket: ApiTicket, request: ApiRequest, now: Now) {
         self.start_operation(ticket, request, now);
         if self.outbox.has_questions() {

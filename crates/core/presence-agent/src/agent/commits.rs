@@ -178,7 +178,7 @@ impl Agent {
     }
 
     /// Handles an effect of a command. Before the Boot of this start is in the log, this node owns nothing, and only the
-    /// record of changes follows.
+    /// history follows.
     fn handle_effect(&mut self, effect: Effect, now: Now) {
         match effect {
             Effect::NodeBooted(node) if node == self.env.config.node => self.follow_boot(now),

@@ -19,7 +19,7 @@ pub struct PersonEdit<'a> {
     pub fields: &'a PersonFields,
     /// Whether the person must be new. Otherwise the person must exist.
     pub is_new: bool,
-    /// A random number, for a new holder of the address.
+    /// A random number, for a new user of the address.
     pub new_id: u64,
     /// Billing or the accounts file has an account with the address.
     pub needs_account: bool,

@@ -172,7 +172,7 @@ impl AuthorisationRequest {
         AuthorisationRequest { subject, proof, watcher: String::new(), realm: realm.to_owned() }
     }
 
-    /// The question for the present owner of an address: whether its account may watch itself.
+    /// The question for the present user of an address: whether its account may watch itself.
     pub(crate) fn of_address(address: &PresentityKey) -> AuthorisationRequest {
         Self::of_subscription(address.as_str(), package::PRESENCE, address.as_str(), address.domain())
     }

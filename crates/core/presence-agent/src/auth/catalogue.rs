@@ -1,6 +1,6 @@
-//! The authorisation of requests by the catalogue, in place of billing or beside it.
+//! The authorisation of requests by the directory, in place of billing or beside it.
 //!
-//! Where the catalogue has the accounts, its answers are those of an accounts file: an account may watch everybody, and acts only for
+//! Where the directory has the accounts, its answers are those of an accounts file: an account may watch everybody, and acts only for
 //! itself unless it is a PBX. The tenants and the rules then decide.
 
 use people::Catalogue;
@@ -26,7 +26,7 @@ pub(crate) fn answer(env: &Environment, question: &AuthorisationRequest) -> Opti
     })
 }
 
-/// Returns whether the catalogue has the accounts, and the account of this person was removed. [`answer`] still allows the person.
+/// Returns whether the directory has the accounts, and the account of this person was removed. [`answer`] still allows the person.
 pub(crate) fn is_removed(env: &Environment, user: &PresentityKey) -> bool {
     env.config.has_accounts
         && env.served.catalogue.person(user.as_str()).is_some_and(|person| people::has_lost_account(&person))

@@ -52,7 +52,7 @@ pub enum AgentOutput {
         ticket: ApiTicket,
         reply: ApiReply,
     },
-    /// The state of a presentity changed: send it to API followers.
+    /// The state of a presentity changed: send it to the streams of the API.
     Changed(PresentityKey),
     /// From the group that has the catalogue, at its start and after each change.
     Roster(Box<CatalogueState>),

@@ -90,12 +90,12 @@ pub(crate) enum AuthorisationPurpose {
         ticket: ApiTicket,
         request: LogIn,
     },
-    /// The owner of an address that a dispatcher's report names.
+    /// The user of an address that a dispatcher's report names.
     Report {
         client: ClientRequest,
         intent: Intent,
     },
-    /// The owner of an address, for an API client.
+    /// The user of an address, for an API client.
     Resolve {
         ticket: ApiTicket,
         address: PresentityKey,
@@ -112,12 +112,12 @@ pub(crate) enum AuthorisationPurpose {
         package: &'static Package,
         is_owner: bool,
     },
-    /// The owner of an address, to correct its copy.
+    /// The user of an address, to correct its copy.
     Address(PresentityKey),
     Call(QuestionId),
     /// Whether the forwards of a user apply, ahead of a call.
     Forwards,
-    /// The owner and the aliases of an address at a PBX.
+    /// The user and the aliases of an address at a PBX.
     PbxName(PresentityKey),
     /// An entry of a list to which there is a subscription.
     ListEntry(EntryId),

@@ -41,7 +41,7 @@ pub(crate) struct Addresses {
 pub const MAX_OPEN: usize = 32;
 
 impl Addresses {
-    /// Asks billing for the owners of these addresses, a few at a time.
+    /// Asks billing for the users of these addresses, a few at a time.
     fn verify(&mut self, cx: &Context<'_>, addresses: impl IntoIterator<Item = PresentityKey>) {
         if !cx.config.open {
             let room = cx.config.limits.verdicts.saturating_sub(self.unverified.len());
@@ -49,8 +49,8 @@ impl Addresses {
         }
     }
 
-    /// Asks for the owners of the addresses that new rules name and the stored rules do not. Billing need not name the further
-    /// addresses of a watcher.
+    /// Asks for the users of the addresses that new rules name and the stored rules do not. Billing need not name the aliases
+    /// of a watcher.
     pub fn note_rules(
         &mut self,
         cx: &Context<'_>,
@@ -133,7 +133,7 @@ impl Addresses {
         if !self.reported.remove(&address) {
             return;
         }
-        // The user would stay available, and the phones would get calls, voicemail counts, and the messages of the next holder.
+        // The user would stay available, and the phones would get calls, voicemail counts, and the messages of the next user.
         if is_alias || is_denied {
             remove_bindings(cx, &address);
         }
@@ -164,7 +164,7 @@ impl Addresses {
     }
 }
 
-/// Returns the main address of the present owner of `address`, given billing's answer about it as a presentity. Without an answer
+/// Returns the main address of the present user of `address`, given billing's answer about it as a presentity. Without an answer
 /// the copy counts.
 pub(crate) fn resolve(
     cx: &mut Context<'_>,
@@ -189,7 +189,7 @@ pub(crate) fn resolve(
     main.clone()
 }
 
-/// Stores the main address of the owner of `address`, or removes the copy if that is the main address.
+/// Stores the main address of the user of `address`, or removes the copy if that is the main address.
 fn copy(cx: &mut Context<'_>, address: &PresentityKey, main: &str) {
     let copied = cx.shard.main_address(address.as_str()).unwrap_or(address);
     if copied.as_str() == main || !cx.shard.level().has(Capability::StoredDocuments) {

@@ -130,7 +130,12 @@ impl Mailboxes {
     }
 
     /// Sends a message that is not kept to the phones of a user. Returns whether it was sent to a phone.
-    pub fn relay(&mut self, cx: &mut Context<'_>, user: &PresentityKey, message: &v1::KeptMessage) -> bool {
+    pub fn send_transient(
+        &mut self,
+        cx: &mut Context<'_>,
+        user: &PresentityKey,
+        message: &v1::KeptMessage,
+    ) -> bool {
         let before = self.clients.len();
         self.send(cx, user, message, None);
         self.clients.len() > before

@@ -324,8 +324,8 @@ impl Gate<'_> {
     ) -> bool {
         let users = (package.name == package::MAILBOX).then(|| self.caches.mailboxes.get(mailbox)).flatten();
         users.is_some_and(|users| {
-            let mut further = addresses.iter().chain(self.shard.aliases(watcher));
-            (users.contains(watcher) || further.any(|address| users.contains(address.as_str())))
+            let mut aliases = addresses.iter().chain(self.shard.aliases(watcher));
+            (users.contains(watcher) || aliases.any(|address| users.contains(address.as_str())))
                 && self.may_reach(watcher, domain_of(mailbox))
         })
     }
@@ -372,11 +372,11 @@ impl Gate<'_> {
         if watcher == presentity || !may_have_rules {
             return None;
         }
-        let further = addresses.iter().chain(self.shard.aliases(watcher));
-        let further: Vec<_> = further.map(PresentityKey::as_str).collect();
+        let aliases = addresses.iter().chain(self.shard.aliases(watcher));
+        let aliases: Vec<_> = aliases.map(PresentityKey::as_str).collect();
         let watcher = rules::Watcher {
             address: watcher,
-            aliases: &further,
+            aliases: &aliases,
             confirms_unlisted: self
                 .env
                 .config

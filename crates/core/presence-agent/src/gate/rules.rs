@@ -25,7 +25,7 @@ pub(super) struct Rules {
     parsed: Cache<PresentityKey, Parsed>,
     /// When the validity of a rule begins or ends.
     deadlines: BTreeSet<(Timestamp, PresentityKey)>,
-    /// The owners of rules that could not be parsed, until they are reported.
+    /// The presentities and domains with rules that could not be parsed, until they are reported.
     unreadable: Vec<PresentityKey>,
 }
 

@@ -57,7 +57,7 @@ pub(crate) struct PbxSources {
 /// An address in the domain of a PBX.
 #[derive(Debug, Default)]
 struct Known {
-    /// The main address of its owner; `None` until billing has answered.
+    /// The main address of its user; `None` until billing has answered.
     main: Option<PresentityKey>,
     ask_at: Instant,
     /// The documents from AMI, by package.
@@ -95,7 +95,7 @@ type Watch = (PresentityKey, PresentityKey, &'static str);
 
 /// How long the sources of the previous leader stay without a complete list from AMI, or a subscription at a PBX that answers.
 const INHERITED: Duration = Duration::from_secs(20);
-/// The interval at which billing is asked for the owner of an address.
+/// The interval at which billing is asked for the user of an address.
 const ASK_EVERY: Duration = Duration::from_secs(600);
 const SHOW_EVERY: Duration = Duration::from_millis(500);
 
@@ -259,7 +259,7 @@ impl PbxSources {
         }
     }
 
-    /// Handles billing's answer about the owner of an address.
+    /// Handles billing's answer about the user of an address.
     pub fn handle_owner(&mut self, cx: &mut Context<'_>, address: PresentityKey, answer: &Authorisation) {
         self.owners.answered(cx);
         self.set_owner(cx, address, answer);
@@ -271,10 +271,10 @@ impl PbxSources {
         let Some(known) = self.names.get_mut(&address) else { return };
         if answer.decision != BillingDecision::Unavailable {
             known.ask_at = cx.now.monotonic + ASK_EVERY;
-            let is_further = |other: &&PresentityKey| {
+            let is_alias = |other: &&PresentityKey| {
                 main == address && **other != address && other.domain() == address.domain()
             };
-            known.addresses = answer.addresses.iter().filter(is_further).cloned().collect();
+            known.addresses = answer.addresses.iter().filter(is_alias).cloned().collect();
         } else if known.main.is_none() {
             known.addresses = cx
                 .shard
@@ -292,7 +292,7 @@ impl PbxSources {
         self.woken.push(address);
     }
 
-    /// Asks again for the owners of addresses that billing has reported as changed.
+    /// Asks again for the users of addresses that billing has reported as changed.
     pub fn handle_invalidated(&mut self, invalidated: &Invalidated) {
         let keys = match invalidated {
             Invalidated::Accounts(accounts) => accounts.clone(),

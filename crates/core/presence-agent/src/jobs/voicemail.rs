@@ -1,4 +1,4 @@
-//! The job that sends the state of a mailbox to the registered phones of its owner without a subscription.
+//! The job that sends the state of a mailbox to the registered phones of its user without a subscription.
 //!
 //! RFC 3842 has no such NOTIFY, but many phones expect it. A phone gets one when the state changes, when it registers, and when a
 //! leader begins, because the log does not record what was sent. A phone has one NOTIFY in flight, so the last state arrives last.

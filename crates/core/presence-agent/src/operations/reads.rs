@@ -21,7 +21,7 @@ use crate::features::calls::decision::{Asker, Decisions, Question, Topic};
 use crate::gate::{Reader, Reason};
 use crate::notifier::Notifier;
 
-/// Replies with the present owner of an address.
+/// Replies with the present user of an address.
 pub(crate) fn resolve(cx: &mut Context<'_>, ticket: ApiTicket, address: PresentityKey) {
     let question = AuthorisationRequest::of_address(&address);
     cx.outbox.authorise(AuthorisationPurpose::Resolve { ticket, address }, question);

@@ -58,7 +58,7 @@ pub(crate) struct SubscribeRequest {
     continues_list: bool,
     /// The NOTIFYs of a list have the form that linphone reads.
     is_of_linphone: bool,
-    is_by_further_address: bool,
+    is_by_alias: bool,
     parties: Parties,
     event_id: String,
 }
@@ -131,7 +131,7 @@ impl SubscribeRequest {
             own_mailbox(request, uri, code).filter(|sender| env.serves(sender.domain()))
         };
         let presentity = match (quoted, known) {
-            // A refresh asks billing for the present owner of the address.
+            // A refresh asks billing for the present user of the address.
             (Some(_), Some(known)) if request.expires().ok() != Some(Some(0)) => known.address(),
             (Some(_), Some(known)) => PresentityKey::restored(known.presentity()),
             (Some(_), None) => own_mailbox(to.uri)
@@ -206,7 +206,7 @@ impl SubscribeRequest {
             known_state: None,
             continues_list,
             is_of_linphone,
-            is_by_further_address: false,
+            is_by_alias: false,
             parties,
             event_id,
         })
@@ -223,10 +223,10 @@ impl SubscribeRequest {
         name.to_owned() + &rates.parameters()
     }
 
-    /// Replaces the requested address by the main address of its owner.
+    /// Replaces the requested address by the main address of its user.
     pub fn set_presentity(&mut self, main: PresentityKey) {
         let to = PresentityKey::of_uri_in(&self.parties.local_party, main.domain());
-        self.is_by_further_address |= main != self.presentity && to.as_ref() == Some(&self.presentity);
+        self.is_by_alias |= main != self.presentity && to.as_ref() == Some(&self.presentity);
         self.presentity = main;
     }
 
@@ -315,7 +315,7 @@ impl SubscribeRequest {
             state: self.grant.state.into(),
             max_subscriptions: self.grant.max_subscriptions,
             is_informed: self.known_state.is_some(),
-            is_by_further_address: self.is_by_further_address && level.has(Capability::AddressOwners),
+            is_by_further_address: self.is_by_alias && level.has(Capability::AddressOwners),
             extensions: (level.has(Capability::Watches)
                 && self.extensions != v1::DialogExtensions::default())
             .then(|| self.extensions.clone()),

@@ -36,7 +36,7 @@ impl Server<'_> {
         {
             let user = &message.presentity;
             let is_wanted = message.sees_recipient && !decision::refuses_now(cx, user, account);
-            let is_sent = is_wanted && self.jobs.mailboxes().relay(cx, user, &message.kept);
+            let is_sent = is_wanted && self.jobs.mailboxes().send_transient(cx, user, &message.kept);
             return self.responder.respond_plain(cx, client, if is_sent { 202 } else { 480 });
         }
         if let Intent::Subscribe(subscribe) = &mut intent {
@@ -215,10 +215,10 @@ fn recorded_watcher<'a>(cx: &Context<'a>, subscribe: &SubscribeRequest, account:
         PresentityKey::of_uri_in(&recorded, domain).is_some_and(|key| key.as_str() == account)
     };
     // Billing is not asked about a request that ends its dialog, so `account` may be an alias of the watcher.
-    let is_further = || {
+    let is_alias = || {
         subscribe.expires == 0 && cx.shard.main_address(account).is_some_and(|main| main.as_str() == recorded)
     };
-    if recorded != account && (is_same() || is_further()) { recorded } else { account }
+    if recorded != account && (is_same() || is_alias()) { recorded } else { account }
 }
 
 /// Returns why an invalid PUBLISH is refused. RFC 3903 section 6 checks the entity-tag before Expires and body.

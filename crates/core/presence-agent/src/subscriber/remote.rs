@@ -50,7 +50,7 @@ const MAX_OPEN: usize = 64;
 const BURST: Duration = Duration::from_millis(200);
 const AFTER_LOSS: Duration = Duration::from_secs(2);
 /// A server that has sent nothing for this time has missed a test. It is shorter than a transaction.
-const SILENCE: Duration = CHECK.saturating_mul(2);
+const IDLE_TIMEOUT: Duration = CHECK.saturating_mul(2);
 /// Passes begin at least this far apart, and take at most one of so many requests that the server may get.
 const PASS_EVERY: Duration = Duration::from_secs(5);
 const PASS_SHARE: u32 = 4;
@@ -117,7 +117,7 @@ impl Link {
     }
 
     pub fn is_silent(&self, now: Instant) -> bool {
-        self.heard_at.is_none_or(|at| at + SILENCE <= now)
+        self.heard_at.is_none_or(|at| at + IDLE_TIMEOUT <= now)
     }
 
     /// Notes an answer that says nothing about the account, as to OPTIONS.

@@ -53,7 +53,7 @@ impl Now {
 pub struct Silence {
     pub node: NodeId,
     pub lasted: Duration,
-    /// The incarnation of its present start according to the directory; 0 if unknown.
+    /// The incarnation of its present start according to the topology; 0 if unknown.
     pub incarnation: u64,
     /// See [`placement::rendezvous::rank_of`].
     pub rank: NodeId,

@@ -25,7 +25,7 @@ pub struct Dialog {
     watcher: Span,
     entries: Span,
     /// To has an alias of the presentity.
-    is_by_further_address: bool,
+    is_by_alias: bool,
     routes: Arc<Routes>,
     pub(crate) shared: Arc<SharedHeaders>,
     pub numbers: Numbers,
@@ -96,7 +96,7 @@ impl Dialog {
         routes: Arc<Routes>,
         shared: Arc<SharedHeaders>,
         numbers: Numbers,
-        is_by_further_address: bool,
+        is_by_alias: bool,
     ) -> Option<Dialog> {
         let mut text = Text(String::with_capacity(512));
         let ends = text.lines(fields);
@@ -112,7 +112,7 @@ impl Dialog {
             presentity,
             watcher,
             entries,
-            is_by_further_address,
+            is_by_alias,
             routes,
             shared,
             numbers,
@@ -137,18 +137,17 @@ impl Dialog {
             numbers.state = requested.numbers.state;
         }
         let extensions = self.refreshed_extensions(&requested);
-        let is_by_further_address =
-            self.is_by_further_address || is_authorised && requested.is_by_further_address;
+        let is_by_alias = self.is_by_alias || is_authorised && requested.is_by_alias;
         // Most refreshes repeat the previous request.
         let repeats = self.shared == requested.shared
             && self.routes == requested.routes
             && self.ends == requested.ends
             && self.text == requested.text;
         if !repeats && let Some((fields, routes, shared)) = self.changed(&requested, is_authorised) {
-            return Dialog::made_of(&fields, routes, shared, numbers, is_by_further_address)
+            return Dialog::made_of(&fields, routes, shared, numbers, is_by_alias)
                 .map(|dialog| dialog.with_extensions(extensions));
         }
-        Some(Dialog { numbers, is_by_further_address, ..requested }.with_extensions(extensions))
+        Some(Dialog { numbers, is_by_alias, ..requested }.with_extensions(extensions))
     }
 
     /// Returns the merged fields and shared text, or `None` if they are those of the request.
@@ -199,7 +198,7 @@ impl Dialog {
         }
         fields.route_set = routes.into_iter().collect();
         let routes = Arc::new(Routes::new(&fields.route_set));
-        Dialog::made_of(&fields, routes, self.shared.clone(), self.numbers, self.is_by_further_address)
+        Dialog::made_of(&fields, routes, self.shared.clone(), self.numbers, self.is_by_alias)
     }
 
     pub(crate) fn is_same_usage(&self, other: &Dialog) -> bool {
@@ -223,10 +222,9 @@ impl Dialog {
     /// Returns the address that the watcher subscribed to.
     pub fn address(&self) -> PresentityKey {
         let presentity = PresentityKey::restored(self.presentity());
-        let further = self
-            .is_by_further_address
-            .then(|| PresentityKey::of_uri_in(self.local_party(), presentity.domain()));
-        further.flatten().unwrap_or(presentity)
+        let alias =
+            self.is_by_alias.then(|| PresentityKey::of_uri_in(self.local_party(), presentity.domain()));
+        alias.flatten().unwrap_or(presentity)
     }
 
     /// Returns the stored fields of the request.
@@ -236,7 +234,7 @@ impl Dialog {
             cseq: self.numbers.cseq,
             expires: self.numbers.lifetime.0,
             state: self.numbers.state.into(),
-            is_by_further_address: self.is_by_further_address,
+            is_by_further_address: self.is_by_alias,
             extensions: self.shared.extensions.as_deref().cloned(),
             ..v1::Subscribe::default()
         };

@@ -19,7 +19,7 @@ use crate::level::Capability;
 use crate::records::{CommandRefusal, HistoryEntry, Moment, Outcome, SubscriptionId};
 
 impl Shard {
-    /// Empty in all groups but one. Agents read `Config::served`.
+    /// Empty in all groups but one. Agents read `Environment::served`.
     pub fn catalogue(&self) -> &Catalogue {
         &self.catalogue
     }
@@ -90,7 +90,7 @@ impl Shard {
         catalogue.apply(changes, now)
     }
 
-    /// The subscriptions to an address stay, because keys of phones watch the number and not its holder.
+    /// The subscriptions to an address stay, because keys of phones watch the number and not its user.
     pub(super) fn erase(&mut self, erase: &v1::Erase, moment: Moment) -> Applied {
         if erase.upto <= self.erased {
             return Applied::done();
@@ -143,7 +143,7 @@ impl Shard {
     }
 }
 
-/// Returns the entry that the record of changes gets for the audit log. No replica keeps it in memory.
+/// Returns the entry that the history gets for the audit log. No replica keeps it in memory.
 pub(super) fn audited(audit: &Bytes, moment: Moment) -> Option<Effect> {
     (!audit.is_empty()).then(|| Effect::Recorded(people::audit_key(), HistoryEntry::of_audit(audit, moment)))
 }

@@ -53,7 +53,7 @@ impl Shard {
 
     /// Returns the aliases of a user that this group knows.
     pub fn aliases(&self, main: &str) -> impl Iterator<Item = &PresentityKey> + use<'_> {
-        self.indexes.addresses.further.get(main).into_iter().flatten()
+        self.indexes.addresses.aliases.get(main).into_iter().flatten()
     }
 
     pub fn all_aliases(&self) -> impl Iterator<Item = &PresentityKey> {
@@ -168,26 +168,26 @@ pub fn in_parts(mut set: v1::SetDocument, id: u64) -> Vec<v1::command::Kind> {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Addresses {
     main: BTreeMap<PresentityKey, PresentityKey>,
-    further: BTreeMap<PresentityKey, BTreeSet<PresentityKey>>,
+    aliases: BTreeMap<PresentityKey, BTreeSet<PresentityKey>>,
 }
 
 impl Addresses {
-    /// Returns the former and the new owner, if they differ.
+    /// Returns the former and the new user, if they differ.
     fn set(&mut self, address: &PresentityKey, main: Option<PresentityKey>) -> Vec<PresentityKey> {
         if self.main.get(address) == main.as_ref() {
             return Vec::new();
         }
         let former = self.main.remove(address);
         if let Some(former) = &former
-            && let Some(further) = self.further.get_mut(former)
-            && further.remove(address)
-            && further.is_empty()
+            && let Some(aliases) = self.aliases.get_mut(former)
+            && aliases.remove(address)
+            && aliases.is_empty()
         {
-            self.further.remove(former);
+            self.aliases.remove(former);
         }
         if let Some(main) = &main {
             self.main.insert(address.clone(), main.clone());
-            self.further.entry(main.clone()).or_default().insert(address.clone());
+            self.aliases.entry(main.clone()).or_default().insert(address.clone());
         }
         former.into_iter().chain(main).collect()
     }

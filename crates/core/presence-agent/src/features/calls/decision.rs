@@ -1,6 +1,6 @@
 //! Decides what happens to a call or a message, by the status and the rules of the called user.
 //!
-//! Any manager answers from its replica, without a log entry. Billing names the owner of the called address and says whether the
+//! Any manager answers from its replica, without a log entry. Billing names the user of the called address and says whether the
 //! caller may watch that user, but the caller waits, so a late answer of billing is not awaited.
 
 use std::collections::BTreeMap;
@@ -71,17 +71,17 @@ pub(crate) enum Asker {
 }
 
 /// How long a question waits for billing. A dispatcher lets the call ring after 100 ms.
-const DISPATCHER_WAITS: Duration = Duration::from_millis(50);
-const API_WAITS: Duration = Duration::from_secs(1);
+const DISPATCHER_TIMEOUT: Duration = Duration::from_millis(50);
+const API_TIMEOUT: Duration = Duration::from_secs(1);
 /// The reason of a refusal for a caller who may not see the status: that for a user without a phone.
 const UNAVAILABLE: &str = "Temporarily Unavailable";
 
 impl Decisions {
     pub fn ask(&mut self, cx: &mut Context<'_>, mut question: Question) {
         question.caller = notation::without_display_name(&question.caller).to_owned();
-        let patience = if matches!(question.asker, Asker::Api(_)) { API_WAITS } else { DISPATCHER_WAITS };
+        let timeout = if matches!(question.asker, Asker::Api(_)) { API_TIMEOUT } else { DISPATCHER_TIMEOUT };
         self.count += 1;
-        let id = QuestionId(cx.now.monotonic + patience, self.count);
+        let id = QuestionId(cx.now.monotonic + timeout, self.count);
         let may_forward =
             question.topic != Topic::Phones && rules::exist(cx.shard.presentity(&question.called));
         if question.is_resolved && !may_forward {
@@ -225,8 +225,8 @@ fn is_busy(cx: &mut Context<'_>, user: &PresentityKey) -> bool {
 pub(crate) fn refuses_now(cx: &mut Context<'_>, called: &PresentityKey, caller: &str) -> bool {
     let sender = user_of(caller, called);
     let main = sender.as_ref().map(|sender| cx.shard.main_address(sender.as_str()).unwrap_or(sender));
-    let further = main.into_iter().flat_map(|main| cx.shard.aliases(main.as_str()));
-    let aliases: Vec<_> = main.into_iter().chain(further).map(PresentityKey::uri).collect();
+    let others = main.into_iter().flat_map(|main| cx.shard.aliases(main.as_str()));
+    let aliases: Vec<_> = main.into_iter().chain(others).map(PresentityKey::uri).collect();
     let rules = permitted_rules(cx, called);
     matches!(decide(cx, called, &rules, (caller, &aliases), &[], None), Decision::Refuse { .. })
 }
@@ -260,7 +260,7 @@ fn permitted_rules(cx: &mut Context<'_>, called: &PresentityKey) -> CallRules {
     cx.env.served.target_limits(called.domain()).iter().fold(rules, CallRules::within)
 }
 
-/// `watcher`: the main and the aliases of the caller, if the caller may watch the called user. The reason of a refusal has
+/// `watcher`: the main address and the aliases of the caller, if the caller may watch the called user. The reason of a refusal has
 /// no more than the view of that watcher.
 fn decide(
     cx: &mut Context<'_>,

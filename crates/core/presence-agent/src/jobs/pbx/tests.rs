@@ -756,7 +756,7 @@ fn report(office: &mut Office, status: Status) {
     }));
 }
 
-/// Returns new leaders with the previous leader's source of a main address and of a further one, and its watched owner.
+/// Returns new leaders with the previous leader's source of a main address and of an alias, and its watched user.
 fn after_takeover_with_ami() -> [(Office, &'static str); 2] {
     const ALICE: &str = "alice@lab.test";
     [DESK, ALICE].map(|owner| {

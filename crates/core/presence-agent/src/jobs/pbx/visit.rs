@@ -22,7 +22,7 @@ use crate::subscriber::Topic;
 
 /// A subscription outlasts its last watcher by up to this time, so that a phone that subscribes anew finds the state.
 const LINGER: Duration = Duration::from_secs(30);
-/// The interval at which billing is asked for the owner of an address while it does not answer.
+/// The interval at which billing is asked for the user of an address while it does not answer.
 const ASK_AGAIN: Duration = Duration::from_secs(3);
 /// Longer than a command waits for the log.
 const COMMAND_TIME: Duration = Duration::from_secs(40);
@@ -256,7 +256,7 @@ impl PbxSources {
     }
 
     /// Returns whether AMI has reported all states, and none for this source of the user. A reported state is not wanted either while
-    /// the owner of its address is unknown, but its source must stay.
+    /// the user of its address is unknown, but its source must stay.
     fn has_no_state_by_ami(&self, key: &PresentityKey, known: &Known, source: &str) -> bool {
         let is_unreported = |address: &PresentityKey| {
             let of_address = if address == key { Some(known) } else { self.names.get(address) };

@@ -1,4 +1,4 @@
-//! Decides whether an address still has the same holder. The next holder must not get the rights of the former one.
+//! Decides whether an address still has the same user. The next user must not get the rights of the former one.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use crate::texts::PERSON_TEXTS;
 use crate::words::fold;
 use crate::{Catalogue, domain_of};
 
-pub(crate) fn has_other_holder(before: Option<&Person>, person: &Person) -> bool {
+pub(crate) fn has_other_user(before: Option<&Person>, person: &Person) -> bool {
     before.is_some_and(|before| !before.supplier_id.is_empty() && id_key(before) != id_key(person))
 }
 
@@ -77,8 +77,8 @@ pub(crate) fn has_id_of(fields: &PersonFields, stored: &Person) -> bool {
     fields.supplier_id.is_some() && !stored.supplier_id.is_empty()
 }
 
-/// Removes what the next holder of an address must not inherit. The new id ends sessions and tokens.
-pub(crate) fn for_new_holder(mut person: Person, fields: &PersonFields, new_id: u64) -> Person {
+/// Removes what the next user of an address must not inherit. The new id ends sessions and tokens.
+pub(crate) fn for_new_user(mut person: Person, fields: &PersonFields, new_id: u64) -> Person {
     for field in PERSON_TEXTS {
         if field.is_personal && (field.typed)(fields).is_none() {
             (field.store)(&mut person, String::new());
@@ -90,7 +90,7 @@ pub(crate) fn for_new_holder(mut person: Person, fields: &PersonFields, new_id: 
         password_hash: String::new(),
         identity: None,
         login_needs_account: false,
-        // Without a password it has only the former holder's block.
+        // Without a password it has only the former user's block.
         account: person.account.filter(|account| !account.ha1s.is_empty()),
         ..person
     }
