@@ -105,8 +105,8 @@ impl Catalogue {
         changes: Vec<v1::RosterChange>,
         now: u64,
     ) -> Result<CatalogueNews, CatalogueRefusal> {
-        let (mut next, mut news) =
-            (Catalogue { version: self.version + 1, ..self.clone() }, CatalogueNews::default());
+        let mut next = Catalogue { version: self.version + 1, ..self.clone() };
+        let mut news = CatalogueNews::default();
         for change in changes {
             match change.kind.ok_or(CatalogueRefusal::Unknown)? {
                 Kind::SetPerson(person) => next.set_person(person, now, &mut news)?,
@@ -175,7 +175,8 @@ impl Catalogue {
 
     /// Returns the people who have this mail address. A domain with `@` in front finds all mail addresses in it.
     pub fn with_mail(&self, mail: &str) -> impl Iterator<Item = Person> {
-        let (domain, is_whole) = (domain_of(mail), !mail.starts_with('@'));
+        let domain = domain_of(mail);
+        let is_whole = !mail.starts_with('@');
         let users = if is_whole { hash(mail)..=hash(mail) } else { 0..=u64::MAX };
         self.with_hashes(hash(domain), users)
             .filter(move |person| !person.email.is_empty() && domain_of(&person.email) == domain)

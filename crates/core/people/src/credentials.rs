@@ -145,7 +145,8 @@ impl Editor<'_> {
     }
 
     fn check_token(&self, credential: &mut Pass, now: u64) -> Result<(), BadChange> {
-        let (served, rights) = (self.served, self.rights);
+        let served = self.served;
+        let rights = self.rights;
         credential.name = credential.name.trim().to_owned();
         if credential.name.is_empty()
             || credential.name.chars().count() > MAX_NAME

@@ -188,7 +188,8 @@ impl Editor<'_> {
     /// Returns the aliases that rows remove from their users, and that other rows may therefore give to other people.
     fn freed_by(&self, rows: &[ImportRow]) -> BTreeSet<String> {
         let lost = |fields: &PersonFields| {
-            let (typed, main) = (&fields.addresses.as_ref()?.addresses, self.address(&fields.address).ok()?);
+            let typed = &fields.addresses.as_ref()?.addresses;
+            let main = self.address(&fields.address).ok()?;
             let before = self
                 .served
                 .catalogue
@@ -263,7 +264,8 @@ impl Editor<'_> {
     /// The export of a PBX has a row for each extension. A row for an alias describes its user, unless it has another
     /// name. Its account and its addresses are those of the extension, so they are left out.
     fn of_owner(&self, fields: &PersonFields) -> Option<PersonFields> {
-        let (address, name) = (self.address(&fields.address).ok()?, fields.name().trim());
+        let address = self.address(&fields.address).ok()?;
+        let name = fields.name().trim();
         let owner = self.served.catalogue.present(address.as_str()).filter(|owner| {
             owner.address != address.as_str()
                 && (name.is_empty() || owner.name.is_empty() || fold(name) == fold(&owner.name))
@@ -306,7 +308,9 @@ impl Planner<'_> {
         };
         if let Ok((Some(before), person)) = &mut edited {
             if may_be_other_than_stored(&editor.served.catalogue, before, &fields, person) {
-                let (address, former, name) = (&person.address, &before.name, &person.name);
+                let address = &person.address;
+                let former = &before.name;
+                let name = &person.name;
                 if !self.are_accounts {
                     let detail = format!(
                         "{former} has this address, with a role, a log-in, a token or a mail address: erase that person first, or correct the name by hand"
@@ -319,7 +323,9 @@ impl Planner<'_> {
                 self.handovers.push((address.clone(), warning));
                 *person = for_new_user(std::mem::take(person), &fields, new_id());
             } else if is_renamed(before, person) && !has_id_of(&fields, before) {
-                let (address, former, name) = (&person.address, &before.name, &person.name);
+                let address = &person.address;
+                let former = &before.name;
+                let name = &person.name;
                 let warning = format!(
                     "line {line}: {address} changes from {former} to {name}, and keeps forwards, rules, history, registered phones and any role or block; if that is another person, erase {address} and import again"
                 );
@@ -339,8 +345,8 @@ impl Planner<'_> {
             ..planned(&person.address, &person.name, RowAction::Same, String::new())
         };
         let Some((person, fields)) = changed((before, person)) else { return same };
-        let (action, detail) =
-            (if fields.is_empty() { RowAction::Add } else { RowAction::Change }, fields.join(", "));
+        let action = if fields.is_empty() { RowAction::Add } else { RowAction::Change };
+        let detail = fields.join(", ");
         self.plan.changes.push((person, fields));
         PlannedRow { action: action.name().to_owned(), detail, ..same }
     }

@@ -65,7 +65,8 @@ impl Served {
             .filter_map(|domain| PresentityKey::read(&format!("{name}@{domain}")).ok())
             .collect();
         let mut meant: Vec<_> = keys.iter().filter_map(|key| self.catalogue.person(key.as_str())).collect();
-        let (all, wanted) = (PeopleQuery { domains: &domains, ..PeopleQuery::default() }, fold(name.trim()));
+        let all = PeopleQuery { domains: &domains, ..PeopleQuery::default() };
+        let wanted = fold(name.trim());
         if meant.is_empty() {
             let named = self
                 .catalogue

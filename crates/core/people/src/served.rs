@@ -175,8 +175,10 @@ impl Served {
     }
 
     fn changed_tenant(&self, request: &v1::SetTenantRequest) -> Result<Kind, BadChange> {
-        let (rights, name) = (request.rights.clone().unwrap_or_default(), request.name.trim());
-        let (known, stored) = (self.tenant_domains.get(name), self.catalogue.tenants().get(name));
+        let rights = request.rights.clone().unwrap_or_default();
+        let name = request.name.trim();
+        let known = self.tenant_domains.get(name);
+        let stored = self.catalogue.tenants().get(name);
         let is_structure = request.is_removal || request.domains.is_some() || request.watched_by.is_some();
         if !rights.is_operator
             && known.is_none_or(|domains| !domains.iter().all(|domain| covers(&rights, domain)))
@@ -365,7 +367,8 @@ impl Served {
             in_settings: self.configured.tenants.iter().map(claim).collect(),
             stored: self.catalogue.tenants().values().map(claim).collect(),
         });
-        let (mut names, mut domains) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+        let mut names = BTreeMap::new();
+        let mut domains = BTreeMap::<_, Vec<_>>::new();
         // A domain that several tenants of the settings share belongs to the first tenant in the file.
         let in_settings = self.configured.tenants.iter().map(|tenant| (&tenant.name, &tenant.domains));
         let tenants = in_settings.chain(self.claims.added());

@@ -95,8 +95,9 @@ impl Catalogue {
         selects: impl Fn(&str) -> bool,
         places: Range<usize>,
     ) -> FoundPage<'a> {
-        let (words, mut page, mut departments) =
-            (self.words(query.search), FoundPage::default(), BTreeMap::new());
+        let words = self.words(query.search);
+        let mut page = FoundPage::default();
+        let mut departments = BTreeMap::new();
         let mut all = self.find(PeopleQuery { search: "", department: "", ..query }).peekable();
         while let Some(first) = all.peek() {
             let slug = first.key.department;

@@ -36,10 +36,11 @@ impl Agent {
         if !self.env.holds(&people::catalogue_key()) {
             return;
         }
-        let (catalogue, settings, is_strict) =
-            (self.shard.catalogue().clone(), &self.env.config.settings, self.shard.is_strict());
-        let (is_audited, is_supplied) =
-            (settings.audit.unwrap_or(is_strict), settings.people_from_accounts.unwrap_or(is_strict));
+        let catalogue = self.shard.catalogue().clone();
+        let settings = &self.env.config.settings;
+        let is_strict = self.shard.is_strict();
+        let is_audited = settings.audit.unwrap_or(is_strict);
+        let is_supplied = settings.people_from_accounts.unwrap_or(is_strict);
         let concerns_all =
             self.status.has_catalogue && catalogue.version() != self.env.served.catalogue.version();
         let news = news.unwrap_or(CatalogueNews { concerns_all, ..CatalogueNews::default() });

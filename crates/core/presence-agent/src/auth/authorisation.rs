@@ -167,7 +167,8 @@ pub enum Invalidated {
 impl AuthorisationRequest {
     /// A change of the account's own presence, which every billing system knows.
     pub(crate) fn of_publisher(account: &str, proof: Proof, realm: &str) -> AuthorisationRequest {
-        let (account, event) = (account.to_owned(), package::PRESENCE.to_owned());
+        let account = account.to_owned();
+        let event = package::PRESENCE.to_owned();
         let subject = Subject { presentity: account.clone(), account, method: "PUBLISH", event };
         AuthorisationRequest { subject, proof, watcher: String::new(), realm: realm.to_owned() }
     }
@@ -184,9 +185,11 @@ impl AuthorisationRequest {
         presentity: &str,
         realm: &str,
     ) -> AuthorisationRequest {
-        let (event, presentity) = (event.to_owned(), presentity.to_owned());
+        let event = event.to_owned();
+        let presentity = presentity.to_owned();
         let subject = Subject { account: watcher.to_owned(), method: "SUBSCRIBE", event, presentity };
-        let (watcher, realm) = (watcher.to_owned(), realm.to_owned());
+        let watcher = watcher.to_owned();
+        let realm = realm.to_owned();
         AuthorisationRequest { subject, proof: Proof::Dialog, watcher, realm }
     }
 }

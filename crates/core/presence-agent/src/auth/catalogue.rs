@@ -13,7 +13,8 @@ use crate::environment::Environment;
 
 /// Returns the answer if billing is not asked.
 pub(crate) fn answer(env: &Environment, question: &AuthorisationRequest) -> Option<Authorisation> {
-    let (catalogue, subject) = (&env.served.catalogue, &question.subject);
+    let catalogue = &env.served.catalogue;
+    let subject = &question.subject;
     // The client tries again after the erasure. Watchers stay, and see the address go offline.
     if catalogue.is_leaving(&subject.account)
         || subject.method != "SUBSCRIBE" && catalogue.is_leaving(&subject.presentity)

@@ -102,7 +102,8 @@ impl Authenticator {
             false => self.nonces.check(&found.nonce, realm, now.unix),
         });
         let (Some(credentials), Some(NonceState::Fresh)) = (credentials, state) else {
-            let (nonce, is_stale) = (self.nonces.mint(realm, now.unix), state == Some(NonceState::Stale));
+            let nonce = self.nonces.mint(realm, now.unix);
+            let is_stale = state == Some(NonceState::Stale);
             return Err(Refusal::Challenge(digest::challenges(realm, &nonce, is_stale, &self.algorithms)));
         };
         let account = PresentityKey::of_username(&credentials.username, realm, None);
@@ -149,7 +150,8 @@ impl Authenticator {
         now: Now,
     ) -> Proof {
         let algorithm = self.algorithms.first().copied().unwrap_or(Algorithm::Sha256);
-        let (username, realm) = (credentials.username.as_str(), credentials.realm.as_str());
+        let username = credentials.username.as_str();
+        let realm = credentials.realm.as_str();
         let mut client = Credentials {
             username: username.into(),
             realm: realm.into(),

@@ -65,8 +65,9 @@ pub(crate) fn of_status(
         None => "status removed",
     };
     let what = what.to_owned();
-    let (whom, domain, detail) =
-        (user.to_string(), user.domain().to_owned(), status.unwrap_or_default().to_owned());
+    let whom = user.to_string();
+    let domain = user.domain().to_owned();
+    let detail = status.unwrap_or_default().to_owned();
     encoded(cx, AuditEntry { what, whom, domain, detail, ..actor.entry() })
 }
 

@@ -101,7 +101,8 @@ impl Erasure {
 
     fn step(&mut self, cx: &mut Context<'_>) {
         let Some(mut pass) = self.pass.take().or_else(|| Sweep::begin(cx)) else { return };
-        let (shard, mut read) = (cx.shard, 0);
+        let shard = cx.shard;
+        let mut read = 0;
         while let Some(slot) = pass.next.filter(|_| read < STEP_BYTES) {
             for (key, presentity) in shard.presentities_in(slot).filter(|(key, _)| !pass.names.contains(*key))
             {
@@ -156,12 +157,13 @@ impl Erasure {
 impl Sweep {
     /// Takes the oldest erasures that this group has not done.
     fn begin(cx: &Context<'_>) -> Option<Sweep> {
-        let (catalogue, mut due) = (&cx.env.served.catalogue, BTreeMap::<_, Vec<_>>::new());
+        let catalogue = &cx.env.served.catalogue;
+        let mut due = BTreeMap::<_, Vec<_>>::new();
         for (address, since) in catalogue.leaving().filter(|(_, since)| *since > cx.shard.erased()) {
             due.entry(since).or_default().push(address);
         }
-        let (mut pass, mut bytes) =
-            (Sweep { upto: 0, names: BTreeSet::new(), next: Slot::new(0), has_changed: false }, 0);
+        let mut pass = Sweep { upto: 0, names: BTreeSet::new(), next: Slot::new(0), has_changed: false };
+        let mut bytes = 0;
         for (since, addresses) in due {
             let people: Vec<_> =
                 addresses.into_iter().filter_map(|address| catalogue.person(address.as_str())).collect();

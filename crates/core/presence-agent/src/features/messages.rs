@@ -216,7 +216,8 @@ impl Mailboxes {
 
     /// Sends the next message of an attempt that is due. Another attempt follows after a pause.
     fn deliver_next(&mut self, cx: &mut Context<'_>, user: &PresentityKey) {
-        let (mailbox, now) = (self.mailboxes.get(user).copied().unwrap_or_default(), cx.now.monotonic);
+        let mailbox = self.mailboxes.get(user).copied().unwrap_or_default();
+        let now = cx.now.monotonic;
         let answered = if mailbox.goes_on { mailbox.answered } else { Position::default() };
         self.schedule(user, now + mailbox.pause, (mailbox.pause * 2).min(MAX_PAUSE), false);
         self.mailboxes.get_mut(user).into_iter().for_each(|mailbox| mailbox.answered = answered);

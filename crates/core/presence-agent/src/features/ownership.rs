@@ -114,7 +114,8 @@ impl Ownership {
         let known = cx.shard.node(cx.config.node);
         if known.is_some_and(|known| !known.dispatchers.iter().eq(self.reached.keys())) {
             let dispatchers = self.reached.keys().map(SocketAddr::to_string).collect();
-            let (node, incarnation) = (cx.config.node.0, cx.config.incarnation);
+            let node = cx.config.node.0;
+            let incarnation = cx.config.incarnation;
             self.is_proposed = true;
             cx.outbox.propose(Waiting::Reach, Kind::Reach(v1::Reach { node, incarnation, dispatchers }));
         }
@@ -158,7 +159,10 @@ impl Ownership {
 
     /// Returns the next subscriptions to move, by their new manager. `after` is `None` at the end of a pass.
     fn misplaced(&mut self, cx: &mut Context<'_>) -> BTreeMap<NodeId, Vec<SubscriptionId>> {
-        let (mut moves, mut found, mut after, mut skipped) = (BTreeMap::new(), 0, None, self.skipped);
+        let mut moves = BTreeMap::new();
+        let mut found = 0;
+        let mut after = None;
+        let mut skipped = self.skipped;
         for (checked, (id, subscription, presentity)) in cx.shard.subscriptions_after(self.after).enumerate()
         {
             if checked == CHECKED_PER_STEP || found == MOVED_PER_STEP {

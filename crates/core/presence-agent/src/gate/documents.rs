@@ -238,13 +238,15 @@ fn compose(
 /// Returns the documents of all sources, each with its package. `scopes` are those of the publications.
 fn contributions<'a>(presentity: &'a Presentity, scopes: &'a [String]) -> Vec<(&'a str, Contribution<'a>)> {
     let published = presentity.publications.iter().zip(scopes).map(|((_, publication), scope)| {
-        let (newest, document, origin) =
-            (publication.documented_at.0, &*publication.document, SourceOrigin::Device);
+        let newest = publication.documented_at.0;
+        let document = &*publication.document;
+        let origin = SourceOrigin::Device;
         (&*publication.event, Contribution { scope, newest, document, origin })
     });
     let sources = presentity.sources.iter().map(|(name, source)| {
         let event = if source.event.is_empty() { package::PRESENCE } else { &source.event };
-        let (newest, document) = (source.documented_at.0, &*source.document);
+        let newest = source.documented_at.0;
+        let document = &*source.document;
         let origin = SourceOrigin::of_source(name);
         let origin = if event == package::PRESENCE || origin == SourceOrigin::Pbx {
             origin
@@ -254,7 +256,9 @@ fn contributions<'a>(presentity: &'a Presentity, scopes: &'a [String]) -> Vec<(&
         (event, Contribution { scope: name, newest, document, origin })
     });
     let permanent = presentity.documents.get(Fact::PermanentStatus).map(|stored| {
-        let (newest, document, origin) = (stored.changed_at.0, &*stored.document, SourceOrigin::Program);
+        let newest = stored.changed_at.0;
+        let document = &*stored.document;
+        let origin = SourceOrigin::Program;
         (package::PRESENCE, Contribution { scope: Fact::PermanentStatus.name(), newest, document, origin })
     });
     published.chain(sources).chain(permanent).collect()

@@ -332,7 +332,8 @@ impl Gate<'_> {
 
     /// Returns whether billing assigns the watcher and the presentity to different tenants, and that separates them.
     fn is_other_tenant(&self, billing: &Authorisation) -> bool {
-        let (own, other) = (&billing.tenant, &billing.presentity_tenant);
+        let own = &billing.tenant;
+        let other = &billing.presentity_tenant;
         let separates = self.env.config.settings.separate_tenants.unwrap_or(self.shard.is_strict());
         separates && !own.is_empty() && !other.is_empty() && !self.env.tenants.may_watch_named(own, other)
     }

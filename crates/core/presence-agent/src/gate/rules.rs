@@ -133,7 +133,8 @@ impl Rules {
                 self.parsed(&domain, log, |fact| shard.current_document(catalogue, &domain, fact), now)?;
             self.decide(&domain, rules, watcher, presentity, now)
         });
-        let (handling, shows) = (Handling::Confirm, Permissions::default());
+        let handling = Handling::Confirm;
+        let shows = Permissions::default();
         let unlisted = Permit { handling, shows, rules: Vec::new(), is_default: false };
         permit.or((is_from_client && watcher.confirms_unlisted).then_some(unlisted))
     }
@@ -150,7 +151,8 @@ impl Rules {
         let is_default = key.is_domain();
         let Some(rules) = rules else {
             // The rules may block this watcher. The subscription stays, so that it recovers when the rules are stored again.
-            let (handling, shows) = (Handling::PoliteBlock, Permissions::default());
+            let handling = Handling::PoliteBlock;
+            let shows = Permissions::default();
             return Some(Permit { handling, shows, rules: Vec::new(), is_default: true });
         };
         if let Some(at) = rules.next_change(now) {

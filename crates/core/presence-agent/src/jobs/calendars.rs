@@ -96,7 +96,8 @@ impl Job for Calendars {
     }
 
     fn visit(&mut self, key: &PresentityKey, cx: &mut Context<'_>) -> Next {
-        let (now, is_new) = (cx.now.monotonic, !self.users.contains_key(key));
+        let now = cx.now.monotonic;
+        let is_new = !self.users.contains_key(key);
         let user = self.users.entry(key.clone()).or_default();
         user.load(key, is_new, cx);
         if user.read_at.take_if(|at| *at <= now).is_some() && !std::mem::replace(&mut user.is_in_unread, true)
@@ -184,7 +185,8 @@ impl User {
         let before = std::mem::replace(&mut self.calendar, parsed.and_then(Result::ok).unwrap_or_default());
         // By gRPC a client can store any times.
         self.calendar.last_read.take_if(|read| last_attempt(read) > (wall_time(cx) + DAY).0);
-        let (has_url, stored) = (!self.calendar.url.is_empty(), &self.calendar.last_read);
+        let has_url = !self.calendar.url.is_empty();
+        let stored = &self.calendar.last_read;
         // A client stores no `last_read` with a URL, or else the one that it has read.
         if has_url && self.calendar.reads_like(&before) && stored.is_some() {
             self.last_read = self.last_read.take().into_iter().chain(stored.clone()).max_by_key(last_attempt);
@@ -217,7 +219,8 @@ impl User {
 
     fn handle_result(&mut self, result: CalendarResult, now: Timestamp) {
         let mut read = self.last_read.take().unwrap_or_default();
-        let (last_success, last_failure) = (read.last_success.max(self.earlier_success), read.last_failure);
+        let last_success = read.last_success.max(self.earlier_success);
+        let last_failure = read.last_failure;
         let last_error = std::mem::take(&mut read.last_error);
         let mut health = v1::Health { last_success, last_failure, last_error, ..v1::Health::default() };
         match result {
@@ -300,7 +303,8 @@ impl User {
             }
         };
         let idempotency_key = new_idempotency_key(cx);
-        let (presentity, source) = (key.to_string(), SOURCE.to_owned());
+        let presentity = key.to_string();
+        let source = SOURCE.to_owned();
         Some(v1::SetSource {
             amends,
             presentity,

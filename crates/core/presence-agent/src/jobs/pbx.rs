@@ -150,7 +150,8 @@ impl PbxSources {
                     || cx.config.peers.iter().all(|peer| peer.host != server.host)
             });
         }
-        let (before, now) = (self.pbxs.remove(&domain), cx.now.monotonic);
+        let before = self.pbxs.remove(&domain);
+        let now = cx.now.monotonic;
         let users =
             |pbx: &Arc<Pbx>| (pbx.host.clone(), pbx.remote.as_ref().map(|remote| remote.from.clone()));
         let of_domain = self.names.iter_mut().filter(|(key, _)| key.domain() == domain);

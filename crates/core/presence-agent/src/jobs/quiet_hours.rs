@@ -37,7 +37,8 @@ impl Job for QuietHours {
     }
 
     fn visit(&mut self, key: &PresentityKey, cx: &mut Context<'_>) -> Next {
-        let (state, now) = (cx.shard.presentity(key), wall_time(cx));
+        let state = cx.shard.presentity(key);
+        let now = wall_time(cx);
         let hours = rules::without_keys(state).ok().and_then(|rules| rules.quiet_hours(now));
         let seconds =
             hours.and_then(|hours| hours.until).map_or(u32::MAX, |until| until.seconds_after(now).max(1));

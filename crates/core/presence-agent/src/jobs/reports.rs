@@ -78,7 +78,8 @@ impl Job for Reports {
     }
 
     fn visit(&mut self, key: &PresentityKey, cx: &mut Context<'_>) -> Next {
-        let (presentity, now) = (cx.shard.presentity(key), cx.now.monotonic);
+        let presentity = cx.shard.presentity(key);
+        let now = cx.now.monotonic;
         let mark = cx.shard.document(key, Fact::Reported);
         let is_needed = presentity.is_some_and(|presentity| self.needs_mark(key, presentity));
         let removal = self.removals.remove(key).unwrap_or(now + RECENT);
@@ -93,7 +94,8 @@ impl Job for Reports {
             }
             _ => return Next::Nothing,
         };
-        let (presentity, name) = (key.to_string(), Fact::Reported.name().to_owned());
+        let presentity = key.to_string();
+        let name = Fact::Reported.name().to_owned();
         let set = v1::SetDocument { presentity, name, document, replaces, ..v1::SetDocument::default() };
         Next::Propose(Kind::SetDocument(set))
     }

@@ -83,7 +83,8 @@ impl Job for VoicemailLamps {
             return Next::Nothing;
         };
         let shown = cx.gate.show(Reader::User(key.as_str()), key.as_str(), package);
-        let (now, mut phones) = (cx.now, BTreeMap::new());
+        let now = cx.now;
+        let mut phones = BTreeMap::new();
         for binding in presentity.bindings.iter().filter(|binding| now.log < binding.expires_at) {
             let phone = placement::hash([&binding.contact, &*binding.route].concat().as_bytes());
             let mut lamp = before.phones.remove(&phone).unwrap_or_default();
@@ -160,7 +161,8 @@ impl VoicemailLamps {
         let Some(PhoneRoute { next_hop, route, is_reliable }) = PhoneRoute::of(binding, cx) else {
             return false;
         };
-        let (branch, uri) = (cx.outbox.next_branch(), user.uri());
+        let branch = cx.outbox.next_branch();
+        let uri = user.uri();
         let id = sip::hex(&cx.keys.tags.own_key(&branch).0);
         let bytes: Bytes = RequestWriter::new("NOTIFY", &sip::uri::in_request(&binding.contact))
             .header("Via", format_args!("SIP/2.0/TCP {};branch={branch}", cx.config.sent_by))

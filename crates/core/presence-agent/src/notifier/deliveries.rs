@@ -425,7 +425,8 @@ impl Deliveries {
     /// Retries all NOTIFYs to the dispatcher at `next_hop`, a thousand per second, because it is connected again.
     /// Returns the branches of those in flight.
     pub fn retry_all(&mut self, next_hop: SocketAddr, now: Instant) -> Vec<Arc<str>> {
-        let (mut abandoned, mut waits) = (Vec::new(), 0);
+        let mut abandoned = Vec::new();
+        let mut waits = 0;
         for (id, delivery) in &mut self.owned {
             let retry_at = delivery.failures.as_ref().and_then(|failures| failures.retry_at);
             let is_waiting = retry_at.is_some() || delivery.in_flight.is_some();

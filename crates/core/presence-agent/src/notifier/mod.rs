@@ -180,7 +180,8 @@ impl Notifier {
         if self.scan.is_some() || self.rules_walk.is_some() || !self.deliveries.has_moved() {
             return None;
         }
-        let (dirty, unknown) = (self.deliveries.dirty(), NodeState::default());
+        let dirty = self.deliveries.dirty();
+        let unknown = NodeState::default();
         let known = shard.node(node).unwrap_or(&unknown);
         let mut now_pending: Vec<_> =
             dirty.difference(&known.pending).map(|id| id.0).take(MAX_NAMED + 1).collect();
@@ -423,7 +424,8 @@ impl Notifier {
     fn own(&mut self, cx: &mut Context<'_>, id: SubscriptionId, delivered: Position) {
         let owned = cx.shard.subscription(id).filter(|subscription| subscription.owner == cx.config.node);
         let Some(subscription) = owned else { return self.hand_over(cx, id) };
-        let (epoch, is_list) = (subscription.epoch, subscription.dialog.is_list());
+        let epoch = subscription.epoch;
+        let is_list = subscription.dialog.is_list();
         if subscription.ended.is_some() {
             self.peers.end(id, cx.now.monotonic);
         } else if subscription.is_pending() {

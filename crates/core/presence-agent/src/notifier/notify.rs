@@ -41,7 +41,8 @@ impl Notify<'_> {
         tag: u64,
         body: Option<&Body>,
     ) -> Bytes {
-        let (dialog, branch) = (&self.subscription.dialog, self.branch);
+        let dialog = &self.subscription.dialog;
+        let branch = self.branch;
         let body = body.filter(|_| !dialog.accept().is_empty());
         let document = body.map_or(&[][..], |body| &body.document.document);
         let mut version = Vec::new();

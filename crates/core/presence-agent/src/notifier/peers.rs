@@ -66,8 +66,9 @@ impl PeerWatches {
         dialog: &Dialog,
         user: &PresentityKey,
     ) -> Option<WatchState> {
-        let (watch, package, peer) =
-            ((id, user.clone()), dialog.package(), cx.config.peer_of(user.domain())?);
+        let watch = (id, user.clone());
+        let package = dialog.package();
+        let peer = cx.config.peer_of(user.domain())?;
         let answer = match self.watches.get(&watch) {
             Some((_, answer)) => answer.clone(),
             None if self

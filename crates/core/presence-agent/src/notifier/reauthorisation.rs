@@ -71,7 +71,8 @@ impl Notifier {
         else {
             return;
         };
-        let (dialog, epoch) = (&subscription.dialog, subscription.epoch);
+        let dialog = &subscription.dialog;
+        let epoch = subscription.epoch;
         if !cx.gate.may_reach(dialog.watcher(), subscription.presentity().domain()) {
             return self.propose_subscription_state(
                 cx,
@@ -91,7 +92,8 @@ impl Notifier {
                 "the password has changed",
             );
         }
-        let (watcher, realm) = (dialog.watcher(), subscription.presentity());
+        let watcher = dialog.watcher();
+        let realm = subscription.presentity();
         let address = dialog.address();
         let presentity = if dialog.is_list() { watcher } else { address.as_str() };
         let question =
@@ -126,7 +128,8 @@ impl Notifier {
                 return;
             }
         }
-        let (watcher, presentity) = (subscription.dialog.watcher(), subscription.dialog.presentity());
+        let watcher = subscription.dialog.watcher();
+        let presentity = subscription.dialog.presentity();
         let state = match billing {
             _ if subscription.dialog.is_list() => billing,
             _ => cx.gate.subscription_state(watcher, presentity, subscription.dialog.package(), billing),

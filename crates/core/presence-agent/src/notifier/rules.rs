@@ -69,8 +69,10 @@ impl Notifier {
         let Some(subscription) = subscription.filter(|subscription| !subscription.dialog.is_list()) else {
             return;
         };
-        let (dialog, is_pending) = (&subscription.dialog, subscription.is_pending());
-        let (watcher, presentity) = (dialog.watcher(), dialog.presentity());
+        let dialog = &subscription.dialog;
+        let is_pending = subscription.is_pending();
+        let watcher = dialog.watcher();
+        let presentity = dialog.presentity();
         match cx.gate.subscription_state(watcher, presentity, dialog.package(), subscription.state()) {
             WatcherStatus::Rejected => self.propose_subscription_state(
                 cx,

@@ -67,7 +67,8 @@ impl Notifier {
     /// Returns the position of the present state if a refresh needs no NOTIFY, because its condition is true (RFC 5839
     /// section 6.3).
     pub fn known_state(&mut self, cx: &mut Context<'_>, subscribe: &SubscribeRequest) -> Option<Position> {
-        let (condition, id) = (subscribe.condition?, SubscriptionId::of(&subscribe.local_tag)?);
+        let condition = subscribe.condition?;
+        let id = SubscriptionId::of(&subscribe.local_tag)?;
         let subscription = cx.shard.subscription_of(&subscribe.local_tag)?;
         let is_unchanged = subscribe.expires > 0
             && !subscribe.has_list_body
@@ -162,7 +163,8 @@ impl Notifier {
         let ours = cx.shard.watch(id).filter(|(subscription, _)| subscription.owner == cx.config.node);
         let Some((subscription, presentity)) = ours else { return self.disown(id) };
         let Some(watcher) = self.deliveries.watcher(id) else { return };
-        let (dialog, epoch) = (&subscription.dialog, subscription.epoch);
+        let dialog = &subscription.dialog;
+        let epoch = subscription.epoch;
         let due = cx.shard.due_position_with(subscription, presentity);
         // The answer to a request of the watcher, and a change of the subscription's state, are sent in any case and at once.
         let is_due = watcher.delivered < subscription.asked_at;
@@ -241,7 +243,8 @@ impl Notifier {
         subscription: &Subscription,
         is_due: bool,
     ) -> Result<Content, Readiness> {
-        let (dialog, may_see) = (&subscription.dialog, subscription.may_see_state());
+        let dialog = &subscription.dialog;
+        let may_see = subscription.may_see_state();
         if !is_due && (!may_see || subscription.ended.is_some() || dialog.is_dormant()) {
             return Err(Readiness::Unchanged);
         }

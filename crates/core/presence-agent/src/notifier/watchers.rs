@@ -159,14 +159,16 @@ impl Notifier {
 
     /// Composes the watcherinfo document for a subscription to it.
     pub(super) fn watcher_info(&self, cx: &mut Context<'_>, dialog: &Dialog) -> Composed {
-        let (key, package) = (PresentityKey::restored(dialog.presentity()), dialog.package());
+        let key = PresentityKey::restored(dialog.presentity());
+        let package = dialog.package();
         let mut found = self.watches(cx, &key);
         found.retain(|found| package.reports_on == Some(found.subscription.dialog.event()));
         let live = found.iter().filter(|found| found.subscription.ended.is_none());
         let mut named: BTreeSet<_> = live.map(|found| found.subscription.dialog.watcher()).collect();
         // A watcher stops waiting when it subscribes again, or a rule decides (RFC 3857 section 4.7.1).
         found.retain(|Found { subscription, .. }| {
-            let (watcher, package) = (subscription.dialog.watcher(), subscription.dialog.package());
+            let watcher = subscription.dialog.watcher();
+            let package = subscription.dialog.package();
             !subscription.is_waiting()
                 || named.insert(watcher)
                     && cx.gate.subscription_state(watcher, key.as_str(), package, WatcherStatus::Pending)

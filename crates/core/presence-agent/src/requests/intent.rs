@@ -162,8 +162,11 @@ impl ClientRequest {
         let received = servers.receive(&request, &request.via().unwrap(), sip::Instant(0));
         let Received::New(transaction) = received else { panic!("not new") };
         let sender = request.from().ok().and_then(|from| crate::sender(from.uri, request.to().ok()?.uri));
-        let (link, id, source) = (LinkId(1), RequestId::of_key(IdempotencyKey([7; 16])), String::new());
-        let (reliable, main_address) = (false, None);
+        let link = LinkId(1);
+        let id = RequestId::of_key(IdempotencyKey([7; 16]));
+        let source = String::new();
+        let reliable = false;
+        let main_address = None;
         ClientRequest { link, transaction, request, id, sender, source, reliable, main_address }
     }
 }

@@ -50,7 +50,8 @@ pub(crate) fn read(
     config: &AgentConfig,
     level: Level,
 ) -> Result<(String, Bytes), Refusal> {
-    let (watcher, has_extensions) = (PresentityKey::restored(watcher), level.has(Capability::Watches));
+    let watcher = PresentityKey::restored(watcher);
+    let has_extensions = level.has(Capability::Watches);
     let entries = parse(request).map_err(|bad| match bad {
         BadDocument::TooLarge(_) => Refusal::BodyTooLarge,
         bad => Refusal::BadBody(bad.to_string()),

@@ -26,8 +26,8 @@ pub(crate) struct ObservedCall {
 
 impl ObservedCall {
     pub fn parse(request: &Message, env: &Environment) -> Result<ObservedCall, Refusal> {
-        let (body, expires) =
-            (request.body(), request.expires().map_err(Refusal::Fault)?.unwrap_or_default());
+        let body = request.body();
+        let expires = request.expires().map_err(Refusal::Fault)?.unwrap_or_default();
         Ok(ObservedCall {
             presentity: presentity(request.request_uri(), env)?,
             source: request.call_id().to_owned(),

@@ -118,7 +118,8 @@ impl SubscribeRequest {
         let event = request.event().map_err(Refusal::Fault)?.ok_or(Refusal::UnknownEvent)?;
         let package = package::find(event.package).ok_or(Refusal::UnknownEvent)?;
         let CheckedHeaders { from, to, .. } = checked;
-        let (quoted, from_tag) = (to.tag(), from.tag().unwrap_or_default());
+        let quoted = to.tag();
+        let from_tag = from.tag().unwrap_or_default();
         // A dialog in the log needs no signature check.
         if quoted.is_some_and(|tag| known.is_none() && !tags.verify(tag, request.call_id(), from_tag)) {
             return Err(Refusal::UnknownDialog);
@@ -184,7 +185,8 @@ impl SubscribeRequest {
             local_tag: selected_tag,
             ..v1::DialogExtensions::default()
         };
-        let (grant, feature_change) = (Grant::default(), feature_change(package, request)?);
+        let grant = Grant::default();
+        let feature_change = feature_change(package, request)?;
         let continues_list = known.is_some_and(Dialog::is_list);
         let is_of_linphone = known.map_or_else(|| is_linphone(request, checked), Dialog::is_list_of_linphone);
         Ok(SubscribeRequest {
@@ -284,7 +286,8 @@ impl SubscribeRequest {
         level: Level,
     ) -> v1::Subscribe {
         let Parties { local_party, remote_party, remote_tag, remote_target } = &self.parties;
-        let (routes, event) = (request.values(Name::RecordRoute), self.event_in_notify(request, level));
+        let routes = request.values(Name::RecordRoute);
+        let event = self.event_in_notify(request, level);
         let fields = DialogFields {
             event_id: &self.event_id,
             remote_target,

@@ -31,7 +31,8 @@ impl<K: Clone + Ord> Subscriber<K> {
     pub fn handle_response(&mut self, cx: &mut Context<'_>, response: &Message) -> bool {
         let now = cx.now.monotonic;
         let Some(completed) = self.clients.receive(response, now) else { return false };
-        let (number, status) = (completed.tag, completed.status);
+        let number = completed.tag;
+        let status = completed.status;
         let Step::Open { challenges, .. } = self.set_step(number, Step::Nothing) else { return true };
         let Some((wanted, link)) = self.parts(number) else { return true };
         link.note_message(now);
@@ -127,7 +128,8 @@ impl<K: Clone + Ord> Subscriber<K> {
         if let Some(expires) = state.and_then(|state| state.expires) {
             wanted.refresh_at = wanted.refresh_at.min(refresh_time(expires, now));
         }
-        let (awaited, refresh_at) = (std::mem::take(&mut wanted.awaits_notify), wanted.refresh_at);
+        let awaited = std::mem::take(&mut wanted.awaits_notify);
+        let refresh_at = wanted.refresh_at;
         if matches!(wanted.step, Step::Due(at) if awaited || refresh_at < at) {
             self.set_step(tag.number, Step::Due(refresh_at));
         }
@@ -212,8 +214,8 @@ impl<K: Clone + Ord> Subscriber<K> {
                 self.restart(number, AFTER_END, None, now);
             }
             _ => {
-                let (topic, remedy) =
-                    (&wanted.topic, if status < 400 { "; redirects are not followed" } else { "" });
+                let topic = &wanted.topic;
+                let remedy = if status < 400 { "; redirects are not followed" } else { "" };
                 // A PBX knows a user by only one of the user's addresses, and a parking slot has no mailbox.
                 if status != 404 || link.health.active == 0 {
                     link.health.failure = Some(format!(
@@ -236,7 +238,8 @@ impl<K: Clone + Ord> Subscriber<K> {
 
 /// Returns why a response ends all subscriptions at its server, if it does.
 fn loss(response: &Message, status: u16, link: &Link, is_test: bool) -> Option<Loss> {
-    let (answer, has_account) = (|| answer(response, status), link.remote.account.is_some());
+    let answer = || answer(response, status);
+    let has_account = link.remote.account.is_some();
     Some(match status {
         // The dispatcher answers 430 if it cannot connect.
         430 => {

@@ -296,7 +296,8 @@ pub(crate) fn document(
     previous: Option<&[u8]>,
     max_bytes: usize,
 ) -> Bytes {
-    let (body, content_type) = (notify.body(), notify.text(Name::ContentType).unwrap_or_default());
+    let body = notify.body();
+    let content_type = notify.text(Name::ContentType).unwrap_or_default();
     let stored = |body: &[u8]| {
         let checked = package.check_body(body, charset(content_type))?;
         match package.name {

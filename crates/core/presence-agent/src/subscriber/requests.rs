@@ -81,8 +81,8 @@ impl<K: Clone + Ord> Subscriber<K> {
             _ if is_busy => {}
             Some(number) => self.refresh(number, now),
             None => {
-                let (from, host) =
-                    (link.remote.from.clone(), link.server().map_or("", |server| &server.host));
+                let from = link.remote.from.clone();
+                let host = link.server().map_or("", |server| &server.host);
                 let topic = Topic { to: format!("sip:{host}"), from, package: package::presence() };
                 self.add(Purpose::Probe, name, topic, now);
             }
@@ -108,7 +108,8 @@ impl<K: Clone + Ord> Subscriber<K> {
         number: u64,
         challenged: Option<(Challenge<'_>, u8)>,
     ) {
-        let (now, branch) = (cx.now.monotonic, cx.outbox.next_branch());
+        let now = cx.now.monotonic;
+        let branch = cx.outbox.next_branch();
         let Some(wanted) = self.subscriptions.get_mut(&number) else { return };
         let Some(link) = self.links.get(&wanted.link) else { return };
         let used = wanted
@@ -130,8 +131,8 @@ impl<K: Clone + Ord> Subscriber<K> {
         let dialog = wanted.dialog.get_or_insert_with(|| RemoteDialog::new(tag, dispatcher));
         dialog.dispatcher = dispatcher;
 
-        let (topic, method) =
-            (&wanted.topic, if wanted.purpose == Purpose::Probe { "OPTIONS" } else { "SUBSCRIBE" });
+        let topic = &wanted.topic;
+        let method = if wanted.purpose == Purpose::Probe { "OPTIONS" } else { "SUBSCRIBE" };
         let mut lines = Vec::new();
         match (&link.remote.account, &challenged) {
             (Some(account), Some((challenge, _))) => {
@@ -147,7 +148,8 @@ impl<K: Clone + Ord> Subscriber<K> {
         }
         if wanted.purpose != Purpose::Probe {
             let expires = if wanted.purpose == Purpose::Unsubscribe { 0 } else { wanted.expires };
-            let (event, accept) = (topic.package.name.to_owned(), topic.package.default_type().to_owned());
+            let event = topic.package.name.to_owned();
+            let accept = topic.package.default_type().to_owned();
             lines.extend([
                 (Name::Event, event),
                 (Name::Accept, accept),

@@ -86,7 +86,8 @@ impl Dialog {
             lifetime: Lifetime(request.expires),
             state: request.state().into(),
         };
-        let (routes, shared) = (Routes::new(&fields.route_set), SharedHeaders::new(fields.shared));
+        let routes = Routes::new(&fields.route_set);
+        let shared = SharedHeaders::new(fields.shared);
         Dialog::made_of(&fields, Arc::new(routes), Arc::new(shared), numbers, request.is_by_further_address)
             .map(|dialog| dialog.with_extensions(dialog_extensions::of(request)))
     }
@@ -156,7 +157,8 @@ impl Dialog {
         requested: &'a Dialog,
         is_authorised: bool,
     ) -> Option<(DialogFields<'a>, Arc<Routes>, Arc<SharedHeaders>)> {
-        let (old, new) = (self.fields(), requested.fields());
+        let old = self.fields();
+        let new = requested.fields();
         let SharedValues { content_type, event, .. } = new.shared;
         let mut shared = SharedValues { content_type, event, ..old.shared };
         if self.shared.extensions.is_some() && self.is_list_of_linphone() != requested.is_list_of_linphone() {

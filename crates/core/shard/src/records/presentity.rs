@@ -112,7 +112,8 @@ impl Presentity {
         expires_from: Timestamp,
         moment: Moment,
     ) -> Result<(Outcome, Changed), CommandRefusal> {
-        let (keep, change) = (publish.keep, SourceEvent::of_publish(&publish));
+        let keep = publish.keep;
+        let change = SourceEvent::of_publish(&publish);
         let request = publish_request(publish, expires_from, moment);
         let event = request.event.clone();
         if let Some((tag, known)) = self.publications.find_repeat(&request.id) {
@@ -169,7 +170,8 @@ impl Presentity {
         }
         // A late copy of the replaced change must not undo this one.
         let forgotten: Vec<_> = previous.into_iter().collect();
-        let (keep, change) = (source.keep, SourceEvent::of_source(&source));
+        let keep = source.keep;
+        let change = SourceEvent::of_source(&source);
         if source.document.is_empty() {
             let removed = self.sources.remove(&source.source);
             // A program that removes its source does not name the package.
@@ -395,7 +397,8 @@ impl Presentity {
 
     /// Computes the index entries again.
     pub(crate) fn take_index_change(&mut self) -> IndexChange {
-        let (deadline, counts) = (self.next_deadline(), self.record_counts());
+        let deadline = self.next_deadline();
+        let counts = self.record_counts();
         let indexed = deadline.and_then(|at| NonZeroU64::new(at.0));
         let before = std::mem::replace(&mut self.indexed, indexed);
         IndexChange {

@@ -102,7 +102,9 @@ impl Subscription {
 
     /// Returns the record of a fetch, which is not stored.
     pub fn of_fetch(command: &v1::Subscribe) -> Option<Subscription> {
-        let (dialog, owner, ended) = (Dialog::of(command)?, NodeId(command.owner), Some(Ended::Timeout));
+        let dialog = Dialog::of(command)?;
+        let owner = NodeId(command.owner);
+        let ended = Some(Ended::Timeout);
         Some(Subscription {
             dialog,
             owner,

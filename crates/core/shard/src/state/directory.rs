@@ -41,7 +41,8 @@ impl Shard {
     }
 
     pub(super) fn change_catalogue(&mut self, command: v1::ChangeRoster, moment: Moment) -> Applied {
-        let (key, request) = (people::catalogue_key(), RequestId::asked(&command.repeat_key, moment.now));
+        let key = people::catalogue_key();
+        let request = RequestId::asked(&command.repeat_key, moment.now);
         if self.find_tombstone(Slot::of(&key), &request).is_some() {
             return Applied::outcome(Outcome::CatalogueAt(self.catalogue.version()));
         }

@@ -85,7 +85,8 @@ impl Shard {
     }
 
     pub(super) fn set_document(&mut self, mut set: v1::SetDocument, moment: Moment) -> Applied {
-        let (key, fact) = (PresentityKey::restored(&set.presentity), Fact::of_stored(&set.name));
+        let key = PresentityKey::restored(&set.presentity);
+        let fact = Fact::of_stored(&set.name);
         let slot = Slot::of(&key);
         let request = (!set.repeat_key.is_empty()).then(|| RequestId::asked(&set.repeat_key, moment.now));
         let is_whole = self.uploads.complete(&mut set, moment.now);
@@ -101,7 +102,8 @@ impl Shard {
         if fact.is_some_and(|fact| self.is_frozen(&key, fact)) {
             return Applied::refused(CommandRefusal::Frozen);
         }
-        let (is_removal, max) = (set.document.is_empty(), StoredDocuments::MAX_MESSAGE_BYTES);
+        let is_removal = set.document.is_empty();
+        let max = StoredDocuments::MAX_MESSAGE_BYTES;
         if fact == Some(Fact::Message)
             && !is_removal
             && self.indexes.message_bytes() + set.document.len() > max
@@ -109,7 +111,9 @@ impl Shard {
             return Applied::refused(CommandRefusal::TooMany(max, Bound::Messages));
         }
 
-        let (level, mut is_new, audited) = (self.level, false, super::directory::audited(&set.audit, moment));
+        let level = self.level;
+        let mut is_new = false;
+        let audited = super::directory::audited(&set.audit, moment);
         let mut applied = self.change(key.clone(), slot, EntityTag::default(), moment, |presentity| {
             is_new = presentity.documents.set(set, moment)?;
             if is_new && !is_removal && fact == Some(Fact::HistoryDeleted) {

@@ -71,7 +71,8 @@ impl Indexes {
         self.ended = self.ended + ended(after) - ended(before);
         self.note_watcher(id, before, after);
         // Most refreshes use the same route.
-        let (before, after) = (before.and_then(first_route), after.and_then(first_route));
+        let before = before.and_then(first_route);
+        let after = after.and_then(first_route);
         if before != after {
             let network = |route| route_flow(route).map(|flow| SourceNetwork::of(flow.remote.ip()));
             self.sources.replace(before.and_then(network), after.and_then(network));
@@ -85,7 +86,8 @@ impl Indexes {
         after: Option<&Subscription>,
     ) {
         let is_live = |subscription: &&Subscription| subscription.is_live();
-        let (was, is) = (before.filter(is_live), after.filter(is_live));
+        let was = before.filter(is_live);
+        let is = after.filter(is_live);
         if was.map(Subscription::is_pending) == is.map(Subscription::is_pending) {
             return;
         }

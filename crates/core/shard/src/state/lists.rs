@@ -64,7 +64,8 @@ impl Shard {
                 .map(|line| line.split_once(' ').unwrap_or((line, "")));
             lines.find_map(|(address, entries)| (address == dialog.presentity()).then_some(entries))
         };
-        let (mut entries, mut met) = (Vec::new(), BTreeSet::from([dialog.presentity()]));
+        let mut entries = Vec::new();
+        let mut met = BTreeSet::from([dialog.presentity()]);
         let list = text(dialog.presentity(), Fact::List).or_else(own);
         let mut ahead: Vec<_> = list.into_iter().flat_map(|list| list.split_whitespace().rev()).collect();
         while let Some(next) = ahead.pop().filter(|_| entries.len() < MAX_ENTRIES_AS_TEXT) {

@@ -346,7 +346,8 @@ impl Shard {
 
     fn publish(&mut self, publish: v1::Publish, moment: Moment) -> Applied {
         let key = PresentityKey::restored(&publish.presentity);
-        let (slot, request) = (Slot::of(&key), RequestId::asked(&publish.repeat_key, moment.now));
+        let slot = Slot::of(&key);
+        let request = RequestId::asked(&publish.repeat_key, moment.now);
         if self.has_outdated_id(&request) && !self.has_applied(&key, request.key) {
             return Applied::refused(CommandRefusal::OutdatedId);
         }
@@ -359,7 +360,8 @@ impl Shard {
         }
         debug_assert!(!self.has_moved(slot), "a slot belongs to one log");
         let tag = EntityTag::minted(slot, moment.at);
-        let (fresh, expires_from) = (tag.clone(), self.expires_from);
+        let fresh = tag.clone();
+        let expires_from = self.expires_from;
         let applied = self.change(key, slot, tag, moment, |presentity| {
             debug_assert!(presentity.publications.get(&fresh).is_none(), "an entity-tag is used once");
             presentity.publish(publish, fresh, expires_from, moment)
@@ -373,7 +375,8 @@ impl Shard {
 
     fn set_source(&mut self, source: v1::SetSource, moment: Moment) -> Applied {
         let key = PresentityKey::restored(&source.presentity);
-        let (slot, request) = (Slot::of(&key), RequestId::asked(&source.repeat_key, moment.now));
+        let slot = Slot::of(&key);
+        let request = RequestId::asked(&source.repeat_key, moment.now);
         if self.find_tombstone(slot, &request).is_some() {
             return Applied::done();
         }
@@ -389,7 +392,8 @@ impl Shard {
         }
         // Several dispatchers may observe a call. The end has its own tombstone, as if it were a request.
         let call = RequestId::of_key(IdempotencyKey::from_bytes(&source.call));
-        let (is_call, ends) = (!source.call.is_empty(), source.document.is_empty());
+        let is_call = !source.call.is_empty();
+        let ends = source.document.is_empty();
         if is_call && !ends && self.find_tombstone(slot, &call).is_some() {
             return Applied::refused(CommandRefusal::CallEnded);
         }
@@ -411,7 +415,8 @@ impl Shard {
 
     fn register(&mut self, register: v1::Register, moment: Moment) -> Applied {
         let key = PresentityKey::restored(&register.aor);
-        let (slot, request) = (Slot::of(&key), RequestId::asked(&register.repeat_key, moment.now));
+        let slot = Slot::of(&key);
+        let request = RequestId::asked(&register.repeat_key, moment.now);
         if self.has_outdated_id(&request) && !self.has_applied(&key, request.key) {
             return Applied::refused(CommandRefusal::OutdatedId);
         }
@@ -421,7 +426,8 @@ impl Shard {
         // From level 2 on.
         let changed_flow =
             request.has_branch().then(|| self.changed_flow(&key, &register, &request)).flatten();
-        let (mut has_other_contacts, mut has_mailbox) = (false, false);
+        let mut has_other_contacts = false;
+        let mut has_mailbox = false;
         let applied = self.change(key.clone(), slot, EntityTag::default(), moment, |presentity| {
             let (changed, are_other) = presentity.register(register, moment)?;
             (has_other_contacts, has_mailbox) = (are_other, presentity.has_mailbox());

@@ -59,7 +59,8 @@ impl Shard {
     }
 
     pub(super) fn move_presentity(&mut self, moves: v1::MovePresentity, moment: Moment) -> Applied {
-        let (from, to) = (PresentityKey::restored(&moves.from), PresentityKey::restored(&moves.to));
+        let from = PresentityKey::restored(&moves.from);
+        let to = PresentityKey::restored(&moves.to);
         if from == to {
             return Applied::refused(CommandRefusal::Malformed(
                 "a presentity cannot be moved to its own name",

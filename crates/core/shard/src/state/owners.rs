@@ -134,7 +134,8 @@ impl Shard {
 
     /// Returns the end of the next slots from `from` on that have about `count` subscriptions of this node, or many of others.
     pub fn slots_of(&self, node: NodeId, from: u16, count: usize) -> u16 {
-        let (mut owned, mut checked) = (0, 0);
+        let mut owned = 0;
+        let mut checked = 0;
         let mut slots = (from..).map_while(Slot::new);
         let last = slots.find(|slot| {
             let Some(slot) = self.slots.get(*slot) else { return false };
@@ -166,7 +167,8 @@ impl Shard {
             else {
                 continue;
             };
-            let (owner, due) = (subscription.owner, self.due_position_with(subscription, presentity));
+            let owner = subscription.owner;
+            let due = self.due_position_with(subscription, presentity);
             let may_be_due = self.nodes.get_mut(&owner).is_none_or(|from| {
                 let may_be_due = from.may_be_due(id, due);
                 from.pending.remove(&id);

@@ -39,7 +39,9 @@ impl RecentChanges {
         survivors: &BTreeMap<NodeId, NodeId>,
         seen: &mut usize,
     ) -> BTreeMap<NodeId, BTreeSet<SubscriptionId>> {
-        let (mut moves, mut checked, mut found) = (BTreeMap::<_, BTreeSet<_>>::new(), 0, 0);
+        let mut moves = BTreeMap::<_, BTreeSet<_>>::new();
+        let mut checked = 0;
+        let mut found = 0;
         let Some(delivered) = shard.node(lost) else { return moves };
         *seen = self.dropped.max(*seen);
         for key in self.keys.iter().skip(*seen - self.dropped) {

@@ -75,8 +75,9 @@ impl SlotState {
         moment: Moment,
     ) -> Applied {
         let subscribed = |lifetime| Outcome::Subscribed { id, lifetime };
-        let (asked, lifetime, owner) =
-            (dialog.numbers.request, dialog.numbers.lifetime, NodeId(request.owner));
+        let asked = dialog.numbers.request;
+        let lifetime = dialog.numbers.lifetime;
+        let owner = NodeId(request.owner);
         // A phone that repeats its request through another dispatcher must be notified through that one.
         let is_on_its_way = |known: &Subscription| {
             !asked.has_branch() || known.ended.is_some() || known.dialog.has_flow_of(&dialog)

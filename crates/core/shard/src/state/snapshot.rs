@@ -142,8 +142,8 @@ impl Shard {
         let state = self.slots.get_mut(slot);
         for tombstone in part.tombstones {
             let request = RequestId::recorded(&tombstone.repeat_key);
-            let (tag, expires_at) =
-                (EntityTag::from(tombstone.etag.as_str()), Timestamp(tombstone.expires_at));
+            let tag = EntityTag::from(tombstone.etag.as_str());
+            let expires_at = Timestamp(tombstone.expires_at);
             state.tombstones.insert(request.key, Tombstone { request, tag, expires_at });
             self.indexes.deadlines.tombstones.replace((slot, request.key), None, Some(expires_at));
         }
@@ -169,7 +169,8 @@ impl ShardSnapshot {
     /// Encodes the snapshot, one slot at a time as the iterator advances. Encoded at once it would need as much
     /// memory as the state.
     pub fn chunks(self) -> impl Iterator<Item = Bytes> + Send {
-        let (level, raises_epochs) = (Level::new(self.header.level), self.raises_epochs);
+        let level = Level::new(self.header.level);
+        let raises_epochs = self.raises_epochs;
         let header = std::iter::once_with(|| encoded(Kind::Header(self.header)));
         let documents = super::catalogue::parts(&self.catalogue).map(Kind::Catalogue);
         // Listing the parts reads all people, so it waits for the thread that encodes.
@@ -331,9 +332,11 @@ pub(super) fn restore_presentity(presentity: &mut Presentity, record: v1::Presen
         .sources
         .into_iter()
         .map(|source| {
-            let (expires_at, documented_at) = (Timestamp(source.expires_at), Position(source.position));
+            let expires_at = Timestamp(source.expires_at);
+            let documented_at = Position(source.position);
             let changed_by = RequestId::recorded(&source.changed_by);
-            let (event, document) = (source.event, own(&source.document));
+            let event = source.event;
+            let document = own(&source.document);
             let ends = source.ends.map_or(expires_at, Timestamp);
             (source.name, Source { event, document, expires_at, ends, documented_at, changed_by })
         })

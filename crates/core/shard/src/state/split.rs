@@ -20,7 +20,8 @@ impl Shard {
     /// there, because no log has the CSeqs that their owners have used.
     pub fn split(&mut self, split: &Split, index: u64) -> ShardSnapshot {
         let mut header = self.header();
-        let (slots, moved) = (self.move_out(split.moves()), BTreeSet::from_iter(&split.slots));
+        let slots = self.move_out(split.moves());
+        let moved = BTreeSet::from_iter(&split.slots);
         for node in &mut header.nodes {
             node.pending.retain(|id| moved.contains(&SubscriptionId(*id).slot()));
         }
@@ -96,7 +97,8 @@ impl Shard {
     /// Returns the removed slots, and in the other slots the copied documents.
     fn move_out(&mut self, moves: impl IntoIterator<Item = (Slot, GroupId)>) -> Slots {
         let moves: BTreeMap<_, _> = moves.into_iter().filter(|(slot, _)| !self.has_moved(*slot)).collect();
-        let (copies, mut removed) = (self.copied_documents(), Slots::default());
+        let copies = self.copied_documents();
+        let mut removed = Slots::default();
         for slot in moves.keys() {
             self.remove_from_indexes(*slot);
             self.slots.swap(&mut removed, *slot);

@@ -140,7 +140,8 @@ impl Decisions {
         };
         let for_billing = match user_of(caller, called) {
             Some(user) if *topic == Topic::Message || !rings(cx) => {
-                let (watcher, realm) = (user.as_str(), called.domain());
+                let watcher = user.as_str();
+                let realm = called.domain();
                 AuthorisationRequest::of_subscription(watcher, package::PRESENCE, called.as_str(), realm)
             }
             _ => return question.answer(cx, &Authorisation::allowed(), &self.denials),
@@ -161,7 +162,8 @@ impl Question {
         let account = user.as_ref().filter(|_| !is_foreign && billing.names_account(cx.config.open));
         let user = billing.identity.as_ref().or(user.as_ref()).map_or("", PresentityKey::as_str);
         // Billing has no say about a caller without an account.
-        let (is_outsider, outsider) = (is_foreign || billing.is_unknown, Authorisation::allowed());
+        let is_outsider = is_foreign || billing.is_unknown;
+        let outsider = Authorisation::allowed();
         let billing = if billing.is_unknown { &outsider } else { billing };
         let state = cx.gate.admit(user, called.as_str(), package::presence(), billing);
         // A user whom a rule restricts could hide their number, and would see more than as a watcher.
@@ -270,7 +272,8 @@ fn decide(
     visited: &[String],
     watcher: Option<(&str, &[PresentityKey])>,
 ) -> Decision {
-    let (user, presence) = (called.as_str(), package::presence());
+    let user = called.as_str();
+    let presence = package::presence();
     let status = cx.gate.show(Reader::Operator, user, presence).status_for_calls;
     let view = watcher.map(|(watcher, addresses)| cx.gate.show_with(watcher, addresses, user, presence));
     let is_visible = match status {

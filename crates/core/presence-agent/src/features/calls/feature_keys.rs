@@ -126,7 +126,9 @@ fn set_source(
     document: Bytes,
     idempotency_key: Bytes,
 ) -> Kind {
-    let (presentity, source, event) = (user.to_string(), source.to_owned(), event.to_owned());
+    let presentity = user.to_string();
+    let source = source.to_owned();
+    let event = event.to_owned();
     Kind::SetSource(v1::SetSource {
         presentity,
         source,

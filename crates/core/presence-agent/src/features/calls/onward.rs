@@ -21,10 +21,11 @@ const MAX_CANDIDATES: usize = 4;
 impl CallRequest {
     /// Checks that the account may call the user. To a caller who sees nothing of the user, the user is offline.
     pub fn admit(&self, cx: &mut Context<'_>, account: &str, billing: &Authorisation) -> Result<(), Refusal> {
-        let (called, denied) =
-            (self.presentity.as_str(), |status| Err(Refusal::Denied { status, reason: String::new() }));
+        let called = self.presentity.as_str();
+        let denied = |status| Err(Refusal::Denied { status, reason: String::new() });
         // A tenant that lets another one watch its users does not let it call them, unless that is mutual.
-        let (own, other) = (&billing.tenant, &billing.presentity_tenant);
+        let own = &billing.tenant;
+        let other = &billing.presentity_tenant;
         let is_mutual = cx.gate.may_reach(called, account.rsplit_once('@').map_or("", |(_, domain)| domain))
             && (own.is_empty()
                 || other.is_empty()

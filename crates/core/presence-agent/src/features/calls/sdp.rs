@@ -40,7 +40,8 @@ struct Stream<'a> {
 impl<'a> Stream<'a> {
     fn parse(line: &'a str) -> Option<Stream<'a>> {
         let mut parts = line.trim_end().strip_prefix("m=")?.splitn(4, ' ');
-        let (media, _port) = (parts.next()?, parts.next()?);
+        let media = parts.next()?;
+        let _port = parts.next()?;
         Some(Stream { media, protocol: parts.next()?, formats: parts.next()? })
     }
 

@@ -116,8 +116,8 @@ impl PbxSources {
         cx: &mut Context<'_>,
     ) {
         let remote = pbx.and_then(|pbx| Some((pbx, pbx.remote.as_ref()?))).filter(|_| known.main.is_some());
-        let (status, mailbox) =
-            (known.watched.status || known.is_in_list || is_listed, known.watched.mailbox || is_listed);
+        let status = known.watched.status || known.is_in_list || is_listed;
+        let mailbox = known.watched.mailbox || is_listed;
         let events = [(package::DIALOG, status), (package::PRESENCE, status), (package::MAILBOX, mailbox)];
         let events = events
             .into_iter()
@@ -187,7 +187,8 @@ impl PbxSources {
         has_pbx: bool,
         cx: &mut Context<'_>,
     ) -> Option<v1::SetSource> {
-        let (mut wanted, mut superseded) = (BTreeMap::new(), Vec::new());
+        let mut wanted = BTreeMap::new();
+        let mut superseded = Vec::new();
         // A source waits for the first NOTIFY of its subscription only while the PBX answers.
         let is_up = self.subscriber.health(key.domain()).is_some_and(|health| health.is_up == Some(true));
         for ((address, event), state) in

@@ -100,7 +100,8 @@ impl Lists {
         let dialog = &list.subscription.dialog;
         // No user can write it into a document, because it is a signature.
         let seal = cx.config.secret.sign(&[b"list", dialog.local_tag().as_bytes(), &version.to_be_bytes()]);
-        let (boundary, uri) = (sip::hex(&seal[..8]), list.subscription.presentity().uri());
+        let boundary = sip::hex(&seal[..8]);
+        let uri = list.subscription.presentity().uri();
         let is_reliable = NextHop::of(dialog).is_some_and(|hop| hop.reliable);
         let mut sizes = match is_reliable {
             true => {
@@ -117,7 +118,8 @@ impl Lists {
         let mut rooms = Sizes { usual: room(sizes.usual), max: room(sizes.max) };
         let (choice, content_type, bytes, is_deflated) = loop {
             let choice = list.choose(rooms);
-            let (is_full, has_bare_ids) = (choice.is_full, dialog.is_list_of_linphone());
+            let is_full = choice.is_full;
+            let has_bare_ids = dialog.is_list_of_linphone();
             let notification =
                 Notification { uri: &uri, version, is_full, boundary: &boundary, has_bare_ids };
             let (content_type, bytes) = list.write(notification, &choice);
@@ -234,7 +236,8 @@ impl List {
                 }
             }
         }
-        let (chosen, names_all) = (choice.places.clone(), choice.names_all);
+        let chosen = choice.places.clone();
+        let names_all = choice.names_all;
         let others = self.fresh.keys().filter(|place| !chosen.contains(place));
         let named = |place| if names_all { self.size(place, false) } else { 0 };
         choice.add(others.map(|place| (*place, self.size(*place, true) - named(*place))), rooms.usual);
@@ -267,7 +270,8 @@ impl List {
     }
 
     fn resource<'a>(&'a self, place: Place, uri: &'a str, with_state: bool) -> Resource<'a> {
-        let (watch, dialog) = (&self.watches[usize::from(place)], &self.subscription.dialog);
+        let watch = &self.watches[usize::from(place)];
+        let dialog = &self.subscription.dialog;
         // A watcher of partial documents also accepts whole ones (RFC 5263 section 4.2).
         let accepted = Some(dialog.accept()).filter(|accepted| *accepted != partial::CONTENT_TYPE);
         let instance = self.fresh.get(&place).filter(|_| with_state).map(|fresh| match &fresh.state {

@@ -169,7 +169,8 @@ impl Lists {
         let place = list.rights.unasked.pop_front();
         self.turns.update(id, list);
         let Some(place) = place else { return };
-        let (dialog, key) = (&list.subscription.dialog, &list.watches[usize::from(place)].entry.key);
+        let dialog = &list.subscription.dialog;
+        let key = &list.watches[usize::from(place)].entry.key;
         if !cx.gate.may_reach(dialog.watcher(), key.domain())
             || !cx.env.serves(key.domain()) && cx.config.peer_of(key.domain()).is_none()
         {

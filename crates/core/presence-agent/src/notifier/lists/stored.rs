@@ -88,8 +88,8 @@ impl StoredLists {
     /// Returns the entries of a subscription, and the addresses whose stored lists decide them. An address that was met before is
     /// left out, so loops end, unless the request has it in two spellings. An inner list of another tenant is an entry like any other.
     pub fn expand(&self, cx: &Context<'_>, dialog: &Dialog) -> (Vec<Listed>, Vec<PresentityKey>) {
-        let (address, watcher) =
-            (PresentityKey::restored(dialog.presentity()), PresentityKey::restored(dialog.watcher()));
+        let address = PresentityKey::restored(dialog.presentity());
+        let watcher = PresentityKey::restored(dialog.watcher());
         let own = self.0.get(&watcher).and_then(|stored| resource_lists::parse_own(&stored.own).ok());
         let mut own: BTreeMap<_, _> =
             own.into_iter().flatten().map(|list| (list.address, list.entries)).collect();
@@ -114,7 +114,9 @@ impl StoredLists {
         let first =
             if is_requested { dialog.requested_entries() } else { open(&address, false).unwrap_or_default() };
         let mut ahead: Vec<_> = first.into_iter().rev().map(|entry| (entry, is_requested)).collect();
-        let (mut entries, mut met, mut read) = (Vec::new(), BTreeSet::from([address.clone()]), ahead.len());
+        let mut entries = Vec::new();
+        let mut met = BTreeSet::from([address.clone()]);
+        let mut read = ahead.len();
         let mut sources = vec![address, watcher.clone()];
         while let Some((entry, is_requested)) = ahead.pop().filter(|_| entries.len() < MAX_ENTRIES) {
             let entry = Listed::of(entry, watcher.domain());
