@@ -20,9 +20,9 @@ use axum::http::uri::PathAndQuery;
 use futures_util::future::join_all;
 use parking_lot::{Mutex, RwLock};
 use placement::host_port;
-use proto::OperationKind::{self, Control, Lookup, Read, SlowRead, Write, WriteOnce, WriteSeries};
+use proto::OperationKind::{self, Control, Read, SlowRead, Write, WriteOnce, WriteSeries};
 use proto::v1::{ExportPiece, ExportRequest, RosterChanged};
-use proto::{Operation, Unstamped, op};
+use proto::{Operation, OperationInfo, Unstamped, op};
 use tls::InternalTls;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tonic::client::Grpc;
@@ -137,19 +137,12 @@ impl Managers {
     ) -> Result<O::Reply, Status> {
         let mut request = request.into_request();
         let kind = O::INFO.kind;
-        if kind.is_write() && self.clock.lock().is_none() {
-            // Before the first probe the log time is unknown, and the write would have no deadline.
-            self.find_members().await;
+        if !kind.is_write() {
+            self.check_level(O::INFO.level).await?;
+            return self.ask(self.in_turn(), kind, |channel| send::<O>(channel, &request)).await;
         }
-        self.check_level(O::INFO.level).await?;
-        let clock = *self.clock.lock();
-        let stamp = match kind {
-            Write | WriteOnce => Stamp::new(clock, caller),
-            WriteSeries => Stamp::of_series(O::encoded_len(request.get_ref()), clock, caller),
-            Read | Lookup | SlowRead | Control => {
-                return self.ask(self.in_turn(), kind, |channel| send::<O>(channel, &request)).await;
-            }
-        };
+        let bytes = O::encoded_len(request.get_ref());
+        let stamp = self.stamp(O::INFO, bytes, caller).await?;
         stamp.metadata.add_to(request.metadata_mut());
         self.write(kind, &stamp, |channel| send::<O>(channel, &request)).await
     }
@@ -227,6 +220,16 @@ impl Managers {
         let used = self.used();
         let addresses: Vec<_> = used.iter().map(|manager| manager.address.as_str()).collect();
         addresses.join(", ")
+    }
+
+    /// Returns the stamp of a write whose request has so many bytes. Refuses a write that needs a higher level.
+    async fn stamp(&self, operation: OperationInfo, bytes: usize, caller: &Caller) -> Result<Stamp, Status> {
+        let clock = self.log_clock().await?;
+        self.check_level(operation.level).await?;
+        if operation.kind == WriteSeries {
+            return Ok(Stamp::of_series(bytes, clock, caller));
+        }
+        Ok(Stamp::new(clock, caller))
     }
 
     async fn ask<T, F: Attempt<T>>(

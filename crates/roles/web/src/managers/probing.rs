@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use placement::ClusterId;
 use proto::v1::{Member, NodeStatus, StatusRequest};
 use proto::{Operation, RefusalCause, op};
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tonic::{Request, Status};
 use tracing::{info, warn};
 
@@ -22,6 +22,10 @@ use crate::managers::writes::LogClock;
 
 /// The interval of status requests to every manager.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a write waits for the first log time. A manager keeps a write for the same time during an election.
+const LOG_TIME_TIMEOUT: Duration = Duration::from_secs(3);
+/// The interval of status requests during that wait.
+const LOG_TIME_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Managers {
     /// Returns the status of every member, the configured managers first, in their order. While the members are
@@ -66,6 +70,35 @@ impl Managers {
                 break;
             }
         }
+    }
+
+    /// Returns the clock for the deadline of a write. Refuses the write if no manager reports the log time, because a write without a
+    /// deadline could be stored after its 504, over a later write.
+    pub(super) async fn log_clock(&self) -> Result<LogClock, Status> {
+        if self.probed_clock().is_none() {
+            self.find_members().await;
+        }
+        timeout(LOG_TIME_TIMEOUT, self.wait_for_log_clock()).await.unwrap_or_else(|_| {
+            Err(Status::unavailable("there is no leader: an election is in progress, or no majority answers; nothing was changed"))
+        })
+    }
+
+    /// Probes take the clock only from a manager whose common groups all have leaders. A write needs only the leader of its own group.
+    async fn wait_for_log_clock(&self) -> Result<LogClock, Status> {
+        loop {
+            if let Some(clock) = self.probed_clock() {
+                return Ok(clock);
+            }
+            let status = self.read::<op::Status>(StatusRequest {}).await?;
+            if let Some(clock) = LogClock::of(&status) {
+                return Ok(clock);
+            }
+            sleep(LOG_TIME_INTERVAL).await;
+        }
+    }
+
+    fn probed_clock(&self) -> Option<LogClock> {
+        *self.clock.lock()
     }
 
     async fn ask_unprobed(&self, member: Member) -> Option<(String, NodeStatus)> {

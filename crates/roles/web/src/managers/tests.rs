@@ -130,7 +130,7 @@ async fn only_an_unavailable_manager_leads_to_the_next() {
     let asked = AtomicUsize::new(0);
 
     let refused: Result<(), _> = managers
-        .write(Write, &Stamp::new(None, &guest()), async |_| {
+        .write(Write, &Stamp::new(log_clock(), &guest()), async |_| {
             asked.fetch_add(1, Ordering::Relaxed);
             Err(Status::invalid_argument("no such status"))
         })
@@ -138,7 +138,7 @@ async fn only_an_unavailable_manager_leads_to_the_next() {
     assert_eq!((refused.unwrap_err().code(), asked.swap(0, Ordering::Relaxed)), (Code::InvalidArgument, 1));
 
     let unavailable: Result<(), _> = managers
-        .write(Write, &Stamp::new(None, &guest()), async |_| {
+        .write(Write, &Stamp::new(log_clock(), &guest()), async |_| {
             asked.fetch_add(1, Ordering::Relaxed);
             Err(Status::unavailable("no leader"))
         })
@@ -178,7 +178,7 @@ async fn only_a_read_is_repeated_after_a_timeout() {
 
     assert!(managers.ask(managers.in_turn(), Read, slow_once).await.is_ok());
     asked.store(0, Ordering::Relaxed);
-    let unknown = managers.write(Write, &Stamp::new(None, &guest()), slow_once).await.unwrap_err();
+    let unknown = managers.write(Write, &Stamp::new(log_clock(), &guest()), slow_once).await.unwrap_err();
 
     assert_eq!((unknown.code(), asked.into_inner()), (Code::DeadlineExceeded, 1));
 }
@@ -200,7 +200,7 @@ async fn after_an_unknown_result_a_write_fails_only_as_unknown_and_after_its_dea
                     _ => Err(Status::new(second, "")),
                 };
 
-                let code = managers.write(Write, &Stamp::new(None, &guest()), call).await.unwrap_err().code();
+                let code = managers.write(Write, &Stamp::new(log_clock(), &guest()), call).await.unwrap_err().code();
 
                 assert_eq!((code, began.elapsed().as_secs()), (Code::DeadlineExceeded, 4), "{second:?}");
                 let is_repeated = level == 3 || first().source().is_some();
@@ -214,6 +214,7 @@ async fn after_an_unknown_result_a_write_fails_only_as_unknown_and_after_its_dea
 async fn a_write_that_reached_no_manager_is_certainly_not_stored() {
     let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let managers = managers(&[&closed]).unwrap();
+    *managers.clock.lock() = Some(log_clock());
 
     let refused =
         managers.perform::<op::Publish>(&guest(), proto::v1::PublishRequest::default()).await.unwrap_err();
@@ -235,6 +236,11 @@ async fn the_reason_of_a_manager_is_returned_in_its_own_words() {
         managers.ask(managers.in_turn(), Read, call).await.unwrap_err().message(),
         "billing does not answer"
     );
+}
+
+fn log_clock() -> LogClock {
+    let groups = vec![proto::v1::GroupStatus { leader: 1, log_time: 1, ..Default::default() }];
+    LogClock::of(&NodeStatus { groups, ..Default::default() }).unwrap()
 }
 
 fn guest() -> Caller {

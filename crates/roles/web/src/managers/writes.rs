@@ -37,7 +37,7 @@ pub struct Stamp {
     pub deadline: Instant,
 }
 
-/// The log time of the system group, as a manager reported it. The time that the report travelled is missing, so
+/// The log time, as a manager reported it. The time that the report travelled is missing, so
 /// the log reaches a deadline before this clock does.
 #[derive(Clone, Copy)]
 pub struct LogClock {
@@ -63,21 +63,21 @@ pub fn answer_by() -> Instant {
 
 impl Stamp {
     /// Returns the stamp of a write that is settled before the present request times out.
-    pub fn new(clock: Option<LogClock>, caller: &Caller) -> Stamp {
+    pub fn new(clock: LogClock, caller: &Caller) -> Stamp {
         let latest = answer_by() - ANSWER_TIME - MARGIN;
         Stamp::until(latest.min(Instant::now() + WRITE_TIME), clock, caller)
     }
 
     /// Returns the stamp of a series of writes, whose request has so many bytes.
-    pub fn of_series(bytes: usize, clock: Option<LogClock>, caller: &Caller) -> Stamp {
+    pub fn of_series(bytes: usize, clock: LogClock, caller: &Caller) -> Stamp {
         let transfer = Duration::from_millis((bytes / BYTES_PER_MILLISECOND) as u64);
         Stamp::until(Instant::now() + WRITE_TIME + transfer, clock, caller)
     }
 
-    fn until(deadline: Instant, clock: Option<LogClock>, caller: &Caller) -> Stamp {
+    fn until(deadline: Instant, clock: LogClock, caller: &Caller) -> Stamp {
         let metadata = WriteMetadata {
             idempotency_key: Some(rand::random()),
-            deadline: clock.map(|clock| clock.at(deadline)),
+            deadline: Some(clock.at(deadline)),
             actor: Some(caller.actor()),
             admitted_at: caller.admitted_at,
             ..WriteMetadata::default()
@@ -92,10 +92,11 @@ impl Stamp {
 }
 
 impl LogClock {
-    /// Reads the clock from a status that has just arrived.
+    /// Reads the clock from a status that has just arrived: the clock of the system group, or else of another group with a leader.
     pub fn of(status: &NodeStatus) -> Option<LogClock> {
-        let system = status.groups.iter().find(|group| group.group == 0 && group.log_time > 0)?;
-        Some(LogClock { log_time: system.log_time, received: Instant::now() })
+        let with_leader = status.groups.iter().filter(|group| group.leader != 0 && group.log_time > 0);
+        let group = with_leader.min_by_key(|group| group.group)?;
+        Some(LogClock { log_time: group.log_time, received: Instant::now() })
     }
 
     fn at(&self, moment: Instant) -> u64 {
@@ -110,10 +111,21 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn only_a_group_with_a_leader_gives_the_log_time() {
+        let log_time = |leaders: [u64; 2]| {
+            let group = |group, leader, log_time| proto::v1::GroupStatus { group, leader, log_time, ..Default::default() };
+            let groups = vec![group(0, leaders[0], 100), group(1, leaders[1], 200)];
+            LogClock::of(&NodeStatus { groups, ..Default::default() }).map(|clock| clock.log_time)
+        };
+
+        assert_eq!([[1, 1], [0, 1], [0, 0]].map(log_time), [Some(100), Some(200), None]);
+    }
+
     #[tokio::test(start_paused = true)]
     async fn a_write_late_in_its_request_is_settled_before_the_request_times_out() {
         let began = Instant::now();
-        let clock = Some(LogClock { log_time: 1_000_000, received: began });
+        let clock = LogClock { log_time: 1_000_000, received: began };
         let stamp_after = async |pause| {
             sleep(pause).await;
             Stamp::new(clock, &Caller::at(([127, 0, 0, 1], 1).into()))
