@@ -211,6 +211,8 @@ pub struct EventsQuery {
     pub presentity: Vec<String>,
     /// The id of an event of the same presentities; for a single one also a `position`.
     pub after: Option<String>,
+    /// Sends an event of the type `unavailable` when no manager can read a presentity, and the state when it can be read again.
+    pub unavailable: Option<bool>,
 }
 
 /// Parses `true` as programs write it: Python writes `True`.

@@ -7,7 +7,7 @@ use placement::PresentityKey;
 use proto::{Right, v1};
 use tokio::time::timeout;
 
-use super::feed::{Feed, Outage};
+use super::feed::{Feed, Outage, TileAccess};
 use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
 use crate::error::ApiError;
@@ -144,14 +144,14 @@ impl Sight {
             "" => person.clone(),
             owner => PresentityKey::of(owner).unwrap_or_else(|| PresentityKey::restored(owner)),
         };
-        match (self, &*tile.subscription_state) {
+        match (self, TileAccess::of(&tile)) {
             (Sight::Token(rights), _) if !rights.cover(&main()) => SeenPerson::Hidden,
-            (_, "unavailable") => SeenPerson::Unavailable,
-            (Sight::Rules, "active") => SeenPerson::Visible(person.clone(), tile),
-            (Sight::Rules, "pending") => SeenPerson::Pending(tile),
+            (_, TileAccess::Unavailable) => SeenPerson::Unavailable,
+            (Sight::Rules, TileAccess::Active) => SeenPerson::Visible(person.clone(), tile),
+            (Sight::Rules, TileAccess::Pending) => SeenPerson::Pending(tile),
             (Sight::Rules, _) => SeenPerson::Hidden,
-            (Sight::Token(_), "active") => SeenPerson::Visible(main(), tile),
-            (Sight::Open, "active") => SeenPerson::Visible(
+            (Sight::Token(_), TileAccess::Active) => SeenPerson::Visible(main(), tile),
+            (Sight::Open, TileAccess::Active) => SeenPerson::Visible(
                 main(),
                 v1::Tile { status: tile.status, notes: tile.notes, ..v1::Tile::default() },
             ),

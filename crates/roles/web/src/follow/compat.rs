@@ -53,7 +53,8 @@ fn poll_views(managers: Arc<Managers>, request: v1::ViewRequest, statuses: TileS
 
 async fn read_views(managers: Arc<Managers>, request: v1::ViewRequest) -> Result<Vec<v1::Tile>, Status> {
     let views = managers.read::<op::View>(request).await?.views;
-    Ok((0..).zip(views).map(|(place, view)| tile(place, view.state)).collect())
+    let tiles = (0..).zip(views).map(|(place, view)| v1::Tile { subscription_state: view.subscription_state, ..tile(place, view.state) });
+    Ok(tiles.collect())
 }
 
 fn tile(place: u32, state: Option<v1::PresentityState>) -> v1::Tile {

@@ -11,11 +11,14 @@ use placement::PresentityKey;
 use presence::position::Position;
 use proto::v1;
 
-use super::feed::Feed;
+use super::feed::{Feed, IfUnavailable};
 use super::selection::refuse_list;
 use crate::error::ApiError;
 use crate::gate::Grant;
 use crate::service::Service;
+
+/// The index of a presentity, and its state; `None` if the state is unavailable.
+type PlacedState = (usize, Option<v1::PresentityState>);
 
 /// Follows each presentity after its position. Returns the states, each with the index of its presentity. The stream has an error when
 /// its rights end or the process stops, and its reader must end it there.
@@ -23,7 +26,8 @@ pub async fn follow(
     service: &Arc<Service>,
     grant: Grant,
     after: Vec<Option<Position>>,
-) -> Result<BoxStream<'static, Result<(usize, v1::PresentityState), ApiError>>, ApiError> {
+    if_unavailable: IfUnavailable,
+) -> Result<BoxStream<'static, Result<PlacedState, ApiError>>, ApiError> {
     let permit = service.streams.admit_documents(grant.owners.len())?;
     try_join_all(grant.owners.iter().map(|owner| refuse_list(service, owner))).await?;
     let request = v1::FollowBoardRequest {
@@ -33,10 +37,10 @@ pub async fn follow(
         after: after.iter().map(|seen| seen.map(|seen| seen.to_string()).unwrap_or_default()).collect(),
         program: grant.caller.address(),
     };
-    let feed = Feed::open(service.managers.clone(), request).await?;
+    let feed = Feed::open_with(service.managers.clone(), request, if_unavailable).await?;
     let states = stream::unfold((feed, permit), async |(feed, permit)| {
         let tiles = feed.next().await;
-        let states = tiles.into_iter().filter_map(|(place, tile)| Some(Ok((place, tile.state?))));
+        let states = tiles.into_iter().map(|(place, tile)| Ok((place, tile.state)));
         Some((stream::iter(states), (feed, permit)))
     });
     let end = end(service.clone(), grant).map(Err).into_stream();

@@ -45,6 +45,25 @@ pub enum Outage {
     TooManyBoards,
 }
 
+/// What a feed of documents does about a person whose state no manager can read.
+#[derive(Clone, Copy, PartialEq)]
+pub enum IfUnavailable {
+    /// Refuses to open. An open feed waits for the next change of the person.
+    Refuse,
+    /// Delivers a tile without a state, and later the state, also if the state has not changed.
+    Report,
+}
+
+/// `Tile.subscription_state`.
+#[derive(Clone, Copy, PartialEq)]
+pub enum TileAccess {
+    Active,
+    Pending,
+    Rejected,
+    /// The group of the person has no majority.
+    Unavailable,
+}
+
 #[derive(Default)]
 struct Inbox {
     unread: Mutex<Tiles>,
@@ -58,6 +77,9 @@ struct Receiver {
     request: v1::FollowBoardRequest,
     /// Of each person, if the tiles have documents.
     progress: Vec<Progress>,
+    if_unavailable: IfUnavailable,
+    /// Whether a document was unavailable, and no tile has reported that.
+    has_omitted: bool,
     inbox: Arc<Inbox>,
 }
 
@@ -67,13 +89,23 @@ enum Progress {
     States { newest: Option<Position>, is_removed: bool },
     /// Views have no positions, because these would change with hidden changes.
     Views { last: Option<Box<v1::PresentityState>> },
+    /// The last delivered tile has no state.
+    Unavailable,
 }
 
 impl Feed {
     /// Returns when a manager has accepted the request.
     pub async fn open(managers: Arc<Managers>, request: v1::FollowBoardRequest) -> Result<Feed, Status> {
-        let mut receiver = Receiver::new(managers, request);
+        Feed::open_with(managers, request, IfUnavailable::Refuse).await
+    }
+
+    /// Does the same, with a choice about unavailable documents.
+    pub async fn open_with(managers: Arc<Managers>, request: v1::FollowBoardRequest, if_unavailable: IfUnavailable) -> Result<Feed, Status> {
+        let mut receiver = Receiver { if_unavailable, ..Receiver::new(managers, request) };
         let stream = receiver.connect().await?;
+        if receiver.has_omitted {
+            return Err(Status::unavailable("the group of a presentity has no majority"));
+        }
         Ok(receiver.spawn(Some(stream)))
     }
 
@@ -93,11 +125,23 @@ impl Feed {
     }
 }
 
+impl TileAccess {
+    pub fn of(tile: &v1::Tile) -> TileAccess {
+        match &*tile.subscription_state {
+            "active" => TileAccess::Active,
+            "pending" => TileAccess::Pending,
+            "unavailable" => TileAccess::Unavailable,
+            _ => TileAccess::Rejected,
+        }
+    }
+}
+
 impl Receiver {
     fn new(managers: Arc<Managers>, request: v1::FollowBoardRequest) -> Receiver {
         let documents = if request.with_states { request.presentities.len() } else { 0 };
-        let progress = (0..documents).map(|place| Progress::at_start(&request, place)).collect();
-        Receiver { managers, request, progress, inbox: Arc::default() }
+        let after = |place: usize| request.after.get(place).and_then(|after| Position::parse(after));
+        let progress = (0..documents).map(|place| Progress::new(&request, after(place))).collect();
+        Receiver { managers, request, progress, if_unavailable: IfUnavailable::Refuse, has_omitted: false, inbox: Arc::default() }
     }
 
     fn spawn(self, stream: Option<TileStream>) -> Feed {
@@ -124,9 +168,15 @@ impl Receiver {
     async fn receive(&mut self, opened: Option<TileStream>) -> Result<Infallible, Status> {
         let mut stream = match opened {
             Some(stream) => stream,
-            None => self.connect().await?,
+            None => {
+                let connected = self.connect().await;
+                connected.inspect_err(|_| self.deliver_all_unavailable())?
+            }
         };
         loop {
+            if self.would_miss_return() {
+                return Err(Status::unavailable("a presentity is unavailable"));
+            }
             let tiles = stream.try_next().await?.ok_or_else(has_ended)?;
             self.deliver(tiles);
         }
@@ -149,29 +199,61 @@ impl Receiver {
         Ok(later)
     }
 
-    fn deliver(&mut self, tiles: Vec<v1::Tile>) {
-        let mut unread = self.inbox.unread.lock();
-        for tile in tiles {
-            let place = tile.place as usize;
-            let is_news = match self.progress.get_mut(place) {
-                Some(progress) => tile.state.as_ref().is_some_and(|state| progress.advance(state)),
-                None => place < self.request.presentities.len(),
-            };
-            if is_news {
-                unread.insert(place, tile);
-            }
-        }
+    /// Returns whether the open stream has a position for an unavailable person. The manager sends only states after that position, so
+    /// a person who returns unchanged would stay unavailable.
+    fn would_miss_return(&self) -> bool {
+        let mut places = self.progress.iter().zip(&self.request.after);
+        places.any(|(progress, after)| matches!(progress, Progress::Unavailable) && !after.is_empty())
+    }
+
+    fn deliver(&mut self, mut tiles: Vec<v1::Tile>) {
+        tiles.retain(|tile| self.advance(tile));
+        self.inbox.unread.lock().extend(tiles.into_iter().map(|tile| (tile.place as usize, tile)));
         *self.inbox.outage.lock() = None;
         self.inbox.changed.notify_one();
+    }
+
+    /// Managers refuse a board of documents whose people are all unavailable, so no tile of a manager reports this case.
+    fn deliver_all_unavailable(&mut self) {
+        for place in 0..self.progress.len() {
+            if self.set_unavailable(place) {
+                self.inbox.unread.lock().insert(place, v1::Tile::default());
+                self.inbox.changed.notify_one();
+            }
+        }
+    }
+
+    /// Returns whether the client lacks this tile.
+    fn advance(&mut self, tile: &v1::Tile) -> bool {
+        let place = tile.place as usize;
+        let Some(progress) = self.progress.get_mut(place) else {
+            return place < self.request.presentities.len();
+        };
+        let Some(state) = &tile.state else {
+            return TileAccess::of(tile) == TileAccess::Unavailable && self.set_unavailable(place);
+        };
+        if matches!(progress, Progress::Unavailable) {
+            *progress = Progress::new(&self.request, None);
+        }
+        progress.advance(state)
+    }
+
+    /// Returns whether a tile must report that the document is unavailable.
+    fn set_unavailable(&mut self, place: usize) -> bool {
+        if self.if_unavailable == IfUnavailable::Refuse {
+            self.has_omitted = true;
+            return false;
+        }
+        let former = std::mem::replace(&mut self.progress[place], Progress::Unavailable);
+        !matches!(former, Progress::Unavailable)
     }
 }
 
 impl Progress {
-    fn at_start(request: &v1::FollowBoardRequest, place: usize) -> Progress {
+    fn new(request: &v1::FollowBoardRequest, newest: Option<Position>) -> Progress {
         if request.reader.is_some() {
             return Progress::Views { last: None };
         }
-        let newest = request.after.get(place).and_then(|after| Position::parse(after));
         Progress::States { newest, is_removed: false }
     }
 
@@ -192,7 +274,7 @@ impl Progress {
                 !std::mem::replace(is_removed, true)
             }
             Progress::States { newest, .. } if position <= *newest => false,
-            Progress::States { .. } => {
+            Progress::States { .. } | Progress::Unavailable => {
                 *self = Progress::States { newest: position, is_removed: false };
                 true
             }
@@ -218,5 +300,59 @@ mod tests {
 
         assert_eq!(sent, [true, true, false, false, false, true, true]);
         assert_eq!(seen.after(), "8.1", "an older replica does not return older states");
+    }
+
+    #[tokio::test]
+    async fn a_person_of_a_lost_group_is_reported_once_and_returns_with_an_unchanged_state() {
+        let mut receiver = receiver(IfUnavailable::Report);
+
+        let sent = [known(), lost(), lost(), known(), known()].map(|tile| receiver.advance(&tile));
+
+        assert_eq!(sent, [false, true, false, true, false]);
+        assert!(!receiver.has_omitted);
+    }
+
+    #[tokio::test]
+    async fn a_stream_continues_without_the_position_of_an_unavailable_person() {
+        let mut receiver = receiver(IfUnavailable::Report);
+        assert!(!receiver.would_miss_return());
+
+        receiver.deliver(vec![lost()]);
+
+        assert!(receiver.would_miss_return());
+        assert_eq!(receiver.progress.iter().map(Progress::after).collect::<Vec<_>>(), ["", "3.0"]);
+    }
+
+    #[tokio::test]
+    async fn only_a_feed_that_reports_delivers_tiles_without_states() {
+        for (if_unavailable, tiles, has_omitted) in [(IfUnavailable::Report, 2, false), (IfUnavailable::Refuse, 0, true)] {
+            let mut receiver = receiver(if_unavailable);
+
+            receiver.deliver_all_unavailable();
+
+            assert_eq!(receiver.inbox.unread.lock().len(), tiles);
+            assert_eq!(receiver.has_omitted, has_omitted);
+        }
+    }
+
+    /// Returns a receiver that never connects.
+    fn receiver(if_unavailable: IfUnavailable) -> Receiver {
+        let managers = Managers::new(&["manager.test:1".to_owned()], &tls::InternalTls::plain()).unwrap();
+        let request = v1::FollowBoardRequest {
+            presentities: vec!["alice@lab.test".into(), "bob@lab.test".into()],
+            with_states: true,
+            after: vec!["7.0".into(), "3.0".into()],
+            ..Default::default()
+        };
+        Receiver { if_unavailable, ..Receiver::new(Arc::new(managers), request) }
+    }
+
+    fn known() -> v1::Tile {
+        let state = v1::PresentityState { position: "7.0".into(), ..Default::default() };
+        v1::Tile { state: Some(state), ..Default::default() }
+    }
+
+    fn lost() -> v1::Tile {
+        v1::Tile { subscription_state: "unavailable".into(), ..Default::default() }
     }
 }

@@ -16,4 +16,4 @@ mod feed;
 pub mod selection;
 pub mod states;
 
-pub use feed::Outage;
+pub use feed::{IfUnavailable, Outage};

@@ -47,6 +47,8 @@ pub struct SelectedPeople {
     places: HashMap<PresentityKey, usize>,
     /// The addresses about which no manager could say whether they are lists.
     unread: Vec<PresentityKey>,
+    /// The lists that were read, also those within other lists.
+    expanded: HashSet<PresentityKey>,
 }
 
 /// People with a heading; those that were named singly have none.
@@ -73,9 +75,14 @@ impl PeopleSelector<'_> {
         Ok(self.interpret(texts).await?.0)
     }
 
-    /// Reads the lists of a selection again. A list that is gone has no people.
+    /// Reads the lists of a selection again. A list that is gone has no people. Fails while a list cannot be read, so that a stream
+    /// keeps the people of that list.
     pub async fn renew(&self, former: &SelectedPeople) -> Result<SelectedPeople, ApiError> {
-        self.collect(former.named.clone(), &former.lists).await
+        let selected = self.collect(former.named.clone(), &former.lists).await?;
+        if selected.unread.iter().any(|address| former.expanded.contains(address)) {
+            return Err(lists_unavailable());
+        }
+        Ok(selected)
     }
 
     /// Also returns the refusal of the first text that means no person.
@@ -192,6 +199,7 @@ impl PeopleSelector<'_> {
         if selected.people.len() > self.max {
             return Err(self.too_many());
         }
+        selected.expanded = lists.into_keys().collect();
         Ok(selected)
     }
 
@@ -335,10 +343,7 @@ impl SelectedPeople {
     pub fn check_unread(&self, board: &StatusBoard) -> Result<(), ApiError> {
         let mut places = self.unread.iter().filter_map(|address| self.places.get(address));
         if places.any(|place| board.seen[*place] != SeenPerson::Unavailable) {
-            return Err(ApiError::busy(
-                "the managers cannot read the lists at present",
-                "ask again in a few seconds",
-            ));
+            return Err(lists_unavailable());
         }
         Ok(())
     }
@@ -435,6 +440,10 @@ fn check_form(word: &str, literal: &PresentityKey) -> Result<(), ApiError> {
         }
     }
     Ok(())
+}
+
+fn lists_unavailable() -> ApiError {
+    ApiError::busy("the managers cannot read the lists at present", "ask again in a few seconds")
 }
 
 fn unknown_name(word: &str, literal: &PresentityKey) -> ApiError {

@@ -29,7 +29,7 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::clients::caller::{Caller, Door};
 use crate::error::ApiError;
-use crate::follow::{documents, states};
+use crate::follow::{IfUnavailable, documents, states};
 use crate::gate::addresses::address;
 use crate::server::{MAX_BODY, REQUEST_TIME};
 use crate::service::Service;
@@ -238,8 +238,9 @@ impl Presence for Grpc {
                 })?),
             };
             let grant = self.0.gate.grant(caller, vec![wanted]).await?;
-            let states = documents::follow(&self.0, grant, vec![seen]).await?;
-            Ok(states.map_ok(|(_, state)| state).map_err(Status::from).boxed())
+            let states = documents::follow(&self.0, grant, vec![seen], IfUnavailable::Refuse).await?;
+            let states = states.try_filter_map(|(_, state)| std::future::ready(Ok(state)));
+            Ok(states.map_err(Status::from).boxed())
         })
         .await
     }

@@ -54,6 +54,12 @@ impl EventId {
         self.positions.iter().copied()
     }
 
+    pub fn forget(&mut self, place: usize) {
+        if let Some(seen) = self.positions.get_mut(place) {
+            *seen = None;
+        }
+    }
+
     pub fn record(&mut self, place: usize, position: Option<Position>) {
         if let (Some(seen), Some(position)) = (self.positions.get_mut(place), position) {
             *seen = Some(position);

@@ -26,7 +26,7 @@ use proto::v1;
 
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::follow::documents;
+use crate::follow::{IfUnavailable, documents};
 use crate::gate::checks::{check_followed, with_plus};
 use crate::service::Service;
 
@@ -37,14 +37,23 @@ const RETRY_RANGE: std::ops::Range<u64> = 1_000..4_000;
 /// Disables buffering in nginx and products that are built on it.
 pub const UNBUFFERED: (&str, &str) = ("x-accel-buffering", "no");
 
-/// `GET /v1/events?presentity={uri}[&presentity={uri}...][&after={id}]`.
+/// The query of a request.
+struct Wanted {
+    /// Each presentity once, in order.
+    presentities: Vec<PresentityKey>,
+    /// The id of the last event.
+    after: Option<String>,
+    if_unavailable: IfUnavailable,
+}
+
+/// `GET /v1/events?presentity={uri}[&presentity={uri}...][&after={id}][&unavailable=true]`.
 pub async fn follow(
     Shared(service): Shared<Arc<Service>>,
     caller: Caller,
     query: Result<Query<Vec<(String, String)>>, QueryRejection>,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
-    let (presentities, after) = parse(query, &service)?;
+    let Wanted { presentities, after, if_unavailable } = parse(query, &service)?;
     let grant = service.gate.grant(caller, presentities).await?;
     let mut seen = EventId::start(service.managers.cluster().await, &grant.owners);
     match headers.get("last-event-id") {
@@ -53,9 +62,13 @@ pub async fn follow(
         Some(id) => seen.resume(id.to_str().unwrap_or_default()).unwrap_or_default(),
         None => after.map_or(Ok(()), |id| seen.resume(&id))?,
     }
-    let states = documents::follow(&service, grant, seen.positions().collect()).await?;
-    let events = states.scan(seen, |seen, next| {
-        std::future::ready(next.ok().map(|(place, state)| event(seen, place, state)))
+    let users = grant.owners.clone();
+    let states = documents::follow(&service, grant, seen.positions().collect(), if_unavailable).await?;
+    let events = states.scan(seen, move |seen, next| {
+        std::future::ready(next.ok().map(|(place, state)| match state {
+            Some(state) => event(seen, place, state),
+            None => unavailable_event(seen, place, &users[place]),
+        }))
     });
     Ok(response(events))
 }
@@ -67,21 +80,23 @@ pub fn response(events: impl Stream<Item = Event> + Send + 'static) -> Response 
     ([UNBUFFERED], Sse::new(events).keep_alive(keep_alive)).into_response()
 }
 
-/// Returns each presentity of the query once, in order, and the id of the last event.
 fn parse(
     query: Result<Query<Vec<(String, String)>>, QueryRejection>,
     service: &Service,
-) -> Result<(Vec<PresentityKey>, Option<String>), ApiError> {
+) -> Result<Wanted, ApiError> {
     let Query(pairs) = query.map_err(|error| {
         ApiError::bad_request(error.body_text(), "percent-encode the parameters as UTF-8")
     })?;
-    let (mut presentities, mut after) = (Vec::new(), None);
+    let mut presentities = Vec::new();
+    let mut after = None;
+    let mut if_unavailable = IfUnavailable::Refuse;
     for (name, value) in pairs {
         match &*name {
             "presentity" => presentities.push(service.addresses.presentity(&with_plus(&value))?),
             "after" => after = Some(value),
+            "unavailable" => if_unavailable = parse_unavailable(&value)?,
             _ => {
-                let hint = "there are `presentity`, as often as you like, and `after`";
+                let hint = "there are `presentity`, as often as you like, `after` and `unavailable`";
                 return Err(ApiError::bad_request(format!("there is no parameter {name:?}"), hint));
             }
         }
@@ -89,7 +104,15 @@ fn parse(
     presentities.sort();
     presentities.dedup();
     check_followed(presentities.len())?;
-    Ok((presentities, after))
+    Ok(Wanted { presentities, after, if_unavailable })
+}
+
+fn parse_unavailable(value: &str) -> Result<IfUnavailable, ApiError> {
+    match &*value.to_ascii_lowercase() {
+        "true" => Ok(IfUnavailable::Report),
+        "false" => Ok(IfUnavailable::Refuse),
+        _ => Err(ApiError::bad_request(format!("{value:?} is no value of `unavailable`"), "write `true` or `false`")),
+    }
 }
 
 impl From<InvalidEventId> for ApiError {
@@ -104,6 +127,13 @@ fn event(seen: &mut EventId, place: usize, state: v1::PresentityState) -> Event 
     let event = Event::default().id(seen.to_string());
     // Serialisation of this type cannot fail.
     event.clone().json_data(PresentityState::from(state)).unwrap_or(event)
+}
+
+/// The id has no position for the user, so a client that reconnects gets the state also if the state has not changed.
+fn unavailable_event(seen: &mut EventId, place: usize, user: &PresentityKey) -> Event {
+    seen.forget(place);
+    let data = serde_json::json!({ "presentity": user.uri() });
+    Event::default().event("unavailable").id(seen.to_string()).data(data.to_string())
 }
 
 /// Sends the reconnection time at once, so that the stream begins before the first event.
