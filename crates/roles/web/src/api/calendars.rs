@@ -9,7 +9,7 @@ use http_api::json::ShownCalendar;
 use http_api::query::CalendarQuery;
 use notation::quoted;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use proto::{Precondition, Right};
+use proto::{Precondition};
 use serde_json::{Map, Value};
 
 use super::calendar_uploads::CalendarUploads;
@@ -59,7 +59,7 @@ pub async fn set_calendar(
 ) -> TaggedReply<ShownCalendar> {
     let options = parameters(query, "the parameters are owner, time_zone, do_not_disturb and shows_titles")?;
     // Before the body, so that only a client with the right to write makes this process hold one.
-    in_own_time(service.gate.authorize(Right::Change, &caller, &owner)).await?;
+    in_own_time(service.documents.check_writer(&caller, &owner)).await?;
     let upload = uploads.files.receive(&headers, sent).await?;
     let (calendar, mut passed_over) = if is_json(&upload.bytes) {
         with_url(&options, upload.bytes)?

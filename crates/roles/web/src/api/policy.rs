@@ -11,7 +11,6 @@ use http_api::query::{ExplainQuery, ListQuery, SetListQuery};
 use notation::{BadInput, Doubt, Party, quoted};
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, MAX_ENTRIES, ResourceEntry};
-use proto::Right;
 
 use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, body, parameters};
 use crate::clients::caller::Caller;
@@ -99,7 +98,7 @@ pub async fn set_list(
         return Err(ApiError::bad_request(format!("{uri} has a name and is not in `entries`"), hint));
     }
     if !doubts.is_empty() {
-        service.gate.authorize(Right::Change, &caller, &address).await?;
+        service.documents.check_writer(&caller, &address).await?;
         accounts::settle_entries(&service, address.domain(), doubts).await?;
     }
     let document = facts::lists::list(&entries, address.domain());

@@ -17,7 +17,7 @@ use presence::policy::{
     Rule, Ruleset, Watchers,
 };
 use presence::time::Timestamp;
-use proto::{Precondition, Right};
+use proto::{Precondition};
 use xcap::Stored;
 
 use super::input::{Segments, Sent, Shared, accounts, body, time};
@@ -62,7 +62,7 @@ pub async fn set_rule(
     let further = aliases(&service, &caller, &owner, &sent.except).await?;
     let rule = rule(sent, owner.domain(), &further, &mut doubts)?;
     if !doubts.is_empty() {
-        service.gate.authorize(Right::Change, &caller, &owner).await?;
+        service.documents.check_writer(&caller, &owner).await?;
         accounts::settle(&service, owner.domain(), doubts).await?;
     }
     let set = |present: &Ruleset| {
@@ -166,7 +166,7 @@ async fn aliases(
         });
     let users: Vec<_> = users.take(service.limits.name_lookups).collect();
     if !users.is_empty() {
-        service.gate.authorize(Right::Change, caller, owner).await?;
+        service.documents.check_writer(caller, owner).await?;
     }
     let ask = async |user: PresentityKey| (user.uri(), accounts::aliases(service, &user).await);
     Ok(join_all(users.into_iter().map(ask).collect::<Vec<_>>()).await.into_iter().collect())

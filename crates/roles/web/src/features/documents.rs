@@ -6,7 +6,7 @@ use axum::body::Bytes;
 use axum::http::StatusCode;
 use facts::Fact;
 use placement::PresentityKey;
-use proto::{Precondition, RefusalCause, op, v1};
+use proto::{Operation, Precondition, RefusalCause, op, v1};
 use tonic::{Code, Status};
 
 use crate::clients::caller::Caller;
@@ -58,6 +58,12 @@ impl DocumentApi {
         let request = v1::SetDocumentRequest { presentity: address(owner), ..request };
         let request = self.gate.admit::<op::SetDocument>(caller, request).await?;
         Ok(self.store(caller, request).await??)
+    }
+
+    /// Refuses a caller who may not write the documents of an address, without counting a request. A door calls this before it reads a
+    /// large body or asks billing about the content.
+    pub async fn check_writer(&self, caller: &Caller, owner: &PresentityKey) -> Result<(), ApiError> {
+        self.gate.authorize(op::SetDocument::INFO.right, caller, owner).await.map(drop)
     }
 
     /// Changes such a document. `change` makes the new one from the present one, again if another change came between.

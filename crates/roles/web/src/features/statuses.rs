@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use placement::PresentityKey;
-use proto::{op, v1};
+use proto::{Right, op, v1};
 use tonic::metadata::MetadataValue;
 
 use crate::clients::caller::Caller;
@@ -58,6 +58,19 @@ impl StatusApi {
         presentity: &PresentityKey,
     ) -> Result<v1::SourcesResponse, ApiError> {
         self.gate.call::<op::Sources>(caller, v1::SourcesRequest { presentity: presentity.uri() }).await
+    }
+
+    /// Returns whether the caller may choose the status of a presentity. Does not count a request.
+    pub async fn may_choose(&self, caller: &Caller, presentity: &PresentityKey) -> bool {
+        self.gate.authorize(Right::SetStatus, caller, presentity).await.is_ok()
+    }
+
+    /// Returns the names of the sources for a caller who chooses the status. Reception may choose a status, but may not read the sources.
+    pub async fn source_names(&self, caller: &Caller, presentity: &PresentityKey) -> Result<Vec<String>, ApiError> {
+        self.gate.count(RequestKind::Write, caller)?;
+        let main = self.gate.authorize(Right::SetStatus, caller, presentity).await?;
+        let found = self.managers.read::<op::Sources>(v1::SourcesRequest { presentity: main.uri() }).await?;
+        Ok(found.sources.into_iter().map(|source| source.source).collect())
     }
 
     pub async fn publish(

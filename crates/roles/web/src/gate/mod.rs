@@ -13,7 +13,7 @@ use axum::http::StatusCode;
 use futures_util::future::try_join_all;
 use placement::PresentityKey;
 use proto::v1::{self, ConnectorRights};
-use proto::{Operation, Right, op};
+use proto::{Operation, OperationKind, Right, op};
 use tokio::time::sleep;
 
 use crate::clients::caller::{Access, Caller, outside};
@@ -62,19 +62,8 @@ impl ApiGate {
         caller: &Caller,
         mut request: O::Request,
     ) -> Result<O::Request, ApiError> {
-        let kind = if O::INFO.kind.is_read() { RequestKind::Read } else { RequestKind::Write };
-        self.count(kind, caller)?;
         let right = O::right(&request);
-        let scope = match O::address(&mut request) {
-            Some(text) if right == Right::OwnRecord && text.is_empty() => self.access.scope(right, caller)?,
-            Some(text) => {
-                let (main, scope) =
-                    self.decide_for(right, kind, caller, &self.addresses.subject(text)?).await?;
-                *text = address(&main);
-                scope
-            }
-            None => self.access.scope(right, caller)?,
-        };
+        let scope = self.count_and_decide(O::INFO.kind, right, caller, O::address(&mut request)).await?;
         if let Some(field) = O::scope(&mut request) {
             *field = scope;
         }
@@ -188,6 +177,25 @@ impl ApiGate {
     /// Counts a request for the limits of the caller.
     pub fn count(&self, kind: RequestKind, caller: &Caller) -> Result<(), ApiError> {
         Ok(self.throttle.request(kind, caller.ip(), caller.token)?)
+    }
+
+    /// The part of [`Self::admit`] that is compiled once for all operations. Replaces `subject` by its main address.
+    async fn count_and_decide(
+        &self,
+        operation: OperationKind,
+        right: Right,
+        caller: &Caller,
+        subject: Option<&mut String>,
+    ) -> Result<ConnectorRights, ApiError> {
+        let kind = if operation.is_read() { RequestKind::Read } else { RequestKind::Write };
+        self.count(kind, caller)?;
+        let Some(text) = subject else { return self.access.scope(right, caller) };
+        if right == Right::OwnRecord && text.is_empty() {
+            return self.access.scope(right, caller);
+        }
+        let (main, scope) = self.decide_for(right, kind, caller, &self.addresses.subject(text)?).await?;
+        *text = address(&main);
+        Ok(scope)
     }
 
     /// Decides a right for an address. Returns the address and the domains for the call to a manager.

@@ -20,7 +20,7 @@ use http_api::json::SubscriptionStatus;
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, ResourceEntry};
 use presence::status::Status;
-use proto::{Right, v1};
+use proto::{v1};
 use tracing::info;
 
 use super::person::{Choice, Duration, StatusChange, choices, durations};
@@ -194,7 +194,7 @@ async fn typed_entries(
     let (mut entries, mut doubts) = read_entries(&texts, own.domain())?;
     // A user may get an account later. `Bob Miller` is the name of a person.
     doubts.retain(|doubt| doubt.is_likely || doubt.user.user().starts_with(char::is_uppercase));
-    service.gate.authorize(Right::Change, caller, &list).await?;
+    service.documents.check_writer(caller, &list).await?;
     accounts::settle(service, list.domain(), doubts).await?;
     if !service.managers.has_level(NAMED_LISTS) {
         entries.iter_mut().for_each(|entry| entry.name.clear());

@@ -18,7 +18,7 @@ use presence::compositor::SourceOrigin;
 use presence::policy::Handling;
 use presence::position::Position;
 use presence::status::Status;
-use proto::{Right, op, v1};
+use proto::v1;
 
 use super::approval::{self, Approval};
 use super::forwarding::{self, CallFields};
@@ -31,7 +31,6 @@ use super::wall::events_path;
 use super::{Pages, Shared, session};
 use crate::api::person_export::export_person;
 use crate::clients::caller::Caller;
-use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
 
 /// The source that holds what was chosen here.
@@ -484,15 +483,11 @@ impl StatusChange {
     /// Available without a note is no status of its own: it removes all choices, and ends the present meeting.
     pub async fn apply(&self, pages: &Pages, caller: &Caller, who: &PresentityKey) -> Result<(), ApiError> {
         let is_plain = self.status == Status::Available && self.note.is_empty();
-        // Reception may not read the sources, and is shown nothing of them.
-        pages.service.gate.count(RequestKind::Write, caller)?;
-        let presentity = pages.service.gate.authorize(Right::SetStatus, caller, who).await?.uri();
-        let request = v1::SourcesRequest { presentity };
-        let sources = pages.service.managers.read::<op::Sources>(request).await?.sources;
+        let sources = pages.service.statuses.source_names(caller, who).await?;
         let of = |origin| {
             sources
                 .iter()
-                .map(|source| &*source.source)
+                .map(String::as_str)
                 .filter(move |name| SourceOrigin::of_source(name) == origin)
         };
         // A calendar sets its source again after a restart, so only a stored choice ends the meeting.

@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::IntoResponse;
 use placement::PresentityKey;
 use presence::status::Status;
-use proto::{Right, op, v1};
+use proto::{op, v1};
 
 use super::board::Board;
 use super::person::{Choice, Duration, StatusChange, choices, durations};
@@ -261,7 +261,7 @@ impl DetailsPage {
             let own = caller.own_address().filter(|own| *own != who && own.domain() == who.domain())?;
             service.people.get(caller, own).await.ok()
         };
-        let may_set_status = service.gate.authorize(Right::SetStatus, caller, who);
+        let may_set_status = service.statuses.may_choose(caller, who);
         let (found, pbx, may_set_status) = tokio::join!(one(pages, caller, who), own_pbx, may_set_status);
         let ((person, shown), pbx) = (found?, pbx.unwrap_or_default());
         Ok(DetailsPage {
@@ -272,7 +272,7 @@ impl DetailsPage {
             },
             can_call: pbx.can_call,
             can_pick_up: pbx.can_pick_up,
-            can_set_status: may_set_status.is_ok(),
+            can_set_status: may_set_status,
             is_favourite: favourites(headers).contains(&person.address),
             email: person.email,
             shown,
