@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::PathBuf;
 
-use http_api::json::{Explanation, List, Rule, Rules};
+use http_api::json::{ExplainedCause, Explanation, List, Rule, RuleHandling, Rules};
 use http_api::query::{ExplainQuery, ListQuery, SetListQuery};
 use http_api::routes;
 use notation::{BadInput, ListedParty, Party};
@@ -87,7 +87,12 @@ pub struct Explain {
 
 impl Handling {
     fn of(rule: &Rule) -> Handling {
-        clap::ValueEnum::from_str(&rule.handling, false).unwrap_or(Handling::Block)
+        match rule.handling {
+RuleHandling::Allow => Handling::Allow,
+RuleHandling::PoliteBlock => Handling::PoliteBlock,
+RuleHandling::Confirm => Handling::Confirm,
+RuleHandling::Block | RuleHandling::Other(_) => Handling::Block,
+}
     }
 
     /// Of several rules that match, the one with the highest rank counts (RFC 5025 section 3.2.1).
@@ -100,13 +105,12 @@ impl Handling {
         }
     }
 
-    fn name(self) -> &'static str {
+    fn in_rule(self) -> RuleHandling {
         match self {
-            Handling::Allow => "allow",
-            Handling::PoliteBlock => "polite-block",
-            Handling::Confirm => "confirm",
-            Handling::Block => "block",
-            Handling::Remove => "remove",
+Handling::Allow => RuleHandling::Allow,
+Handling::PoliteBlock => RuleHandling::PoliteBlock,
+Handling::Confirm => RuleHandling::Confirm,
+Handling::Block | Handling::Remove => RuleHandling::Block,
         }
     }
 }
@@ -136,7 +140,7 @@ pub async fn policy(
             _ => client.call(routes::REMOVE_RULE.at([&owner, &id])).await?,
         },
         Some(handling) => {
-            let handling = handling.name().to_owned();
+            let handling = handling.in_rule();
             let shows = Some(shows).filter(|shows| !shows.is_empty());
             let sent = |texts: &[String]| {
                 let sent = texts.iter().map(|text| for_server(text, domain)).collect::<Result<Vec<_>, _>>();
@@ -395,7 +399,7 @@ fn view_rules(Rules { owner, rules, from_client, .. }: &Rules) -> String {
             } else {
                 super::view::or_dash(watchers.join(", "))
             },
-            rule.handling.clone(),
+            rule.handling.to_string(),
             super::view::or_dash(rule.shows.as_deref().unwrap_or_default().join(", ")),
             super::view::or_dash(spheres.chain(times).chain(more).collect::<Vec<_>>().join(", ")),
             rule.id.clone(),
@@ -406,18 +410,18 @@ fn view_rules(Rules { owner, rules, from_client, .. }: &Rules) -> String {
 
 fn view_explanation(found: &Explanation) -> String {
     let rules = found.rules.join(", ");
-    let because = match found.decided_by.as_str() {
-        "self" => "everybody sees their own state".to_owned(),
-        "tenant" => "the two belong to different tenants".to_owned(),
-        "billing" if found.handling == "confirm" => {
+    let because = match found.decided_by {
+        ExplainedCause::OwnState => "everybody sees their own state".to_owned(),
+        ExplainedCause::Tenant => "the two belong to different tenants".to_owned(),
+        ExplainedCause::Billing if found.handling == RuleHandling::Confirm => {
             "billing requires that a rule of the presentity allows it".to_owned()
         }
-        "billing" => "billing refuses it".to_owned(),
-        _ if rules.is_empty() && found.handling == "confirm" => {
+        ExplainedCause::Billing => "billing refuses it".to_owned(),
+        _ if rules.is_empty() && found.handling == RuleHandling::Confirm => {
             "no rule matches, and an XCAP client stored the presentity's rules".to_owned()
         }
-        "rule" => format!("of the presentity's rules: {rules}"),
-        "default-rule" => format!("of the domain's rules: {rules}"),
+        ExplainedCause::Rule => format!("of the presentity's rules: {rules}"),
+        ExplainedCause::DefaultRule => format!("of the domain's rules: {rules}"),
         _ => "no rule matches, so billing alone decides".to_owned(),
     };
     let mut text = format!(

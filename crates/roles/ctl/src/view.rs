@@ -364,7 +364,7 @@ fn groups(cluster: &ClusterStatus, names: &Names) -> String {
             leader => names.name(leader),
         };
         let positions = [group.term, group.last_log, group.committed, group.applied, group.snapshot];
-        let texts = [group_name(group.group), names.name(node.node), group.role.clone(), leader];
+        let texts = [group_name(group.group), names.name(node.node), group.role.to_string(), leader];
         table.row(texts.into_iter().chain(positions.map(|position| position.to_string())));
     }
     table.render()

@@ -164,7 +164,8 @@ pub struct Member {
 pub struct GroupStatus {
     /// 0 is the system group.
     pub group: u32,
-    pub role: String,
+    #[schema(value_type = String)]
+    pub role: RoleInGroup,
     /// 0 while there is none.
     pub leader: u64,
     pub term: u64,
@@ -293,6 +294,17 @@ text_enum! {
     }
 }
 
+text_enum! {
+    /// The Raft role of a manager in one group.
+    RoleInGroup {
+        Leader = "leader",
+        Candidate = "candidate",
+        Follower = "follower",
+        Learner = "learner",
+        Stopped = "stopped",
+    }
+}
+
 from_message!(MembersStatus => Members { removed } lists { members });
 from_message!(MemberStatus => MemberState { node, name, grpc, sip, state, error });
 from_message!(UpgradeStatus => UpgradeStatus { level, next, prevented } lists { members });
@@ -369,7 +381,7 @@ impl From<v1::GroupStatus> for GroupStatus {
         GroupStatus {
             standby: StandbyCopy::of(&status),
             group: status.group,
-            role: status.role,
+            role: status.role.into(),
             leader: status.leader,
             term: status.term,
             last_log: status.last_log,

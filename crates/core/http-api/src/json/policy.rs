@@ -62,8 +62,8 @@ pub struct Rule {
     #[serde(default, deserialize_with = "typed::texts", skip_serializing_if = "Vec::is_empty")]
     pub except: Vec<String>,
     /// `allow`, `polite-block` (the presentity seems to be offline), `confirm` (the watcher waits) or `block`.
-    #[schema(pattern = "allow|polite-block|confirm|block")]
-    pub handling: String,
+    #[schema(value_type = String, pattern = "allow|polite-block|confirm|block")]
+    pub handling: RuleHandling,
     /// What the watcher sees: `everything`, or some of `availability`, `activities`, `note`, `mood`, `place-type`, `sphere`, ...; and
     /// `location`. Absent with `allow`: everything; empty: nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -87,12 +87,12 @@ pub struct Rule {
 pub struct Explanation {
     pub watcher: String,
     pub presentity: String,
-    #[schema(pattern = "self|tenant|billing|rule|default-rule|no-rule")]
-    pub decided_by: String,
+    #[schema(value_type = String, pattern = "self|tenant|billing|rule|default-rule|no-rule")]
+    pub decided_by: ExplainedCause,
     /// The ids of the rules that matched.
     pub rules: Vec<String>,
-    #[schema(pattern = "allow|polite-block|confirm|block")]
-    pub handling: String,
+    #[schema(value_type = String, pattern = "allow|polite-block|confirm|block")]
+    pub handling: RuleHandling,
     /// The status that the watcher sees.
     pub status: String,
     pub position: String,
@@ -101,6 +101,28 @@ pub struct Explanation {
     pub sources: Vec<super::Source>,
     /// The document that the watcher gets.
     pub document: String,
+}
+
+text_enum! {
+    /// What happens to a subscription (RFC 5025 section 3.2.1).
+    RuleHandling {
+        Allow = "allow",
+        PoliteBlock = "polite-block",
+        Confirm = "confirm",
+        Block = "block",
+    }
+}
+
+text_enum! {
+    /// What has decided the handling of a watcher.
+    ExplainedCause {
+        OwnState = "self",
+        Tenant = "tenant",
+        Billing = "billing",
+        Rule = "rule",
+        DefaultRule = "default-rule",
+        NoRule = "no-rule",
+    }
 }
 
 /// `GET /v1/call-decision`: what happens to a call.

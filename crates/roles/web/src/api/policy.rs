@@ -34,9 +34,9 @@ pub async fn explain(
     Ok(Json(json::Explanation {
         watcher: watcher.uri(),
         presentity: presentity.uri(),
-        decided_by: found.decided_by,
+        decided_by: found.decided_by.into(),
         rules: found.rules,
-        handling: found.handling,
+        handling: found.handling.into(),
         status: found.status,
         position: found.position,
         subscriptions: found.subscriptions.into_iter().map(Into::into).collect(),

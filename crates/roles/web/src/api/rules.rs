@@ -179,9 +179,9 @@ fn rule(
     further: &Aliases,
     doubts: &mut Vec<Doubt>,
 ) -> Result<Rule, ApiError> {
-    let handling = Handling::parse(&sent.handling.trim().to_ascii_lowercase()).ok_or_else(|| {
+    let handling = Handling::parse(&sent.handling.as_str().trim().to_ascii_lowercase()).ok_or_else(|| {
         let hint = "use allow, polite-block, confirm or block";
-        ApiError::bad_request(format!("the handling {:?} is unknown", sent.handling), hint)
+        ApiError::bad_request(format!("the handling {:?} is unknown", sent.handling.as_str()), hint)
     })?;
     let mut watchers = read_watchers(&sent.watchers, domain, doubts)?;
     if watchers.is_empty() {
@@ -336,7 +336,7 @@ fn permissions(shows: &[String]) -> Result<Permissions, ApiError> {
 fn written(rule: &Rule) -> json::Rule {
     let mut written = json::Rule {
         id: rule.id.clone(),
-        handling: rule.handling.unwrap_or(Handling::Block).as_str().to_owned(),
+        handling: rule.handling.unwrap_or(Handling::Block).as_str().into(),
         ..json::Rule::default()
     };
     let mut excepted = BTreeSet::new();

@@ -16,7 +16,7 @@ use axum::response::IntoResponse;
 use axum::routing::{get, post};
 use facts::Fact;
 use futures_util::future::join_all;
-use http_api::json::SubscriptionStatus;
+use http_api::json::{ExplainedCause, RuleHandling, SubscriptionStatus};
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, ResourceEntry};
 use presence::status::Status;
@@ -376,23 +376,25 @@ fn explanation(watcher: &PresentityKey, presentity: &PresentityKey, found: v1::E
             .subscriptions
             .iter()
             .all(|subscription| subscription.state == SubscriptionStatus::Pending.as_str());
-    let sees = match &*found.handling {
-        "allow" if is_pending => format!("{watcher} waits, and sees nothing"),
-        "allow" => format!("{watcher} sees {presentity}"),
-        "polite-block" => format!("{watcher} sees {presentity} as unavailable, whatever the status is"),
-        "confirm" => format!("{watcher} waits until {presentity} allows it, and sees nothing"),
+    let handling = RuleHandling::from(found.handling);
+    let decided_by = ExplainedCause::from(found.decided_by);
+    let sees = match handling {
+        RuleHandling::Allow if is_pending => format!("{watcher} waits, and sees nothing"),
+        RuleHandling::Allow => format!("{watcher} sees {presentity}"),
+        RuleHandling::PoliteBlock => format!("{watcher} sees {presentity} as unavailable, whatever the status is"),
+        RuleHandling::Confirm => format!("{watcher} waits until {presentity} allows it, and sees nothing"),
         _ => format!("{watcher} is refused"),
     };
-    let needs_approval = found.handling == "allow" && is_pending
-        || found.handling == "confirm" && found.decided_by == "billing";
-    let because = match &*found.decided_by {
+    let needs_approval = handling == RuleHandling::Allow && is_pending
+        || handling == RuleHandling::Confirm && decided_by == ExplainedCause::Billing;
+    let because = match decided_by {
         _ if needs_approval => "billing requires that the user allows each watcher by a rule",
-        "billing" => "billing refuses it",
-        "self" => "users always see themselves",
-        "tenant" => "the two belong to different tenants, and `watched_by` does not allow it",
-        "rule" => "a rule of the user decides it",
-        "default-rule" => "no rule of the user matches, and one of the domain decides it",
-        _ if found.handling == "confirm" => "no rule matches, and an XCAP client stored the user's rules",
+        ExplainedCause::Billing => "billing refuses it",
+        ExplainedCause::OwnState => "users always see themselves",
+        ExplainedCause::Tenant => "the two belong to different tenants, and `watched_by` does not allow it",
+        ExplainedCause::Rule => "a rule of the user decides it",
+        ExplainedCause::DefaultRule => "no rule of the user matches, and one of the domain decides it",
+        _ if handling == RuleHandling::Confirm => "no rule matches, and an XCAP client stored the user's rules",
         _ => "no rule matches, so everything is shown",
     };
     Explained {

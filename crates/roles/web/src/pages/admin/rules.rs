@@ -67,16 +67,16 @@ impl Editor for RulesEditor {
         if id != visit.query.get("rule") && stored(visit).await?.iter().any(|rule| rule.id == id) {
             return Err(taken("rule", id));
         }
-        let handling = fields.get("handling");
+        let handling = json::RuleHandling::from(fields.get("handling"));
         let shows = match fields.get("shows") {
             "nothing" => Some(Vec::new()),
-            shows => Some(texts(shows)).filter(|shows| !shows.is_empty() && handling == "allow"),
+            shows => Some(texts(shows)).filter(|shows| !shows.is_empty() && handling == json::RuleHandling::Allow),
         };
         let spheres = fields.get("spheres").split([',', ' ']).flat_map(texts).collect();
         let rule = json::Rule {
             watchers: texts(fields.get("watchers")),
             except: texts(fields.get("except")),
-            handling: handling.to_owned(),
+            handling,
             shows,
             spheres,
             from: fields.get("from").to_owned(),
@@ -107,7 +107,7 @@ impl Rule {
             },
             spheres: joined(&rule.spheres),
             id: rule.id,
-            handling: rule.handling,
+            handling: rule.handling.into(),
             from: rule.from,
             until: rule.until,
             has_more: rule.has_more,
