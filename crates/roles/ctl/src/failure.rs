@@ -20,7 +20,7 @@ const REMEDIES: [(&str, &str); 2] = [
 pub enum Failure {
     #[error("{0}")]
     Usage(String),
-    #[error("no server answers at {api} ({reason}): {}", remedy_for_silence(.reason))]
+    #[error("no server answers at {api} ({reason}): {}", remedy_for_no_answer(.reason))]
     Unreachable { api: String, reason: String },
     #[error("the server at {api} is not Vedette's API ({reason}): set --api URL or VEDETTE_API to the API")]
     NotVedette { api: String, reason: String },
@@ -122,7 +122,7 @@ fn explanation(status: u16, Refusal { error, hint, request_id, .. }: &Refusal) -
     format!("{error}; {hint} (request {request_id})")
 }
 
-fn remedy_for_silence(reason: &str) -> &'static str {
+fn remedy_for_no_answer(reason: &str) -> &'static str {
     if reason.contains("the proxy ") {
         "check --api-proxy"
     } else if reason.contains("connection closed before message completed") {

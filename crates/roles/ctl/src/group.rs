@@ -52,7 +52,7 @@ struct GroupRow {
     managers: Vec<String>,
     /// The managers that answer, and keep a copy until its move has ended.
     leaving: Vec<String>,
-    /// Its holders that do not answer.
+    /// Its replicas that do not answer.
     away: Vec<String>,
     /// The standbys that answer and have it.
     standbys: Vec<String>,
@@ -125,7 +125,7 @@ pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
         )
     });
     let moves = newest.moves().map(|(group, text)| {
-        match names(newest.holders_of(group).filter(|holder| !answers(cluster, holder))).join(", ") {
+        match names(newest.replicas_of(group).filter(|member| !answers(cluster, member))).join(", ") {
             away if away.is_empty() => format!("moving: {text}"),
             away => format!("moving: {text} (away: {away})"),
         }
@@ -138,12 +138,12 @@ pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
         .iter()
         .filter(|holders| !is_led(holders.group))
         .map(|holders| {
-            let names = names(newest.holders_of(holders.group).chain(newest.leavers_of(holders.group)));
+            let names = names(newest.replicas_of(holders.group).chain(newest.leavers_of(holders.group)));
             format!("not served: group {} has no leader; it is at {}", holders.group, names.join(", "))
         })
         .collect();
     let (present, absent): (Vec<_>, Vec<_>) =
-        newest.holders_of(0).partition(|member| answers(cluster, member));
+        newest.replicas_of(0).partition(|member| answers(cluster, member));
     if !newest.holders.is_empty() && !is_led(0) && present.len() <= absent.len() {
         lost.push("not served: every group, until more than half of the voters run".to_owned());
     } else if !lost.is_empty() {
@@ -225,15 +225,15 @@ impl Groups {
             let newest = newest(cluster)?;
             let leavers = || newest.leavers_of(furthest.group);
             managers.retain(|name| leavers().all(|leaver| leaver.name != *name));
-            let holders = newest.holders_of(furthest.group).chain(leavers());
+            let holders = newest.replicas_of(furthest.group).chain(leavers());
             Some(GroupRow {
                 group: furthest.group,
                 slots: furthest.slots,
                 presentities: furthest.counts.presentities,
                 subscriptions: furthest.counts.subscriptions,
                 leader: leaders.max_by_key(|(_, group)| group.term).map(|(node, _)| node.name.clone()),
-                leaving: names(leavers().filter(|holder| answers(cluster, holder))),
-                away: names(holders.filter(|holder| !answers(cluster, holder))),
+                leaving: names(leavers().filter(|member| answers(cluster, member))),
+                away: names(holders.filter(|member| !answers(cluster, member))),
                 managers,
                 standbys,
             })
@@ -308,7 +308,7 @@ mod tests {
     use crate::view::tests::{away, up};
 
     #[test]
-    fn the_list_names_holders_that_are_away_and_counts_the_steps_to_come() {
+    fn the_list_names_replicas_that_are_away_and_counts_the_steps_to_come() {
         let mut leader = up(1, "leader");
         leader.status.as_mut().unwrap().steps_left = 4;
         let mut cluster = ClusterStatus { managers: vec![leader, up(2, "follower"), away(3)], work: vec![] };
@@ -328,7 +328,7 @@ splits and moves still to come: 4";
     }
 
     #[test]
-    fn a_move_shows_the_holder_that_leaves_and_the_new_one_that_is_away() {
+    fn a_move_shows_the_replica_that_leaves_and_the_new_one_that_is_away() {
         let mut managers = vec![up(1, "leader"), up(2, "follower"), away(3)];
         for node in managers.iter_mut().filter_map(|manager| manager.status.as_mut()) {
             node.holders.push(GroupHolders {
@@ -410,7 +410,7 @@ splits and moves still to come: 4";
     }
 
     #[test]
-    fn a_group_without_a_leader_is_named_with_its_holders_although_they_answer() {
+    fn a_group_without_a_leader_is_named_with_its_replicas_although_they_answer() {
         let mut leader = up(1, "leader");
         let holders = GroupHolders { group: 2, voters: vec![3, 1, 2], former: vec![], is_moving: false };
         leader.status.as_mut().unwrap().holders.push(holders);

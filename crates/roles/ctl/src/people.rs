@@ -275,13 +275,13 @@ async fn erase(client: &Client, typed: String, is_confirmed: bool) -> Result<Era
         Err(failure) => return Err(failure),
     };
     let address = if is_confirmed {
-        // Without the question a further number is sent as it is, so that the server refuses it.
+        // Without the question an alias is sent as it is, so that the server refuses it.
         let user = sheets::typed_user(&typed).unwrap_or_default();
-        let further = person
+        let alias = person
             .addresses
             .into_iter()
-            .find(|further| further.strip_prefix(&user).is_some_and(|rest| rest.starts_with('@')));
-        further.filter(|_| !person.address.starts_with(&format!("{user}@"))).unwrap_or(address)
+            .find(|alias| alias.strip_prefix(&user).is_some_and(|rest| rest.starts_with('@')));
+        alias.filter(|_| !person.address.starts_with(&format!("{user}@"))).unwrap_or(address)
     } else {
         let whom = if person.name.is_empty() {
             person.address.clone()

@@ -88,11 +88,11 @@ pub struct Explain {
 impl Handling {
     fn of(rule: &Rule) -> Handling {
         match rule.handling {
-RuleHandling::Allow => Handling::Allow,
-RuleHandling::PoliteBlock => Handling::PoliteBlock,
-RuleHandling::Confirm => Handling::Confirm,
-RuleHandling::Block | RuleHandling::Other(_) => Handling::Block,
-}
+            RuleHandling::Allow => Handling::Allow,
+            RuleHandling::PoliteBlock => Handling::PoliteBlock,
+            RuleHandling::Confirm => Handling::Confirm,
+            RuleHandling::Block | RuleHandling::Other(_) => Handling::Block,
+        }
     }
 
     /// Of several rules that match, the one with the highest rank counts (RFC 5025 section 3.2.1).
@@ -107,10 +107,10 @@ RuleHandling::Block | RuleHandling::Other(_) => Handling::Block,
 
     fn in_rule(self) -> RuleHandling {
         match self {
-Handling::Allow => RuleHandling::Allow,
-Handling::PoliteBlock => RuleHandling::PoliteBlock,
-Handling::Confirm => RuleHandling::Confirm,
-Handling::Block | Handling::Remove => RuleHandling::Block,
+            Handling::Allow => RuleHandling::Allow,
+            Handling::PoliteBlock => RuleHandling::PoliteBlock,
+            Handling::Confirm => RuleHandling::Confirm,
+            Handling::Block | Handling::Remove => RuleHandling::Block,
         }
     }
 }

@@ -422,7 +422,7 @@ pub fn nodes(cluster: &ClusterStatus) -> impl Iterator<Item = &NodeStatus> {
     cluster.managers.iter().filter_map(|manager| manager.status.as_ref())
 }
 
-/// Returns the answer with the newest directory.
+/// Returns the answer with the newest topology.
 pub fn newest(cluster: &ClusterStatus) -> Option<&NodeStatus> {
     nodes(cluster).max_by_key(|node| node.directory)
 }

@@ -61,10 +61,14 @@ async fn handle(Shared(service): Shared<Arc<Service>>, request: Request) -> Resp
                 return respond(capabilities.as_bytes(), revision, &target, &headers);
             }
         };
-        let owner = service.addresses.user(user)?;
-        let caller = identify(&service, guest?, &owner, &method, &headers).await?;
-        let (service, caller, owner, target, headers) = (&service, &caller, &owner, &target, &headers);
-        let request = Exchange { service, caller, owner, fact, target, headers };
+        let subject = service.addresses.user(user)?;
+        let caller = identify(&service, guest?, &subject, &method, &headers).await?;
+        let service = &service;
+        let caller = &caller;
+        let subject = &subject;
+        let target = &target;
+        let headers = &headers;
+        let request = Exchange { service, caller, subject, fact, target, headers };
         match method {
             _ if is_read => request.read().await,
             Method::PUT => {
@@ -91,7 +95,7 @@ async fn discard(body: Body) {
 async fn identify(
     service: &Service,
     guest: Caller,
-    owner: &PresentityKey,
+    subject: &PresentityKey,
     method: &Method,
     headers: &HeaderMap,
 ) -> Result<Caller, Failure> {
@@ -101,7 +105,7 @@ async fn identify(
         return Ok(service.gate.identify(headers, guest.through(Door::Xcap)).await?);
     }
     let log_in = async |authorization| {
-        service.gate.check_digest(guest.peer, owner, authorization, method.as_str()).await
+        service.gate.check_digest(guest.peer, subject, authorization, method.as_str()).await
     };
     let found = match log_in(authorization).await {
         // Wrong credentials get a new challenge (RFC 9110 section 15.5.2), so that the client asks its user for the password.
@@ -116,7 +120,7 @@ async fn identify(
 struct Exchange<'r> {
     service: &'r Arc<Service>,
     caller: &'r Caller,
-    owner: &'r PresentityKey,
+    subject: &'r PresentityKey,
     fact: Fact,
     target: &'r XcapTarget,
     headers: &'r HeaderMap,
@@ -127,7 +131,7 @@ type Lists = [Bytes; 2];
 
 impl Exchange<'_> {
     async fn read(&self) -> Result<Response, Failure> {
-        let stored = self.service.documents.get(self.caller, self.owner, self.fact).await?;
+        let stored = self.service.documents.get(self.caller, self.subject, self.fact).await?;
         let document = Stored::parse(&stored.document).existing(self.target)?;
         respond(document, stored.position, self.target, self.headers)
     }
@@ -136,14 +140,14 @@ impl Exchange<'_> {
     async fn change(&self, body: Option<&[u8]>) -> Result<Response, Failure> {
         let lists = match self.target.usage {
             Usage::ResourceLists | Usage::RlsServices => {
-                Some(lists(self.service, self.caller, self.owner).await?)
+                Some(lists(self.service, self.caller, self.subject).await?)
             }
             _ => None,
         };
-        let user = self.service.readers.resolve(RequestKind::Write, self.owner).await?;
-        let owner = &DocumentSubject { key: &user.main, addresses: &user.addresses };
+        let user = self.service.readers.resolve(RequestKind::Write, self.subject).await?;
+        let subject = &DocumentSubject { key: &user.main, addresses: &user.addresses };
         if self.fact == Fact::RlsServices && body.is_some() {
-            self.check_new_services(body, owner).await?;
+            self.check_new_services(body, subject).await?;
         }
         let mut status = StatusCode::OK;
         let change = |present: &v1::Document| {
@@ -153,11 +157,11 @@ impl Exchange<'_> {
             let stored = Bytes::from(stored.to_bytes());
             // A removal is never refused because of what remains.
             if body.is_some() {
-                self.check(&stored, lists.as_ref(), owner)?;
+                self.check(&stored, lists.as_ref(), subject)?;
             }
             Ok::<_, Failure>(stored)
         };
-        let stored = self.service.documents.change(self.caller, self.owner, self.fact, change).await?;
+        let stored = self.service.documents.change(self.caller, self.subject, self.fact, change).await?;
         if lists.is_some() {
             // The task outlives a request that times out, because the document is stored already.
             let task = finish_own_lists(self.service.clone(), self.caller.clone(), user);
@@ -199,16 +203,16 @@ impl Exchange<'_> {
         &self,
         document: &Bytes,
         lists: Option<&Lists>,
-        owner: &DocumentSubject<'_>,
+        subject: &DocumentSubject<'_>,
     ) -> Result<(), XcapRefusal> {
         let check = |fact: Fact, document| {
-            let checked = fact.check(document, owner);
+            let checked = fact.check(document, subject);
             checked.map(drop).map_err(|bad| XcapRefusal::Constraint(bad.to_string()))
         };
         check(self.fact, document.clone())?;
         let Some(mut lists) = lists.cloned() else { return Ok(()) };
         lists[usize::from(self.fact == Fact::ResourceLists)] = document.clone();
-        check(Fact::OwnLists, facts::lists::own(&lists[0], &lists[1], owner)?.complete.into())
+        check(Fact::OwnLists, facts::lists::own(&lists[0], &lists[1], subject)?.complete.into())
     }
 
     /// Refuses a new service at the address of another user or of a list for everybody (RFC 4826 section 4.4.5). OMA clients use
@@ -216,15 +220,15 @@ impl Exchange<'_> {
     async fn check_new_services(
         &self,
         body: Option<&[u8]>,
-        owner: &DocumentSubject<'_>,
+        subject: &DocumentSubject<'_>,
     ) -> Result<(), Failure> {
-        let present = self.service.documents.get(self.caller, self.owner, self.fact).await?;
+        let present = self.service.documents.get(self.caller, self.subject, self.fact).await?;
         let [old, new] = [&present.document[..], &self.changed(&present, body)?.0]
-            .map(|services| facts::lists::service_addresses(services, owner));
-        for address in new.difference(&old).filter(|address| address.domain() == owner.key.domain()) {
+            .map(|services| facts::lists::service_addresses(services, subject));
+        for address in new.difference(&old).filter(|address| address.domain() == subject.key.domain()) {
             let user = self.service.readers.resolve(RequestKind::Write, address).await?;
             let is_list = !self.service.documents.stored(address, Fact::List).await?.document.is_empty();
-            if is_list || user.is_account && user.main != *owner.key {
+            if is_list || user.is_account && user.main != *subject.key {
                 let path = "rls-services/service/@uri".to_owned();
                 return Err(XcapRefusal::NotUnique { path, value: address.uri() }.into());
             }
@@ -239,9 +243,9 @@ async fn finish_own_lists(
     caller: Caller,
     user: readers::AddressUser,
 ) -> Result<(), Failure> {
-    let owner = DocumentSubject { key: &user.main, addresses: &user.addresses };
+    let subject = DocumentSubject { key: &user.main, addresses: &user.addresses };
     for _ in 0..OWN_LISTS_ATTEMPTS {
-        match update_own_lists(&service, &caller, &owner).await {
+        match update_own_lists(&service, &caller, &subject).await {
             Err(Failure::Api(error))
                 if error.status().is_server_error() || error.status() == StatusCode::TOO_MANY_REQUESTS =>
             {
@@ -261,11 +265,14 @@ async fn update_own_lists(
 ) -> Result<(), Failure> {
     // The update may be repeated for a minute, which the admission of the request does not cover.
     let caller = &service.gate.identify_again(caller).await?;
-    let owner = user.key;
+    let subject = user.key;
     let store = async |document: String| {
-        service.documents.overwrite(caller, owner, Fact::OwnLists, document.into(), Precondition::NONE).await
+        service
+            .documents
+            .overwrite(caller, subject, Fact::OwnLists, document.into(), Precondition::NONE)
+            .await
     };
-    let mut used = lists(service, caller, owner).await?;
+    let mut used = lists(service, caller, subject).await?;
     loop {
         let own = facts::lists::own(&used[0], &used[1], user)?;
         match store(own.complete).await {
@@ -276,15 +283,15 @@ async fn update_own_lists(
             stored => stored?,
         };
         // Another client may have changed one of the documents meanwhile.
-        let present = lists(service, caller, owner).await?;
+        let present = lists(service, caller, subject).await?;
         if std::mem::replace(&mut used, present) == used {
             return Ok(());
         }
     }
 }
 
-async fn lists(service: &Service, caller: &Caller, owner: &PresentityKey) -> Result<Lists, ApiError> {
-    let read = async |fact: Fact| service.documents.get(caller, owner, fact).await;
+async fn lists(service: &Service, caller: &Caller, subject: &PresentityKey) -> Result<Lists, ApiError> {
+    let read = async |fact: Fact| service.documents.get(caller, subject, fact).await;
     Ok([read(Fact::RlsServices).await?.document, read(Fact::ResourceLists).await?.document])
 }
 

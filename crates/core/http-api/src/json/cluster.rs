@@ -84,7 +84,7 @@ pub struct GroupHolders {
 
 impl NodeStatus {
     /// Returns the members that vote in a group, or will after its move.
-    pub fn holders_of(&self, group: u32) -> impl Iterator<Item = &Member> {
+    pub fn replicas_of(&self, group: u32) -> impl Iterator<Item = &Member> {
         let group = self.splitting.filter(|split| split.child == group).map_or(group, |split| split.group);
         let placed = self.holders.iter().find(|holders| holders.group == group);
         let votes = move |member: &&Member| {

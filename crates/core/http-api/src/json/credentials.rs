@@ -166,11 +166,9 @@ impl From<v1::Pass> for StoredToken {
 
 impl From<v1::Pass> for PersonSession {
     fn from(credential: v1::Pass) -> PersonSession {
-        let (id, began, ends) = (
-            people::credential_id(&credential),
-            date(credential.began),
-            (credential.ends > 0).then(|| date(credential.ends)),
-        );
+        let id = people::credential_id(&credential);
+        let began = date(credential.began);
+        let ends = (credential.ends > 0).then(|| date(credential.ends));
         PersonSession { id, login: credential.name, client: credential.origin, began, ends }
     }
 }

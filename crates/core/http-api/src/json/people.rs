@@ -46,7 +46,7 @@ pub struct Person {
     /// The aliases.
     #[schema(required)]
     pub addresses: Vec<String>,
-    /// Never changes. The next holder of the address has another id.
+    /// Never changes. The next user of the address has another id.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub id: String,
     #[serde(skip_serializing_if = "String::is_empty")]

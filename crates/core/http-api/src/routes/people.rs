@@ -69,7 +69,7 @@ routes! {
     /// Erase everything of a person
     ///
     /// The record, state, rules, forwards, messages, calendar, history, sessions, tokens and places in lists. It cannot be
-    /// undone. An alias is refused with 409, so that a repeated request cannot erase the next holder of a number.
+    /// undone. An alias is refused with 409, so that a repeated request cannot erase the next user of a number.
     ERASE_PERSON: Delete "/v1/people/{address}", reply Erased {
         performs(op::ErasePerson::INFO);
         segment("address", ADDRESS);

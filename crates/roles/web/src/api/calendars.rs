@@ -9,7 +9,7 @@ use http_api::json::ShownCalendar;
 use http_api::query::CalendarQuery;
 use notation::quoted;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use proto::{Precondition};
+use proto::Precondition;
 use serde_json::{Map, Value};
 
 use super::calendar_uploads::CalendarUploads;
@@ -33,11 +33,11 @@ const MAX_JSON: usize = 1 << 20;
 pub async fn calendar(
     service: Shared,
     caller: Caller,
-    Presentity(owner): Presentity,
+    Presentity(user): Presentity,
 ) -> TaggedReply<ShownCalendar> {
-    let stored = service.documents.get(&caller, &owner, Fact::Calendar).await?;
+    let stored = service.documents.get(&caller, &user, Fact::Calendar).await?;
     if stored.document.is_empty() {
-        let error = format!("{} has no calendar", owner.uri());
+        let error = format!("{} has no calendar", user.uri());
         return Err(ApiError::new(StatusCode::NOT_FOUND, error, "`PUT /v1/calendars/{uri}` sets one"));
     }
     let calendar = serde_json::from_slice(&stored.document).map_err(|error| {
@@ -52,19 +52,19 @@ pub async fn set_calendar(
     service: Shared,
     Extension(uploads): Extension<CalendarUploads>,
     caller: Caller,
-    Presentity(owner): Presentity,
+    Presentity(user): Presentity,
     query: Parameters<CalendarQuery>,
     headers: HeaderMap,
     sent: Body,
 ) -> TaggedReply<ShownCalendar> {
     let options = parameters(query, "the parameters are owner, time_zone, do_not_disturb and shows_titles")?;
     // Before the body, so that only a client with the right to write makes this process hold one.
-    in_own_time(service.documents.check_writer(&caller, &owner)).await?;
+    in_own_time(service.documents.check_writer(&caller, &user)).await?;
     let upload = uploads.files.receive(&headers, sent).await?;
     let (calendar, mut passed_over) = if is_json(&upload.bytes) {
         with_url(&options, upload.bytes)?
     } else {
-        let account = in_own_time(service.readers.resolve(RequestKind::Write, &owner)).await?;
+        let account = in_own_time(service.readers.resolve(RequestKind::Write, &user)).await?;
         let account = account.all_addresses().map(ToString::to_string).chain(account.email.clone()).collect();
         let parsed = uploads.parse(without_meetings(&options), upload, account, clock::now()).await;
         // A refused file counts as a write too.
@@ -80,17 +80,12 @@ pub async fn set_calendar(
     }
     let document = UserCalendar { last_read, ..calendar.clone() }.document();
     let condition = Precondition::read(&headers);
-    let stored = in_own_time(service.documents.overwrite(
-        &caller,
-        &owner,
-        Fact::Calendar,
-        document.into(),
-        &condition,
-    ))
-    .await?;
+    let stored =
+        in_own_time(service.documents.overwrite(&caller, &user, Fact::Calendar, document.into(), &condition))
+            .await?;
     let mut shown = ShownCalendar::new(calendar, clock::now());
     shown.passed_over = passed_over;
-    shown.warning = accounts::warning(&service, owner.domain(), vec![owner.clone()]).await;
+    shown.warning = accounts::warning(&service, user.domain(), vec![user.clone()]).await;
     Ok(Tagged(shown, revision(&stored)))
 }
 
@@ -98,9 +93,9 @@ pub async fn remove_calendar(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Presentity(owner): Presentity,
+    Presentity(user): Presentity,
 ) -> Result<StatusCode, ApiError> {
-    service.documents.overwrite(&caller, &owner, Fact::Calendar, Bytes::new(), &condition).await?;
+    service.documents.overwrite(&caller, &user, Fact::Calendar, Bytes::new(), &condition).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -33,13 +33,13 @@ pub async fn decide(
 pub async fn rules(
     service: Shared,
     caller: Caller,
-    Presentity(owner): Presentity,
+    Presentity(user): Presentity,
 ) -> Result<Response, ApiError> {
-    let stored = service.documents.get(&caller, &owner, Fact::CallRules).await?;
+    let stored = service.documents.get(&caller, &user, Fact::CallRules).await?;
     let mut reasons = Vec::new();
     if let Ok(rules) = CallRules::parse(&stored.document) {
-        reasons.extend(rules.forbidden_part(&service.people.target_limits(&owner).await));
-        reasons.extend(service.people.suspended_forwards(&owner, &rules).await);
+        reasons.extend(rules.forbidden_part(&service.people.target_limits(&user).await));
+        reasons.extend(service.people.suspended_forwards(&user, &rules).await);
     }
     Ok((super::warning(&reasons.join("; ")), etag(revision(&stored)), written(&stored.document)?)
         .into_response())
@@ -49,30 +49,30 @@ pub async fn set_rules(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Presentity(owner): Presentity,
+    Presentity(user): Presentity,
     sent: Sent<json::CallRulesDocument>,
 ) -> TaggedReply<json::CallRulesDocument> {
-    let rules = checked(&utf_8(sent)?, &owner)?;
+    let rules = checked(&utf_8(sent)?, &user)?;
     let stored = service
         .documents
-        .overwrite(&caller, &owner, Fact::CallRules, rules.to_json().into(), &condition)
+        .overwrite(&caller, &user, Fact::CallRules, rules.to_json().into(), &condition)
         .await?;
     let Json(mut shown) = written(&stored.document)?;
-    shown.warning = warning(&service, &owner, &rules).await;
+    shown.warning = warning(&service, &user, &rules).await;
     Ok(Tagged(shown, revision(&stored)))
 }
 
 /// Returns why parts of the rules probably have no effect; empty if there is no such part.
-pub async fn warning(service: &Service, owner: &PresentityKey, rules: &CallRules) -> String {
+pub async fn warning(service: &Service, user: &PresentityKey, rules: &CallRules) -> String {
     let now = clock::now();
-    let limits = service.people.target_limits(owner).await;
+    let limits = service.people.target_limits(user).await;
     // A forward to a forbidden target has no effect, so it hides no later one.
     let mut reasons = rules.clone().within(&limits).idle_parts(now);
     reasons.extend(rules.forbidden_part(&limits));
-    reasons.extend(service.people.suspended_forwards(owner, rules).await);
+    reasons.extend(service.people.suspended_forwards(user, rules).await);
     let named = rules.addresses();
     let unknown =
-        accounts::warning(service, owner.domain(), [owner.clone()].into_iter().chain(named).collect());
+        accounts::warning(service, user.domain(), [user.clone()].into_iter().chain(named).collect());
     reasons.extend(Some(unknown.await).filter(|unknown| !unknown.is_empty()));
     reasons.join("; ")
 }
@@ -81,14 +81,14 @@ pub async fn remove_rules(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Presentity(owner): Presentity,
+    Presentity(user): Presentity,
 ) -> Result<StatusCode, ApiError> {
-    service.documents.overwrite(&caller, &owner, Fact::CallRules, Bytes::new(), &condition).await?;
+    service.documents.overwrite(&caller, &user, Fact::CallRules, Bytes::new(), &condition).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub fn checked(rules: &[u8], owner: &PresentityKey) -> Result<CallRules, ApiError> {
-    CallRules::parse_for(rules, &[owner.uri()])
+pub fn checked(rules: &[u8], user: &PresentityKey) -> Result<CallRules, ApiError> {
+    CallRules::parse_for(rules, &[user.uri()])
         .map_err(|bad| ApiError::bad_request(bad.to_string(), "docs/calls.md describes the rules"))
 }
 

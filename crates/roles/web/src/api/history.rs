@@ -162,7 +162,8 @@ pub async fn export(
     let pieces = stream::iter(first.map(Ok)).chain(pieces);
     service.audit.note_later(&caller, "history exported", domain.as_deref());
     let rows = pieces.and_then(move |piece| {
-        let (service, caller) = (service.clone(), caller.clone());
+        let service = service.clone();
+        let caller = caller.clone();
         async move { Ok(exported(&service, &caller, piece, format).await) }
     });
     let body = match format {

@@ -105,7 +105,8 @@ pub async fn change_person(
     sent: Sent<json::SetPerson>,
 ) -> TaggedReply<json::Person> {
     service.gate.access.check::<op::SetPerson>(&caller)?;
-    let (address, set) = (service.addresses.person_address(&caller, &address)?, body(sent, PERSON_HINT)?);
+    let address = service.addresses.person_address(&caller, &address)?;
+    let set = body(sent, PERSON_HINT)?;
     // The path may have an alias.
     let details = service.people.get(&caller, &address).await?;
     let address =
@@ -201,7 +202,8 @@ fn table(
     first: v1::FoundPeople,
 ) -> Response {
     let later = stream::try_unfold(next_request(request, &first), move |request| {
-        let (service, caller) = (service.clone(), caller.clone());
+        let service = service.clone();
+        let caller = caller.clone();
         async move {
             let Some(request) = request else { return Ok::<_, ApiError>(None) };
             let found = service.people.find(&caller, request.clone()).await?;

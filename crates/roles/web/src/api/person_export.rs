@@ -108,9 +108,12 @@ pub async fn export_person(
     };
     let head = serde_json::to_string(&export).expect("all keys are texts");
     let head = head.strip_suffix("]}").expect("the last field is a list").to_owned();
-    let (service, caller) = (service.clone(), caller.clone());
+    let service = service.clone();
+    let caller = caller.clone();
     let earlier = stream::try_unfold(next, move |before| {
-        let (service, caller, main) = (service.clone(), caller.clone(), main.clone());
+        let service = service.clone();
+        let caller = caller.clone();
+        let main = main.clone();
         async move {
             match before {
                 Some(before) => earlier_changes(&service, &caller, &main, Some(before)).await.map(Some),

@@ -25,10 +25,8 @@ pub async fn explain(
 ) -> Reply<json::Explanation> {
     let hint = "ask for /v1/explain?watcher=bob@vedette.test&presentity=alice@vedette.test";
     let ExplainQuery { watcher, presentity, event } = parameters(query, hint)?;
-    let (watcher, presentity) = (
-        service.addresses.presentity(&with_plus(&watcher))?,
-        service.addresses.presentity(&with_plus(&presentity))?,
-    );
+    let watcher = service.addresses.presentity(&with_plus(&watcher))?;
+    let presentity = service.addresses.presentity(&with_plus(&presentity))?;
     let found = service.statuses.explain(&caller, &watcher, &presentity, &event).await?;
     let sources = service.statuses.sources(&caller, &presentity).await?.sources;
     Ok(Json(json::Explanation {

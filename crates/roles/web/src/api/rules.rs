@@ -17,7 +17,7 @@ use presence::policy::{
     Rule, Ruleset, Watchers,
 };
 use presence::time::Timestamp;
-use proto::{Precondition};
+use proto::Precondition;
 use xcap::Stored;
 
 use super::input::{Segments, Sent, Shared, accounts, body, time};
@@ -40,30 +40,30 @@ type Aliases = BTreeMap<String, Vec<PresentityKey>>;
 pub async fn rules(
     service: Shared,
     caller: Caller,
-    Segments(owner): Segments<String>,
+    Segments(subject): Segments<String>,
 ) -> TaggedReply<json::Rules> {
-    let owner = service.addresses.owner(&owner)?;
-    let stored = service.documents.get(&caller, &owner, Fact::Rules).await?;
-    Ok(Tagged(listed(&owner, &parsed(&stored.document)?), revision(&stored)))
+    let subject = service.addresses.user_or_domain(&subject)?;
+    let stored = service.documents.get(&caller, &subject, Fact::Rules).await?;
+    Ok(Tagged(listed(&subject, &parsed(&stored.document)?), revision(&stored)))
 }
 
 pub async fn set_rule(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Segments((owner, id)): Segments<(String, String)>,
+    Segments((subject, id)): Segments<(String, String)>,
     sent: Sent<json::Rule>,
 ) -> TaggedReply<json::Rules> {
-    let owner = service.addresses.owner(&owner)?;
+    let subject = service.addresses.user_or_domain(&subject)?;
     let hint =
         r#"send {"watchers": ["bob@vedette.test"], "handling": "allow", "shows": ["availability", "note"]}"#;
     let mut doubts = Vec::new();
     let sent = json::Rule { id, ..body(sent, hint)? };
-    let further = aliases(&service, &caller, &owner, &sent.except).await?;
-    let rule = rule(sent, owner.domain(), &further, &mut doubts)?;
+    let aliases = aliases_of_exceptions(&service, &caller, &subject, &sent.except).await?;
+    let rule = rule(sent, subject.domain(), &aliases, &mut doubts)?;
     if !doubts.is_empty() {
-        service.documents.check_writer(&caller, &owner).await?;
-        accounts::settle(&service, owner.domain(), doubts).await?;
+        service.documents.check_writer(&caller, &subject).await?;
+        accounts::settle(&service, subject.domain(), doubts).await?;
     }
     let set = |present: &Ruleset| {
         let mut rules = present.rules().to_vec();
@@ -73,18 +73,18 @@ pub async fn set_rule(
         }
         present.with_rules(rules).map_err(refused)
     };
-    let Tagged(rules, revision) = change(&service, &caller, &owner, &condition, set).await?;
-    let warning = review::warning(&service, &owner, &rule, &rules).await;
-    Ok(Tagged(json::Rules { warning, ..listed(&owner, &rules) }, revision))
+    let Tagged(rules, revision) = change(&service, &caller, &subject, &condition, set).await?;
+    let warning = review::warning(&service, &subject, &rule, &rules).await;
+    Ok(Tagged(json::Rules { warning, ..listed(&subject, &rules) }, revision))
 }
 
 pub async fn remove_rule(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Segments((owner, id)): Segments<(String, String)>,
+    Segments((subject, id)): Segments<(String, String)>,
 ) -> TaggedReply<json::Rules> {
-    let owner = service.addresses.owner(&owner)?;
+    let subject = service.addresses.user_or_domain(&subject)?;
     let remove = |present: &Ruleset| {
         let rules: Vec<_> = present.rules().iter().filter(|rule| rule.id != id).cloned().collect();
         if rules.len() == present.rules().len() {
@@ -93,15 +93,15 @@ pub async fn remove_rule(
         }
         present.with_rules(rules).map_err(refused)
     };
-    let Tagged(rules, revision) = change(&service, &caller, &owner, &condition, remove).await?;
-    Ok(Tagged(listed(&owner, &rules), revision))
+    let Tagged(rules, revision) = change(&service, &caller, &subject, &condition, remove).await?;
+    Ok(Tagged(listed(&subject, &rules), revision))
 }
 
 /// Stores the rules that `edit` makes of the present ones, and returns them.
 pub async fn change(
     service: &Service,
     caller: &Caller,
-    owner: &PresentityKey,
+    subject: &PresentityKey,
     condition: &Precondition,
     edit: impl Fn(&Ruleset) -> Result<Ruleset, ApiError>,
 ) -> TaggedReply<Ruleset> {
@@ -115,7 +115,7 @@ pub async fn change(
         let stored = Stored { document: document.as_bytes(), ..Stored::parse(&present.document) };
         Ok::<_, ApiError>(Bytes::from(stored.to_bytes()))
     };
-    let stored = service.documents.change(caller, owner, Fact::Rules, change).await?;
+    let stored = service.documents.change(caller, subject, Fact::Rules, change).await?;
     Ok(Tagged(rules, revision(&stored)))
 }
 
@@ -141,9 +141,9 @@ pub fn refused(bad: BadDocument) -> ApiError {
     ApiError::bad_request(bad.to_string(), hint)
 }
 
-fn listed(owner: &PresentityKey, rules: &Ruleset) -> json::Rules {
+fn listed(subject: &PresentityKey, rules: &Ruleset) -> json::Rules {
     json::Rules {
-        owner: address(owner),
+        owner: address(subject),
         from_client: rules.is_from_client(),
         rules: rules.rules().iter().map(written).collect(),
         warning: String::new(),
@@ -151,22 +151,22 @@ fn listed(owner: &PresentityKey, rules: &Ruleset) -> json::Rules {
 }
 
 /// Returns the aliases of the users among the exceptions of a rule, which its watchers may name instead.
-async fn aliases(
+async fn aliases_of_exceptions(
     service: &Service,
     caller: &Caller,
-    owner: &PresentityKey,
+    subject: &PresentityKey,
     except: &[String],
 ) -> Result<Aliases, ApiError> {
     let users =
-        read_watchers(except, owner.domain(), &mut Vec::new())?.into_iter().filter_map(|one| match one {
+        read_watchers(except, subject.domain(), &mut Vec::new())?.into_iter().filter_map(|one| match one {
             Watchers::One(uri) => {
-                PresentityKey::read(&uri).ok().filter(|user| user.domain() == owner.domain())
+                PresentityKey::read(&uri).ok().filter(|user| user.domain() == subject.domain())
             }
             Watchers::Many { .. } => None,
         });
     let users: Vec<_> = users.take(service.limits.name_lookups).collect();
     if !users.is_empty() {
-        service.documents.check_writer(caller, owner).await?;
+        service.documents.check_writer(caller, subject).await?;
     }
     let ask = async |user: PresentityKey| (user.uri(), accounts::aliases(service, &user).await);
     Ok(join_all(users.into_iter().map(ask).collect::<Vec<_>>()).await.into_iter().collect())
@@ -176,7 +176,7 @@ async fn aliases(
 fn rule(
     sent: json::Rule,
     domain: &str,
-    further: &Aliases,
+    aliases: &Aliases,
     doubts: &mut Vec<Doubt>,
 ) -> Result<Rule, ApiError> {
     let handling = Handling::parse(&sent.handling.as_str().trim().to_ascii_lowercase()).ok_or_else(|| {
@@ -190,7 +190,7 @@ fn rule(
         return Err(ApiError::bad_request("the rule has no watchers", hint));
     }
     let except = read_watchers(&sent.except, domain, doubts)?;
-    let from_named = apply_exceptions(&mut watchers, except, further)?;
+    let from_named = apply_exceptions(&mut watchers, except, aliases)?;
     let mut conditions = vec![Condition::Identity(watchers)];
     if !sent.spheres.is_empty() {
         conditions.push(Condition::Sphere(sent.spheres));
@@ -251,7 +251,7 @@ fn read_watchers(texts: &[String], domain: &str, doubts: &mut Vec<Doubt>) -> Res
 fn apply_exceptions(
     watchers: &mut [Watchers],
     except: Vec<Watchers>,
-    further: &Aliases,
+    aliases: &Aliases,
 ) -> Result<Vec<Except>, BadInput> {
     let (mut uris, mut domains, mut groups) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for watchers in &*watchers {
@@ -270,7 +270,7 @@ fn apply_exceptions(
         // Beside a domain, a named watcher stays although its own domain is excepted.
         let (text, is_named, one) = match one {
             Watchers::One(uri) => {
-                let mut others = further.get(&uri).into_iter().flatten();
+                let mut others = aliases.get(&uri).into_iter().flatten();
                 let is_named = uris.contains(&uri) || others.any(|other| uris.contains(&other.uri()));
                 (uri.clone(), is_named, Except::Id(uri))
             }

@@ -179,8 +179,9 @@ impl Caller {
 
     /// Returns the part of an entry of the audit log that says who makes a change.
     pub fn actor(&self) -> v1::AuditEntry {
-        let (who, door, client) =
-            (self.who.clone(), AuditDoor::from(self.door).into(), self.ip().to_string());
+        let who = self.who.clone();
+        let door = AuditDoor::from(self.door).into();
+        let client = self.ip().to_string();
         v1::AuditEntry { who, door, client, ..v1::AuditEntry::default() }
     }
 

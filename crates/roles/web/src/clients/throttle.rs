@@ -2,7 +2,7 @@
 //!
 //! A client over its limit gets 429 with Retry-After and not 503, which a proxy would interpret as a failure of the
 //! service. Wrong tokens and passwords have much lower limits: for each source, and for passwords also for each
-//! account at that source. No count is for an account alone, because a stranger could then lock its owner out. A
+//! account at that source. No count is for an account alone, because a stranger could then lock its user out. A
 //! password check is counted in advance and taken back unless the password was wrong, so concurrent guesses are
 //! limited too.
 
@@ -188,7 +188,7 @@ mod tests {
         };
 
         assert_eq!(tried(|_| [192, 0, 2, 1], |_| 1), 3, "one source for one account");
-        assert_eq!(tried(|guess| [192, 0, 2, guess / 100], |_| 1), 3 + 1, "the owner after a stranger");
+        assert_eq!(tried(|guess| [192, 0, 2, guess / 100], |_| 1), 3 + 1, "the user after a stranger");
         assert_eq!(tried(|_| [192, 0, 2, 1], |guess| guess), 3 * ACCOUNTS as usize, "one source for many");
     }
 

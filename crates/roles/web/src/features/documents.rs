@@ -35,16 +35,16 @@ impl DocumentApi {
     pub async fn get(
         &self,
         caller: &Caller,
-        owner: &PresentityKey,
+        subject: &PresentityKey,
         fact: Fact,
     ) -> Result<v1::Document, ApiError> {
-        let request = v1::GetDocumentRequest { presentity: address(owner), name: fact.name().to_owned() };
+        let request = v1::GetDocumentRequest { presentity: address(subject), name: fact.name().to_owned() };
         self.gate.call::<op::GetDocument>(caller, request).await
     }
 
     /// Returns such a document to a caller whose rights were checked.
-    pub async fn stored(&self, owner: &PresentityKey, fact: Fact) -> Result<v1::Document, ApiError> {
-        let request = v1::GetDocumentRequest { presentity: address(owner), name: fact.name().to_owned() };
+    pub async fn stored(&self, subject: &PresentityKey, fact: Fact) -> Result<v1::Document, ApiError> {
+        let request = v1::GetDocumentRequest { presentity: address(subject), name: fact.name().to_owned() };
         Ok(self.managers.read::<op::GetDocument>(request).await?)
     }
 
@@ -52,36 +52,36 @@ impl DocumentApi {
     pub async fn set(
         &self,
         caller: &Caller,
-        owner: &PresentityKey,
+        subject: &PresentityKey,
         request: v1::SetDocumentRequest,
     ) -> Result<v1::Document, ApiError> {
-        let request = v1::SetDocumentRequest { presentity: address(owner), ..request };
+        let request = v1::SetDocumentRequest { presentity: address(subject), ..request };
         let request = self.gate.admit::<op::SetDocument>(caller, request).await?;
         Ok(self.store(caller, request).await??)
     }
 
     /// Refuses a caller who may not write the documents of an address, without counting a request. A door calls this before it reads a
     /// large body or asks billing about the content.
-    pub async fn check_writer(&self, caller: &Caller, owner: &PresentityKey) -> Result<(), ApiError> {
-        self.gate.authorize(op::SetDocument::INFO.right, caller, owner).await.map(drop)
+    pub async fn check_writer(&self, caller: &Caller, subject: &PresentityKey) -> Result<(), ApiError> {
+        self.gate.authorize(op::SetDocument::INFO.right, caller, subject).await.map(drop)
     }
 
     /// Changes such a document. `change` makes the new one from the present one, again if another change came between.
     pub async fn change<E: From<ApiError>>(
         &self,
         caller: &Caller,
-        owner: &PresentityKey,
+        subject: &PresentityKey,
         fact: Fact,
         mut change: impl FnMut(&v1::Document) -> Result<Bytes, E>,
     ) -> Result<v1::Document, E> {
         let request = v1::SetDocumentRequest {
-            presentity: address(owner),
+            presentity: address(subject),
             name: fact.name().to_owned(),
             ..Default::default()
         };
         let admitted = self.gate.admit::<op::SetDocument>(caller, request).await?;
-        let owner = &self.addresses.subject(&admitted.presentity)?;
-        let mut present = self.stored(owner, fact).await?;
+        let subject = &self.addresses.subject(&admitted.presentity)?;
+        let mut present = self.stored(subject, fact).await?;
         for _ in 0..CHANGE_ATTEMPTS {
             let request = v1::SetDocumentRequest {
                 document: change(&present)?,
@@ -98,7 +98,7 @@ impl DocumentApi {
                 }
                 Err(status) => return Err(ApiError::from(status).into()),
             };
-            let replaced = std::mem::replace(&mut present, self.stored(owner, fact).await?);
+            let replaced = std::mem::replace(&mut present, self.stored(subject, fact).await?);
             // A limit is refused with the same code as a changed document.
             if present.position == replaced.position {
                 return Err(ApiError::from(refusal).into());
@@ -111,14 +111,14 @@ impl DocumentApi {
     pub async fn overwrite(
         &self,
         caller: &Caller,
-        owner: &PresentityKey,
+        subject: &PresentityKey,
         fact: Fact,
         document: Bytes,
         condition: &Precondition,
     ) -> Result<v1::Document, ApiError> {
         let replace =
             |present: &v1::Document| conditions::check(condition, present).map(|()| document.clone());
-        self.change(caller, owner, fact, replace).await
+        self.change(caller, subject, fact, replace).await
     }
 
     /// Returns the addresses of the stored lists.

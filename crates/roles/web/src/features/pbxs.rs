@@ -26,7 +26,8 @@ impl PbxApi {
         let (found, all) = tokio::join!(found, self.managers.each::<op::ListPbxs>(request));
         let mut found = found?;
         for pbx in found.pbxs.iter_mut().filter(|_| !all.is_empty()) {
-            let (mut sip, mut ami) = (v1::PbxLink::default(), v1::PbxLink::default());
+            let mut sip = v1::PbxLink::default();
+            let mut ami = v1::PbxLink::default();
             for list in &all {
                 // A list is sorted by domain.
                 let Ok(place) = list.pbxs.binary_search_by(|other| other.domain.cmp(&pbx.domain)) else {

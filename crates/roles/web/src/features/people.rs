@@ -158,7 +158,7 @@ impl PeopleApi {
     /// Returns whether neither the directory nor billing knows an address; `false` if the managers do not answer.
     pub async fn is_unknown_address(&self, caller: &Caller, address: &PresentityKey) -> bool {
         self.get(caller, address).await.is_ok_and(|details| details.person.is_none())
-            && self.readers.resolve(RequestKind::Read, address).await.is_ok_and(|owner| !owner.is_account)
+            && self.readers.resolve(RequestKind::Read, address).await.is_ok_and(|user| !user.is_account)
     }
 
     /// Adds or changes a person. The person must be new with `is_new`, and must exist without it.
@@ -221,7 +221,7 @@ impl PeopleApi {
             |details: &v1::PersonDetails| record(details).is_some_and(|person| person.erasure > 0);
         let finished = async {
             self.managers.reach(version).await;
-            // Every manager is asked, so that no manager refuses the next holder of the address.
+            // Every manager is asked, so that no manager refuses the next user of the address.
             loop {
                 let all = self.managers.each::<op::GetPerson>(request.clone()).await;
                 if !all.is_empty() && !all.iter().any(is_erasing) {

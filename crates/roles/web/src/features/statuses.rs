@@ -46,10 +46,10 @@ impl StatusApi {
         let found = self.managers.read::<op::Watchers>(request.clone());
         // Every manager has all subscriptions, but only the API clients that follow at itself.
         let request = v1::WatchersRequest { followers_only: true, ..request };
-        let followers = self.managers.each::<op::Watchers>(request);
-        let (found, followers) = tokio::join!(found, followers);
-        let followers = followers.into_iter().flat_map(|answer| answer.followers).collect();
-        Ok(v1::WatchersResponse { followers, ..found? })
+        let programs = self.managers.each::<op::Watchers>(request);
+        let (found, programs) = tokio::join!(found, programs);
+        let programs = programs.into_iter().flat_map(|answer| answer.followers).collect();
+        Ok(v1::WatchersResponse { followers: programs, ..found? })
     }
 
     pub async fn sources(
@@ -66,7 +66,11 @@ impl StatusApi {
     }
 
     /// Returns the names of the sources for a caller who chooses the status. Reception may choose a status, but may not read the sources.
-    pub async fn source_names(&self, caller: &Caller, presentity: &PresentityKey) -> Result<Vec<String>, ApiError> {
+    pub async fn source_names(
+        &self,
+        caller: &Caller,
+        presentity: &PresentityKey,
+    ) -> Result<Vec<String>, ApiError> {
         self.gate.count(RequestKind::Write, caller)?;
         let main = self.gate.authorize(Right::SetStatus, caller, presentity).await?;
         let found = self.managers.read::<op::Sources>(v1::SourcesRequest { presentity: main.uri() }).await?;

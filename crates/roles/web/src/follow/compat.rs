@@ -53,7 +53,10 @@ fn poll_views(managers: Arc<Managers>, request: v1::ViewRequest, statuses: TileS
 
 async fn read_views(managers: Arc<Managers>, request: v1::ViewRequest) -> Result<Vec<v1::Tile>, Status> {
     let views = managers.read::<op::View>(request).await?.views;
-    let tiles = (0..).zip(views).map(|(place, view)| v1::Tile { subscription_state: view.subscription_state, ..tile(place, view.state) });
+    let tiles = (0..).zip(views).map(|(place, view)| v1::Tile {
+        subscription_state: view.subscription_state,
+        ..tile(place, view.state)
+    });
     Ok(tiles.collect())
 }
 

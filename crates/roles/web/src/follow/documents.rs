@@ -28,11 +28,11 @@ pub async fn follow(
     after: Vec<Option<Position>>,
     if_unavailable: IfUnavailable,
 ) -> Result<BoxStream<'static, Result<PlacedState, ApiError>>, ApiError> {
-    let permit = service.streams.admit_documents(grant.owners.len())?;
-    try_join_all(grant.owners.iter().map(|owner| refuse_list(service, owner))).await?;
+    let permit = service.streams.admit_documents(grant.users.len())?;
+    try_join_all(grant.users.iter().map(|owner| refuse_list(service, owner))).await?;
     let request = v1::FollowBoardRequest {
         reader: grant.caller.reader().filter(|_| grant.caller.reads_views_of(&grant.addresses)),
-        presentities: grant.owners.iter().map(PresentityKey::uri).collect(),
+        presentities: grant.users.iter().map(PresentityKey::uri).collect(),
         with_states: true,
         after: after.iter().map(|seen| seen.map(|seen| seen.to_string()).unwrap_or_default()).collect(),
         program: grant.caller.address(),

@@ -100,7 +100,11 @@ impl Feed {
     }
 
     /// Does the same, with a choice about unavailable documents.
-    pub async fn open_with(managers: Arc<Managers>, request: v1::FollowBoardRequest, if_unavailable: IfUnavailable) -> Result<Feed, Status> {
+    pub async fn open_with(
+        managers: Arc<Managers>,
+        request: v1::FollowBoardRequest,
+        if_unavailable: IfUnavailable,
+    ) -> Result<Feed, Status> {
         let mut receiver = Receiver { if_unavailable, ..Receiver::new(managers, request) };
         let stream = receiver.connect().await?;
         if receiver.has_omitted {
@@ -141,7 +145,14 @@ impl Receiver {
         let documents = if request.with_states { request.presentities.len() } else { 0 };
         let after = |place: usize| request.after.get(place).and_then(|after| Position::parse(after));
         let progress = (0..documents).map(|place| Progress::new(&request, after(place))).collect();
-        Receiver { managers, request, progress, if_unavailable: IfUnavailable::Refuse, has_omitted: false, inbox: Arc::default() }
+        Receiver {
+            managers,
+            request,
+            progress,
+            if_unavailable: IfUnavailable::Refuse,
+            has_omitted: false,
+            inbox: Arc::default(),
+        }
     }
 
     fn spawn(self, stream: Option<TileStream>) -> Feed {
@@ -325,7 +336,9 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_feed_that_reports_delivers_tiles_without_states() {
-        for (if_unavailable, tiles, has_omitted) in [(IfUnavailable::Report, 2, false), (IfUnavailable::Refuse, 0, true)] {
+        for (if_unavailable, tiles, has_omitted) in
+            [(IfUnavailable::Report, 2, false), (IfUnavailable::Refuse, 0, true)]
+        {
             let mut receiver = receiver(if_unavailable);
 
             receiver.deliver_all_unavailable();

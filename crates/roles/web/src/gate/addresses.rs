@@ -27,7 +27,7 @@ impl AddressReader {
     }
 
     /// Parses the address of a presentity, or a domain with or without an `@` before it.
-    pub fn owner(&self, text: &str) -> Result<PresentityKey, ApiError> {
+    pub fn user_or_domain(&self, text: &str) -> Result<PresentityKey, ApiError> {
         let user = text.split('@').next().unwrap_or_default();
         if user.contains(',') || user.split_once("..").is_some_and(|(first, _)| first.parse::<u64>().is_ok())
         {
@@ -122,6 +122,6 @@ fn user_in(domain: &str, text: &str, example: &str) -> Result<PresentityKey, Api
 }
 
 /// Returns an address, or a domain as `@example.com`.
-pub fn address(owner: &PresentityKey) -> String {
-    if owner.is_domain() { owner.to_string() } else { owner.uri() }
+pub fn address(subject: &PresentityKey) -> String {
+    if subject.is_domain() { subject.to_string() } else { subject.uri() }
 }

@@ -71,32 +71,33 @@ impl ApiGate {
         Ok(done?)
     }
 
-    /// Checks the digest credentials of a request for something of `owner`. The answer has the account and the proof for
+    /// Checks the digest credentials of a request for something of `user`. The answer has the account and the proof for
     /// a session, or challenges if the credentials are missing or outdated.
     pub async fn check_digest(
         &self,
         peer: SocketAddr,
-        owner: &PresentityKey,
+        user: &PresentityKey,
         authorization: &str,
         method: &str,
     ) -> Result<v1::LogInResponse, ApiError> {
         let request = v1::LogInRequest {
             authorization: authorization.to_owned(),
             method: method.to_owned(),
-            realm: owner.domain().to_owned(),
+            realm: user.domain().to_owned(),
             source: peer.to_string(),
         };
         // A wrong password counts for the account that it was tried for, whichever document was requested.
         let account = Credentials::parse(authorization.as_bytes())
-            .and_then(|sent| PresentityKey::of_username(&sent.username, owner.domain(), None));
+            .and_then(|sent| PresentityKey::of_username(&sent.username, user.domain(), None));
         let ask = self.managers.read::<op::LogIn>(request);
-        self.change_by_password(peer, account.as_ref().unwrap_or(owner), ask).await
+        self.change_by_password(peer, account.as_ref().unwrap_or(user), ask).await
     }
 
     /// Identifies the holder of the stored token with this SHA-256; `None` if there is no such token.
     pub async fn identify_key(&self, key: [u8; 32], guest: Caller) -> Result<Option<Caller>, ApiError> {
         let Some(holder) = self.holder(PassKind::Token, key).await? else { return Ok(None) };
-        let (token, who) = (Some(TokenId::Stored(key)), format!("token {}", holder.name));
+        let token = Some(TokenId::Stored(key));
+        let who = format!("token {}", holder.name);
         Ok(guest.holding(&holder).map(|caller| Caller { token, who, ..caller }))
     }
 

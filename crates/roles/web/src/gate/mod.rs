@@ -1,7 +1,7 @@
 //! Decides the [`Right`] that an operation needs. Every door calls its operations through [`ApiGate::call`] or [`ApiGate::admit`].
 //!
-//! Rights belong to users, not to addresses: an address is resolved to its present owner, the rights are compared
-//! with the owner's main address, and the operation uses that main address. A stream repeats the check.
+//! Rights belong to users, not to addresses: an address is resolved to its present user, the rights are compared
+//! with the user's main address, and the operation uses that main address. A stream repeats the check.
 
 pub mod addresses;
 pub mod checks;
@@ -33,7 +33,7 @@ pub struct Grant {
     pub caller: Caller,
     pub addresses: Vec<PresentityKey>,
     /// The main address of each requested address.
-    pub owners: Vec<PresentityKey>,
+    pub users: Vec<PresentityKey>,
 }
 
 pub struct ApiGate {
@@ -81,11 +81,11 @@ impl ApiGate {
         let kind = if is_read { RequestKind::Read } else { RequestKind::Write };
         let rights = match &caller.rights {
             None => return self.access.scope(right, caller).map(|_| address.clone()),
-            // Every owner is covered, and the manager resolves the address.
+            // Every user is covered, and the manager resolves the address.
             Some(Rights::Everything) => return Ok(address.clone()),
             Some(rights) => rights,
         };
-        let owner = self.readers.resolve(kind, address).await?;
+        let resolved = self.readers.resolve(kind, address).await?;
         let acts_as_itself =
             |person: &&PresentityKey| *person == address || matches!(rights, Rights::User(_));
         if let Some(person) = caller.person.as_ref().filter(acts_as_itself)
@@ -95,21 +95,21 @@ impl ApiGate {
             return Err(ApiError::forbidden(&error, "ask an administrator for another address"));
         }
         let is_covered = match rights {
-            Rights::Reception(_) if caller.person.as_ref() == Some(&owner.main) => true,
+            Rights::Reception(_) if caller.person.as_ref() == Some(&resolved.main) => true,
             Rights::Reception(_) if right == Right::SetStatus => {
                 return Ok(self.view(kind, caller, address).await?.0);
             }
             Rights::User(user) => {
                 let user =
-                    if user == address { owner.clone() } else { self.readers.resolve(kind, user).await? };
+                    if user == address { resolved.clone() } else { self.readers.resolve(kind, user).await? };
                 if user.is_denied {
                     return Err(outside(rights, "the account of this token is blocked or removed"));
                 }
-                user.main == owner.main
+                user.main == resolved.main
             }
-            rights => rights.cover(&owner.main),
+            rights => rights.cover(&resolved.main),
         };
-        is_covered.then_some(owner.main).ok_or_else(|| not_opened(rights, address))
+        is_covered.then_some(resolved.main).ok_or_else(|| not_opened(rights, address))
     }
 
     /// Returns the main address of a person, and the view that the person's rules give the caller. Refuses a person whose rules give
@@ -150,7 +150,7 @@ impl ApiGate {
     /// Admits a stream of presentities.
     pub async fn grant(&self, caller: Caller, addresses: Vec<PresentityKey>) -> Result<Grant, ApiError> {
         addresses.iter().try_for_each(|_| self.count(RequestKind::Read, &caller))?;
-        Ok(Grant { owners: self.owners(&caller, &addresses).await?, caller, addresses })
+        Ok(Grant { users: self.users(&caller, &addresses).await?, caller, addresses })
     }
 
     /// Waits until a grant ends, and returns the reason. A grant lasts while managers or billing do not answer, as a
@@ -158,10 +158,10 @@ impl ApiGate {
     pub async fn revoked(self: Arc<Self>, grant: Grant) -> ApiError {
         loop {
             sleep(RECHECK).await;
-            let owners =
-                async { self.owners(&self.identify_again(&grant.caller).await?, &grant.addresses).await };
-            match owners.await {
-                Ok(owners) if owners != grant.owners => {
+            let users =
+                async { self.users(&self.identify_again(&grant.caller).await?, &grant.addresses).await };
+            match users.await {
+                Ok(users) if users != grant.users => {
                     return ApiError::busy("a followed address has another owner", "open the stream again");
                 }
                 Err(refusal)
@@ -227,19 +227,19 @@ impl ApiGate {
         Ok((main, scope))
     }
 
-    async fn owners(
+    async fn users(
         &self,
         caller: &Caller,
         addresses: &[PresentityKey],
     ) -> Result<Vec<PresentityKey>, ApiError> {
-        let owners = addresses.iter().map(async |address| {
+        let users = addresses.iter().map(async |address| {
             if caller.reads_views_of(addresses) {
                 return Ok(self.view(RequestKind::Read, caller, address).await?.0);
             }
             let admitted = self.authorize(Right::ReadState, caller, address).await?;
             Ok(self.readers.resolve(RequestKind::Read, &admitted).await?.main)
         });
-        try_join_all(owners).await
+        try_join_all(users).await
     }
 }
 

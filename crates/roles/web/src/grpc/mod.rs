@@ -194,7 +194,7 @@ impl Presence for Grpc {
 
     async fn get_document(&self, request: Request<GetDocumentRequest>) -> Answer<Document> {
         self.answer("GetDocument", request, async |caller, message| {
-            let presentity = address(&self.0.addresses.owner(&message.presentity)?);
+            let presentity = address(&self.0.addresses.user_or_domain(&message.presentity)?);
             self.0.gate.call::<op::GetDocument>(&caller, GetDocumentRequest { presentity, ..message }).await
         })
         .await
@@ -202,7 +202,10 @@ impl Presence for Grpc {
 
     async fn set_document(&self, request: Request<SetDocumentRequest>) -> Answer<Document> {
         self.answer("SetDocument", request, async |caller, message| {
-            self.0.documents.set(&caller, &self.0.addresses.owner(&message.presentity)?, message).await
+            self.0
+                .documents
+                .set(&caller, &self.0.addresses.user_or_domain(&message.presentity)?, message)
+                .await
         })
         .await
     }

@@ -98,7 +98,7 @@ struct Failures {
     refusal: Option<Status>,
     unsupported: Option<Status>,
     /// Why the last manager did not answer.
-    silence: String,
+    no_answer: String,
 }
 
 impl Managers {
@@ -190,7 +190,7 @@ impl Managers {
         self.each::<op::Reach>(RosterChanged { version }).await;
     }
 
-    /// Begins an export at a manager with a complete record, or at any if there is none. Also returns whether it is complete.
+    /// Begins an export at a manager with a complete history, or at any if there is none. Also returns whether it is complete.
     pub async fn export(&self, request: &ExportRequest) -> Result<(Streaming<ExportPiece>, bool), Status> {
         let mut incomplete = None;
         let mut failures = Failures::default();
@@ -332,7 +332,7 @@ impl Failures {
         }
         match status.source().is_none() && status.code() != Code::DeadlineExceeded {
             true => self.refusal = Some(status),
-            false => self.silence = reason,
+            false => self.no_answer = reason,
         }
     }
 
@@ -346,11 +346,11 @@ impl Failures {
                 "{NO_ANSWER} ({}): they belong to a replaced cluster",
                 managers.addresses()
             )),
-            (None, None) if self.silence.is_empty() => {
+            (None, None) if self.no_answer.is_empty() => {
                 Status::unavailable("the request left no time for its write; nothing was changed")
             }
             (None, None) => {
-                Status::unavailable(format!("{NO_ANSWER} ({}): {}", managers.addresses(), self.silence))
+                Status::unavailable(format!("{NO_ANSWER} ({}): {}", managers.addresses(), self.no_answer))
             }
         }
     }

@@ -79,7 +79,9 @@ impl Managers {
             self.find_members().await;
         }
         timeout(LOG_TIME_TIMEOUT, self.wait_for_log_clock()).await.unwrap_or_else(|_| {
-            Err(Status::unavailable("there is no leader: an election is in progress, or no majority answers; nothing was changed"))
+            Err(Status::unavailable(
+                "there is no leader: an election is in progress, or no majority answers; nothing was changed",
+            ))
         })
     }
 
@@ -295,7 +297,7 @@ fn has_leaders(status: &NodeStatus) -> bool {
     !status.groups.is_empty() && status.groups.iter().all(|group| group.leader != 0 || is_placed(group.group))
 }
 
-/// Returns the status with the newest directory, of standbys and of those whose groups have leaders.
+/// Returns the status with the newest topology, of standbys and of those whose groups have leaders.
 fn latest<'a>(answers: impl Iterator<Item = &'a NodeStatus>) -> Option<&'a NodeStatus> {
     answers.filter(|status| has_leaders(status) || status.is_standby).max_by_key(|status| status.directory)
 }

@@ -1,4 +1,4 @@
-//! The client of the managers' service `Readers`: the owners of addresses, and sessions.
+//! The client of the managers' service `Readers`: the users of addresses, and sessions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ const MAX_ANSWERS: usize = 10_000;
 
 pub struct Readers {
     managers: Arc<Managers>,
-    owners: Recent<PresentityKey, AddressUser>,
+    users: Recent<PresentityKey, AddressUser>,
     /// By the id of the session.
     sessions: Recent<u128, SessionCheck>,
 }
@@ -38,7 +38,7 @@ pub enum SessionCheck {
     Lasts(Option<v1::Holder>),
 }
 
-/// The present owner of an address.
+/// The present user of an address.
 #[derive(Clone)]
 pub struct AddressUser {
     pub main: PresentityKey,
@@ -66,7 +66,7 @@ impl AddressUser {
 
 impl Readers {
     pub fn new(managers: Arc<Managers>) -> Readers {
-        Readers { managers, owners: Recent::new(MAX_AGE), sessions: Recent::new(MAX_AGE) }
+        Readers { managers, users: Recent::new(MAX_AGE), sessions: Recent::new(MAX_AGE) }
     }
 
     pub async fn resolve(&self, kind: RequestKind, address: &PresentityKey) -> Result<AddressUser, ApiError> {
@@ -99,7 +99,7 @@ impl Readers {
                 Err(status) => Err(status.into()),
             }
         };
-        self.owners.get(kind, address, ask).await
+        self.users.get(kind, address, ask).await
     }
 
     /// Returns whether a session lasts. `account` is `None` for the token of several people.

@@ -200,7 +200,8 @@ async fn after_an_unknown_result_a_write_fails_only_as_unknown_and_after_its_dea
                     _ => Err(Status::new(second, "")),
                 };
 
-                let code = managers.write(Write, &Stamp::new(log_clock(), &guest()), call).await.unwrap_err().code();
+                let code =
+                    managers.write(Write, &Stamp::new(log_clock(), &guest()), call).await.unwrap_err().code();
 
                 assert_eq!((code, began.elapsed().as_secs()), (Code::DeadlineExceeded, 4), "{second:?}");
                 let is_repeated = level == 3 || first().source().is_some();

@@ -114,7 +114,12 @@ mod tests {
     #[test]
     fn only_a_group_with_a_leader_gives_the_log_time() {
         let log_time = |leaders: [u64; 2]| {
-            let group = |group, leader, log_time| proto::v1::GroupStatus { group, leader, log_time, ..Default::default() };
+            let group = |group, leader, log_time| proto::v1::GroupStatus {
+                group,
+                leader,
+                log_time,
+                ..Default::default()
+            };
             let groups = vec![group(0, leaders[0], 100), group(1, leaders[1], 200)];
             LogClock::of(&NodeStatus { groups, ..Default::default() }).map(|clock| clock.log_time)
         };

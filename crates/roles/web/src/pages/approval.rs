@@ -20,9 +20,9 @@ pub use presence::policy::Approval;
 pub async fn named(
     service: &Service,
     caller: &Caller,
-    owner: &PresentityKey,
+    subject: &PresentityKey,
 ) -> Result<BTreeMap<PresentityKey, Handling>, ApiError> {
-    let stored = service.documents.get(caller, owner, Fact::Rules).await?;
+    let stored = service.documents.get(caller, subject, Fact::Rules).await?;
     let mut named = BTreeMap::new();
     for (uri, handling) in parsed(&stored.document)?.handlings_by_name() {
         if let Some(watcher) = PresentityKey::of(uri) {
@@ -36,11 +36,11 @@ pub async fn named(
 pub async fn set(
     service: &Service,
     caller: &Caller,
-    owner: &PresentityKey,
+    subject: &PresentityKey,
     watcher: &PresentityKey,
     approval: Approval,
 ) -> Result<(), ApiError> {
-    let domain = PresentityKey::of_domain(owner.domain());
+    let domain = PresentityKey::of_domain(subject.domain());
     let defaults = parsed(&service.documents.stored(&domain, Fact::Rules).await?.document)?;
     let now = clock::now();
     let user = service.readers.resolve(RequestKind::Write, watcher).await?;
@@ -48,5 +48,5 @@ pub async fn set(
         user.all_addresses().filter(|other| *other != watcher).map(PresentityKey::as_str).collect();
     let watcher = Watcher { address: watcher.as_str(), aliases: &others, sphere: None, now };
     let edit = |rules: &Ruleset| rules.with_approval(&watcher, approval, &defaults).map_err(refused);
-    change(service, caller, owner, Precondition::NONE, edit).await.map(drop)
+    change(service, caller, subject, Precondition::NONE, edit).await.map(drop)
 }

@@ -29,7 +29,7 @@ use crate::follow::board::{SeenPerson, StatusBoard};
 use crate::managers::readers::RECHECK;
 
 /// How long a page waits for the first statuses.
-const PATIENCE: Duration = Duration::from_millis(1500);
+const FIRST_TILES_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The interval of beats. A page reconnects after three missing ones.
 const BEAT: Duration = Duration::from_secs(15);
 /// The longest stream, in seconds. The browser reconnects, and the session is checked and renewed.
@@ -53,7 +53,7 @@ impl Board {
         caller: &Caller,
         people: Arc<[PresentityKey]>,
     ) -> Result<Board, ApiError> {
-        let statuses = StatusBoard::open_within(PATIENCE, &pages.service, caller, people).await?;
+        let statuses = StatusBoard::open_within(FIRST_TILES_TIMEOUT, &pages.service, caller, people).await?;
         let places = 0..statuses.people.len();
         let hidden = places.clone().filter(|place| statuses.seen[*place] == SeenPerson::Hidden).collect();
         let shown = places.map(|place| shown_at(&statuses, place)).collect();

@@ -16,7 +16,7 @@ use proto::v1;
 use serde_json::{Map, Value, json};
 
 use super::Shared;
-use super::person::{Refused, back, owner};
+use super::person::{Refused, back, user_of_form};
 use super::view::{CHOICES, label};
 use super::visitor::{Answer, Fields, Visitor, see_other, sentence};
 use crate::api::calls::{self, checked};
@@ -173,7 +173,7 @@ impl From<ApiError> for BadForm {
 pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let caller = visitor.logged_in()?;
     let typed = Fields::of_form(&pages, &visitor, &body)?;
-    let who = owner(&pages, caller, &typed)?;
+    let who = user_of_form(&pages, caller, &typed)?;
     let mut sent = Value::Null;
     let change = |stored: &v1::Document| {
         sent = changed(parsed(stored), &typed, &who)?;

@@ -20,7 +20,7 @@ use http_api::json::{ExplainedCause, RuleHandling, SubscriptionStatus};
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, ResourceEntry};
 use presence::status::Status;
-use proto::{v1};
+use proto::v1;
 use tracing::info;
 
 use super::person::{Choice, Duration, StatusChange, choices, durations};
@@ -150,12 +150,12 @@ pub async fn change_extensions(pages: Shared, visitor: Visitor, body: Bytes) -> 
             "list"
         }
         "remove" => {
-            // The table shows the owner of an entry.
+            // The table shows the user of an entry.
             let mut entries = Vec::new();
             for people in chosen.chunks(MAX_CHANGES) {
-                let owners = people.iter().map(|who| pages.service.readers.resolve(RequestKind::Read, who));
-                for owner in join_all(owners).await {
-                    entries.extend(owner?.all_addresses().cloned());
+                let users = people.iter().map(|who| pages.service.readers.resolve(RequestKind::Read, who));
+                for user in join_all(users).await {
+                    entries.extend(user?.all_addresses().cloned());
                 }
             }
             change_list(&pages, caller, &fields, &[], &[entries, chosen].concat()).await?;
@@ -187,10 +187,8 @@ async fn typed_entries(
         true => vec![typed.to_owned()],
         false => typed.split_whitespace().map(str::to_owned).collect(),
     };
-    let (own, list) = (
-        service.addresses.user_for(caller, EXTENSIONS)?,
-        service.addresses.user_for(caller, fields.get("list"))?,
-    );
+    let own = service.addresses.user_for(caller, EXTENSIONS)?;
+    let list = service.addresses.user_for(caller, fields.get("list"))?;
     let (mut entries, mut doubts) = read_entries(&texts, own.domain())?;
     // A user may get an account later. `Bob Miller` is the name of a person.
     doubts.retain(|doubt| doubt.is_likely || doubt.user.user().starts_with(char::is_uppercase));
@@ -381,7 +379,9 @@ fn explanation(watcher: &PresentityKey, presentity: &PresentityKey, found: v1::E
     let sees = match handling {
         RuleHandling::Allow if is_pending => format!("{watcher} waits, and sees nothing"),
         RuleHandling::Allow => format!("{watcher} sees {presentity}"),
-        RuleHandling::PoliteBlock => format!("{watcher} sees {presentity} as unavailable, whatever the status is"),
+        RuleHandling::PoliteBlock => {
+            format!("{watcher} sees {presentity} as unavailable, whatever the status is")
+        }
         RuleHandling::Confirm => format!("{watcher} waits until {presentity} allows it, and sees nothing"),
         _ => format!("{watcher} is refused"),
     };
@@ -394,7 +394,9 @@ fn explanation(watcher: &PresentityKey, presentity: &PresentityKey, found: v1::E
         ExplainedCause::Tenant => "the two belong to different tenants, and `watched_by` does not allow it",
         ExplainedCause::Rule => "a rule of the user decides it",
         ExplainedCause::DefaultRule => "no rule of the user matches, and one of the domain decides it",
-        _ if handling == RuleHandling::Confirm => "no rule matches, and an XCAP client stored the user's rules",
+        _ if handling == RuleHandling::Confirm => {
+            "no rule matches, and an XCAP client stored the user's rules"
+        }
         _ => "no rule matches, so everything is shown",
     };
     Explained {

@@ -11,7 +11,7 @@ use proto::v1;
 
 use super::Shared;
 use super::forwarding::Field;
-use super::person::{Refused, back, owner};
+use super::person::{Refused, back, user_of_form};
 use super::session::unix_now;
 use super::view::Moment;
 use super::visitor::{Answer, Fields, Visitor, see_other, sentence};
@@ -75,7 +75,7 @@ fn health(calendar: UserCalendar) -> Option<Health> {
 pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let caller = visitor.logged_in()?;
     let typed = Fields::of_form(&pages, &visitor, &body)?;
-    let who = owner(&pages, caller, &typed)?;
+    let who = user_of_form(&pages, caller, &typed)?;
     let is_removal = typed.get("do") == "remove";
     let change = |stored: &v1::Document| {
         if is_removal {

@@ -179,7 +179,7 @@ function update(person) {
   }
 }
 
-// Another name may mean that the person was erased, or that the address has another holder.
+// Another name may mean that the person was erased, or that the address has another user.
 function rename(element, title, person) {
   const name = person.name || "";
   const hasChanged = (element.dataset.name ?? name) !== name;

@@ -387,7 +387,7 @@ fn past(change: v1::Change) -> Past {
 pub async fn set_status(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let caller = visitor.logged_in()?;
     let fields = Fields::of_form(&pages, &visitor, &body)?;
-    let who = owner(&pages, caller, &fields)?;
+    let who = user_of_form(&pages, caller, &fields)?;
     let change = async {
         let change = StatusChange::parse(&fields)?;
         // "Save" means the status that the page showed.
@@ -485,10 +485,7 @@ impl StatusChange {
         let is_plain = self.status == Status::Available && self.note.is_empty();
         let sources = pages.service.statuses.source_names(caller, who).await?;
         let of = |origin| {
-            sources
-                .iter()
-                .map(String::as_str)
-                .filter(move |name| SourceOrigin::of_source(name) == origin)
+            sources.iter().map(String::as_str).filter(move |name| SourceOrigin::of_source(name) == origin)
         };
         // A calendar sets its source again after a restart, so only a stored choice ends the meeting.
         let written =
@@ -524,7 +521,7 @@ fn until(time: &str, zone: &str, now: u64) -> Option<u64> {
 pub async fn set_watcher(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let caller = visitor.logged_in()?;
     let fields = Fields::of_form(&pages, &visitor, &body)?;
-    let who = owner(&pages, caller, &fields)?;
+    let who = user_of_form(&pages, caller, &fields)?;
     let watcher = pages.service.addresses.user_for(caller, fields.get("watcher"))?;
     let approval = Approval::parse(fields.get("do"))
         .ok_or_else(|| ApiError::bad_request("nothing is chosen", "use the buttons of the page"))?;
@@ -533,7 +530,7 @@ pub async fn set_watcher(pages: Shared, visitor: Visitor, body: Bytes) -> Answer
 }
 
 /// Returns the person whom a form is about: the visitor, unless the form names another one.
-pub fn owner(pages: &Pages, caller: &Caller, fields: &Fields) -> Result<PresentityKey, Refusal> {
+pub fn user_of_form(pages: &Pages, caller: &Caller, fields: &Fields) -> Result<PresentityKey, Refusal> {
     match (fields.get("who"), caller.own_address()) {
         ("", Some(me)) => Ok(me.clone()),
         (who, _) => Ok(pages.service.addresses.user_for(caller, who)?),

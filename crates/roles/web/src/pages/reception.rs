@@ -299,7 +299,7 @@ async fn one(pages: &Pages, caller: &Caller, who: &PresentityKey) -> Result<(v1:
     Ok((person, shown))
 }
 
-/// Returns the person whom a form is about. Refuses a form that showed another name, because the address may have another holder.
+/// Returns the person whom a form is about. Refuses a form that showed another name, because the address may have another user.
 async fn meant(
     pages: &Pages,
     caller: &Caller,

@@ -147,7 +147,7 @@ impl Session {
         self.expires.saturating_sub(now)
     }
 
-    /// Returns a pass with only the key under which the session is stored.
+    /// Returns a credential with only the key under which the session is stored.
     pub fn credential(&self) -> Pass {
         Pass { key: self.id.to_be_bytes().to_vec().into(), ..Pass::default() }
     }

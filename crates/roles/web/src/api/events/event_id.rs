@@ -2,7 +2,7 @@
 //!
 //! Positions of presentities in different groups cannot be compared, so an id contains the last sent position of each
 //! presentity of the stream: `7f3a09c1:812.3,-,15.0`, in the order of their addresses, `-` for one without an event.
-//! The part before the colon is a hash over the cluster and their owners. An id of another cluster or of other
+//! The part before the colon is a hash over the cluster and their users. An id of another cluster or of other
 //! presentities is ignored, and all present states are sent.
 
 use std::fmt;
@@ -23,7 +23,7 @@ pub struct EventId {
 pub struct InvalidEventId;
 
 impl EventId {
-    /// The id before the first event. The presentities are the owners of the sorted addresses.
+    /// The id before the first event. The presentities are the users of the sorted addresses.
     pub fn start(cluster: u64, presentities: &[PresentityKey]) -> EventId {
         let mut hash = Sha256::new_with_prefix(cluster.to_be_bytes());
         for presentity in presentities {

@@ -4,7 +4,7 @@
 //! missed ones are not stored. A client that reconnects with the id of the last event (`Last-Event-ID`, as browsers
 //! do) receives only newer states. A slow client costs one unsent event for each followed presentity, because its
 //! feed keeps only the newest state. The server disconnects a client that reads nothing. The stream ends
-//! when its rights end, or when an address gets another owner.
+//! when its rights end, or when an address gets another user.
 
 mod event_id;
 
@@ -55,14 +55,14 @@ pub async fn follow(
 ) -> Result<Response, ApiError> {
     let Wanted { presentities, after, if_unavailable } = parse(query, &service)?;
     let grant = service.gate.grant(caller, presentities).await?;
-    let mut seen = EventId::start(service.managers.cluster().await, &grant.owners);
+    let mut seen = EventId::start(service.managers.cluster().await, &grant.users);
     match headers.get("last-event-id") {
         // Newer than `after` in the URL, which a browser repeats. An invalid id is ignored and all states are sent,
         // because a browser does not reconnect after an error.
         Some(id) => seen.resume(id.to_str().unwrap_or_default()).unwrap_or_default(),
         None => after.map_or(Ok(()), |id| seen.resume(&id))?,
     }
-    let users = grant.owners.clone();
+    let users = grant.users.clone();
     let states = documents::follow(&service, grant, seen.positions().collect(), if_unavailable).await?;
     let events = states.scan(seen, move |seen, next| {
         std::future::ready(next.ok().map(|(place, state)| match state {
@@ -111,7 +111,10 @@ fn parse_unavailable(value: &str) -> Result<IfUnavailable, ApiError> {
     match &*value.to_ascii_lowercase() {
         "true" => Ok(IfUnavailable::Report),
         "false" => Ok(IfUnavailable::Refuse),
-        _ => Err(ApiError::bad_request(format!("{value:?} is no value of `unavailable`"), "write `true` or `false`")),
+        _ => Err(ApiError::bad_request(
+            format!("{value:?} is no value of `unavailable`"),
+            "write `true` or `false`",
+        )),
     }
 }
 

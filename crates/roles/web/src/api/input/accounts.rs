@@ -15,7 +15,7 @@ use crate::metrics;
 use crate::service::Service;
 
 /// A request does not depend on the answer, so it does not wait for a billing server that is down.
-const PATIENCE: Duration = Duration::from_millis(500);
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Account {
@@ -27,9 +27,9 @@ enum Account {
 
 /// The rights of the caller must have been checked.
 async fn lookup(service: &Service, address: &PresentityKey) -> Account {
-    match timeout(PATIENCE, service.readers.resolve(RequestKind::Read, address)).await {
-        Ok(Ok(owner)) if owner.is_account => Account::Exists,
-        Ok(Ok(owner)) if owner.is_denied => Account::Unknown,
+    match timeout(LOOKUP_TIMEOUT, service.readers.resolve(RequestKind::Read, address)).await {
+        Ok(Ok(resolved)) if resolved.is_account => Account::Exists,
+        Ok(Ok(resolved)) if resolved.is_denied => Account::Unknown,
         _ => Account::NoAnswer,
     }
 }
@@ -43,11 +43,11 @@ fn lookups(service: &Service, names: usize) -> usize {
 
 /// Returns the aliases of a user; none if billing does not answer at once.
 pub async fn aliases(service: &Service, user: &PresentityKey) -> Vec<PresentityKey> {
-    let owner = timeout(PATIENCE, service.readers.resolve(RequestKind::Read, user)).await;
-    owner
+    let resolved = timeout(LOOKUP_TIMEOUT, service.readers.resolve(RequestKind::Read, user)).await;
+    resolved
         .into_iter()
         .flatten()
-        .flat_map(|owner| owner.addresses.into_iter().chain([owner.main]))
+        .flat_map(|resolved| resolved.addresses.into_iter().chain([resolved.main]))
         .filter(|other| other != user)
         .collect()
 }
@@ -109,7 +109,7 @@ async fn unknown(service: &Service, address: &PresentityKey) -> Option<(String, 
 }
 
 async fn is_list(service: &Service, address: &PresentityKey) -> bool {
-    let stored = timeout(PATIENCE, service.documents.stored(address, Fact::List)).await;
+    let stored = timeout(LOOKUP_TIMEOUT, service.documents.stored(address, Fact::List)).await;
     matches!(stored, Ok(Ok(list)) if !list.document.is_empty())
 }
 
@@ -123,7 +123,7 @@ pub async fn settle_entries(service: &Service, domain: &str, doubts: Vec<Doubt>)
     settle(service, domain, left.into_iter().flatten().collect()).await
 }
 
-/// Refuses the first name that is probably not meant as a user. `domain` is that of the document's owner, whose rights were
+/// Refuses the first name that is probably not meant as a user. `domain` is that of the document's user, whose rights were
 /// checked. The caller learns nothing about the accounts of other domains.
 pub async fn settle(service: &Service, domain: &str, mut doubts: Vec<Doubt>) -> Result<(), ApiError> {
     doubts.sort_by_key(|doubt| !doubt.is_likely);

@@ -24,8 +24,8 @@ struct Sample {
     aliases: Vec<PresentityKey>,
 }
 
-/// Returns the warning about one of the owner's rules; empty if there is none.
-pub async fn warning(service: &Service, owner: &PresentityKey, rule: &Rule, rules: &Ruleset) -> String {
+/// Returns the warning about one of the subject's rules; empty if there is none.
+pub async fn warning(service: &Service, subject: &PresentityKey, rule: &Rule, rules: &Ruleset) -> String {
     let json::Rule { watchers, except, until, .. } = written(rule);
     let now = clock::now().date();
     if until.parse::<jiff::Timestamp>().is_ok_and(|until| until < now) {
@@ -35,18 +35,18 @@ pub async fn warning(service: &Service, owner: &PresentityKey, rule: &Rule, rule
         Some(domain) => Some(PresentityKey::of_domain(domain)),
         None => PresentityKey::read(text).ok().filter(|_| text != "*"),
     });
-    let users = [owner.clone()].into_iter().chain(named);
+    let users = [subject.clone()].into_iter().chain(named);
     let samples = watchers.iter().take(service.limits.name_lookups).map(async |text| {
         let mut sample = Sample::of(text);
         let user = PresentityKey::restored(&sample.address);
-        if !text.starts_with('*') && user.domain() == owner.domain() {
+        if !text.starts_with('*') && user.domain() == subject.domain() {
             sample.aliases = accounts::aliases(service, &user).await;
         }
         sample
     });
     let samples = join_all(samples.collect::<Vec<_>>());
     let (unknown, samples) =
-        tokio::join!(accounts::warning(service, owner.domain(), users.collect()), samples);
+        tokio::join!(accounts::warning(service, subject.domain(), users.collect()), samples);
     let now = Timestamp(now.as_millisecond().unsigned_abs());
     let conflict = outweighed(rule, rules, &samples, now).or_else(|| outweighs_domain(rule, rules, now));
     let is_excepted = |sample: &Sample| {

@@ -52,7 +52,8 @@ struct ErasePage {
 impl Editor for PersonEditor {
     async fn show(visit: &Visit, form: Form) -> Answer {
         let (service, caller, frame) = (visit.service(), visit.caller(), visit.visitor.frame());
-        let (of, example) = (visit.query.get("of"), service.addresses.example(caller, "101"));
+        let of = visit.query.get("of");
+        let example = service.addresses.example(caller, "101");
         let address = service.addresses.user_for(caller, if of.is_empty() { &example } else { of })?;
         let mut details = service.people.get(caller, &address).await?;
         let revision = record(&details).map(|person| person.revision.to_string()).unwrap_or_default();

@@ -70,7 +70,9 @@ impl Editor for RulesEditor {
         let handling = json::RuleHandling::from(fields.get("handling"));
         let shows = match fields.get("shows") {
             "nothing" => Some(Vec::new()),
-            shows => Some(texts(shows)).filter(|shows| !shows.is_empty() && handling == json::RuleHandling::Allow),
+            shows => {
+                Some(texts(shows)).filter(|shows| !shows.is_empty() && handling == json::RuleHandling::Allow)
+            }
         };
         let spheres = fields.get("spheres").split([',', ' ']).flat_map(texts).collect();
         let rule = json::Rule {

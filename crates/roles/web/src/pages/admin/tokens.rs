@@ -50,7 +50,8 @@ struct Token {
 impl Editor for TokensEditor {
     async fn show(visit: &Visit, form: Form) -> Answer {
         let search = visit.query.get("search");
-        let (all, words) = (visit.service().credentials.tokens(visit.caller()).await?, search.to_lowercase());
+        let all = visit.service().credentials.tokens(visit.caller()).await?;
+        let words = search.to_lowercase();
         let is_found = |token: &Token| {
             let text = format!("{} {} {}", token.name, token.role, token.scope).to_lowercase();
             words.split_whitespace().all(|word| text.contains(word))

@@ -69,7 +69,9 @@ pub async fn set_password(pages: Shared, visitor: Visitor, body: Bytes) -> Answe
 /// Ends the session with the id in the form, or else all sessions but the visitor's.
 pub async fn end_sessions(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
     let (fields, address) = (Fields::of_form(&pages, &visitor, &body)?, own_address(&visitor)?);
-    let (service, id, current) = (&pages.service, fields.get("id"), visitor.session.credential().key);
+    let service = &pages.service;
+    let id = fields.get("id");
+    let current = visitor.session.credential().key;
     let is_chosen = |credential: &v1::Pass| {
         if id.is_empty() { credential.key != current } else { people::credential_id(credential) == id }
     };

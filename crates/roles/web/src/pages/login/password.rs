@@ -32,23 +32,24 @@ pub async fn check(
     if account.is_empty() || password.is_empty() {
         return Err(ApiError::bad_request("the account or the password is missing", "write both"));
     }
-    let (owner, has_domain) = (service.addresses.user_for(guest, account)?, account.contains('@'));
-    let account = if has_domain { account.to_owned() } else { owner.to_string() };
+    let address = service.addresses.user_for(guest, account)?;
+    let has_domain = account.contains('@');
+    let account = if has_domain { account.to_owned() } else { address.to_string() };
     let request = v1::CheckPasswordRequest { account, password: password.to_owned() };
     let refusal =
-        match attempt(service, guest, &owner, service.managers.read::<op::CheckPassword>(request)).await? {
+        match attempt(service, guest, &address, service.managers.read::<op::CheckPassword>(request)).await? {
             Ok(holder) => return Ok((User::Person(PresentityKey::restored(&holder.address)), "password")),
             Err(refusal) if refusal.code() == Code::PermissionDenied => return Err(refusal.into()),
             Err(refusal) => refusal,
         };
-    let of_phone = by_digest(service, guest, &owner, password).await;
+    let of_phone = by_digest(service, guest, &address, password).await;
     let with_domain = |error: ApiError| match has_domain || error.status() != StatusCode::FORBIDDEN {
         true => error,
         false => ApiError::forbidden(
             &format!(
                 "{}; in another domain than {}, write the account with its domain",
                 error.reason(),
-                owner.domain()
+                address.domain()
             ),
             "check both",
         ),
@@ -56,7 +57,7 @@ pub async fn check(
     match (refusal.code(), of_phone.map_err(with_domain)) {
         (code, Ok(user)) => {
             if code == Code::NotFound {
-                service.gate.throttle.refund_attempt(guest.ip(), &counted_as(&owner));
+                service.gate.throttle.refund_attempt(guest.ip(), &counted_as(&address));
             }
             Ok((user, people::BY_SIP_PASSWORD))
         }
@@ -102,12 +103,12 @@ fn counted_as(account: &PresentityKey) -> PresentityKey {
 async fn by_digest(
     service: &Service,
     guest: &Caller,
-    owner: &PresentityKey,
+    address: &PresentityKey,
     password: &str,
 ) -> Result<User, ApiError> {
     let mut authorization = String::new();
     for _ in 0..=ATTEMPTS {
-        let found = service.gate.check_digest(guest.peer, owner, &authorization, METHOD).await?;
+        let found = service.gate.check_digest(guest.peer, address, &authorization, METHOD).await?;
         if let Some(account) = PresentityKey::of(&found.account) {
             return Ok(User::Account(account, found.proof));
         }
@@ -115,7 +116,7 @@ async fn by_digest(
         let answers = found
             .challenges
             .iter()
-            .filter_map(|challenge| answer(challenge, &owner.user(), password, &cnonce));
+            .filter_map(|challenge| answer(challenge, &address.user(), password, &cnonce));
         authorization = answers.take(1).collect();
     }
     Err(ApiError::busy("no manager accepts an answer to its challenge", "try again"))

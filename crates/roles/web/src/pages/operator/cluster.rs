@@ -166,9 +166,9 @@ pub(super) fn replicas(nodes: &[&v1::NodeStatus]) -> Vec<Group> {
     }
     let newest = nodes.iter().max_by_key(|node| node.directory);
     let splitting = newest.and_then(|node| node.splitting);
-    let directory = newest.map(|node| http_api::json::NodeStatus::from((*node).clone()));
-    let moves: BTreeMap<_, _> = directory.iter().flat_map(|node| node.moves()).collect();
-    // No holder of such a group may answer.
+    let topology = newest.map(|node| http_api::json::NodeStatus::from((*node).clone()));
+    let moves: BTreeMap<_, _> = topology.iter().flat_map(|node| node.moves()).collect();
+    // No replica of such a group may answer.
     newest
         .iter()
         .flat_map(|node| &node.holders)
@@ -192,15 +192,15 @@ pub(super) fn replicas(nodes: &[&v1::NodeStatus]) -> Vec<Group> {
                 change.unwrap_or_default()
             )
         });
-        let holders = directory.iter().flat_map(|node| {
-            let leavers = node.leavers_of(number).map(|holder| (holder, "leaving"));
-            node.holders_of(number).map(|holder| (holder, "catching up")).chain(leavers)
+        let expected = topology.iter().flat_map(|node| {
+            let leavers = node.leavers_of(number).map(|member| (member, "leaving"));
+            node.replicas_of(number).map(|member| (member, "catching up")).chain(leavers)
         });
-        let absent = holders
-            .filter(|(holder, _)| copies.iter().all(|(node, _)| node.node != holder.node))
-            .map(|(holder, role)| {
-                let role = if nodes.iter().any(|node| node.node == holder.node) { role } else { "no answer" };
-                Replica { manager: holder.name.clone(), role: role.to_owned(), lag: None }
+        let absent = expected
+            .filter(|(member, _)| copies.iter().all(|(node, _)| node.node != member.node))
+            .map(|(member, role)| {
+                let role = if nodes.iter().any(|node| node.node == member.node) { role } else { "no answer" };
+                Replica { manager: member.name.clone(), role: role.to_owned(), lag: None }
             });
         Group {
             size,
