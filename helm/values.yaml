@@ -135,7 +135,7 @@ backup:
   enabled: false
   schedule: "17 3 * * *"
   keep: 14
-  size: 5Gi             # room for keep + 1 backups, each with the whole record of changes
+  size: 5Gi             # room for keep + 1 backups, each with the whole history
   storageClass: ""
   existingClaim: ""
   restore: ""           # the backup file from which to create a new cluster; see README.md
