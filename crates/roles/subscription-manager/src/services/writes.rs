@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use people::Catalogue;
 use presence::repeat::IdempotencyKey;
 use presence::time::Timestamp;
 use presence_agent::api::Write;
@@ -46,18 +47,57 @@ pub async fn admitted<T, F>(link: &ApiLink, write: Write, store: impl Fn(Write) 
 where
     F: Future<Output = Result<T, Status>>,
 {
-    // The credential of a person ends with the erasure. Only the door has that credential, so only the door can admit the write again.
-    if write.admitted_at.is_some() {
-        return store(write).await;
-    }
     let at = |version| Write { admitted_at: Some(version), ..write.clone() };
-    let known = link.api()?.known_catalogue().catalogue.version();
-    match store(at(known)).await {
-        Err(refusal) if RefusalCause::Erased.is_cause_of(&refusal) => {
-            debug!(version = known, "An erasure has overtaken a write, which is admitted again");
-        }
+    let version = write.admitted_at.unwrap_or(link.api()?.known_catalogue().catalogue.version());
+    let refusal = match store(at(version)).await {
+        Err(refusal) if RefusalCause::Erased.is_cause_of(&refusal) => refusal,
         result => return result,
+    };
+    let newest = link.catalogue().newest().await?.catalogue;
+    if !is_still_admitted(&write, &newest) {
+        return Err(refusal);
     }
-    let newest = link.catalogue().newest().await?.catalogue.version();
-    store(at(newest)).await
+    debug!(version, "An erasure has overtaken a write, which is admitted again");
+    store(at(newest.version())).await
+}
+
+/// Returns whether the writer is no person, or a person who has not changed since the door checked the credential.
+///
+/// The credential of a person ends with the erasure, and only the door has that credential. But an erasure raises the revision of the
+/// person, and the next user of the address begins with a still higher revision.
+fn is_still_admitted(write: &Write, catalogue: &Catalogue) -> bool {
+    let Some(version) = write.admitted_at else { return true };
+    let Some(actor) = &write.actor else { return false };
+    catalogue.present(&actor.who).is_some_and(|person| person.address == actor.who && person.revision <= version)
+}
+
+#[cfg(test)]
+mod tests {
+    use presence_agent::api::Actor;
+    use proto::v1::Person;
+    use proto::v1::roster_change::Kind;
+
+    use super::*;
+
+    #[test]
+    fn only_a_person_who_is_unchanged_since_the_admission_is_admitted_again() {
+        let mut catalogue = Catalogue::default();
+        set(&mut catalogue, "stays@lab.test", 0);
+        set(&mut catalogue, "leaves@lab.test", 0);
+        let admitted_at = Some(catalogue.version());
+        set(&mut catalogue, "leaves@lab.test", 1);
+        set(&mut catalogue, "next@lab.test", 0);
+
+        let admitted = ["stays", "leaves", "next", "gone"].map(|user| {
+            let actor = Actor { who: format!("{user}@lab.test"), ..Actor::default() };
+            is_still_admitted(&Write { admitted_at, actor: Some(Arc::new(actor)), ..Write::internal() }, &catalogue)
+        });
+
+        assert_eq!(admitted, [true, false, false, false]);
+    }
+
+    fn set(catalogue: &mut Catalogue, address: &str, erasure: u64) {
+        let person = Person { address: address.to_owned(), erasure, ..catalogue.person(address).unwrap_or_default() };
+        catalogue.apply(vec![people::change(Kind::SetPerson(person))], 0).unwrap();
+    }
 }
