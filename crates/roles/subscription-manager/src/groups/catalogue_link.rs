@@ -15,6 +15,7 @@ use proto::v1::roster_change::Kind;
 use proto::v1::{self, AuditEntry, ConnectorRights, Person, RosterChange};
 use ring::rand::{SecureRandom, SystemRandom};
 use tonic::{Code, Status};
+use tracing::debug;
 
 use crate::groups::api_link::{Api, ApiLink, call, failure};
 use crate::refusals::{full, refusal};
@@ -146,7 +147,7 @@ impl CatalogueLink<'_> {
             let served = self.newest().await?;
             let Some(ChangeRoster { changes, audit, write }) = plan(&served)? else {
                 // This may be the repeat of a write that is stored, and that some groups have not recorded yet.
-                return self.change(Write::internal(), Vec::new(), Vec::new()).await;
+                return self.recorded_version().await;
             };
             match self.change(write, changes, audit).await {
                 Err(status) if status.code() == Code::Aborted => {}
@@ -154,6 +155,31 @@ impl CatalogueLink<'_> {
             }
         }
         Err(Status::unavailable("other requests change this record at the same time; retry"))
+    }
+
+    /// Does the same for a person, but accepts the repeat of a stored write, whose first attempt has made its own condition false.
+    pub(crate) async fn edit_person(
+        self,
+        write: &Write,
+        address: &PresentityKey,
+        plan: impl Fn(&Served) -> Result<Option<ChangeRoster>, Status>,
+    ) -> Result<u64, Status> {
+        let conflict = match self.edit(plan).await {
+            Err(status) if status.code() == Code::FailedPrecondition && write.idempotency_key.is_some() => status,
+            result => return result,
+        };
+        // Only the log knows the idempotency keys, and it checks the key before the revision. No person has this revision, so the command
+        // never changes anything, and succeeds only as a repeat.
+        let outdated = Person { address: address.to_string(), revision: u64::MAX, ..Person::default() };
+        let changes = vec![people::change(Kind::SetPerson(outdated))];
+        self.change(write.clone(), changes, Vec::new()).await.map_err(|_| conflict)?;
+        debug!(%address, "A write with a false condition is the repeat of a stored write");
+        self.recorded_version().await
+    }
+
+    /// Returns the present version, once all reachable groups have recorded it.
+    async fn recorded_version(self) -> Result<u64, Status> {
+        self.change(Write::internal(), Vec::new(), Vec::new()).await
     }
 
     /// Returns the addresses of all stored lists. UNAVAILABLE if a group has not reported its lists since the start of this manager.

@@ -173,7 +173,7 @@ pub async fn set(
         }
         Ok(planned)
     };
-    let mut version = link.catalogue().edit(plan).await?;
+    let mut version = link.catalogue().edit_person(write, &address, plan).await?;
     if fields.resets_login {
         let ended = end_logins(link, write.part("logins"), &address).await;
         // The person is stored, so the answer must not say that nothing was changed.
@@ -281,7 +281,7 @@ pub async fn erase(
             .as_ref()
             .map(|change| ChangeRoster::one(write, Kind::SetPerson(change.0.clone()), Some(entry(change)))))
     };
-    let version = link.catalogue().edit(plan).await?;
+    let version = link.catalogue().edit_person(write, &main, plan).await?;
     Ok(v1::PersonErased {
         version,
         address: main.to_string(),
