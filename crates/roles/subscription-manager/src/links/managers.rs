@@ -41,6 +41,8 @@ use crate::wire::WireError;
 
 /// Encoded messages that wait for gRPC.
 const QUEUE: usize = 16;
+/// From this level on every manager has the service `Routing`.
+const ROUTING_LEVEL: u32 = 4;
 
 pub struct ManagerLinks {
     pub demux: Demux,

@@ -13,13 +13,10 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 use tracing::debug;
 
-use super::{ManagerLinks, QUEUE, fail_call};
+use super::{ManagerLinks, QUEUE, ROUTING_LEVEL, fail_call};
 use crate::compat::wire::{Level3Caller, MAX_LEVEL_3_BYTES};
 use crate::routing::demux::StreamHandle;
 use crate::wire::{CallerCodec, MAX_MESSAGE_BYTES, ProtobufCodec};
-
-/// From this level on every manager has the service `Routing`.
-const ROUTING_LEVEL: u32 = 4;
 
 struct Caller {
     links: Arc<ManagerLinks>,

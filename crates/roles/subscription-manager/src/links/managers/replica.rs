@@ -1,7 +1,9 @@
 //! The gRPC services `Routing` and `Groups`, and the task of a stream that another manager has opened to a group at this one.
 
 use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use placement::GroupId;
@@ -14,11 +16,14 @@ use router::{FromReplica, StreamEnd};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::body::Body;
+use tonic::codegen::{BoxFuture, Service, http};
+use tonic::server::NamedService;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::debug;
 
-use super::{ManagerLinks, QUEUE, fail_call, note_refused};
+use super::{ManagerLinks, QUEUE, ROUTING_LEVEL, fail_call, note_refused};
 use crate::compat::wire::{Level3Replica, MAX_LEVEL_3_BYTES};
 use crate::links::dispatchers::LIMITS;
 use crate::routing::demux::StreamHandle;
@@ -31,6 +36,10 @@ const BEGIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Answers UNAVAILABLE until the manager is a member of a cluster.
 #[derive(Clone, Default)]
 pub struct GroupsService(Arc<OnceLock<Arc<ManagerLinks>>>);
+
+/// The server of `Groups`, which chooses the limit of messages for each call.
+#[derive(Clone)]
+struct LimitedGroups(GroupsService);
 
 type Responses<T> = ReceiverStream<Result<T, Status>>;
 
@@ -76,7 +85,7 @@ impl GroupsService {
     pub fn add_to(&self, routes: Routes) -> Routes {
         routes
             .add_service(RoutingServer::new(self.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES))
-            .add_service(GroupsServer::new(self.clone()).max_decoding_message_size(MAX_LEVEL_3_BYTES))
+            .add_service(LimitedGroups(self.clone()))
     }
 
     pub fn set_links(&self, links: Arc<ManagerLinks>) {
@@ -122,6 +131,33 @@ impl GroupsService {
             }
         });
         Ok(ReceiverStream::new(responses))
+    }
+}
+
+impl LimitedGroups {
+    /// Only release 0.3.0 needs the higher limit. Calls are not refused after the upgrade, because the caller may learn the level later.
+    fn server_at(&self, level: u32) -> GroupsServer<GroupsService> {
+        let limit = if level < ROUTING_LEVEL { MAX_LEVEL_3_BYTES } else { MAX_MESSAGE_BYTES };
+        GroupsServer::new(self.0.clone()).max_decoding_message_size(limit)
+    }
+}
+
+impl NamedService for LimitedGroups {
+    const NAME: &'static str = GroupsServer::<GroupsService>::NAME;
+}
+
+impl Service<http::Request<Body>> for LimitedGroups {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<Self::Response, Infallible>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        let level = self.0.links().map_or(ROUTING_LEVEL, |links| links.topology.borrow().level);
+        self.server_at(level).call(request)
     }
 }
 
@@ -215,5 +251,26 @@ fn refusal(reason: StreamEnd) -> Status {
     match reason {
         StreamEnd::TooMany => Status::resource_exhausted(reason.to_string()),
         _ => Status::unavailable(reason.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic::Code;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_old_service_takes_large_messages_only_until_the_upgrade_is_finished() {
+        for (level, is_refused) in [(3, false), (4, true)] {
+            // The prefix of a gRPC message of 80 MiB.
+            let body = Body::new("\x00\x05\x00\x00\x00".to_owned());
+            let request = http::Request::post(format!("/{}/Probe", LimitedGroups::NAME)).body(body).unwrap();
+
+            let response = LimitedGroups(GroupsService::default()).server_at(level).call(request).await.unwrap();
+
+            let status = Status::from_header_map(response.headers()).unwrap();
+            assert_eq!(status.code() == Code::OutOfRange, is_refused, "{status:?}");
+        }
     }
 }
