@@ -120,7 +120,7 @@ pub async fn auth(args: RoleArgs) -> anyhow::Result<()> {
     let drained = shutdown::after_drain(&shutdown, drain_time.max(settings.http.drain_time()));
     let ready = without_warning(adapter.ready());
     let http = serve_http(&settings, Api::Needed, ready, metrics, &shutdown, &drained).await?;
-    info!(%listen, "The auth-adapter is serving");
+    info!(listen = %adapter.address(), "The auth-adapter is serving");
     let (http, stop) = stop_after(http, drained);
     adapter.serve(stop).await?;
     http.await.flatten().context("HTTP")
@@ -138,7 +138,7 @@ pub async fn http(args: RoleArgs) -> anyhow::Result<()> {
     let config =
         web::ApiConfig { ready, metrics, draining: shutdown.clone(), ..settings.web_config(listen)? };
     let web = web::Web::bind(config).await?;
-    info!(%listen, "The HTTP and gRPC API is serving");
+    info!(listen = %web.address(), "The HTTP and gRPC API is serving");
     web.serve(shutdown::after_drain(&shutdown, settings.http.drain_time())).await;
     Ok(())
 }

@@ -106,6 +106,8 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let draining = shutdown.clone();
     let config = web::ApiConfig { ready: ready.clone(), metrics, draining, ..settings.web_config(http)? };
     let web = Web::bind(config).await?;
+    let http = web.address();
+    set_bound_addresses(&mut settings, http, dispatcher.listeners());
     // By default a drain is useless here, because no other process takes over.
     let drain_time = Duration::from_secs(settings.http.drain_seconds.unwrap_or(0));
     let drained = shutdown::after_drain(&shutdown, drain_time);
@@ -249,6 +251,15 @@ fn fill(settings: &mut Settings, args: &Args, inner: &Inner) {
         .collect();
     settings.http.managers = inner.managers.iter().map(|ports| ports.grpc.to_string()).collect();
     settings.manager.auth = vec![args.auth.clone().unwrap_or_else(|| format!("http://{}", inner.auth))];
+}
+
+/// Replaces each port 0 by the port that the system has chosen. `sip` is in the order of the settings.
+fn set_bound_addresses(settings: &mut Settings, http: SocketAddr, sip: &[SocketAddr]) {
+    settings.http.listen = Some(http);
+    let others = settings.dispatcher.listeners.iter_mut().map(|listener| &mut listener.bind);
+    for (configured, bound) in settings.dispatcher.listen.iter_mut().chain(others).zip(sip) {
+        configured.set_port(bound.port());
+    }
 }
 
 fn member(settings: &Settings, index: usize, ports: &ManagerPorts, data: &Path) -> Settings {
