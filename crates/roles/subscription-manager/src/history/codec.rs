@@ -1,7 +1,12 @@
 //! Conversion between parts of the history and the messages in which managers exchange them.
 
 use history::{AppliedRange, ChangeKind, Gap, Query, SourceChange};
+use metrics::counter;
 use proto::v1;
+use tls::LogLimit;
+use tracing::warn;
+
+use crate::metrics::ROUTER_DROPPED;
 
 pub fn gap(gap: v1::RecordGap) -> Gap {
     let v1::RecordGap { group, after, upto, day } = gap;
@@ -32,17 +37,17 @@ pub fn fill_piece(changes: Vec<SourceChange>) -> v1::FillPiece {
 /// Returns the changes of another manager that belong to this gap.
 pub fn filled_changes(piece: v1::FillPiece, gap: Gap) -> Vec<SourceChange> {
     let change = |change: v1::RecordedChange| {
-        let action = change.action.unwrap_or_default();
-        let kind = match action.kind() {
+        let action = required(change.action, "action")?;
+        let kind = match required(v1::ActionKind::try_from(action.kind).ok(), "kind")? {
             v1::ActionKind::Set => ChangeKind::Published((&*action.summary).into()),
             v1::ActionKind::Removed => ChangeKind::Removed,
             v1::ActionKind::Expired => ChangeKind::Expired,
         };
         let (presentity, source) = (change.presentity.into(), action.source.into());
-        SourceChange { presentity, at: change.at, group: gap.group, position: change.position, source, kind }
+        Some(SourceChange { presentity, at: change.at, group: gap.group, position: change.position, source, kind })
     };
     let query = Query::of_gap(gap);
-    piece.changes.into_iter().map(change).filter(|change| query.admits(change)).collect()
+    piece.changes.into_iter().filter_map(change).filter(|change| query.admits(change)).collect()
 }
 
 pub fn record_part(AppliedRange { group, after, upto, changes, deleted }: AppliedRange) -> v1::RecordPart {
@@ -53,9 +58,10 @@ pub fn record_part(AppliedRange { group, after, upto, changes, deleted }: Applie
     }
 }
 
-pub fn applied(part: v1::RecordPart) -> AppliedRange {
-    let span = gap(part.span.unwrap_or_default());
-    AppliedRange {
+/// Returns `None` for a part that does not name its group and positions. The next part then leaves a gap, which other managers fill.
+pub fn applied(part: v1::RecordPart) -> Option<AppliedRange> {
+    let span = gap(required(part.span, "span")?);
+    Some(AppliedRange {
         group: span.group,
         after: span.after,
         upto: span.upto,
@@ -65,5 +71,28 @@ pub fn applied(part: v1::RecordPart) -> AppliedRange {
             .into_iter()
             .map(|(presentity, position)| (presentity.into(), position))
             .collect(),
+    })
+}
+
+/// Counts and logs a field that is missing or has an unknown value.
+fn required<T>(value: Option<T>, field: &'static str) -> Option<T> {
+    static LOGGED: LogLimit<&str> = LogLimit::new();
+    if value.is_none() {
+        counter!(ROUTER_DROPPED, "reason" => "unknown").increment(1);
+        if LOGGED.admits(field) {
+            warn!(field, "Skipped a part of another manager's history with a missing or unknown field");
+        }
+    }
+    value
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_part_without_its_span_is_not_taken_for_a_part_of_the_system_group() {
+        assert!(applied(record_part(AppliedRange::default())).is_some());
+        assert!(applied(v1::RecordPart::default()).is_none());
     }
 }

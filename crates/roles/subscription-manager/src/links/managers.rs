@@ -120,7 +120,7 @@ impl ManagerLinks {
                 }
                 RouterOutput::History(part) => {
                     let Some(recorder) = &self.recorder else { continue };
-                    let mut applied = codec::applied(part);
+                    let Some(mut applied) = codec::applied(part) else { continue };
                     let undeleted = undeleted.entry(applied.group).or_default();
                     applied.deleted.append(undeleted);
                     *undeleted = recorder.apply(applied);
