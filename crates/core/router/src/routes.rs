@@ -77,7 +77,7 @@ impl GroupRoutes {
         voicemail_code: &str,
     ) -> Option<SipRoute> {
         // With one group, which is the default, only the agent parses the headers.
-        if self.locations.len() == 1 && !self.is_placed {
+        if self.has_only_one_group() {
             return self.locations.keys().next().copied().map(SipRoute::Agent);
         }
         let to_agent = |group| self.agent(group).map(|_| SipRoute::Agent(group));
@@ -92,6 +92,11 @@ impl GroupRoutes {
         };
         let group = self.slots.group_of(slot);
         Some(if self.is_here(group) { SipRoute::Agent(group) } else { SipRoute::Router(group) })
+    }
+
+    /// Returns whether the cluster has one group, of which every manager has a replica.
+    pub fn has_only_one_group(&self) -> bool {
+        self.locations.len() == 1 && !self.is_placed
     }
 
     pub fn location(&self, group: GroupId) -> Option<GroupLocation> {

@@ -15,6 +15,7 @@ mod replica;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cluster::Members;
 use history::Recorder;
@@ -41,6 +42,8 @@ use crate::wire::WireError;
 
 /// Encoded messages that wait for gRPC.
 const QUEUE: usize = 16;
+/// The interval of ticks while all managers have the only group. The router then has no stream that needs heartbeats.
+const IDLE_TICK: Duration = Duration::from_secs(1);
 /// From this level on every manager has the service `Routing`.
 const ROUTING_LEVEL: u32 = 4;
 
@@ -71,18 +74,32 @@ impl ManagerLinks {
         let mut ticks = tokio::time::interval(router::TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut gauges = BTreeMap::new();
+        let mut is_idle = false;
         let has_lease =
             |group| self.demux.group(group).is_some_and(|log| log.lease_until(u64::MAX).is_some());
         loop {
             tokio::select! {
                 () = self.stop.cancelled() => return self.demux.abandon_calls(),
                 () = self.demux.has_output() => self.perform(|_, _| {}),
-                _ = ticks.tick() => self.perform(|router, now| router.handle_tick(now, has_lease)),
+                _ = ticks.tick() => {
+                    self.perform(|router, now| {
+                        router.handle_tick(now, has_lease);
+                        is_idle = router.routes().has_only_one_group();
+                    });
+                    if is_idle {
+                        ticks.reset_after(IDLE_TICK);
+                    }
+                }
                 Ok(()) = topology.changed() => {
                     let topology = topology.borrow_and_update().clone();
                     self.perform(|router, now| router.set_topology(topology, now));
                 }
-                Ok(()) = routes.changed() => show_reached(&routes.borrow_and_update().groups, &mut gauges),
+                Ok(()) = routes.changed() => {
+                    show_reached(&routes.borrow_and_update().groups, &mut gauges);
+                    if is_idle {
+                        ticks.reset_immediately();
+                    }
+                }
             }
         }
     }
