@@ -6,3 +6,36 @@ pub(crate) mod memory;
 pub(crate) mod shortage;
 pub(crate) mod vitals;
 pub(crate) mod work;
+
+/// The kinds of work in the background.
+#[derive(Clone, Copy)]
+enum WorkKind {
+    Backup,
+    Billing,
+    Calendars,
+    Catalogue,
+    Clock,
+    Connector,
+    Pbx,
+    People,
+}
+
+impl WorkKind {
+    /// Returns the name in `Admin.Status` and in metrics.
+    fn name(self) -> &'static str {
+        match self {
+            WorkKind::Backup => "backup",
+            WorkKind::Billing => "billing",
+            WorkKind::Calendars => "calendars",
+            WorkKind::Catalogue => "catalogue",
+            WorkKind::Clock => "clock",
+            WorkKind::Connector => "connector",
+            WorkKind::Pbx => "pbx",
+            WorkKind::People => "people",
+        }
+    }
+
+    fn is_kind_of(self, work: &proto::v1::Work) -> bool {
+        work.kind == self.name()
+    }
+}

@@ -165,7 +165,9 @@ impl CatalogueLink<'_> {
         plan: impl Fn(&Served) -> Result<Option<ChangeRoster>, Status>,
     ) -> Result<u64, Status> {
         let conflict = match self.edit(plan).await {
-            Err(status) if status.code() == Code::FailedPrecondition && write.idempotency_key.is_some() => status,
+            Err(status) if status.code() == Code::FailedPrecondition && write.idempotency_key.is_some() => {
+                status
+            }
             result => return result,
         };
         // Only the log knows the idempotency keys, and it checks the key before the revision. No person has this revision, so the command

@@ -120,5 +120,5 @@ impl BackupHealth {
 }
 
 fn as_work(health: Health) -> Work {
-    Work { kind: "backup".to_owned(), health: Some(health), ..Work::default() }
+    Work { kind: super::WorkKind::Backup.name().to_owned(), health: Some(health), ..Work::default() }
 }

@@ -187,11 +187,14 @@ fn of_group(group: &Group, topology: &Topology) -> (String, Condition) {
 /// The calendars and connectors of tenants are left out, because their failures would displace all other events.
 fn of_work(work: &Work) -> Option<(String, Condition)> {
     let health = work.health.as_ref().filter(|health| health.is_failing())?;
-    let subject = match &*work.kind {
-        "pbx" => format!("The PBX of {}", work.name),
-        _ if work.is_of_tenant => return None,
-        "billing" => "Billing".to_owned(),
-        kind => format!("The {kind} {}", work.name).trim_end().to_owned(),
+    let subject = if super::WorkKind::Pbx.is_kind_of(work) {
+        format!("The PBX of {}", work.name)
+    } else if work.is_of_tenant {
+        return None;
+    } else if super::WorkKind::Billing.is_kind_of(work) {
+        "Billing".to_owned()
+    } else {
+        format!("The {} {}", work.kind, work.name).trim_end().to_owned()
     };
     let (begin, end) =
         (format!("{subject} fails: {}", health.last_error), format!("{subject} stopped failing"));

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 
 use crate::groups::api_link::{Api, ApiLink};
 use crate::groups::documents;
+use crate::health::WorkKind;
 use crate::health::backups::BackupHealth;
 use crate::health::clocks::ClockHealth;
 use crate::metrics::{WORK_FAILING, WORK_LAST_SUCCESS};
@@ -36,15 +37,15 @@ pub async fn collect(
     let mut clock = ClockHealth::default();
     while let Ok(api) = link.api() {
         let time = api.clocks.wall_time();
-        let mut all = vec![work("clock", "", clock.update(&api.clocks.report(), time))];
+        let mut all = vec![work(WorkKind::Clock, "", clock.update(&api.clocks.report(), time))];
         if let Some(auth) = &api.auth {
             match auth.billing_health().await {
                 Ok(health) => billing = health,
                 Err(reason) => billing.failed(now(), reason),
             }
-            all.push(work("billing", "", billing.clone()));
+            all.push(work(WorkKind::Billing, "", billing.clone()));
         }
-        all.extend(supply.borrow().clone().map(|health| work("people", "", health)));
+        all.extend(supply.borrow().clone().map(|health| work(WorkKind::People, "", health)));
         all.extend(catalogue(api));
         all.extend(connectors(&link, api).await);
         all.extend(pbxs(&link, api).await);
@@ -73,7 +74,7 @@ fn catalogue(api: &Api) -> Option<Work> {
             "the catalogue has no majority: version {version} applies, and people, rules of domains, connectors and PBXs cannot be changed"
         )
     };
-    Some(work("catalogue", "", failing(reason)))
+    Some(work(WorkKind::Catalogue, "", failing(reason)))
 }
 
 async fn connectors(link: &ApiLink, api: &Api) -> Vec<Work> {
@@ -85,7 +86,7 @@ async fn connectors(link: &ApiLink, api: &Api) -> Vec<Work> {
         stored.filter_map(|(name, entry)| Some((name.clone(), failing(entry.runnable.clone().err()?))));
     let of = |(name, health): (String, Health)| Work {
         is_of_tenant: !entries.connectors.is_in_settings(&name),
-        ..work("connector", &name, health)
+        ..work(WorkKind::Connector, &name, health)
     };
     running.chain(stopped).map(of).collect()
 }
@@ -98,7 +99,7 @@ async fn pbxs(link: &ApiLink, api: &Api) -> Vec<Work> {
         let mut health = entry.runnable.clone().err().map(failing).unwrap_or_default();
         let links = groups.iter().filter_map(|group| group.get(domain)).flatten();
         links.flat_map(|link| &link.health).for_each(|of_link| health.add(of_link));
-        Work { is_of_tenant: !entries.pbxs.is_in_settings(domain), ..work("pbx", domain, health) }
+        Work { is_of_tenant: !entries.pbxs.is_in_settings(domain), ..work(WorkKind::Pbx, domain, health) }
     });
     of_domain.collect()
 }
@@ -111,13 +112,13 @@ async fn calendars(link: &ApiLink, api: &Api) -> Vec<Work> {
         is_of_tenant: true,
         count: group.by_url,
         failing: group.failing,
-        ..work("calendars", "", group.health)
+        ..work(WorkKind::Calendars, "", group.health)
     });
     of_group.collect()
 }
 
-fn work(kind: &str, name: &str, health: Health) -> Work {
-    Work { kind: kind.to_owned(), name: name.to_owned(), health: Some(health), ..Work::default() }
+fn work(kind: WorkKind, name: &str, health: Health) -> Work {
+    Work { kind: kind.name().to_owned(), name: name.to_owned(), health: Some(health), ..Work::default() }
 }
 
 fn failing(reason: String) -> Health {

@@ -44,7 +44,14 @@ pub fn filled_changes(piece: v1::FillPiece, gap: Gap) -> Vec<SourceChange> {
             v1::ActionKind::Expired => ChangeKind::Expired,
         };
         let (presentity, source) = (change.presentity.into(), action.source.into());
-        Some(SourceChange { presentity, at: change.at, group: gap.group, position: change.position, source, kind })
+        Some(SourceChange {
+            presentity,
+            at: change.at,
+            group: gap.group,
+            position: change.position,
+            source,
+            kind,
+        })
     };
     let query = Query::of_gap(gap);
     piece.changes.into_iter().filter_map(change).filter(|change| query.admits(change)).collect()

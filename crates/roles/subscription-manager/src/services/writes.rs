@@ -68,7 +68,9 @@ where
 fn is_still_admitted(write: &Write, catalogue: &Catalogue) -> bool {
     let Some(version) = write.admitted_at else { return true };
     let Some(actor) = &write.actor else { return false };
-    catalogue.present(&actor.who).is_some_and(|person| person.address == actor.who && person.revision <= version)
+    catalogue
+        .present(&actor.who)
+        .is_some_and(|person| person.address == actor.who && person.revision <= version)
 }
 
 #[cfg(test)]
@@ -90,14 +92,18 @@ mod tests {
 
         let admitted = ["stays", "leaves", "next", "gone"].map(|user| {
             let actor = Actor { who: format!("{user}@lab.test"), ..Actor::default() };
-            is_still_admitted(&Write { admitted_at, actor: Some(Arc::new(actor)), ..Write::internal() }, &catalogue)
+            is_still_admitted(
+                &Write { admitted_at, actor: Some(Arc::new(actor)), ..Write::internal() },
+                &catalogue,
+            )
         });
 
         assert_eq!(admitted, [true, false, false, false]);
     }
 
     fn set(catalogue: &mut Catalogue, address: &str, erasure: u64) {
-        let person = Person { address: address.to_owned(), erasure, ..catalogue.person(address).unwrap_or_default() };
+        let person =
+            Person { address: address.to_owned(), erasure, ..catalogue.person(address).unwrap_or_default() };
         catalogue.apply(vec![people::change(Kind::SetPerson(person))], 0).unwrap();
     }
 }

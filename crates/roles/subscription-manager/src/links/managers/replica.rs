@@ -267,7 +267,8 @@ mod tests {
             let body = Body::new("\x00\x05\x00\x00\x00".to_owned());
             let request = http::Request::post(format!("/{}/Probe", LimitedGroups::NAME)).body(body).unwrap();
 
-            let response = LimitedGroups(GroupsService::default()).server_at(level).call(request).await.unwrap();
+            let response =
+                LimitedGroups(GroupsService::default()).server_at(level).call(request).await.unwrap();
 
             let status = Status::from_header_map(response.headers()).unwrap();
             assert_eq!(status.code() == Code::OutOfRange, is_refused, "{status:?}");
