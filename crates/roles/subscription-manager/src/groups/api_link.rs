@@ -130,6 +130,13 @@ impl ApiLink {
         key: PresentityKey,
         fact: Fact,
     ) -> Result<(Bytes, Position), Status> {
+        // After a split the agent would pass the read on to the group of the key, which may lag or have no majority.
+        let api = self.api()?;
+        if !fact.is_copied(&key) && group == api.home() && documents::has_moved(api, &key, fact) {
+            let catalogue = api.catalogue()?.served.catalogue;
+            let stored = catalogue.documents().get(&key, fact);
+            return Ok(stored.map(|stored| (stored.document.clone(), stored.changed_at)).unwrap_or_default());
+        }
         Ok(call!(self, group, ApiRequest::Document(key, fact), Document(document, position)))
     }
 

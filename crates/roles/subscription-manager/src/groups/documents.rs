@@ -66,7 +66,8 @@ pub fn unmoved_groups(api: &Api) -> BTreeSet<GroupId> {
     unmoved.map(|slot| slots.group_of(slot)).collect()
 }
 
-fn has_moved(api: &Api, key: &PresentityKey, fact: Fact) -> bool {
+/// Returns whether the catalogue stores this document.
+pub fn has_moved(api: &Api, key: &PresentityKey, fact: Fact) -> bool {
     api.catalogue
         .borrow()
         .as_ref()
