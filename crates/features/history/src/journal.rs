@@ -1,4 +1,4 @@
-//! The journal: changes in the order in which they came, with the state of the record.
+//! The journal: changes in the order in which they came, with the state of the history.
 //!
 //! It is a sequence of frames, each with its size and checksum. A frame that a crash cut short ends the journal; the
 //! next one overwrites it. The first frame has the whole state, so older journals are not needed.
@@ -28,12 +28,12 @@ pub struct Journal {
     file: File,
 }
 
-/// What the record knows besides changes.
+/// What the history knows besides changes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct State {
     /// The cluster whose logs the positions belong to.
     pub cluster: u64,
-    /// For each group the position up to which the record is complete, apart from the gaps.
+    /// For each group the position up to which the history is complete, apart from the gaps.
     pub complete: BTreeMap<u32, u64>,
     pub gaps: Vec<Gap>,
 }

@@ -1,4 +1,4 @@
-//! The permanent record of presence changes: who said what, when and through which source, in files of a manager's
+//! The permanent history: who said what, when and through which source, in files of a manager's
 //! data folder.
 //!
 //! New changes are appended to a [journal]. When their day has passed, or the journal is full, they are sorted by
@@ -9,8 +9,8 @@
 //! # Nothing is lost without a trace
 //!
 //! The changes come from logs that every manager applies in the same order. The journal has, for each log, the position
-//! up to which the record is complete, in the same frame as the changes. After a crash, entries of the log are applied
-//! again, and those up to that position are skipped. Every message names the position at which it begins; if the record
+//! up to which the history is complete, in the same frame as the changes. After a crash, entries of the log are applied
+//! again, and those up to that position are skipped. Every message names the position at which it begins; if the history
 //! ends before, the part between is a [`Gap`]: this manager got a snapshot instead of entries, its disk failed, or its
 //! queue was full. Gaps are kept in the journal until another manager has filled them.
 //!

@@ -1,4 +1,4 @@
-//! The metrics of the record.
+//! The metrics of the history.
 
 use metric_list::metric_list;
 use metrics::{counter, gauge};

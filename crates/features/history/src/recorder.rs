@@ -1,7 +1,7 @@
-//! The thread that writes the record, and its queue.
+//! The thread that writes the history, and its queue.
 //!
 //! Callers never wait for it. A message that finds the queue full is dropped; the next one then begins after the end of
-//! the record, which makes the part between a gap.
+//! the history, which makes the part between a gap.
 
 use std::io;
 use std::path::Path;
@@ -40,7 +40,7 @@ enum Message {
 }
 
 impl Recorder {
-    /// Opens the record and starts its thread, which ends with the last clone.
+    /// Opens the history and starts its thread, which ends with the last clone.
     pub fn open(folder: &Path, cluster: u64, limits: HistoryLimits) -> io::Result<Recorder> {
         let store = Store::open(folder, cluster, limits)?;
         let gaps = Arc::new(watch::Sender::new(store.gaps().to_vec()));
@@ -88,7 +88,7 @@ impl Recorder {
         self.store.lock()
     }
 
-    /// Adds those of the changes that the record lacks. They must come in the order of an export. Blocks.
+    /// Adds those of the changes that the history lacks. They must come in the order of an export. Blocks.
     pub fn add_missing(&self, changes: impl Iterator<Item = SourceChange>) -> io::Result<()> {
         let mut changes = changes.peekable();
         while let Some(day) = changes.peek().map(|change| day_of(change.at)) {

@@ -1,11 +1,11 @@
-//! The files of the record: one journal, and for each day its sealed files.
+//! The files of the history: one journal, and for each day its sealed files.
 //!
 //! | file | content |
 //! |---|---|
-//! | `journal-N` | the latest changes, and the state of the record |
+//! | `journal-N` | the latest changes, and the state of the history |
 //! | `DATE-jN` | the changes of journal N of that day. Such files of the present journal are left from a crash and removed |
 //! | `DATE-N` | several files of a day merged into one, or changes from another manager |
-//! | `adopted` | the id of the cluster whose histories in memory were added to the record |
+//! | `adopted` | the id of the cluster whose histories in memory were added to the files |
 //!
 //! All methods block.
 
@@ -32,7 +32,7 @@ const MAX_FILES: usize = 16;
 const MAX_GAPS: usize = 64;
 const ADOPTED: &str = "adopted";
 
-/// What the record may keep.
+/// What the history may keep.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct HistoryLimits {
     /// Days before the present one.
@@ -98,7 +98,7 @@ struct Part {
 }
 
 impl Store {
-    /// Opens or creates the record of a cluster. The positions of another cluster do not count.
+    /// Opens or creates the history of a cluster. The positions of another cluster do not count.
     pub fn open(folder: &Path, cluster: u64, limits: HistoryLimits) -> io::Result<Store> {
         fs::create_dir_all(folder)?;
         let (mut journals, mut files) = (BTreeMap::new(), BTreeMap::<u32, Vec<_>>::new());
@@ -301,7 +301,7 @@ impl Store {
         Ok(merge)
     }
 
-    /// Returns the position in the log of a group up to which the record is complete, apart from the gaps.
+    /// Returns the position in the log of a group up to which the history is complete, apart from the gaps.
     pub fn complete(&self, group: u32) -> u64 {
         self.state.complete.get(&group).copied().unwrap_or(0)
     }
@@ -361,8 +361,8 @@ impl Store {
         sealed.chain([(&self.journal.path, self.journal.bytes)]).map(open).collect()
     }
 
-    /// Makes the record of a lost cluster complete for a group of the new one. `applied` has all deleted histories, and the changes
-    /// that the record may lack.
+    /// Makes the history of a lost cluster complete for a group of the new one. `applied` has all deleted histories, and the changes
+    /// that the history may lack.
     pub fn carry_over(&mut self, mut applied: AppliedRange) -> io::Result<()> {
         self.begin_removal(&applied)?;
         while self.remove_next()? {}

@@ -26,7 +26,7 @@ pub struct ManagerConfig {
     pub agent_limits: AgentLimits,
     pub limits: LinkLimits,
     pub room: RoomLimits,
-    /// What the permanent record of presence changes keeps; with 0 days there is none.
+    /// What the permanent history keeps; with 0 days there is none.
     pub record: history::HistoryLimits,
     /// Receives the spans of traced requests.
     pub traces: traces::Traces,
@@ -88,7 +88,7 @@ pub struct LinkLimits {
     pub verdict_timeout: Duration,
     /// Programs that follow presentities of one group. Above: the API answers RESOURCE_EXHAUSTED.
     pub followers: usize,
-    /// Records of the SIP requests of the last 32 s that were passed on to the holders of one group. Above: the older half is dropped.
+    /// Records of the SIP requests of the last 32 s that were passed on to the replicas of one group. Above: the older half is dropped.
     pub passed_requests: usize,
     /// Connectors that come through the API, for each domain and for all domains. Above: the API answers FAILED_PRECONDITION.
     pub connectors: usize,

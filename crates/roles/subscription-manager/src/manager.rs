@@ -51,7 +51,7 @@ pub struct Manager {
     grpc: TcpListener,
 }
 
-/// The record takes at most this part of the disk.
+/// The history takes at most this part of the disk.
 const RECORD_SHARE: u64 = 4;
 
 /// Connections waiting to be accepted.
@@ -211,18 +211,18 @@ impl ActiveManager {
         connections: &CancellationToken,
         shutdown: &CancellationToken,
     ) -> anyhow::Result<()> {
-        let recorder = self.open_record().await;
+        let recorder = self.open_history().await;
         let internal_tls = self.config.node.internal_tls.clone();
         let flow_key = self.config.secret.derive("flow");
         let links = Links::new(self.config.limits, internal_tls, flow_key, self.demux.clone());
         let integrations = Integrations::new(self.config.connectors.clone(), self.config.pbxs.clone());
         let (collected, work) = watch::channel(Vec::new());
         let (adopted, is_adopted) = watch::channel(false);
-        let record = recorder.clone().map(|recorder| HistoryReader::new(recorder, is_adopted));
+        let history_reader = recorder.clone().map(|recorder| HistoryReader::new(recorder, is_adopted));
         let backup_health = BackupHealth::open(&self.config.node.data, self.node.clocks());
         let ((catalogues, catalogue), boards) =
             (watch::channel(None), Boards::new(self.config.limits.boards));
-        self.services.open(&self.node, record.clone(), backup_health.clone());
+        self.services.open(&self.node, history_reader.clone(), backup_health.clone());
         self.api.open(Api {
             name: self.config.node.name.clone(),
             topology: self.node.topology(),
@@ -252,7 +252,7 @@ impl ActiveManager {
         ));
         let copying = tokio::spawn(crate::compat::domain_copies::keep_equal(self.api.clone()));
         let adopting =
-            record.map(|record| tokio::spawn(crate::tasks::adoption::run(self.api.clone(), record, adopted)));
+            history_reader.map(|history_reader| tokio::spawn(crate::tasks::adoption::run(self.api.clone(), history_reader, adopted)));
         let sharing =
             tokio::spawn(backup_health.share(self.node.members(), self.node.topology(), self.node.id()));
         let filling = recorder.clone().map(|recorder| {
@@ -408,8 +408,8 @@ impl ActiveManager {
         }
     }
 
-    /// Opens the permanent record. Without it the manager serves presence, and the changes are a gap at the next start.
-    async fn open_record(&self) -> Option<Recorder> {
+    /// Opens the permanent history. Without it the manager serves presence, and the changes are a gap at the next start.
+    async fn open_history(&self) -> Option<Recorder> {
         let (data, mut limits) = (self.config.node.data.clone(), self.config.record);
         let (folder, cluster) = (data.join(RECORD), self.node.topology().borrow().cluster.0);
         let opened = tokio::task::spawn_blocking(move || {

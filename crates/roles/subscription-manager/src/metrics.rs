@@ -53,7 +53,7 @@ metric_list! {
         "Subscriptions that this manager notifies, those that ended in the last minute included, by `group`.";
     gauge SUBSCRIPTIONS_DIRTY = "vedette_manager_subscriptions_dirty"
         "Subscriptions of this manager whose watcher has not accepted the latest state yet, by `group`.";
-    gauge FOLLOWERS = "vedette_manager_followers"
+    gauge PROGRAM_STREAMS = "vedette_manager_followers"
         "Programs that follow a presentity at this manager, by `group`.";
     counter PROPOSALS = "vedette_manager_proposals_total"
         "Commands handed to the log.";
@@ -95,11 +95,11 @@ metric_list! {
         "Free bytes of this disk below which new state is refused; see limits.free_disk_percent.";
     counter LINK_DROPPED = "vedette_manager_link_dropped_total"
         "SIP messages that could not be written to the link of a dispatcher.";
-    counter RELAYED = "vedette_manager_requests_relayed_total"
+    counter ROUTED = "vedette_manager_requests_relayed_total"
         "SIP requests that were passed on to a manager that holds their group.";
     counter ROUTER_DROPPED = "vedette_manager_router_dropped_total"
         "Messages for or from a group that could not be used, by `reason`. A few are normal when a group moves or a manager fails.";
-    gauge HOLDER_REACHED = "vedette_manager_holder_reached"
+    gauge REPLICA_REACHED = "vedette_manager_holder_reached"
         "For a `group` at other managers: 0 while none of them serves it.";
     counter STOOD_IN = "vedette_manager_dispatcher_stood_in_total"
         "NOTIFY requests sent through another dispatcher because the phone's own one was away.";
@@ -287,15 +287,15 @@ impl Gauges {
                 (gauge(SUBSCRIPTIONS), |counts| counts.subscriptions),
                 (gauge(MAILBOXES), |counts| counts.mailboxes),
             ],
-            own: [SUBSCRIPTIONS_OWNED, SUBSCRIPTIONS_DIRTY, FOLLOWERS].map(|name| (gauge(name), 0)),
+            own: [SUBSCRIPTIONS_OWNED, SUBSCRIPTIONS_DIRTY, PROGRAM_STREAMS].map(|name| (gauge(name), 0)),
         }
     }
 
-    pub fn show(&mut self, counts: &AgentCounts, followers: usize) {
+    pub fn show(&mut self, counts: &AgentCounts, streams: usize) {
         for (gauge, count) in &self.replicated {
             gauge.set(count(counts) as f64);
         }
-        self.show_own([counts.owned, counts.dirty, followers]);
+        self.show_own([counts.owned, counts.dirty, streams]);
     }
 
     fn show_own(&mut self, counts: [usize; 3]) {
@@ -361,7 +361,7 @@ mod tests {
             }
             assert_eq!(shown(SUBSCRIPTIONS).as_deref(), Some("5"));
             assert_eq!(shown(SUBSCRIPTIONS_OWNED).as_deref(), Some("5"));
-            assert_eq!(shown(FOLLOWERS).as_deref(), Some("2"));
+            assert_eq!(shown(PROGRAM_STREAMS).as_deref(), Some("2"));
 
             let [_, (stopped, _)] = managers;
             drop(stopped);

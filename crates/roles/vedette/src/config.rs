@@ -136,7 +136,7 @@ pub struct AllExpires {
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct History {
-    /// The days that the record on the disks keeps a change; 0 records none. Memory has the latest changes of a week.
+    /// The days that the history on the disks keeps a change; 0 records none. Memory has the latest changes of a week.
     pub keep_days: u32,
 }
 

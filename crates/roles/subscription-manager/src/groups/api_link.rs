@@ -161,7 +161,7 @@ impl ApiLink {
         Ok((main, group))
     }
 
-    /// Returns the present owner of an address. A domain is its own owner.
+    /// Returns the present user of an address. A domain resolves to itself.
     pub(crate) async fn resolve(&self, address: PresentityKey) -> Result<AddressUser, Status> {
         if address.is_domain() {
             return Ok(AddressUser {
@@ -172,14 +172,14 @@ impl ApiLink {
                 is_blocked: false,
             });
         }
-        // Any group can ask billing, and the owner may be in a group that serves.
+        // Any group can ask billing, and the user may be in a group that serves.
         let api = self.api()?;
         let own = api.demux.group_of(&address);
         let group = if api.demux.is_lost(own) { api.home() } else { own };
-        let owner = call!(self, group, ApiRequest::Resolve(address), Resolved(owner));
-        match group != own && api.demux.is_lost(api.demux.group_of(&owner.main)) {
+        let resolved = call!(self, group, ApiRequest::Resolve(address), Resolved(resolved));
+        match group != own && api.demux.is_lost(api.demux.group_of(&resolved.main)) {
             true => Err(failure(ApiReply::Unavailable(Cause::NoLeader))),
-            false => Ok(owner),
+            false => Ok(resolved),
         }
     }
 
@@ -220,7 +220,7 @@ impl Api {
         (self.demux.ids(), is_complete)
     }
 
-    /// Returns whether the table of slots shows a split, after a wait if needed: only the holders of a group know of its split before the end.
+    /// Returns whether the table of slots shows a split, after a wait if needed: only the replicas of a group know of its split before the end.
     pub async fn learns_of_split(&self, shows_it: impl Fn(&SlotTable) -> bool) -> bool {
         let mut routes = self.demux.routes();
         tokio::time::timeout(SPLIT_WAIT, routes.wait_for(|routes| shows_it(&routes.groups.slots)))

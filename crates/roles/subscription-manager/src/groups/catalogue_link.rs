@@ -71,7 +71,7 @@ impl Api {
         Editor { served, rights, has_accounts: self.has_accounts }
     }
 
-    /// Returns the calendar time of the catalogue in milliseconds, by which passes end.
+    /// Returns the calendar time of the catalogue in milliseconds, by which credentials end.
     pub fn catalogue_time(&self) -> u64 {
         self.catalogue_stamp().calendar_time()
     }

@@ -74,7 +74,7 @@ enum Wakeup {
 #[derive(Clone, Copy, PartialEq)]
 enum Signal {
     Shutdown,
-    Directory,
+    Topology,
     Routes,
     Router,
     Dispatchers,
@@ -98,8 +98,8 @@ pub struct Neighbours {
     pub boards: Boards,
 }
 
-/// The longest time that a snapshot waits for the record.
-const RECORD_SYNC: Duration = Duration::from_secs(60);
+/// The longest time that a snapshot waits for the history.
+const HISTORY_SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a shutdown waits for pending requests, and for deleted histories to leave the files.
 const DRAIN: Duration = Duration::from_secs(3);
 /// The number of inputs that are handled before the outputs are performed, so that log events are not delayed.
@@ -160,7 +160,7 @@ impl Driver {
             replies: BTreeMap::new(),
             catalogues,
             boards,
-            record: HistoryWriter::new(recorder, id, demux),
+            history: HistoryWriter::new(recorder, id, demux),
             tracer: Tracer::new(config.traces.clone(), id),
             meters: Meters::registered(),
         };
@@ -278,7 +278,7 @@ impl Driver {
         stream::select_all([
             wakeups.boxed(),
             stream::once(shutdown.cancelled_owned()).map(|()| Signal::Shutdown).boxed(),
-            changes(&self.topology, Signal::Directory),
+            changes(&self.topology, Signal::Topology),
             changes(&self.routes, Signal::Routes),
             changes(&self.reached, Signal::Dispatchers),
             changes(&self.shell.links.regained(), Signal::AddressReturned),
@@ -293,7 +293,7 @@ impl Driver {
                 self.agent.drain();
                 self.shell.group.hurry_erasure();
             }
-            Signal::Directory => self.follow_topology(),
+            Signal::Topology => self.follow_topology(),
             Signal::Routes => self.follow_routes(),
             Signal::Router => self.take_routed(),
             Signal::Dispatchers => {
@@ -331,7 +331,7 @@ impl Driver {
             self.shell.pbxs.set_slots(&self.shell.routes.slots);
             self.agent.set_slots(&self.shell.routes.slots, self.now());
             if self.shell.routes.is_placed {
-                self.shell.record.keep_recent();
+                self.shell.history.keep_recent();
             }
         }
     }
@@ -407,7 +407,7 @@ impl Driver {
         if !self.agent.is_stopped() {
             // A presentity that came from another group has a position of that group's log.
             self.shell.group.erase(deleted.iter().map(|(_, at)| at.entry().min(index)).max().unwrap_or(0));
-            self.shell.record.restore(index, self.agent.born_at(), deleted);
+            self.shell.history.restore(index, self.agent.born_at(), deleted);
         }
         self.perform();
         self.shell
@@ -432,17 +432,17 @@ impl Driver {
     }
 
     /// The entries up to a snapshot leave the log, so their changes must be on the disk before it is written. If the
-    /// record fails, the next start finds the gap.
+    /// history fails, the next start finds the gap.
     fn capture(&mut self, reply: CaptureReply) {
         self.perform();
         let snapshot = self.agent.snapshot();
-        self.shell.record.report(self.agent.applied());
-        let Some(recorder) = self.shell.record.recorder().cloned() else {
+        self.shell.history.report(self.agent.applied());
+        let Some(recorder) = self.shell.history.recorder().cloned() else {
             return reply.send(Box::new(snapshot.chunks()));
         };
         tokio::spawn(async move {
             let synced = tokio::task::spawn_blocking(move || recorder.sync());
-            let _ = tokio::time::timeout(RECORD_SYNC, synced).await;
+            let _ = tokio::time::timeout(HISTORY_SYNC_TIMEOUT, synced).await;
             reply.send(Box::new(snapshot.chunks()));
         });
     }
@@ -481,13 +481,13 @@ impl Driver {
             Input::Call(domain, order, reply) => drop(reply.send(self.shell.pbxs.call(&domain, order))),
             Input::Snapshot(reply) => drop(reply.send(self.agent.snapshot())),
             Input::ShareHistory { stream, recorded, done } => {
-                self.shell.record.keep_recent();
-                self.shell.record.report(self.agent.applied());
-                self.shell.record.add_stream(stream, recorded, self.agent.deleted_histories());
+                self.shell.history.keep_recent();
+                self.shell.history.report(self.agent.applied());
+                self.shell.history.add_stream(stream, recorded, self.agent.deleted_histories());
                 let _ = done.send(());
             }
-            Input::ReportRecord(reply) => {
-                self.shell.record.report(self.agent.applied());
+            Input::FlushHistory(reply) => {
+                self.shell.history.report(self.agent.applied());
                 let _ = reply.send(());
             }
         }
@@ -505,7 +505,7 @@ impl Driver {
             match &mut input {
                 FromRouter::Call(_, RoutedCall::Api(request)) => self.convert_deadline(request),
                 FromRouter::Call(_, RoutedCall::FlushHistory) => {
-                    self.shell.record.report(self.agent.applied())
+                    self.shell.history.report(self.agent.applied())
                 }
                 _ => {}
             }
@@ -524,8 +524,8 @@ impl Driver {
     }
 
     fn show_counts(&mut self) {
-        self.shell.record.report(self.agent.applied());
-        self.shell.record.follow_time(&self.shell.group);
+        self.shell.history.report(self.agent.applied());
+        self.shell.history.follow_time(&self.shell.group);
         self.shell.pbxs.show_gauges();
         let programs = self.shell.boards.programs_in(self.shell.group.id(), &self.shell.routes.slots);
         self.gauges.show(&self.agent.counts(), programs);
@@ -533,7 +533,7 @@ impl Driver {
 
     fn perform(&mut self) {
         self.agent.drive(&mut self.shell);
-        self.shell.record.flush(self.agent.applied());
+        self.shell.history.flush(self.agent.applied());
         self.shell.flush_routed();
         let status = AgentStatus::of(&mut self.agent, &self.shell.routes);
         self.report_status(status);
@@ -547,7 +547,7 @@ impl Driver {
 
     /// Ends the driver of a group that has moved away.
     fn leave(mut self) -> GroupEvents {
-        self.shell.record.report(self.agent.applied());
+        self.shell.history.report(self.agent.applied());
         self.gauges.show(&AgentCounts::default(), 0);
         self.shell.demux.with_router(|router, now| router.remove_agent(self.shell.group.id(), now));
         let Driver { agent, events, .. } = self;

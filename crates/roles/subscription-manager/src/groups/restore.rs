@@ -1,4 +1,4 @@
-//! Converts a group of a lost cluster for the new one: applies the log after its snapshot, and brings the record to the same position.
+//! Converts a group of a lost cluster for the new one: applies the log after its snapshot, and brings the history to the same position.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,8 +12,8 @@ use presence_agent::shard::{Effect, Founding, Shard};
 
 use crate::history::writer::change;
 
-/// What a backup lacks if the record has gaps.
-pub const RECORD_GAPS: &str =
+/// What a backup lacks if the history has gaps.
+pub const HISTORY_GAPS: &str =
     "its record of changes has gaps: the manager had not read some parts from the other managers";
 
 const DAMAGED: &str = "the journal of its record of changes is damaged, so recent changes are missing from histories; a backup may have them";
@@ -21,10 +21,10 @@ const DAMAGED: &str = "the journal of its record of changes is damaged, so recen
 /// Converts the groups of one restore.
 #[derive(Default)]
 pub struct GroupConverter {
-    /// Opened with the first group, if the backup has a record.
-    record: Option<Store>,
+    /// Opened with the first group, if the backup has a history.
+    store: Option<Store>,
     has_gaps: bool,
-    /// If the journal has lost its end: for each group the position up to which the record is complete.
+    /// If the journal has lost its end: for each group the position up to which the history is complete.
     cut_at: Option<BTreeMap<u32, u64>>,
     /// The log does not reach back to that position.
     is_damaged: bool,
@@ -56,7 +56,7 @@ impl GroupConverter {
             let deleted = shard.deleted_histories().into_iter().map(|(key, at)| (key.as_str().into(), at.0));
             let upto = Position::last_of(start.index).0;
             let applied = AppliedRange { group: id.0, after: 0, upto, changes, deleted: deleted.collect() };
-            let written = self.open_record(folder, start).and_then(|record| record.carry_over(applied));
+            let written = self.open_history(folder, start).and_then(|store| store.carry_over(applied));
             written.context("cannot write the record of changes")?;
             let complete = self.cut_at.as_ref().map(|all| all.get(&id.0).copied().unwrap_or(0));
             self.is_damaged |= complete.is_some_and(|complete| Position(complete).entry() < index);
@@ -67,14 +67,14 @@ impl GroupConverter {
         Ok(Box::new(shard.snapshot().chunks().map(carry_over)))
     }
 
-    /// Returns what the record lacks, for an operator.
+    /// Returns what the history lacks, for an operator.
     pub fn lack(&self) -> Option<&'static str> {
-        self.is_damaged.then_some(DAMAGED).or(self.has_gaps.then_some(RECORD_GAPS))
+        self.is_damaged.then_some(DAMAGED).or(self.has_gaps.then_some(HISTORY_GAPS))
     }
 
-    fn open_record(&mut self, folder: &Path, start: &GroupStart<'_>) -> std::io::Result<&mut Store> {
-        let record = match self.record.take() {
-            Some(record) => record,
+    fn open_history(&mut self, folder: &Path, start: &GroupStart<'_>) -> std::io::Result<&mut Store> {
+        let store = match self.store.take() {
+            Some(store) => store,
             None => {
                 // The manager applies its own limits when it starts.
                 let lost = Store::open(folder, start.lost.0, HistoryLimits::default())?;
@@ -82,6 +82,6 @@ impl GroupConverter {
                 Store::open(folder, start.cluster.0, HistoryLimits::default())?
             }
         };
-        Ok(self.record.insert(record))
+        Ok(self.store.insert(store))
     }
 }

@@ -13,7 +13,7 @@ pub fn gap(gap: v1::RecordGap) -> Gap {
     Gap { group, after, upto, day }
 }
 
-pub fn record_gap(gap: Gap) -> v1::RecordGap {
+pub fn encode_gap(gap: Gap) -> v1::RecordGap {
     let Gap { group, after, upto, day } = gap;
     v1::RecordGap { group, after, upto, day }
 }
@@ -57,9 +57,9 @@ pub fn filled_changes(piece: v1::FillPiece, gap: Gap) -> Vec<SourceChange> {
     piece.changes.into_iter().filter_map(change).filter(|change| query.admits(change)).collect()
 }
 
-pub fn record_part(AppliedRange { group, after, upto, changes, deleted }: AppliedRange) -> v1::RecordPart {
+pub fn encode_part(AppliedRange { group, after, upto, changes, deleted }: AppliedRange) -> v1::RecordPart {
     v1::RecordPart {
-        span: Some(record_gap(Gap { group, after, upto, day: 0 })),
+        span: Some(encode_gap(Gap { group, after, upto, day: 0 })),
         changes: Some(fill_piece(changes)),
         deleted: deleted.into_iter().map(|(presentity, position)| (presentity.into(), position)).collect(),
     }
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn a_part_without_its_span_is_not_taken_for_a_part_of_the_system_group() {
-        assert!(applied(record_part(AppliedRange::default())).is_some());
+        assert!(applied(encode_part(AppliedRange::default())).is_some());
         assert!(applied(v1::RecordPart::default()).is_none());
     }
 }

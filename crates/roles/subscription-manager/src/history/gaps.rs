@@ -1,4 +1,4 @@
-//! Fills the gaps of the permanent record from other managers: a manager that is new, or was away for long, gets a
+//! Fills the gaps of the permanent history from other managers: a manager that is new, or was away for long, gets a
 //! snapshot instead of the log entries with the changes.
 //!
 //! Another manager either has a whole gap or names the parts that it lacks too; these become gaps of their own. A part
@@ -22,7 +22,7 @@ use crate::history::codec;
 /// Pause after a manager that may have a gap did not answer.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// A manager that sends nothing for this time is asked again later.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Changes in memory before they are written.
 const BATCH: usize = 50_000;
 
@@ -97,9 +97,9 @@ impl GapFiller {
         let channel = self.members.channel(node).ok_or_else(|| Status::unavailable("no member any more"))?;
         let mut client = RecordClient::new(channel);
         let mut pieces =
-            timeout(PATIENCE, client.fill(codec::record_gap(gap))).await.map_err(silent)??.into_inner();
+            timeout(RESPONSE_TIMEOUT, client.fill(codec::encode_gap(gap))).await.map_err(silent)??.into_inner();
         let mut batch: Vec<SourceChange> = Vec::new();
-        while let Some(piece) = timeout(PATIENCE, pieces.message()).await.map_err(silent)?? {
+        while let Some(piece) = timeout(RESPONSE_TIMEOUT, pieces.message()).await.map_err(silent)?? {
             if !piece.missing.is_empty() {
                 return Ok(Answer::Missing(piece.missing.into_iter().map(codec::gap).collect()));
             }

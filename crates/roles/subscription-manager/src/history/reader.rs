@@ -1,4 +1,4 @@
-//! Reads the permanent record for API clients and for other managers.
+//! Reads the permanent history for API clients and for other managers.
 
 use std::io;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ const ADOPTION_WAIT: Duration = Duration::from_secs(1);
 pub struct HistoryReader {
     recorder: Recorder,
     readers: Arc<Semaphore>,
-    /// See `record_adoption`.
+    /// See `tasks::adoption`.
     is_adopted: watch::Receiver<bool>,
 }
 
@@ -34,7 +34,7 @@ impl HistoryReader {
         HistoryReader { recorder, readers: Arc::new(Semaphore::new(READERS)), is_adopted }
     }
 
-    /// Returns whether the record has the histories of the state, after a short wait if needed.
+    /// Returns whether the files have the histories of the state, after a short wait if needed.
     pub async fn is_adopted(&self) -> bool {
         let mut is_adopted = self.is_adopted.clone();
         let adopted = tokio::time::timeout(ADOPTION_WAIT, is_adopted.wait_for(|is_adopted| *is_adopted));
@@ -52,7 +52,7 @@ impl HistoryReader {
         Ok(files.into_iter().map(|(name, file, bytes)| HistoryFile { name, file, bytes }).collect())
     }
 
-    /// Calls a function with the record on a thread that may block.
+    /// Calls a function with the history on a thread that may block.
     pub async fn with<T: Send + 'static>(
         &self,
         read: impl FnOnce(&Recorder) -> T + Send + 'static,

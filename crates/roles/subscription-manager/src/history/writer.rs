@@ -1,4 +1,4 @@
-//! Hands the changes of a group to the permanent record, and to the managers that do not hold the group.
+//! Hands the changes of a group to the permanent history, and to the managers that do not hold the group.
 
 use std::collections::VecDeque;
 
@@ -54,7 +54,7 @@ impl HistoryWriter {
             send(
                 &self.demux,
                 stream,
-                codec::record_part(AppliedRange { group, deleted, ..AppliedRange::default() }),
+                codec::encode_part(AppliedRange { group, deleted, ..AppliedRange::default() }),
             );
         }
         if self.recorder.is_some() {
@@ -64,7 +64,7 @@ impl HistoryWriter {
                 .flatten()
                 .filter(|part| part.span.is_some_and(|span| span.upto > recorded));
             let end =
-                codec::record_part(AppliedRange { group, after, upto: after, ..AppliedRange::default() });
+                codec::encode_part(AppliedRange { group, after, upto: after, ..AppliedRange::default() });
             if missed.cloned().chain([end]).all(|part| send(&self.demux, stream, part)) {
                 self.streams.push(stream);
             }
@@ -77,7 +77,7 @@ impl HistoryWriter {
         else {
             return;
         };
-        let part = codec::record_part(part.clone());
+        let part = codec::encode_part(part.clone());
         self.streams.retain(|stream| send(&self.demux, *stream, part.clone()));
         if recent.len() == RECENT {
             recent.pop_front();
@@ -98,7 +98,7 @@ impl HistoryWriter {
     }
 
     /// Hands over what there is if that is much; `applied` is the last log entry of which all changes were added. The driver hands
-    /// over the rest every second: each part wakes the thread of the record. After a crash the log has what is missing.
+    /// over the rest every second: each part wakes the thread of the history. After a crash the log has what is missing.
     pub fn flush(&mut self, applied: u64) {
         if self.next.changes.len() >= MANY || !self.next.deleted.is_empty() {
             self.report(applied);
@@ -115,7 +115,7 @@ impl HistoryWriter {
         self.next.deleted = recorder.apply(part);
     }
 
-    /// Continues after a snapshot as of an entry. If the record ends before, it has a gap, but not below `born_at`,
+    /// Continues after a snapshot as of an entry. If the history ends before, it has a gap, but not below `born_at`,
     /// where the log of the group begins. `deleted` has the deleted histories of the snapshot.
     pub fn restore(&mut self, entry: u64, born_at: u64, deleted: Vec<(PresentityKey, Position)>) {
         if self.next.after < Position::last_of(born_at).0 && born_at > 0 {
@@ -129,7 +129,7 @@ impl HistoryWriter {
 
     pub fn follow_time(&self, group: &Group) {
         if let (Some(recorder), Some(now)) = (&self.recorder, group.leaders_time()) {
-            // All groups share the record, so a log that is ahead of the wall clocks must not age it.
+            // All groups share the history, so a log that is ahead of the wall clocks must not age it.
             recorder.set_time(now.calendar_time(), now.deletion_time().min(group.wall_time()));
         }
     }
@@ -144,7 +144,7 @@ fn send(demux: &Demux, stream: StreamId, part: RecordPart) -> bool {
     demux.with_router(|router, _| router.send_history(stream, part))
 }
 
-/// Returns an entry of the history as the record has it.
+/// Returns an entry of the history in its form on disk.
 pub fn change(key: &PresentityKey, entry: &HistoryEntry, group: u32) -> SourceChange {
     SourceChange {
         presentity: key.as_str().into(),

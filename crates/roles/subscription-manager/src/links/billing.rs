@@ -58,8 +58,8 @@ pub struct AuthLink {
     is_silent: Arc<AtomicBool>,
     /// A report of changed accounts has arrived since the supplier of people last looked.
     pub has_changes: Arc<AtomicBool>,
-    /// The holders that answers have named since then, by their main addresses.
-    holders: Arc<Mutex<BTreeMap<String, ListedAccount>>>,
+    /// The accounts that answers have named since then, by their main addresses.
+    named_accounts: Arc<Mutex<BTreeMap<String, ListedAccount>>>,
 }
 
 /// The open streams of account changes.
@@ -77,8 +77,8 @@ struct OpenStream(Arc<Mutex<StreamCount>>);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(3);
 /// The time for each piece of a list of accounts; longer than an adapter waits for billing.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(40);
-/// The holders that wait for the supplier of people. Above: billing names them again with later answers.
-const MAX_HOLDERS: usize = 10_000;
+/// The accounts that wait for the supplier of people. Above: billing names them again with later answers.
+const MAX_NAMED_ACCOUNTS: usize = 10_000;
 /// How often the names of the adapters are resolved.
 const LOOK_UP_EVERY: Duration = Duration::from_secs(5);
 /// Pauses before a broken stream is opened again.
@@ -106,7 +106,7 @@ impl AuthLink {
             urls: urls.join(", ").into(),
             is_silent: Arc::default(),
             has_changes: Arc::default(),
-            holders: Arc::default(),
+            named_accounts: Arc::default(),
         })
     }
 
@@ -199,18 +199,18 @@ impl AuthLink {
         }
     }
 
-    pub fn take_holders(&self) -> Vec<ListedAccount> {
-        std::mem::take(&mut *self.holders.lock()).into_values().collect()
+    pub fn take_accounts(&self) -> Vec<ListedAccount> {
+        std::mem::take(&mut *self.named_accounts.lock()).into_values().collect()
     }
 
     /// `account` is the one in the question, which may be a login.
-    fn note_holder(&self, account: String, answer: &mut AuthoriseResponse) {
+    fn note_account(&self, account: String, answer: &mut AuthoriseResponse) {
         let Some(holder) = answer.holder.take().filter(|_| !answer.unknown_account) else { return };
         let address = if answer.identity.is_empty() { account } else { answer.identity.clone() };
-        let (mut holders, addresses, tenant) =
-            (self.holders.lock(), answer.addresses.clone(), answer.tenant.clone());
-        if holders.len() < MAX_HOLDERS {
-            holders
+        let (mut named_accounts, addresses, tenant) =
+            (self.named_accounts.lock(), answer.addresses.clone(), answer.tenant.clone());
+        if named_accounts.len() < MAX_NAMED_ACCOUNTS {
+            named_accounts
                 .insert(address.clone(), ListedAccount { address, addresses, tenant, holder: Some(holder) });
         }
     }
@@ -324,7 +324,7 @@ impl AuthLink {
         let request = billing_codec::question(question, source, self.timeout);
         let answer = tokio::time::timeout(self.timeout, self.first_answer(&request)).await;
         let mut answer = answer.context("the auth-adapter did not answer in time")??;
-        self.note_holder(request.account, &mut answer);
+        self.note_account(request.account, &mut answer);
         Ok(billing_codec::authorisation(answer))
     }
 

@@ -94,17 +94,17 @@ impl Table {
     }
 
     /// Returns a dispatcher with this listener, always the same one, so that messages stay in order.
-    fn holder_of(&self, listener: SocketAddr) -> Option<LinkId> {
+    fn link_with(&self, listener: SocketAddr) -> Option<LinkId> {
         let holds = |open: &Open| {
             open.listeners.as_ref().is_some_and(|listeners| listeners.present.contains(&listener))
         };
-        let holders = self.queues.iter().filter(|(_, open)| holds(open));
-        holders.map(|(link, _)| *link).min()
+        let candidates = self.queues.iter().filter(|(_, open)| holds(open));
+        candidates.map(|(link, _)| *link).min()
     }
 
     /// Returns whether dispatchers have this listener, and all of them lack its address.
     fn is_unassigned(&self, listener: SocketAddr) -> bool {
-        self.holder_of(listener).is_none()
+        self.link_with(listener).is_none()
             && self.queues.keys().any(|link| self.absent_at(*link).contains(&listener))
     }
 
@@ -124,9 +124,9 @@ impl Table {
         let absent = self.connection_from(next_hop).map(|link| self.absent_at(link));
         match needed {
             Needed::Listener(listener) if absent.is_some_and(|absent| !absent.contains(&listener)) => None,
-            Needed::Listener(listener) => self.holder_of(listener),
+            Needed::Listener(listener) => self.link_with(listener),
             // The subscriber itself replaces a dispatcher that is not connected.
-            Needed::AnyListener => absent?.iter().find_map(|listener| self.holder_of(*listener)),
+            Needed::AnyListener => absent?.iter().find_map(|listener| self.link_with(*listener)),
         }
     }
 
@@ -253,13 +253,13 @@ impl Links {
         drop(table);
         let needed = stand_in::needed(bytes.clone(), &self.0.flow_key);
         let mut table = self.0.table.lock();
-        if let Some(holder) = needed.and_then(|needed| table.stand_in(next_hop, needed)) {
+        if let Some(substitute) = needed.and_then(|needed| table.stand_in(next_hop, needed)) {
             counter!(STOOD_IN).increment(1);
             if table.stand_ins.len() >= self.0.limits.links {
                 table.stand_ins.clear();
             }
-            table.stand_ins.insert(next_hop, holder);
-            return self.enqueue(&mut table, holder, bytes);
+            table.stand_ins.insert(next_hop, substitute);
+            return self.enqueue(&mut table, substitute, bytes);
         }
         if let Some(Needed::Listener(listener)) = needed
             && table.is_unassigned(listener)
@@ -674,7 +674,7 @@ mod tests {
         let manager = listener.local_addr().unwrap();
         tokio::spawn(links.clone().serve(listener, CancellationToken::new()));
         let mut stranger = dispatcher(manager, "10.0.0.3:7000", "192.0.2.9:5060").await;
-        let mut holder = dispatcher(manager, "10.0.0.2:7000", "192.0.2.1:5060").await;
+        let mut substitute = dispatcher(manager, "10.0.0.2:7000", "192.0.2.1:5060").await;
 
         // No dispatcher can replace a TCP connection, so the manager connects, and messages to others do not wait
         // for that.
@@ -683,7 +683,7 @@ mod tests {
         links.send(away, notify(Transport::Udp, 0, &flow_key));
         links.send("10.0.0.3:7000".parse().unwrap(), Bytes::from_static(b"its own\r\n"));
 
-        assert!(first_line(&mut holder).await.starts_with("NOTIFY "));
+        assert!(first_line(&mut substitute).await.starts_with("NOTIFY "));
         assert_eq!(first_line(&mut stranger).await, "its own");
     }
 }

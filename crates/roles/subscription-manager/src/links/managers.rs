@@ -35,7 +35,7 @@ pub use self::replica::GroupsService;
 use crate::history::codec;
 use crate::links::dispatchers::Links;
 use crate::links::integrations::Integrations;
-use crate::metrics::{FULL, HOLDER_REACHED, RELAYED, ROUTER_DROPPED};
+use crate::metrics::{FULL, REPLICA_REACHED, ROUTED, ROUTER_DROPPED};
 use crate::routing::boards::Boards;
 use crate::routing::demux::{Demux, StreamHandle};
 use crate::wire::WireError;
@@ -164,7 +164,7 @@ impl ManagerLinks {
 /// A group has a gauge from the first time that it is at other managers.
 fn show_reached(routes: &GroupRoutes, gauges: &mut BTreeMap<GroupId, metrics::Gauge>) {
     for group in routes.remote_groups() {
-        gauges.entry(group).or_insert_with(|| gauge!(HOLDER_REACHED, "group" => group.to_string()));
+        gauges.entry(group).or_insert_with(|| gauge!(REPLICA_REACHED, "group" => group.to_string()));
     }
     for (group, gauge) in gauges {
         let is_reached =
@@ -175,7 +175,7 @@ fn show_reached(routes: &GroupRoutes, gauges: &mut BTreeMap<GroupId, metrics::Ga
 
 fn report(event: RouterEvent) {
     match event {
-        RouterEvent::Passed(requests) => counter!(RELAYED).increment(requests as u64),
+        RouterEvent::Passed(requests) => counter!(ROUTED).increment(requests as u64),
         RouterEvent::Unreachable(group) => {
             warn!(%group, "No manager serves this group, so its users are refused: is a majority of its managers running?");
         }

@@ -148,7 +148,7 @@ impl Demux {
             Input::Api(request, reply) if !is_here => {
                 (RoutedCall::Api(Box::new(request)), Caller::Api(reply))
             }
-            Input::ReportRecord(reply) if !is_here => (RoutedCall::FlushHistory, Caller::History(reply)),
+            Input::FlushHistory(reply) if !is_here => (RoutedCall::FlushHistory, Caller::History(reply)),
             input => {
                 let Some(driver) = self.driver(group) else { return false };
                 return driver.inputs.send(input).await.is_ok();

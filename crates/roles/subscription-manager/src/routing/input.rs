@@ -25,8 +25,8 @@ pub enum Input {
     PbxHealth(oneshot::Sender<PbxHealth>),
     /// Starts a call at the PBX of a domain. The reply is whether this manager leads; otherwise nothing is done.
     Call(String, pbx::CallOrder, oneshot::Sender<bool>),
-    /// Hands everything applied to the record.
-    ReportRecord(oneshot::Sender<()>),
+    /// Hands everything applied to the history.
+    FlushHistory(oneshot::Sender<()>),
     /// Asks for the present state.
     Snapshot(oneshot::Sender<ShardSnapshot>),
     /// Sends the changes above the position `recorded`, and all later ones, to the stream of another manager.

@@ -23,7 +23,7 @@ use tonic::{Request, Response, Status};
 use tracing::info;
 
 use crate::groups::api_link::{ApiLink, OnceJoined};
-use crate::groups::restore::RECORD_GAPS;
+use crate::groups::restore::HISTORY_GAPS;
 use crate::groups::splits;
 use crate::health::backups::BackupHealth;
 use crate::health::vitals::Vitals;
@@ -87,13 +87,13 @@ impl AdminService {
         }
     }
 
-    /// Brings the record up to date with the groups at other managers, as far as they answer.
-    async fn report_relayed_changes(&self) {
-        let relayed = self.link.api().map(|api| api.demux.remote_groups());
+    /// Brings the history up to date with the groups at other managers, as far as they answer.
+    async fn flush_remote_histories(&self) {
+        let remote = self.link.api().map(|api| api.demux.remote_groups());
         let report = async |group| {
-            self.link.catch_up(group).await.and(self.link.ask(group, Input::ReportRecord).await)
+            self.link.catch_up(group).await.and(self.link.ask(group, Input::FlushHistory).await)
         };
-        join_all(relayed.unwrap_or_default().into_iter().map(report)).await;
+        join_all(remote.unwrap_or_default().into_iter().map(report)).await;
     }
 }
 
@@ -104,11 +104,11 @@ impl Admin for AdminService {
     async fn backup(&self, _: Request<BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
         let controls = self.controls.get()?;
         let health = controls.backup_health.clone();
-        let record = self.history.reader.get()?.clone();
+        let reader = self.history.reader.get()?.clone();
         let reached =
             self.reach_all().await.inspect_err(|status| health.record(Err(status.message().to_owned())))?;
-        let lack = match &record {
-            Some(record) => record.has_gaps().then_some(RECORD_GAPS),
+        let lack = match &reader {
+            Some(reader) => reader.has_gaps().then_some(HISTORY_GAPS),
             None => self
                 .history
                 .is_kept
@@ -116,15 +116,15 @@ impl Admin for AdminService {
         };
         let service = self.clone();
         let runtime = tokio::runtime::Handle::current();
-        let open_record = move || {
-            runtime.block_on(service.report_relayed_changes());
-            record.map_or(Ok(Vec::new()), |record| record.open_files())
+        let open_history = move || {
+            runtime.block_on(service.flush_remote_histories());
+            reader.map_or(Ok(Vec::new()), |reader| reader.open_files())
         };
         let order = BackupOrder {
             reached,
             release: env!("CARGO_PKG_VERSION").to_owned(),
             lacks: lack.into_iter().map(str::to_owned).collect(),
-            open_record: Box::new(open_record),
+            open_history: Box::new(open_history),
         };
         let pieces = controls.backups.begin(order, move |outcome| health.record(outcome));
         let pieces = pieces.map_err(|busy| Status::resource_exhausted(busy.to_string()))?;
@@ -171,7 +171,7 @@ impl Admin for AdminService {
                     as u32
             }),
             agreed_founder: api.members.agreed_founder().map_or(0, |founder| founder.0),
-            backs_up_record: self.history.reader.get()?.as_ref().is_some_and(|record| !record.has_gaps()),
+            backs_up_record: self.history.reader.get()?.as_ref().is_some_and(|reader| !reader.has_gaps()),
             diverged: diverged.map(|[one, other]| Diverged { one: one.0, other: other.0 }).collect(),
         }))
     }

@@ -242,7 +242,7 @@ pub fn program(program: String) -> Result<String, Invalid> {
     }
 }
 
-pub fn follower(program: String, node: NodeId, topology: &Topology) -> v1::Follower {
+pub fn watching_program(program: String, node: NodeId, topology: &Topology) -> v1::Follower {
     v1::Follower { program, owner: node.0, owner_name: topology.name_of(node) }
 }
 

@@ -1,4 +1,4 @@
-//! The gRPC service of the permanent record: exports, deletion, and changes for other managers.
+//! The gRPC service of the permanent history: exports, deletion, and changes for other managers.
 
 use bytes::Bytes;
 use facts::Fact;
@@ -17,7 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status};
 
 use crate::groups::api_link::{ApiLink, OnceJoined, call, refused};
-use crate::history::codec::{fill_piece, gap, record_gap};
+use crate::history::codec::{fill_piece, gap, encode_gap};
 use crate::history::reader::{HistoryReader, MAX_CHANGES};
 use crate::history::writer::change;
 use crate::routing::input::Input;
@@ -39,7 +39,7 @@ pub struct HistoryService {
 }
 
 impl HistoryService {
-    pub(crate) fn record(&self) -> Result<&HistoryReader, Status> {
+    pub(crate) fn kept_reader(&self) -> Result<&HistoryReader, Status> {
         self.reader.get()?.as_ref().ok_or_else(|| match self.is_kept {
             true => Status::unavailable("this manager cannot open its record; its log has the reason"),
             false => {
@@ -49,7 +49,7 @@ impl HistoryService {
         })
     }
 
-    /// Returns the latest changes of a presentity, from memory and from the record.
+    /// Returns the latest changes of a presentity, from memory and from disk.
     pub(crate) async fn read(&self, request: HistoryRequest) -> Result<HistoryResponse, Status> {
         let after = codec::position(&request.after).map_err(Status::invalid_argument)?.unwrap_or_default();
         let limit = if request.limit == 0 { LATEST } else { MAX_CHANGES.min(request.limit as usize) };
@@ -68,17 +68,17 @@ impl HistoryService {
         changes.retain(|change| span.contains(change.at));
         let mut incomplete = false;
         let [past, future] = span.past_and_future(self.link.api()?.catalogue_time());
-        if let Some(record) = self.reader.get()?.as_ref().filter(|_| !has_all) {
+        if let Some(reader) = self.reader.get()?.as_ref().filter(|_| !has_all) {
             // The changes of a group at other managers arrive once a second.
-            self.link.ask(group, Input::ReportRecord).await?;
+            self.link.ask(group, Input::FlushHistory).await?;
             let (_, deleted) = self.link.document(group, key.clone(), Fact::HistoryDeleted).await?;
-            let mut recorded = record.latest(key.as_str(), past, limit).await?;
-            recorded.extend(record.latest(key.as_str(), future, limit).await?);
+            let mut recorded = reader.latest(key.as_str(), past, limit).await?;
+            recorded.extend(reader.latest(key.as_str(), future, limit).await?);
             changes.extend(recorded.into_iter().filter(|change| change.position > deleted.0));
-            incomplete = record.with(|recorder| !recorder.store().gaps().is_empty()).await?;
+            incomplete = reader.with(|recorder| !recorder.store().gaps().is_empty()).await?;
         }
         changes.retain(|change| change.position > after.0);
-        // The record has the changes from before a split under the former group.
+        // The history has the changes from before a split under the former group.
         changes.iter_mut().for_each(|change| change.group = group.0);
         changes.sort_unstable();
         changes.dedup();
@@ -100,15 +100,15 @@ impl Record for HistoryService {
 
     async fn export(&self, request: Request<ExportRequest>) -> Result<Response<Self::ExportStream>, Status> {
         let ExportRequest { domains, from, to } = request.into_inner();
-        let record = self.record()?;
-        let place = record.reserve()?;
-        let is_adopted = record.is_adopted().await;
+        let reader = self.kept_reader()?;
+        let place = reader.reserve()?;
+        let is_adopted = reader.is_adopted().await;
         let (groups, is_complete) = self.link.api()?.all_groups().await;
-        let reports = groups.into_iter().map(|group| self.link.ask(group, Input::ReportRecord));
+        let reports = groups.into_iter().map(|group| self.link.ask(group, Input::FlushHistory));
         let has_all_groups = join_all(reports).await.iter().all(Result::is_ok)
             && is_complete
             && !self.link.api()?.demux.has_lost_group();
-        let incomplete = record.with(|recorder| {
+        let incomplete = reader.with(|recorder| {
             recorder.sync();
             !recorder.store().gaps().is_empty()
         });
@@ -120,7 +120,7 @@ impl Record for HistoryService {
         let who = if domains.is_empty() { Who::Everybody } else { Who::Domains(domains) };
         let query = Query::new(who, codec::span(from, to));
         let audit = people::audit_key();
-        let pieces = record.stream(place, query, first, move |mut changes| {
+        let pieces = reader.stream(place, query, first, move |mut changes| {
             changes.retain(|change| *change.presentity != *audit.as_str());
             // Only the export of everything has the changes of a domain's former tenant.
             changes.retain(|change| served.owned_since(people::domain_of(&change.presentity)) <= change.at);
@@ -138,10 +138,10 @@ impl Record for HistoryService {
         let document = |_: &Bytes, replaces| Ok(format!("after {replaces}").into());
         let write = write_of(&request);
         // An alias has a history if it was the main address earlier.
-        let further = self.link.resolve(key.clone()).await?.addresses;
+        let aliases = self.link.resolve(key.clone()).await?.addresses;
         let (position, _) =
             self.link.change_document(group, &key, Fact::HistoryDeleted, write.clone(), document).await?;
-        for address in further.iter().filter(|address| **address != key) {
+        for address in aliases.iter().filter(|address| **address != key) {
             let group = self.link.api()?.demux.group_of(address);
             let deleted = self
                 .link
@@ -156,10 +156,10 @@ impl Record for HistoryService {
 
     async fn fill(&self, request: Request<RecordGap>) -> Result<Response<Self::FillStream>, Status> {
         let gap = gap(request.into_inner());
-        let record = self.record()?;
-        let place = record.reserve()?;
-        self.link.ask(GroupId(gap.group), Input::ReportRecord).await?;
-        let known = record.with(move |recorder| {
+        let reader = self.kept_reader()?;
+        let place = reader.reserve()?;
+        self.link.ask(GroupId(gap.group), Input::FlushHistory).await?;
+        let known = reader.with(move |recorder| {
             recorder.sync();
             let store = recorder.store();
             (store.complete(gap.group), store.missing(gap))
@@ -170,8 +170,8 @@ impl Record for HistoryService {
         }
         // The caller asks for the other parts one by one.
         let query = if missing.is_empty() { Query::of_gap(gap) } else { Query::of_nothing() };
-        let first = FillPiece { missing: missing.into_iter().map(record_gap).collect(), changes: Vec::new() };
-        let pieces = record.stream(place, query, first, fill_piece);
+        let first = FillPiece { missing: missing.into_iter().map(encode_gap).collect(), changes: Vec::new() };
+        let pieces = reader.stream(place, query, first, fill_piece);
         Ok(Response::new(Box::pin(ReceiverStream::new(pieces))))
     }
 }

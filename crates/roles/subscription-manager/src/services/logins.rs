@@ -130,8 +130,8 @@ impl LoginsService {
         write: Write,
     ) -> Result<u64, Status> {
         self.check_maker(&invitation).await?;
-        let owner = self.link.resolve(PresentityKey::restored(&person.address)).await?;
-        person.login_needs_account |= owner.is_account && !self.link.api()?.has_accounts;
+        let resolved = self.link.resolve(PresentityKey::restored(&person.address)).await?;
+        person.login_needs_account |= resolved.is_account && !self.link.api()?.has_accounts;
         let entry = AuditEntry {
             who: person.address.clone(),
             door: "page".to_owned(),
@@ -168,9 +168,9 @@ impl LoginsService {
 
 /// The pages of a user need an account; reception and administrators who have never had one do not.
 pub(crate) async fn is_blocked(link: &ApiLink, person: &Person) -> Result<bool, Status> {
-    let owner = link.resolve(PresentityKey::restored(&person.address)).await?;
-    Ok(owner.is_denied
-        && (owner.is_account
+    let resolved = link.resolve(PresentityKey::restored(&person.address)).await?;
+    Ok(resolved.is_denied
+        && (resolved.is_account
             || person.is_supplied
             || person.login_needs_account
             || person.role() == v1::Role::User))

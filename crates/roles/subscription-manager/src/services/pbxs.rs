@@ -129,30 +129,30 @@ impl Pbxs for PbxsService {
         let api = self.link.api()?;
         let deadline = Instant::now() + time_left(&write_of(&request), api).unwrap_or_default();
         let StartCallRequest { user, number, is_pickup } = request.into_inner();
-        let owner = self
+        let resolved = self
             .link
             .resolve(addresses::presentity(&user, &api.domains()?).map_err(Status::invalid_argument)?)
             .await?;
-        if owner.is_denied {
-            let error = format!("billing refuses {}, or has no such account", owner.main.uri());
+        if resolved.is_denied {
+            let error = format!("billing refuses {}, or has no such account", resolved.main.uri());
             return Err(refused(Code::PermissionDenied, error, "only the users of accounts start calls"));
         }
-        let (group, domain) = (api.demux.group_of(&owner.main), owner.main.domain().to_owned());
+        let (group, domain) = (api.demux.group_of(&resolved.main), resolved.main.domain().to_owned());
         let picked = addresses::presentity(&format!("sip:{}@{domain}", number.trim()), &api.domains()?)
             .ok()
             .filter(|_| is_pickup);
-        let views = ReaderViews { link: self.link.clone(), reader: BoardReader::User(owner.main.clone()) };
+        let views = ReaderViews { link: self.link.clone(), reader: BoardReader::User(resolved.main.clone()) };
         if let Some(picked) = picked
             && views.view(picked.clone()).await?.0 != WatcherStatus::Active
         {
-            let error = format!("{} may not watch {}", owner.main.uri(), picked.uri());
+            let error = format!("{} may not watch {}", resolved.main.uri(), picked.uri());
             return Err(refused(
                 Code::PermissionDenied,
                 error,
                 "users pick up only the calls of those whom they may watch",
             ));
         }
-        let names = names_in(&domain, &[&[owner.main], &*owner.addresses].concat());
+        let names = names_in(&domain, &[&[resolved.main], &*resolved.addresses].concat());
         let (kind, (reply, answer)) =
             (if is_pickup { CallKind::PickUp } else { CallKind::Dial }, oneshot::channel());
         let order = CallOrder { names, kind, number, deadline, reply };

@@ -83,7 +83,7 @@ impl Presence for PresenceService {
         let Api { topology, system, .. } = self.link.api()?;
         let (topology, me) = (topology.borrow().clone(), system.node());
         let watchers = watchers.into_iter().map(|watcher| codec::watcher(watcher, &topology));
-        let followers = followers.into_iter().map(|program| codec::follower(program, me, &topology));
+        let followers = followers.into_iter().map(|program| codec::watching_program(program, me, &topology));
         Ok(Response::new(WatchersResponse { watchers: watchers.collect(), followers: followers.collect() }))
     }
 

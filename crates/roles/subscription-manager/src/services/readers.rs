@@ -92,8 +92,8 @@ impl ReadersService {
     /// Removes a session whose account has another password, so that the former password does not revive it. The session of an account that
     /// is blocked or missing stays.
     async fn remove_outdated(&self, session: &v1::Pass) -> Result<(), Status> {
-        let owner = self.link.resolve(PresentityKey::restored(&session.address)).await?;
-        if owner.is_account && !owner.is_denied {
+        let resolved = self.link.resolve(PresentityKey::restored(&session.address)).await?;
+        if resolved.is_account && !resolved.is_denied {
             let removal = v1::roster_change::Kind::RemovePass(session.key.clone());
             self.link
                 .catalogue()
@@ -117,18 +117,18 @@ impl Readers for ReadersService {
 
     async fn resolve(&self, request: Request<v1::ResolveRequest>) -> Answer<v1::ResolveResponse> {
         let address = addresses::presentity(&request.get_ref().address, &self.link.api()?.domains()?);
-        let owner = self.link.resolve(address.map_err(Status::invalid_argument)?).await?;
+        let resolved = self.link.resolve(address.map_err(Status::invalid_argument)?).await?;
         Ok(Response::new(v1::ResolveResponse {
-            main: owner.main.uri(),
-            is_account: owner.is_account,
-            is_denied: owner.is_denied,
-            addresses: owner.addresses.iter().map(PresentityKey::uri).collect(),
+            main: resolved.main.uri(),
+            is_account: resolved.is_account,
+            is_denied: resolved.is_denied,
+            addresses: resolved.addresses.iter().map(PresentityKey::uri).collect(),
             email: self
                 .link
                 .api()?
                 .catalogue()
                 .ok()
-                .and_then(|state| state.served.catalogue.email_of(owner.main.as_str()))
+                .and_then(|state| state.served.catalogue.email_of(resolved.main.as_str()))
                 .unwrap_or_default(),
         }))
     }

@@ -1,6 +1,6 @@
-//! Adds the histories in the state to the record, once for each record and cluster.
+//! Adds the histories in the state to the files, once for each folder and cluster.
 //!
-//! The state has the latest changes of each presentity. The record lacks those that came with a snapshot of level 1, or with a backup
+//! The state has the latest changes of each presentity. The files lack those that came with a snapshot of level 1, or with a backup
 //! that has no record. They would be missing in exports, and lost when they leave the state.
 //!
 //! The state is read after the manager has caught up, because an earlier state may have histories that were deleted since.
@@ -22,20 +22,20 @@ use crate::routing::input::Input;
 
 /// Pause while a group does not serve.
 const CATCH_UP_AFTER: Duration = Duration::from_millis(100);
-/// Pause after the record could not be written.
+/// Pause after the history could not be written.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
-/// Sets `is_adopted` when the record has the histories of all groups.
-pub async fn run(link: ApiLink, record: HistoryReader, is_adopted: watch::Sender<bool>) {
-    while let Err(status) = adopt_all(&link, &record).await {
+/// Sets `is_adopted` when the files have the histories of all groups.
+pub async fn run(link: ApiLink, reader: HistoryReader, is_adopted: watch::Sender<bool>) {
+    while let Err(status) = adopt_all(&link, &reader).await {
         warn!(reason = status.message(), "Cannot add the latest changes of each user to the record");
         tokio::time::sleep(RETRY_AFTER).await;
     }
     is_adopted.send_replace(true);
 }
 
-async fn adopt_all(link: &ApiLink, record: &HistoryReader) -> Result<(), Status> {
-    if record.with(|recorder| recorder.store().has_adopted()).await? {
+async fn adopt_all(link: &ApiLink, reader: &HistoryReader) -> Result<(), Status> {
+    if reader.with(|recorder| recorder.store().has_adopted()).await? {
         return Ok(());
     }
     let failed = |error: io::Error| Status::internal(error.to_string());
@@ -43,15 +43,15 @@ async fn adopt_all(link: &ApiLink, record: &HistoryReader) -> Result<(), Status>
         while link.catch_up(group).await.is_err() {
             tokio::time::sleep(CATCH_UP_AFTER).await;
         }
-        // Its holders have added them, and fill the gaps of this record.
+        // Its replicas have added them, and fill the gaps of this history.
         if !link.api()?.demux.is_here(group) {
             continue;
         }
         let snapshot = link.ask(group, Input::Snapshot).await?;
-        link.ask(group, Input::ReportRecord).await?;
-        record.with(move |recorder| adopt(recorder, group, snapshot)).await?.map_err(failed)?;
+        link.ask(group, Input::FlushHistory).await?;
+        reader.with(move |recorder| adopt(recorder, group, snapshot)).await?.map_err(failed)?;
     }
-    record.with(|recorder| recorder.store().set_adopted()).await?.map_err(failed)
+    reader.with(|recorder| recorder.store().set_adopted()).await?.map_err(failed)
 }
 
 fn adopt(recorder: &Recorder, group: GroupId, snapshot: ShardSnapshot) -> io::Result<()> {

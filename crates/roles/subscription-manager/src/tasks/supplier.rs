@@ -1,7 +1,7 @@
 //! Keeps the catalogue in step with the accounts file or billing.
 //!
 //! The leader of the catalogue's group compares the whole list of accounts: when it becomes the leader, after a report of changed
-//! accounts, and every ten minutes. Every manager also enters the holders that billing names in its answers.
+//! accounts, and every ten minutes. Every manager also enters the accounts that billing names in its answers.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -33,20 +33,20 @@ pub async fn run(link: ApiLink, auth: AuthLink, health: watch::Sender<Option<Hea
     let (mut due, mut not_before, mut had_erasures) = (Instant::now(), Instant::now(), false);
     while let Ok(api) = link.api() {
         sleep(STEP).await;
-        let holders = auth.take_holders();
+        let named_accounts = auth.take_accounts();
         let Some(state) = api.catalogue().ok().filter(|state| state.is_supplied && has_level(api)) else {
             continue;
         };
-        if !holders.is_empty() {
-            // Billing names a holder again with its next answer.
-            let _ = supply(&link, holders, false).await;
+        if !named_accounts.is_empty() {
+            // Billing names an account again with its next answer.
+            let _ = supply(&link, named_accounts, false).await;
         }
         if api.demux.group(api.home()).is_none_or(|home| home.leading().is_none()) {
             health.send_replace(None);
             due = Instant::now();
             continue;
         }
-        // The account of an erased person has its next holder now.
+        // The account of an erased person has its next user now.
         let has_erasures = state.served.catalogue.leaving().next().is_some();
         if std::mem::replace(&mut had_erasures, has_erasures) && !has_erasures
             || auth.has_changes.swap(false, Ordering::Relaxed)

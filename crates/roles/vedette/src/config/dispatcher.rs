@@ -86,7 +86,7 @@ pub struct UpstreamOfDomains {
 }
 
 impl Settings {
-    /// Resolves the advertised names and starts to follow the directory. Returns the configuration of the dispatcher.
+    /// Resolves the advertised names and starts to follow the topology. Returns the configuration of the dispatcher.
     pub async fn connect_dispatcher(&mut self) -> anyhow::Result<DispatcherConfig> {
         self.dispatcher.look_up().await?;
         let mut config = self.dispatcher_config()?;

@@ -53,7 +53,7 @@ pub struct ManagerShell {
     pub integrations: Integrations,
     pub jobs: JobLink,
     pub pbxs: PbxLink,
-    pub record: HistoryWriter,
+    pub history: HistoryWriter,
     pub tracer: Tracer,
     pub meters: Meters,
 }
@@ -133,9 +133,9 @@ impl Shell for ManagerShell {
             AgentOutput::PeerHealth { peer, health, is_news } => {
                 crate::links::peers::show(self.group.id(), &peer, &health, is_news)
             }
-            AgentOutput::Recorded(key, entry) => self.record.add(&key, &entry),
+            AgentOutput::Recorded(key, entry) => self.history.add(&key, &entry),
             AgentOutput::HistoryDeleted(key, position) => {
-                self.record.delete(&key, position);
+                self.history.delete(&key, position);
                 self.group.erase(position.entry());
             }
             AgentOutput::Traced(step) => self.tracer.note(step),

@@ -1,4 +1,4 @@
-//! Reads the audit log from the record of changes, newest first. It is read one day at a time.
+//! Reads the audit log from the history, newest first. It is read one day at a time.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,13 +23,13 @@ const INCOMPLETE: &str = "some presence servers do not answer, so the latest ent
 pub async fn read(service: &PeopleService, request: AuditRequest) -> Result<Pieces<AuditPiece>, Status> {
     let link = &service.link;
     let api = link.api()?;
-    let record = service.history.record()?;
-    let place = record.reserve()?;
+    let reader = service.history.kept_reader()?;
+    let place = reader.reserve()?;
     let (groups, mut is_complete) = api.all_groups().await;
     for group in groups {
         // The client may just have made a change at another manager.
         match link.catch_up(group).await {
-            Ok(_) => link.ask(group, Input::ReportRecord).await?,
+            Ok(_) => link.ask(group, Input::FlushHistory).await?,
             Err(_) if api.demux.is_lost(group) => is_complete = false,
             Err(error) => return Err(error),
         }
@@ -38,7 +38,7 @@ pub async fn read(service: &PeopleService, request: AuditRequest) -> Result<Piec
     let state = api.catalogue()?;
     let now = api.catalogue_time();
     let first = AuditPiece { lines: Vec::new(), is_partial: !state.is_audited, warning };
-    let pieces = record.stream_with(place, first, move |recorder, send| {
+    let pieces = reader.stream_with(place, first, move |recorder, send| {
         newest_first(recorder, &state.served, &request, now, |lines| {
             send(AuditPiece { lines, ..AuditPiece::default() })
         })

@@ -24,7 +24,7 @@ use crate::services::writes::time_left;
 
 /// After 4 s without a sign of this manager the HTTP role reports an interruption. An import that went on then could undo later changes,
 /// such as an erasure.
-const MAX_SILENCE: Duration = Duration::from_millis(3_500);
+const MAX_PAUSE: Duration = Duration::from_millis(3_500);
 
 pub async fn import(
     service: &PeopleService,
@@ -112,7 +112,7 @@ pub async fn import(
             let mut checked_at = None;
             let mut is_awaited = || {
                 !sender.is_closed()
-                    && checked_at.replace(Instant::now()).is_none_or(|at| at.elapsed() < MAX_SILENCE)
+                    && checked_at.replace(Instant::now()).is_none_or(|at| at.elapsed() < MAX_PAUSE)
             };
             let store = async {
                 link.catalogue().store_people(plan.changes, &write, &mut progress, &mut is_awaited).await?;
@@ -219,7 +219,7 @@ async fn of_pbx(
             "correct that, or import the export of the PBX",
         ))
     })?;
-    // The caller id of a further number does not rename its owner.
+    // The caller id of an alias does not rename its user.
     let fields = listed.into_iter().map(|(extension, name)| {
         let address = format!("{extension}@{domain}");
         let is_named = served

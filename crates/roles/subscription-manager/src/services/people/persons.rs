@@ -148,8 +148,8 @@ pub async fn set(
         Some(person) if !request.is_new => PresentityKey::restored(&person.address),
         _ => typed,
     };
-    let owner = link.resolve(address.clone()).await?;
-    if owner.main != address && !api.has_accounts && before.catalogue.person(address.as_str()).is_none() {
+    let resolved = link.resolve(address.clone()).await?;
+    if resolved.main != address && !api.has_accounts && before.catalogue.person(address.as_str()).is_none() {
         return Err(refusal(BadChangeKind::Conflict.because(
             format!("{address} is a further address of an account"),
             "use the main address of that account",
@@ -161,7 +161,7 @@ pub async fn set(
         fields: &fields,
         is_new: request.is_new,
         new_id: new_id(),
-        needs_account: owner.is_account && !api.has_accounts,
+        needs_account: resolved.is_account && !api.has_accounts,
     };
     let plan = |served: &Served| {
         let planned = edit.plan(api.editor(served, &rights), write).map_err(refusal)?;
@@ -181,7 +181,7 @@ pub async fn set(
     }
     let person = api.known_catalogue().catalogue.person(address.as_str()).unwrap_or_default();
     let has_other_addresses =
-        person.addresses.iter().any(|address| !owner.addresses.iter().any(|known| known.as_str() == address));
+        person.addresses.iter().any(|address| !resolved.addresses.iter().any(|known| known.as_str() == address));
     let texts = |person: &Person| [person.name.clone(), person.department.clone(), person.email.clone()];
     let is_replaced = api.catalogue().is_ok_and(|state| state.is_supplied)
         && before
@@ -190,7 +190,7 @@ pub async fn set(
             .is_some_and(|before| before.is_supplied && texts(&before) != texts(&person));
     let warning = match api.auth.is_some() {
         true if fields.is_blocked() => "the block closes the pages and ends forwards only; to refuse phones, block the account in billing or the accounts file".to_owned(),
-        true if !owner.is_account => {
+        true if !resolved.is_account => {
             format!("billing or the accounts file has no account {address} or refuses it, so no phone can register for it")
         }
         true if has_other_addresses => {
@@ -227,7 +227,7 @@ async fn end_logins(link: &ApiLink, write: Write, address: &PresentityKey) -> Re
     }
 }
 
-/// Also erases the holder of an address that the catalogue does not have.
+/// Also erases the user of an address that the catalogue does not have.
 pub async fn erase(
     link: &ApiLink,
     write: &Write,
@@ -239,8 +239,8 @@ pub async fn erase(
     let typed = editor.address(&request.address).map_err(refusal)?;
     let known =
         before.catalogue.person(typed.as_str()).map(|person| PresentityKey::restored(&person.address));
-    let owner = link.resolve(typed.clone()).await?;
-    let main = editor.address(known.as_ref().unwrap_or(&owner.main).as_str()).map_err(refusal)?;
+    let resolved = link.resolve(typed.clone()).await?;
+    let main = editor.address(known.as_ref().unwrap_or(&resolved.main).as_str()).map_err(refusal)?;
     let lists = link.catalogue().stored_lists().await?;
     if lists.contains(&typed) {
         return Err(refusal(BadChangeKind::Conflict.because(
@@ -266,15 +266,15 @@ pub async fn erase(
         let mut person = served.catalogue.person(main.as_str()).unwrap_or_else(unlisted);
         person.addresses.clone_from(&own);
         let is_free = |address: &&PresentityKey| {
-            owner.main == main
+            resolved.main == main
                 && !lists.contains(*address)
                 && served.catalogue.person(address.as_str()).is_none()
                 && !own.contains(&address.to_string())
         };
-        person.addresses.extend(owner.addresses.iter().filter(is_free).map(ToString::to_string));
+        person.addresses.extend(resolved.addresses.iter().filter(is_free).map(ToString::to_string));
         let change = (person.erasure == 0).then(|| (Person { erasure: 1, ..person }, Vec::new()));
         let entry = |change| match people::audit_entry(&write.audit_entry(), change) {
-            entry if known.is_some() || owner.is_account => entry,
+            entry if known.is_some() || resolved.is_account => entry,
             entry => AuditEntry { what: "address without a person erased".to_owned(), ..entry },
         };
         Ok(change
@@ -285,8 +285,8 @@ pub async fn erase(
     Ok(v1::PersonErased {
         version,
         address: main.to_string(),
-        has_account: (owner.is_account || owner.is_blocked) && owner.main == main && !api.has_accounts,
-        is_unchecked: api.auth.is_some() && !owner.is_account && !owner.is_denied,
+        has_account: (resolved.is_account || resolved.is_blocked) && resolved.main == main && !api.has_accounts,
+        is_unchecked: api.auth.is_some() && !resolved.is_account && !resolved.is_denied,
         has_pbx: api.integrations.entries().pbxs.get(main.domain()).is_some(),
     })
 }
