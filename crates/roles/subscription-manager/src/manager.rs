@@ -122,7 +122,9 @@ impl Manager {
     /// Returns a check for readiness probes: whether this manager votes in every group that it holds and serves it, or why not.
     /// An orchestrator must not replace the next manager before this one is ready.
     pub fn ready(&self) -> impl Fn() -> Result<(), String> + Send + Sync + use<> {
-        let (demux, members, waiting) = (self.demux.clone(), self.members.clone(), self.startup.waiting());
+        let demux = self.demux.clone();
+        let members = self.members.clone();
+        let waiting = self.startup.waiting();
         move || match (demux.get(), members.get()) {
             (Some(demux), Some(members)) => {
                 members.votes_here()?;
@@ -220,8 +222,8 @@ impl ActiveManager {
         let (adopted, is_adopted) = watch::channel(false);
         let history_reader = recorder.clone().map(|recorder| HistoryReader::new(recorder, is_adopted));
         let backup_health = BackupHealth::open(&self.config.node.data, self.node.clocks());
-        let ((catalogues, catalogue), boards) =
-            (watch::channel(None), Boards::new(self.config.limits.boards));
+        let (catalogues, catalogue) = watch::channel(None);
+        let boards = Boards::new(self.config.limits.boards);
         self.services.open(&self.node, history_reader.clone(), backup_health.clone());
         self.api.open(Api {
             name: self.config.node.name.clone(),
@@ -251,20 +253,22 @@ impl ActiveManager {
             collected,
         ));
         let copying = tokio::spawn(crate::compat::domain_copies::keep_equal(self.api.clone()));
-        let adopting =
-            history_reader.map(|history_reader| tokio::spawn(crate::tasks::adoption::run(self.api.clone(), history_reader, adopted)));
+        let adopting = history_reader.map(|history_reader| {
+            tokio::spawn(crate::tasks::adoption::run(self.api.clone(), history_reader, adopted))
+        });
         let sharing =
             tokio::spawn(backup_health.share(self.node.members(), self.node.topology(), self.node.id()));
         let filling = recorder.clone().map(|recorder| {
-            let (members, topology) = (self.node.members(), self.node.topology());
+            let members = self.node.members();
+            let topology = self.node.topology();
             let filler = GapFiller { recorder, members, topology, me: self.node.system().node() };
             tokio::spawn(filler.run())
         });
         let following = self.auth.clone().map(|auth| tokio::spawn(auth.follow(self.demux.clone())));
         let fresh = tokio::spawn(self.config.connectors.clone().keep_fresh());
         let fresh_ami = self.config.pbxs.tls.clone().map(|tls| tokio::spawn(tls.keep_fresh()));
-        let (mut peers, own_domain) =
-            (JoinSet::new(), self.config.domains.first().cloned().unwrap_or_default());
+        let mut peers = JoinSet::new();
+        let own_domain = self.config.domains.first().cloned().unwrap_or_default();
         for server in self.config.peers.clone() {
             peers.spawn(crate::links::peers::keep_located(server, own_domain.clone(), self.demux.clone()));
         }
@@ -306,7 +310,8 @@ impl ActiveManager {
         let limit = self.config.limits.group_subscriptions;
         let splitting =
             (limit > 0).then(|| tokio::spawn(crate::groups::splits::split_outgrown(self.api.clone(), limit)));
-        let (mut drivers, mut waiting) = (JoinSet::new(), groups);
+        let mut drivers = JoinSet::new();
+        let mut waiting = groups;
         self.start_drivers(&mut waiting, &mut drivers, &neighbours, shutdown);
         let links = tokio::spawn(links.serve(sip, connections.clone()));
         let outcome = self.until_drivers_end(drivers, waiting, &neighbours, shutdown).await;
@@ -361,7 +366,8 @@ impl ActiveManager {
         neighbours: &Neighbours,
         shutdown: &CancellationToken,
     ) -> anyhow::Result<()> {
-        let (mut ended, mut routes) = (std::pin::pin!(self.node.ended()), self.demux.routes());
+        let mut ended = std::pin::pin!(self.node.ended());
+        let mut routes = self.demux.routes();
         let mut outcome = Ok(());
         loop {
             self.start_drivers(&mut waiting, &mut drivers, neighbours, shutdown);
@@ -387,7 +393,8 @@ impl ActiveManager {
     }
 
     fn agent_config(&self, group: &Group) -> presence_agent::AgentConfig {
-        let (config, topology) = (&self.config, self.node.topology().borrow().clone());
+        let config = &self.config;
+        let topology = self.node.topology().borrow().clone();
         presence_agent::AgentConfig {
             cluster: topology.cluster,
             level: topology.level,
@@ -410,8 +417,10 @@ impl ActiveManager {
 
     /// Opens the permanent history. Without it the manager serves presence, and the changes are a gap at the next start.
     async fn open_history(&self) -> Option<Recorder> {
-        let (data, mut limits) = (self.config.node.data.clone(), self.config.record);
-        let (folder, cluster) = (data.join(RECORD), self.node.topology().borrow().cluster.0);
+        let data = self.config.node.data.clone();
+        let mut limits = self.config.record;
+        let folder = data.join(RECORD);
+        let cluster = self.node.topology().borrow().cluster.0;
         let opened = tokio::task::spawn_blocking(move || {
             if limits.keep_days == 0 {
                 return if folder.exists() {

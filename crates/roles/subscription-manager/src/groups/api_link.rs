@@ -96,7 +96,8 @@ impl ApiLink {
     }
 
     async fn call_at(&self, group: GroupId, request: ApiRequest) -> Result<ApiReply, Status> {
-        let (api, (reply, answer)) = (self.api()?, oneshot::channel());
+        let api = self.api()?;
+        let (reply, answer) = oneshot::channel();
         let is_write = request.is_write();
         api.send(group, Input::Api(request, reply)).await?;
         // The driver may have proposed the write before it ended.
@@ -151,7 +152,8 @@ impl ApiLink {
     pub(crate) async fn kept(&self, key: PresentityKey) -> Result<(PresentityKey, GroupId), Status> {
         let demux = &self.api()?.demux;
         for typed in key.as_typed() {
-            let (group, key) = (demux.group_of(&typed), typed.clone());
+            let group = demux.group_of(&typed);
+            let key = typed.clone();
             if call!(self, group, ApiRequest::HasState(key), HasState(has_state)) {
                 return Ok((typed, group));
             }

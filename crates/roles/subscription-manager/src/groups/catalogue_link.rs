@@ -296,9 +296,12 @@ fn batches(mut people: Vec<PersonChange>, actor: &AuditEntry) -> Vec<Vec<u8>> {
     for part in added.flat_map(|people| people.chunks_exact_mut(SORTED_TOGETHER)) {
         part.sort_by_cached_key(|(person, _)| (person.department.clone(), person.name.clone()));
     }
-    let (mut people, mut batches) = (people.into_iter().peekable(), Vec::new());
+    let mut people = people.into_iter().peekable();
+    let mut batches = Vec::new();
     while people.peek().is_some() {
-        let (mut changes, mut entries, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut changes = Vec::new();
+        let mut entries = Vec::new();
+        let mut bytes = 0;
         while let Some(change) = people.next_if(|_| bytes < BATCH_BYTES) {
             let entry = people::audit_entry(actor, &change);
             bytes += change.0.encoded_len() + entry.encoded_len() + 8;

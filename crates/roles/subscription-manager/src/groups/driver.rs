@@ -132,11 +132,14 @@ impl Driver {
             catalogues,
             boards,
         } = neighbours;
-        let (clock, id) = (Clock::start(), group.id());
+        let clock = Clock::start();
+        let id = group.id();
         let mut agent = Agent::new(agent, clock.now(&group, 0));
         agent.trace(config.traces.sampling());
-        let (own, mut routes) = (demux.driver(id)?, demux.routes());
-        let (inputs, known) = (own.take_queue()?, routes.borrow().groups.clone());
+        let own = demux.driver(id)?;
+        let mut routes = demux.routes();
+        let inputs = own.take_queue()?;
+        let known = routes.borrow().groups.clone();
         own.set_started(&group);
         // A standby gets no requests, and no lease that would end the wait.
         if known.agent(id)?.is_opening && !topology.borrow().standby.contains(&group.node()) {
@@ -164,7 +167,8 @@ impl Driver {
             tracer: Tracer::new(config.traces.clone(), id),
             meters: Meters::registered(),
         };
-        let (last_ticket, gauges) = (ApiTicket(0), Gauges::registered(id));
+        let last_ticket = ApiTicket(0);
+        let gauges = Gauges::registered(id);
         Some(Driver {
             agent,
             shell,
@@ -187,11 +191,13 @@ impl Driver {
         let group = self.shell.group.id();
         let mut stop_at = None;
         let mut signals = self.signals(shutdown);
-        let (mut timer, mut timer_at) = (pin!(tokio::time::sleep(Duration::ZERO)), None);
+        let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
+        let mut timer_at = None;
         self.follow_topology();
         self.follow_routes();
         let mut lag_check = self.allow_notifies();
-        let (mut woken_at, mut worked) = (tokio::time::Instant::now(), Duration::ZERO);
+        let mut woken_at = tokio::time::Instant::now();
+        let mut worked = Duration::ZERO;
         loop {
             if self.agent.allowed_notifies() == 0 || lag_check.is_some_and(|at| at <= self.now().monotonic) {
                 lag_check = self.allow_notifies();
@@ -252,7 +258,8 @@ impl Driver {
 
     /// Allows further NOTIFYs through the dispatchers that keep up. Returns when to look at the others again.
     fn allow_notifies(&mut self) -> Option<sip::Instant> {
-        let (lagging, now) = (self.shell.links.lagging(), self.now());
+        let lagging = self.shell.links.lagging();
+        let now = self.now();
         let check_at = (!lagging.is_empty()).then(|| now.monotonic + LAG_CHECK);
         self.agent.allow_notifies(NOTIFIES, lagging, now);
         check_at
@@ -417,7 +424,8 @@ impl Driver {
 
     /// Converts a log entry. Commands proposed by this start of this node get their tickets.
     fn entry(&self, entry: cluster::CommittedEntry) -> LogEntry {
-        let (me, start) = (self.shell.group.node(), self.shell.group.incarnation());
+        let me = self.shell.group.node();
+        let start = self.shell.group.incarnation();
         let commands = entry.commands.into_iter().map(|submitted| {
             let mine = submitted.origin == me && submitted.incarnation == start;
             (mine.then_some(Ticket(submitted.ticket)), submitted.command)

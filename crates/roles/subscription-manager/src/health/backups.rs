@@ -106,7 +106,8 @@ impl BackupHealth {
 
     /// Returns whether the file was written.
     async fn save(&self, health: &Health) -> bool {
-        let (path, bytes) = (self.path.clone(), health.encode_to_vec());
+        let path = self.path.clone();
+        let bytes = health.encode_to_vec();
         let saved = tokio::task::spawn_blocking(move || {
             let unfinished = path.with_extension("unfinished");
             let mut file = fs::File::create(&unfinished)?;

@@ -71,7 +71,8 @@ impl SystemFiles {
         let groups = fs::read_to_string(self.proc.join("self/cgroup")).ok()?;
         let found = groups.lines().flat_map(|line| {
             let mut parts = line.splitn(3, ':').skip(1);
-            let (controllers, path) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+            let controllers = parts.next().unwrap_or_default();
+            let path = parts.next().unwrap_or_default();
             let (version, roots) = match controllers {
                 "" => (V2, vec![self.cgroup.clone(), self.cgroup.join("unified")]),
                 _ if controllers.split(',').any(|name| name == "memory") => {
@@ -103,7 +104,8 @@ impl Version {
     /// Returns `None` if the group has no limit.
     fn memory(&self, folder: &Path) -> Option<Memory> {
         let number = |name| fs::read_to_string(folder.join(name)).ok()?.trim().parse::<u64>().ok();
-        let (limit, usage) = (number(self.limit)?, number(self.usage)?);
+        let limit = number(self.limit)?;
+        let usage = number(self.usage)?;
         let stat = fs::read_to_string(folder.join("memory.stat")).unwrap_or_default();
         let reclaimable = stat.lines().filter_map(|line| line.split_once(' '));
         let reclaimable = reclaimable.filter(|(name, _)| self.reclaimable.contains(name));

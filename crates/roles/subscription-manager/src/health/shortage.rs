@@ -89,11 +89,15 @@ fn percent(whole: u64, percent: u8) -> u64 {
 
 /// Measures until all receivers are dropped.
 pub async fn monitor(data: PathBuf, limits: RoomLimits, sender: watch::Sender<Option<Bound>>) {
-    let (files, own_limit) = (SystemFiles::default(), (limits.memory > 0).then_some(limits.memory));
+    let files = SystemFiles::default();
+    let own_limit = (limits.memory > 0).then_some(limits.memory);
     let mut shortage = Shortage::default();
-    let (mut disk_due, mut reserve_due) = (Instant::now(), Instant::now());
+    let mut disk_due = Instant::now();
+    let mut reserve_due = Instant::now();
     loop {
-        let (files, folder, now) = (files.clone(), data.clone(), Instant::now());
+        let files = files.clone();
+        let folder = data.clone();
+        let now = Instant::now();
         let measures_disk = disk_due <= now;
         let keeps_reserve = measures_disk && !shortage.disk && reserve_due <= now;
         let measured = tokio::task::spawn_blocking(move || {

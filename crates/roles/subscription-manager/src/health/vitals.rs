@@ -169,7 +169,8 @@ fn local_conditions(api: &Api, dispatchers: &[String], shortage: Option<Bound>) 
     }));
     all.extend(api.work.borrow().iter().filter_map(of_work));
     all.extend(shortage.map(|bound| {
-        let (name, resource) = (&api.name, if bound == Bound::Disk { "disk space" } else { "memory" });
+        let name = &api.name;
+        let resource = if bound == Bound::Disk { "disk space" } else { "memory" };
         let begin = format!("Manager {name} is short of {resource} and refuses new state");
         Condition::keyed(begin, true, Some(format!("The shortage of {resource} at manager {name} ended")))
     }));
@@ -196,8 +197,8 @@ fn of_work(work: &Work) -> Option<(String, Condition)> {
     } else {
         format!("The {} {}", work.kind, work.name).trim_end().to_owned()
     };
-    let (begin, end) =
-        (format!("{subject} fails: {}", health.last_error), format!("{subject} stopped failing"));
+    let begin = format!("{subject} fails: {}", health.last_error);
+    let end = format!("{subject} stopped failing");
     Some((subject, Condition { begin, is_bad: true, end: Some(end) }))
 }
 

@@ -33,7 +33,8 @@ pub async fn collect(
     supply: watch::Receiver<Option<Health>>,
     collected: watch::Sender<Vec<Work>>,
 ) {
-    let (mut gauges, mut billing) = (Gauges::default(), Health::default());
+    let mut gauges = Gauges::default();
+    let mut billing = Health::default();
     let mut clock = ClockHealth::default();
     while let Ok(api) = link.api() {
         let time = api.clocks.wall_time();

@@ -28,7 +28,9 @@ pub fn fill_piece(changes: Vec<SourceChange>) -> v1::FillPiece {
         };
         let action =
             v1::ActionRecord { source: change.source.into(), kind: kind.into(), summary: summary.into() };
-        let (presentity, at, position) = (change.presentity.into(), change.at, change.position);
+        let presentity = change.presentity.into();
+        let at = change.at;
+        let position = change.position;
         v1::RecordedChange { presentity, at, position, action: Some(action) }
     };
     v1::FillPiece { changes: changes.into_iter().map(change).collect(), missing: Vec::new() }
@@ -43,7 +45,8 @@ pub fn filled_changes(piece: v1::FillPiece, gap: Gap) -> Vec<SourceChange> {
             v1::ActionKind::Removed => ChangeKind::Removed,
             v1::ActionKind::Expired => ChangeKind::Expired,
         };
-        let (presentity, source) = (change.presentity.into(), action.source.into());
+        let presentity = change.presentity.into();
+        let source = action.source.into();
         Some(SourceChange {
             presentity,
             at: change.at,

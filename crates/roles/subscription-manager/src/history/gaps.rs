@@ -96,8 +96,10 @@ impl GapFiller {
         let silent = |_| Status::deadline_exceeded("no answer");
         let channel = self.members.channel(node).ok_or_else(|| Status::unavailable("no member any more"))?;
         let mut client = RecordClient::new(channel);
-        let mut pieces =
-            timeout(RESPONSE_TIMEOUT, client.fill(codec::encode_gap(gap))).await.map_err(silent)??.into_inner();
+        let mut pieces = timeout(RESPONSE_TIMEOUT, client.fill(codec::encode_gap(gap)))
+            .await
+            .map_err(silent)??
+            .into_inner();
         let mut batch: Vec<SourceChange> = Vec::new();
         while let Some(piece) = timeout(RESPONSE_TIMEOUT, pieces.message()).await.map_err(silent)?? {
             if !piece.missing.is_empty() {
@@ -148,7 +150,8 @@ fn divide(gap: Gap, missing: &[Gap]) -> Vec<Gap> {
     let mut missing: Vec<_> =
         missing.iter().filter(|part| gap.after <= part.after && part.upto <= gap.upto).collect();
     missing.sort_by_key(|part| part.after);
-    let (mut parts, mut after) = (Vec::new(), gap.after);
+    let mut parts = Vec::new();
+    let mut after = gap.after;
     for part in missing.into_iter().filter(|part| part.after < part.upto) {
         if after < part.after {
             parts.push(Gap { after, upto: part.after, ..gap });

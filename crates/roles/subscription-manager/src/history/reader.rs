@@ -141,7 +141,8 @@ fn each_piece(
 
 fn latest(recorder: &Recorder, query: &Query, limit: usize) -> io::Result<Vec<SourceChange>> {
     let days = recorder.store().days(query.span);
-    let (mut found, mut count) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut count = 0;
     for day in days.into_iter().rev() {
         let mut of_day = std::collections::VecDeque::new();
         let mut merge = recorder.store().day(day, query)?;

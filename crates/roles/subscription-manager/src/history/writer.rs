@@ -108,7 +108,8 @@ impl HistoryWriter {
     /// Hands over all changes up to an entry, and that there were no others.
     pub fn report(&mut self, applied: u64) {
         let Some(recorder) = self.recorder.clone() else { return };
-        let (group, upto) = (self.next.group, Position::last_of(applied).0);
+        let group = self.next.group;
+        let upto = Position::last_of(applied).0;
         let next = AppliedRange { group, after: upto, ..AppliedRange::default() };
         let part = AppliedRange { upto, ..std::mem::replace(&mut self.next, next) };
         self.share(&part);

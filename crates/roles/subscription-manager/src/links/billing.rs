@@ -181,7 +181,8 @@ impl AuthLink {
             let mut client = AccountListClient::new(adapter.channel.channel());
             let opened =
                 tokio::time::timeout(PIECE_TIMEOUT, client.list_accounts(ListAccountsRequest {})).await;
-            let (mut pieces, mut accounts) = (opened.map_err(late)??.into_inner(), Vec::new());
+            let mut pieces = opened.map_err(late)??.into_inner();
+            let mut accounts = Vec::new();
             while let Some(piece) =
                 tokio::time::timeout(PIECE_TIMEOUT, pieces.message()).await.map_err(late)??
             {
@@ -207,8 +208,9 @@ impl AuthLink {
     fn note_account(&self, account: String, answer: &mut AuthoriseResponse) {
         let Some(holder) = answer.holder.take().filter(|_| !answer.unknown_account) else { return };
         let address = if answer.identity.is_empty() { account } else { answer.identity.clone() };
-        let (mut named_accounts, addresses, tenant) =
-            (self.named_accounts.lock(), answer.addresses.clone(), answer.tenant.clone());
+        let mut named_accounts = self.named_accounts.lock();
+        let addresses = answer.addresses.clone();
+        let tenant = answer.tenant.clone();
         if named_accounts.len() < MAX_NAMED_ACCOUNTS {
             named_accounts
                 .insert(address.clone(), ListedAccount { address, addresses, tenant, holder: Some(holder) });

@@ -55,7 +55,8 @@ async fn fetch(
     order: &CalendarOrder,
 ) -> Result<(Fetched, Option<SemaphorePermit<'static>>), RequestFailure> {
     let CalendarVersion { etag, last_modified, bytes } = order.known.clone();
-    let (url, known) = (&order.calendar.url, Validators { etag, last_modified });
+    let url = &order.calendar.url;
+    let known = Validators { etag, last_modified };
     if bytes <= SMALL.body {
         let limits = RequestLimits { body: SMALL.body.min(order.max_bytes), ..SMALL };
         match client.get_changed(url, limits, &known).await {

@@ -169,7 +169,8 @@ const NOTIFY_PART: usize = 16;
 
 impl Links {
     pub fn new(limits: LinkLimits, internal_tls: InternalTls, flow_key: Secret, demux: Demux) -> Links {
-        let (table, next) = (Mutex::default(), AtomicU64::new(1));
+        let table = Mutex::default();
+        let next = AtomicU64::new(1);
         let requests = Requests::registered();
         let reached = watch::Sender::default();
         Links(Arc::new(Shared {
@@ -280,7 +281,8 @@ impl Links {
 
     /// Returns the next hops whose NOTIFYs have to wait. A queue that overflows is sent again whole, so a burst of NOTIFYs would never end.
     pub fn lagging(&self) -> BTreeSet<SocketAddr> {
-        let (table, limits) = (self.0.table.lock(), &self.0.limits);
+        let table = self.0.table.lock();
+        let limits = &self.0.limits;
         let lags = |open: &Open| {
             open.queue.max_capacity() - open.queue.capacity() > limits.link_queue / NOTIFY_PART
                 || open.waiting.load(Ordering::Relaxed) > limits.link_bytes / NOTIFY_PART
@@ -297,7 +299,8 @@ impl Links {
             // The dispatcher does not read. Its messages are sent again by the timers of their transactions and the
             // retries of the subscriptions.
             counter!(LINK_DROPPED).increment(1);
-            let (peer, dispatcher) = (open.peer, table.dispatcher_at(link));
+            let peer = open.peer;
+            let dispatcher = table.dispatcher_at(link);
             warn!(%peer, dispatcher, waiting, "Closed the connection of a dispatcher that does not read. Its messages are sent again");
             table.close(link);
             self.publish_reached(table);
@@ -455,7 +458,8 @@ impl Links {
     }
 
     fn log_silence(&self, link: LinkId) {
-        let ((peer, dispatcher), silence) = (self.names(link), self.0.limits.silence);
+        let (peer, dispatcher) = self.names(link);
+        let silence = self.0.limits.silence;
         info!(
             peer,
             dispatcher,

@@ -139,7 +139,8 @@ impl Running {
     fn start(connector: Connector, document: Bytes, group: Group, term: u64) -> Running {
         let (states, received) = mpsc::channel(QUEUE);
         let (descriptions, description) = watch::channel(Description::default());
-        let (stop, connections) = (CancellationToken::new(), connector.connections());
+        let stop = CancellationToken::new();
+        let connections = connector.connections();
         let clocks = group.clone();
         let clock = move || Timestamp(clocks.wall_time()).date();
         let has_lease = move || group.leads_with_lease(term);

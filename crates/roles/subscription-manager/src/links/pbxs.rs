@@ -116,7 +116,8 @@ impl PbxLink {
                         && after.active == 0
                         && health.absent > 0
                     {
-                        let (group, reason) = (self.group.id(), std::mem::take(&mut after.error));
+                        let group = self.group.id();
+                        let reason = std::mem::take(&mut after.error);
                         if before.error.is_empty() && !reason.is_empty() {
                             info!(%group, domain, reason, "A PBX has accepted no subscription of this group");
                         }
@@ -128,7 +129,8 @@ impl PbxLink {
                 if let Some(ami) =
                     self.connectors.get(connector).and_then(|domain| self.used.get_mut(domain)?.ami.as_mut())
                 {
-                    let (own, user) = (agent.own_status(&report.presentity), &report.presentity);
+                    let own = agent.own_status(&report.presentity);
+                    let user = &report.presentity;
                     let wish = Wish {
                         user: user.to_string(),
                         names: names_in(user.domain(), &own.addresses),
@@ -310,7 +312,9 @@ impl PbxLink {
             return;
         };
         self.last_run += 1;
-        let (group, run, name) = (self.group.clone(), self.last_run, Arc::<str>::from(domain));
+        let group = self.group.clone();
+        let run = self.last_run;
+        let name = Arc::<str>::from(domain);
         let wrap = move |event| Input::Ami(FromAmi { domain: name.clone(), run, event });
         let link = AmiLink::start(
             used.checked.clone(),

@@ -25,7 +25,8 @@ pub async fn keep_located(server: PeerServer, own_domain: String, demux: Demux) 
     let PeerServer { peer, port, per_second } = server;
     let mut remote =
         RemoteService { from: format!("sip:vedette@{own_domain}"), per_second, ..RemoteService::default() };
-    let (mut is_sent, mut routes) = (false, demux.routes());
+    let mut is_sent = false;
+    let mut routes = demux.routes();
     loop {
         let mut found: Vec<_> = lookup_host((&*peer.host, port)).await.into_iter().flatten().collect();
         found.sort_unstable();

@@ -15,8 +15,12 @@ static LOGGED: LogLimit<(String, String, u16)> = LogLimit::new();
 /// manager.
 pub fn log(response: &Bytes) {
     let Some(refusal) = refused(response) else { return };
-    let (method, status, reason) = (&*refusal.method, refusal.status, &*refusal.reason);
-    let (from, source, call_id) = (&*refusal.from, &*refusal.source, &*refusal.call_id);
+    let method = &*refusal.method;
+    let status = refusal.status;
+    let reason = &*refusal.reason;
+    let from = &*refusal.from;
+    let source = &*refusal.source;
+    let call_id = &*refusal.call_id;
     if refusal.is_of_rules {
         if enabled!(Level::DEBUG) {
             debug!(

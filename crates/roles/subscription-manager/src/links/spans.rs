@@ -45,7 +45,8 @@ impl Tracer {
     }
 
     pub fn note(&mut self, Traced { request, step }: Traced) {
-        let (now, root) = (SystemTime::now(), SpanId::root(&request.0));
+        let now = SystemTime::now();
+        let root = SpanId::root(&request.0);
         match step {
             TraceStep::Received(method) => self.open(request, method, now),
             TraceStep::AuthorisationRequested => self.change(request, |open| open.asked = now),
@@ -110,7 +111,8 @@ impl Tracer {
         values: [(&'static str, AttributeValue); N],
     ) {
         let values = values.into_iter().chain([self.group()]).collect();
-        let (id, parent) = (self.traces.id(&request.0), Some(parent));
+        let id = self.traces.id(&request.0);
+        let parent = Some(parent);
         let span = Span { name, kind, id, parent, start, end, values, is_failure: false };
         self.traces.record(&request.0, span);
     }

@@ -88,7 +88,8 @@ pub mod tests {
 
     #[test]
     fn a_connection_and_a_flow_with_an_unknown_signature_cannot_be_replaced() {
-        let (key, other) = (Secret::new("lab").derive("flow"), Secret::new("other").derive("flow"));
+        let key = Secret::new("lab").derive("flow");
+        let other = Secret::new("other").derive("flow");
 
         assert_eq!(needed(notify(Transport::Tcp, 7, &key), &key), None);
         assert_eq!(needed(notify(Transport::Udp, 0, &other), &key), None);

@@ -124,7 +124,7 @@ impl Admin for AdminService {
             reached,
             release: env!("CARGO_PKG_VERSION").to_owned(),
             lacks: lack.into_iter().map(str::to_owned).collect(),
-            open_history: Box::new(open_history),
+            open_record: Box::new(open_history),
         };
         let pieces = controls.backups.begin(order, move |outcome| health.record(outcome));
         let pieces = pieces.map_err(|busy| Status::resource_exhausted(busy.to_string()))?;
@@ -134,8 +134,8 @@ impl Admin for AdminService {
 
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<NodeStatus>, Status> {
         let api = self.link.api()?;
-        let (mut groups, slots) =
-            (vec![codec::group(&api.system, AgentCounts::default())], api.demux.slots());
+        let mut groups = vec![codec::group(&api.system, AgentCounts::default())];
+        let slots = api.demux.slots();
         for (group, counts) in splits::counts(&self.link).await? {
             let slots = slots.slots_of(group.id()).count() as u32;
             groups.push(GroupStatus { slots, ..codec::group(&group, counts) });
@@ -200,7 +200,8 @@ impl Admin for AdminService {
     }
 
     async fn promote(&self, request: Request<PromoteRequest>) -> Result<Response<Promoted>, Status> {
-        let (members, PromoteRequest { founder, begins }) = (&self.link.api()?.members, request.into_inner());
+        let members = &self.link.api()?.members;
+        let PromoteRequest { founder, begins } = request.into_inner();
         match begins {
             true if members.is_agreed_founder() => self.promoted.cancel(),
             true => {

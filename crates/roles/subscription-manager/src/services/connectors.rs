@@ -34,7 +34,8 @@ pub struct ConnectorsService {
 impl Connectors for ConnectorsService {
     async fn list(&self, request: Request<ListConnectorsRequest>) -> Result<Response<ConnectorList>, Status> {
         let rights = request.into_inner().rights.unwrap_or_default();
-        let (api, mut delivered) = (self.link.api()?, BTreeMap::new());
+        let api = self.link.api()?;
+        let mut delivered = BTreeMap::new();
         documents::catch_up_integrations(&self.link).await?;
         let groups = api.demux.ids().into_iter().map(|group| self.link.ask(group, Input::Deliveries));
         for (name, of_group) in join_all(groups).await.into_iter().flatten().flatten() {
@@ -46,7 +47,8 @@ impl Connectors for ConnectorsService {
     async fn set(&self, request: Request<SetConnectorRequest>) -> Result<Response<Connector>, Status> {
         let write = for_tenant(write_of(&request), request.get_ref().rights.as_ref());
         let SetConnectorRequest { rights, name, settings } = request.into_inner();
-        let (api, rights) = (self.link.api()?, rights.unwrap_or_default());
+        let api = self.link.api()?;
+        let rights = rights.unwrap_or_default();
         if api.integrations.entries().connectors.is_in_settings(&name) {
             let error = format!("the settings file of the managers has a connector {name:?}, which wins");
             return Err(refused(Code::FailedPrecondition, error, "choose another name, or remove it there"));
@@ -73,7 +75,8 @@ impl Connectors for ConnectorsService {
     ) -> Result<Response<ConnectorRemoved>, Status> {
         let write = for_tenant(write_of(&request), request.get_ref().rights.as_ref());
         let RemoveConnectorRequest { rights, name } = request.into_inner();
-        let (api, rights) = (self.link.api()?, rights.unwrap_or_default());
+        let api = self.link.api()?;
+        let rights = rights.unwrap_or_default();
         self.change_connector(&name, write, |stored, _| {
             if StoredConnector::read(stored)
                 .map_or(rights.is_operator && !stored.is_empty(), |stored| opens(&rights, &stored))

@@ -17,7 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status};
 
 use crate::groups::api_link::{ApiLink, OnceJoined, call, refused};
-use crate::history::codec::{fill_piece, gap, encode_gap};
+use crate::history::codec::{encode_gap, fill_piece, gap};
 use crate::history::reader::{HistoryReader, MAX_CHANGES};
 use crate::history::writer::change;
 use crate::routing::input::Input;

@@ -66,7 +66,8 @@ impl Logins for LoginsService {
     }
 
     async fn begin_login(&self, request: Request<v1::BeginLoginRequest>) -> Answer<v1::LoginBegun> {
-        let (api, served) = (self.link.api()?, self.link.catalogue().newest().await?);
+        let api = self.link.api()?;
+        let served = self.link.catalogue().newest().await?;
         let v1::BeginLoginRequest { of, redirect_uri, invitation, asks_again } = request.into_inner();
         let of = match invitation.is_empty() {
             true => of,
@@ -86,7 +87,8 @@ impl Logins for LoginsService {
         let write = write_of(&request);
         let api = self.link.api()?;
         let served = self.link.catalogue().newest().await?;
-        let (answer, now) = (request.into_inner(), api.catalogue_time());
+        let answer = request.into_inner();
+        let now = api.catalogue_time();
         let state = unseal(&self.state_key, &answer.sealed);
         let state = state.and_then(|plain| LoginState::decode(&*plain).ok()).filter(|state| now < state.ends);
         let state = state.ok_or_else(|| status(LoginRefusal::StateUnmatched))?;
@@ -95,7 +97,8 @@ impl Logins for LoginsService {
         let user = PROVIDERS.finish(self.issuers()?, issuer, &state, &answer).await;
         let user = user.map_err(|refusal| logged(&state.tenant, refusal))?;
 
-        let (LoginState { tenant, invitation, .. }, identity) = (state, Some(user.identity.clone()));
+        let LoginState { tenant, invitation, .. } = state;
+        let identity = Some(user.identity.clone());
         let invited = (!invitation.is_empty()).then(|| logins::invited(&served, &invitation, now));
         let invited = invited.transpose().map_err(status)?;
         let person =

@@ -38,7 +38,8 @@ pub struct PbxsService {
 impl Pbxs for PbxsService {
     async fn list(&self, request: Request<ListPbxsRequest>) -> Result<Response<PbxList>, Status> {
         let ListPbxsRequest { rights, domain } = request.into_inner();
-        let (api, rights) = (self.link.api()?, rights.unwrap_or_default());
+        let api = self.link.api()?;
+        let rights = rights.unwrap_or_default();
         let only = (!domain.is_empty()).then(|| opened(&rights, &domain)).transpose()?;
         documents::catch_up_integrations(&self.link).await?;
         let groups =
@@ -58,7 +59,8 @@ impl Pbxs for PbxsService {
     async fn set(&self, request: Request<SetPbxRequest>) -> Result<Response<Pbx>, Status> {
         let write = write_of(&request);
         let SetPbxRequest { rights, domain, settings } = request.into_inner();
-        let (api, rights) = (self.link.api()?, rights.unwrap_or_default());
+        let api = self.link.api()?;
+        let rights = rights.unwrap_or_default();
         let domain = opened(&rights, &domain)?;
         if !has_level(api) {
             return Err(failure(ApiReply::NeedsLevel(Capability::PbxSources.level())));
@@ -101,7 +103,8 @@ impl Pbxs for PbxsService {
         let write = write_of(&request);
         let RemovePbxRequest { rights, domain } = request.into_inner();
         let rights = rights.unwrap_or_default();
-        let (api, domain) = (self.link.api()?, opened(&rights, &domain)?);
+        let api = self.link.api()?;
+        let domain = opened(&rights, &domain)?;
         let remove = |stored: &Bytes| {
             if stored.is_empty() {
                 refuse_if_in_file(api, &domain)?;
@@ -137,7 +140,8 @@ impl Pbxs for PbxsService {
             let error = format!("billing refuses {}, or has no such account", resolved.main.uri());
             return Err(refused(Code::PermissionDenied, error, "only the users of accounts start calls"));
         }
-        let (group, domain) = (api.demux.group_of(&resolved.main), resolved.main.domain().to_owned());
+        let group = api.demux.group_of(&resolved.main);
+        let domain = resolved.main.domain().to_owned();
         let picked = addresses::presentity(&format!("sip:{}@{domain}", number.trim()), &api.domains()?)
             .ok()
             .filter(|_| is_pickup);
@@ -153,8 +157,8 @@ impl Pbxs for PbxsService {
             ));
         }
         let names = names_in(&domain, &[&[resolved.main], &*resolved.addresses].concat());
-        let (kind, (reply, answer)) =
-            (if is_pickup { CallKind::PickUp } else { CallKind::Dial }, oneshot::channel());
+        let kind = if is_pickup { CallKind::PickUp } else { CallKind::Dial };
+        let (reply, answer) = oneshot::channel();
         let order = CallOrder { names, kind, number, deadline, reply };
         if api.demux.driver(group).is_none()
             || !self.link.ask(group, |is_taken| Input::Call(domain, order, is_taken)).await?

@@ -51,8 +51,8 @@ impl People for PeopleService {
     }
 
     async fn find_name(&self, request: Request<v1::FindNameRequest>) -> Answer<v1::FoundName> {
-        let (served, v1::FindNameRequest { rights, name }) =
-            (self.link.api()?.catalogue()?.served, request.into_inner());
+        let served = self.link.api()?.catalogue()?.served;
+        let v1::FindNameRequest { rights, name } = request.into_inner();
         let address = served.address_of(&rights.unwrap_or_default(), &name).map_err(refusal)?;
         if let Ok(typed) = placement::PresentityKey::read(&format!("{}@{}", name.trim(), address.domain())) {
             // While billing does not answer, the directory decides.
@@ -124,7 +124,8 @@ impl People for PeopleService {
     }
 
     async fn identify(&self, request: Request<v1::IdentifyRequest>) -> Answer<v1::Holder> {
-        let (api, request) = (self.link.api()?, request.get_ref());
+        let api = self.link.api()?;
+        let request = request.get_ref();
         let served = api.catalogue()?.served;
         let holder = served.holder(request.kind(), &request.key, api.catalogue_time());
         let holder =

@@ -81,7 +81,8 @@ impl Presence for PresenceService {
             false => call!(self.link, group, ApiRequest::Watchers(key), Watchers(watchers)),
         };
         let Api { topology, system, .. } = self.link.api()?;
-        let (topology, me) = (topology.borrow().clone(), system.node());
+        let topology = topology.borrow().clone();
+        let me = system.node();
         let watchers = watchers.into_iter().map(|watcher| codec::watcher(watcher, &topology));
         let followers = followers.into_iter().map(|program| codec::watching_program(program, me, &topology));
         Ok(Response::new(WatchersResponse { watchers: watchers.collect(), followers: followers.collect() }))

@@ -61,7 +61,8 @@ impl ReadersService {
         request: v1::LogInRequest,
         is_of_session: bool,
     ) -> Result<ApiReply, Status> {
-        let (api, v1::LogInRequest { authorization, method, realm, source }) = (self.link.api()?, request);
+        let api = self.link.api()?;
+        let v1::LogInRequest { authorization, method, realm, source } = request;
         if !api.domains()?.contains(&realm) {
             return Err(Status::invalid_argument(format!("the domain {realm:?} is not served here")));
         }
@@ -164,13 +165,15 @@ impl Readers for ReadersService {
         &self,
         request: Request<v1::CheckSessionRequest>,
     ) -> Answer<v1::CheckSessionResponse> {
-        let (api, request) = (self.link.api()?, request.into_inner());
+        let api = self.link.api()?;
+        let request = request.into_inner();
         let id = session_id(&request.id)?;
         let (ended, _) = self.link.document(api.home(), sessions_key(id), Fact::EndedSessions).await?;
         if ended_sessions(&ended).contains_key(&id) {
             return Err(has_ended());
         }
-        let (mut served, now) = (api.catalogue()?.served, api.catalogue_time());
+        let mut served = api.catalogue()?.served;
+        let now = api.catalogue_time();
         if request.is_stored && served.catalogue.pass(&request.id, now).is_none() {
             // The session may just have begun at another manager.
             served = self.link.catalogue().newest().await?;
@@ -202,7 +205,8 @@ impl Readers for ReadersService {
     }
 
     async fn end_session(&self, request: Request<v1::EndSessionRequest>) -> Answer<v1::EndSessionResponse> {
-        let (api, id) = (self.link.api()?, session_id(&request.get_ref().id)?);
+        let api = self.link.api()?;
+        let id = session_id(&request.get_ref().id)?;
         let key = sessions_key(id);
         let now = api.catalogue_stamp().deletion_time() / 1_000;
         let add = |stored: &Bytes, _| {
@@ -242,7 +246,8 @@ fn session_id(bytes: &[u8]) -> Result<u128, Status> {
 /// no other group.
 fn sessions_key(session: u128) -> PresentityKey {
     static KEYS: [OnceLock<PresentityKey>; 256] = [const { OnceLock::new() }; 256];
-    let (number, slot) = (session as u8, catalogue_slot());
+    let number = session as u8;
+    let slot = catalogue_slot();
     let mut keys = (0_u32..).map(|salt| PresentityKey::restored(&format!("sessions:{number:02x}:{salt}")));
     let find = || keys.find(|key| Slot::of(key) == slot).expect("every slot has keys");
     KEYS[usize::from(number)].get_or_init(find).clone()

@@ -30,7 +30,9 @@ const MAX_PROBLEMS: usize = 10;
 
 /// Never returns while the manager is a member. `health` is `None` while this manager does not compare lists.
 pub async fn run(link: ApiLink, auth: AuthLink, health: watch::Sender<Option<Health>>) {
-    let (mut due, mut not_before, mut had_erasures) = (Instant::now(), Instant::now(), false);
+    let mut due = Instant::now();
+    let mut not_before = Instant::now();
+    let mut had_erasures = false;
     while let Ok(api) = link.api() {
         sleep(STEP).await;
         let named_accounts = auth.take_accounts();

@@ -57,7 +57,8 @@ fn newest_first(
     let [past, future] = codec::span(request.from, request.to).past_and_future(now);
     let queries =
         [past, future].map(|span| Query::new(Who::Presentity(people::audit_key().as_str().into()), span));
-    let (rights, search) = (request.rights.clone().unwrap_or_default(), people::Words::of(&request.search));
+    let rights = request.rights.clone().unwrap_or_default();
+    let search = people::Words::of(&request.search);
     let since: BTreeMap<_, _> =
         rights.domains.iter().map(|domain| (domain, served.owned_since(domain))).collect();
     let shown = |at: u64, entry: AuditEntry| {

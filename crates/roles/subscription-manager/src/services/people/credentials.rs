@@ -23,8 +23,9 @@ pub async fn add(
     write: &Write,
     request: v1::AddPassRequest,
 ) -> Result<v1::PassAdded, Status> {
-    let (api, rights, mut typed) =
-        (link.api()?, request.rights.unwrap_or_default(), request.credential.unwrap_or_default());
+    let api = link.api()?;
+    let rights = request.rights.unwrap_or_default();
+    let mut typed = request.credential.unwrap_or_default();
     if typed.kind() == PassKind::Invitation
         || typed.kind() == PassKind::Token && typed.role() == v1::Role::User
     {
@@ -68,8 +69,9 @@ pub async fn remove(
     write: &Write,
     request: v1::RemovePassRequest,
 ) -> Result<v1::PassRemoved, Status> {
-    let (among, id, served) =
-        (request.among.unwrap_or_default(), request.id.trim(), link.catalogue().newest().await?);
+    let among = request.among.unwrap_or_default();
+    let id = request.id.trim();
+    let served = link.catalogue().newest().await?;
     let mut credentials = find(link.api()?, &served, &among)?;
     let is_token = among.kind() == PassKind::Token;
     credentials

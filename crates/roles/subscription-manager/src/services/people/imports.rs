@@ -32,12 +32,15 @@ pub async fn import(
     request: v1::ImportRequest,
 ) -> Result<Pieces<ImportPiece>, Status> {
     let link = &service.link;
-    let (api, source, rights) = (link.api()?, request.source(), request.rights.unwrap_or_default());
+    let api = link.api()?;
+    let source = request.source();
+    let rights = request.rights.unwrap_or_default();
     let turn = service.imports.clone().try_acquire_owned();
     let turn = turn.map_err(|_| {
         Status::resource_exhausted("this manager is busy with other imports; retry in a minute")
     })?;
-    let (served, mut warnings) = (link.catalogue().newest().await?, Vec::new());
+    let served = link.catalogue().newest().await?;
+    let mut warnings = Vec::new();
     // Every planned record names its revision in this catalogue. If that was read before the deadline, the import replaces no later write.
     if time_left(&write, api).is_some_and(|left| left.is_zero()) {
         return Err(failure(ApiReply::Refused(CommandRefusal::Late)));
@@ -57,7 +60,8 @@ pub async fn import(
     if source == ImportSource::Pbx && !rows.is_empty() && rows.iter().all(is_nameless) {
         warnings.push("the PBX has sent no names; if its endpoints have a `callerid`, load Asterisk's module func_pjsip_endpoint".to_owned());
     }
-    let (has_accounts, planned) = (api.has_accounts, served.clone());
+    let has_accounts = api.has_accounts;
+    let planned = served.clone();
     let plan = move || {
         people::Editor { served: &planned, rights: &rights, has_accounts }.plan(
             rows,
@@ -103,7 +107,10 @@ pub async fn import(
     if !request.is_preview && plan.refused == 0 {
         let link = link.clone();
         tokio::spawn(async move {
-            let (_turn, all, moved, mut done) = (turn, plan.changes.len(), plan.moves.len(), 0);
+            let _turn = turn;
+            let all = plan.changes.len();
+            let moved = plan.moves.len();
+            let mut done = 0;
             let mut progress = |stored: usize, version| {
                 done = stored;
                 let _ =
@@ -142,7 +149,8 @@ pub async fn import(
 async fn skip_aliases(link: &ApiLink, limits: &LinkLimits, plan: &mut ImportPlan) {
     let added = plan.changes.iter().filter(|(person, _)| person.revision == 0);
     let added: Vec<_> = added.map(|(person, _)| PresentityKey::restored(&person.address)).collect();
-    let (mut unasked, mut owners) = (added.len(), BTreeMap::new());
+    let mut unasked = added.len();
+    let mut owners = BTreeMap::new();
     let ask = |address: PresentityKey| async move { (link.resolve(address.clone()).await, address) };
     let answers = stream::iter(added).map(ask).buffer_unordered(limits.import_questions);
     let mut answers = pin!(answers.take_until(sleep(limits.import_asking)));

@@ -23,7 +23,8 @@ const PAGE: usize = 100;
 const MAX_PAGE: usize = 20_000;
 
 pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::FoundPeople, Status> {
-    let (served, rights) = (link.api()?.catalogue()?.served, request.rights.unwrap_or_default());
+    let served = link.api()?.catalogue()?.served;
+    let rights = request.rights.unwrap_or_default();
     let views = ReaderViews::of(link, request.reader.clone()).await?;
     let own = match &views.reader {
         BoardReader::User(user) => Some((
@@ -103,7 +104,8 @@ async fn with_status(
 }
 
 pub async fn details(link: &ApiLink, request: v1::GetPersonRequest) -> Result<v1::PersonDetails, Status> {
-    let (api, rights) = (link.api()?, request.rights.unwrap_or_default());
+    let api = link.api()?;
+    let rights = request.rights.unwrap_or_default();
     let served = api.catalogue()?.served;
     let address = api.editor(&served, &rights).address(&request.address).map_err(refusal)?;
     link.catalogue().refuse_moved(&served, &address).await?;
@@ -180,8 +182,10 @@ pub async fn set(
         version = ended.map_err(|_| failure(ApiReply::Unknown))?;
     }
     let person = api.known_catalogue().catalogue.person(address.as_str()).unwrap_or_default();
-    let has_other_addresses =
-        person.addresses.iter().any(|address| !resolved.addresses.iter().any(|known| known.as_str() == address));
+    let has_other_addresses = person
+        .addresses
+        .iter()
+        .any(|address| !resolved.addresses.iter().any(|known| known.as_str() == address));
     let texts = |person: &Person| [person.name.clone(), person.department.clone(), person.email.clone()];
     let is_replaced = api.catalogue().is_ok_and(|state| state.is_supplied)
         && before
@@ -233,7 +237,8 @@ pub async fn erase(
     write: &Write,
     request: v1::GetPersonRequest,
 ) -> Result<v1::PersonErased, Status> {
-    let (api, rights) = (link.api()?, request.rights.unwrap_or_default());
+    let api = link.api()?;
+    let rights = request.rights.unwrap_or_default();
     let before = link.catalogue().newest().await?;
     let editor = api.editor(&before, &rights);
     let typed = editor.address(&request.address).map_err(refusal)?;
@@ -285,7 +290,9 @@ pub async fn erase(
     Ok(v1::PersonErased {
         version,
         address: main.to_string(),
-        has_account: (resolved.is_account || resolved.is_blocked) && resolved.main == main && !api.has_accounts,
+        has_account: (resolved.is_account || resolved.is_blocked)
+            && resolved.main == main
+            && !api.has_accounts,
         is_unchecked: api.auth.is_some() && !resolved.is_account && !resolved.is_denied,
         has_pbx: api.integrations.entries().pbxs.get(main.domain()).is_some(),
     })

@@ -40,7 +40,8 @@ pub async fn set(
 
 /// Refuses to release a domain for which anything is stored, because its next tenant would get that.
 async fn check_empty(link: &ApiLink, domain: &str) -> Result<(), Status> {
-    let (api, mut kept) = (link.api()?, Vec::new());
+    let api = link.api()?;
+    let mut kept = Vec::new();
     let (groups, _) = api.all_groups().await;
     for &group in &groups {
         link.catch_up(group).await?;
@@ -96,7 +97,8 @@ fn of_tenant(
     request: &v1::SetTenantRequest,
     change: &Kind,
 ) -> AuditEntry {
-    let (name, mut details) = (request.name.trim(), Vec::new());
+    let name = request.name.trim();
+    let mut details = Vec::new();
     let mut domains = served.domains_of(name);
     let what = match change {
         Kind::SetTenant(tenant) => {
