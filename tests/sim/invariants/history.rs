@@ -264,6 +264,9 @@ impl History {
     }
 
     fn record_documents(&mut self, now: u64) {
+        if self.documents.is_empty() {
+            return;
+        }
         for (key, presentity) in self.shard.presentities() {
             let Some(documents) = self.documents.get_mut(key.as_str()) else { continue };
             let from = presentity.position;

@@ -1,15 +1,16 @@
 //! Replicas that have applied the same log hold the same state, which is that of the committed history.
 
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
 
+use bytes::Bytes;
 use presence_agent::shard::{Shard, ShardSnapshot};
 
 use super::{Check, Rule};
 
 #[derive(Clone, Default)]
 pub struct Replicas {
-    pictures: BTreeMap<u64, u64>,
+    /// The chunks of the committed state, by log index.
+    snapshots: BTreeMap<u64, Vec<Bytes>>,
 }
 
 /// Entries between two comparisons.
@@ -18,22 +19,16 @@ const EVERY: u64 = 16;
 impl Replicas {
     pub fn reference(&mut self, index: u64, shard: &Shard) {
         if index.is_multiple_of(EVERY) {
-            self.pictures.insert(index, hash(shard.snapshot()));
+            self.snapshots.insert(index, shard.snapshot().chunks().collect());
         }
     }
 
-    pub fn applied(&self, node: usize, index: u64, snapshot: impl FnOnce() -> u64) -> Check {
-        match self.pictures.get(&index) {
-            Some(reference) if *reference != snapshot() => {
+    pub fn applied(&self, node: usize, index: u64, snapshot: impl FnOnce() -> ShardSnapshot) -> Check {
+        match self.snapshots.get(&index) {
+            Some(reference) if *reference != snapshot().chunks().collect::<Vec<_>>() => {
                 Rule::ReplicasAgree.broken("replicas differ", format!("node {node} at {index}"))
             }
             _ => Ok(()),
         }
     }
-}
-
-pub fn hash(snapshot: ShardSnapshot) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    snapshot.chunks().for_each(|chunk| chunk.hash(&mut hasher));
-    hasher.finish()
 }

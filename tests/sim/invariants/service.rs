@@ -3,7 +3,7 @@
 use sip::{Message, Method};
 
 use super::notifies::Sender;
-use super::{Check, Rule, accounts, replicas};
+use super::{Check, Rule, accounts};
 use crate::names::{self, node_id};
 use crate::service::log::Entry;
 use crate::service::replica::Place;
@@ -50,7 +50,7 @@ impl World {
             .invariants
             .of_group(group)
             .replicas
-            .applied(node, index, || replicas::hash(agent.snapshot()));
+            .applied(node, index, || agent.snapshot());
         self.record(result);
     }
 

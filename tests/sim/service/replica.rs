@@ -16,7 +16,7 @@ use presence_agent::{
 use router::{AgentStatus, Router};
 use sip::Instant;
 
-use super::log::{Entry, Snapshot, Step};
+use super::log::{Chunks, Entry, Snapshot, Step};
 use crate::coverage::Seen;
 use crate::invariants::Rule;
 use crate::names::{self, DISPATCHERS, group_id, node_id, parse};
@@ -235,7 +235,8 @@ impl World {
         self.check_applied(place, entry.index);
         self.apply_split(place, entry.index);
         if self.groups[group].log.wants_snapshot(node) {
-            let chunks = self.managers[node].replicas[&group].agent.snapshot().chunks().collect();
+            let state = self.managers[node].replicas[&group].agent.snapshot();
+            let chunks = Chunks::new(Box::new(move || state.chunks().collect()));
             self.groups[group].log.keep_snapshot(node, entry.stamp, chunks);
         }
     }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use placement::{Slot, Split};
 
 use super::group::Group;
-use super::log::{Entry, LEASE, Snapshot};
+use super::log::{Chunks, Entry, LEASE, Snapshot};
 use super::replica::Place;
 use crate::coverage::Seen;
 use crate::invariants::Rule;
@@ -58,6 +58,7 @@ impl World {
         self.seen.count(Seen::Split);
         self.trace(|| format!("group {parent} is split after {}", entry.index));
         let (committed, chunks) = self.groups[parent].committed.split(&split, entry.index);
+        let chunks = Chunks::new(Box::new(move || chunks));
         let first_state =
             Snapshot { index: entry.index, term: 0, stamp: entry.stamp, chunks: Rc::new(chunks) };
         let log = self.groups[parent].log.child(&first_state, self.now, Rng::new(self.rng.next()));
@@ -76,7 +77,7 @@ impl World {
         let replica = self.replica(place).expect("the replica has just applied the entry");
         let chunks: Vec<_> = replica.agent.split(&split, now).chunks().collect();
         self.drive(place, now);
-        if chunks != *first_state.chunks {
+        if chunks != **first_state.chunks {
             self.violated(
                 Rule::ReplicasAgree,
                 format!("{place:?} makes another state of group {}", split.child),

@@ -1,5 +1,6 @@
 //! The part of a node's log that survives a kill.
 
+use std::cell::LazyCell;
 use std::rc::Rc;
 
 use bytes::Bytes;
@@ -28,8 +29,11 @@ pub struct Snapshot {
     pub index: u64,
     pub term: u64,
     pub stamp: u64,
-    pub chunks: Rc<Vec<Bytes>>,
+    pub chunks: Rc<Chunks>,
 }
+
+/// The state in a snapshot. It is encoded at its first use, because most snapshots are never read.
+pub type Chunks = LazyCell<Vec<Bytes>, Box<dyn FnOnce() -> Vec<Bytes>>>;
 
 #[derive(Debug, Default)]
 pub struct Disk {

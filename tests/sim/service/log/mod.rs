@@ -30,7 +30,7 @@ use crate::network::Network;
 use crate::rng::Rng;
 
 use disk::Disk;
-pub use disk::{Entry, Snapshot, Submitted};
+pub use disk::{Chunks, Entry, Snapshot, Submitted};
 use members::Role;
 pub use pending_proposals::ProposalTimeouts;
 use replica::Replica;
@@ -254,7 +254,7 @@ impl Log {
         self.replicas[node].applied >= covered + self.settings.snapshot_every
     }
 
-    pub fn keep_snapshot(&mut self, node: usize, stamp: u64, chunks: Vec<Bytes>) {
+    pub fn keep_snapshot(&mut self, node: usize, stamp: u64, chunks: Chunks) {
         let index = self.replicas[node].applied;
         let Some(entry) = self.disks[node].entry(index) else { return };
         let snapshot = Snapshot { index, term: entry.term, stamp, chunks: Rc::new(chunks) };
