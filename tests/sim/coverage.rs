@@ -158,6 +158,35 @@ seen! {
     }
 }
 
+/// The situations that the quick seeds reach fewer than about 20 times, so that a harmless change could lose them.
+const RARE: &[Seen] = &[
+    Seen::EntriesOverwritten,
+    Seen::GroupUnreachable,
+    Seen::LinkBroken,
+    Seen::ClockStepped,
+    Seen::EndOfOldEpoch,
+    Seen::Expired,
+    Seen::ChangeExpired,
+    Seen::DialogRefused,
+    Seen::OverQuota,
+    Seen::RequestTimedOut,
+    Seen::RulesMoved,
+    Seen::WriteFrozen,
+    Seen::InnerListShown,
+    Seen::MessageRepeated,
+    Seen::MessageDeferred,
+    Seen::PassedOn,
+    Seen::CommandLate,
+    Seen::UnknownStored,
+    Seen::WriteRetried,
+    Seen::PlanRefused,
+    Seen::PlannedAgain,
+    Seen::ErasureCameFirst,
+    Seen::PbxRepeatedCSeq,
+    Seen::PbxForgot,
+    Seen::PbxGaveUp,
+];
+
 #[derive(Clone, Debug, PartialEq)]
 pub struct Coverage([u64; NAMES.len()]);
 
@@ -204,4 +233,11 @@ pub fn missing(seen: &BTreeMap<Workload, Coverage>) -> Vec<(Workload, &'static s
         }
     }
     missing
+}
+
+/// Returns the frequent situations that none of their workloads has reached.
+pub fn missing_frequent(seen: &BTreeMap<Workload, Coverage>) -> Vec<&'static str> {
+    let is_rare = |row: usize| RARE.iter().any(|rare| *rare as usize == row);
+    let is_reached = |row: usize| seen.iter().any(|(workload, coverage)| required_of(*workload)[row] && coverage.0[row] > 0);
+    (0..NAMES.len()).filter(|row| !is_rare(*row) && !is_reached(*row)).map(|row| NAMES[row]).collect()
 }

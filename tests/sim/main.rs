@@ -38,7 +38,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// From this number on the runs must reach every situation of the coverage table. `.ci/full seeds` runs more.
 const SEEDS: u64 = 2_000;
-/// Without `SIM_SEEDS`.
+/// Without `SIM_SEEDS`. These runs must reach the frequent situations.
 const QUICK_SEEDS: u64 = 150;
 
 #[test]
@@ -62,6 +62,10 @@ fn every_seed_keeps_the_invariants() {
          SIM_SEED={} SIM_TRACE=1 cargo test -p vedette-sim every_seed -- --nocapture",
         broken[0]
     );
+    if (0..QUICK_SEEDS).all(|seed| runs.contains_key(&seed)) {
+        let missing = coverage::missing_frequent(&seen);
+        assert!(missing.is_empty(), "no seed covered: {missing:?}");
+    }
     let missing = [coverage::missing(&seen), regressions::missing(&runs)].concat();
     if shape.is_empty() && runs.len() as u64 >= SEEDS {
         assert!(missing.is_empty(), "no seed covered: {missing:?}");
