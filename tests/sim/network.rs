@@ -54,6 +54,15 @@ pub struct Noise {
     pub late_messages: u64,
 }
 
+/// The effect of the slow links of a manager.
+#[derive(Clone, Copy, Default)]
+pub struct Slowness {
+    /// The additional time of a message and its answer, in ms.
+    pub round_trip: u64,
+    /// When all links are fast again.
+    pub until: u64,
+}
+
 /// One direction between two hosts.
 #[derive(Default)]
 struct Link {
@@ -61,6 +70,7 @@ struct Link {
     /// The additional delay of each message in ms, and the time at which the link is fast again.
     delay: u64,
     slow_until: u64,
+    longest_delay: u64,
     last_arrival: u64,
     /// The messages that wait for the end of a cut.
     waiting: Vec<Event>,
@@ -126,13 +136,19 @@ impl Network {
     pub fn slow_down(&mut self, from: Host, to: Host, delay: u64, until: u64) {
         let link = self.link(from, to);
         link.delay = delay;
+        link.longest_delay = link.longest_delay.max(delay);
         link.slow_until = link.slow_until.max(until);
     }
 
-    /// Returns whether a link between this manager and another manager is slow.
-    pub fn is_slow_at(&self, node: usize, now: u64) -> bool {
-        (0..MAX_NODES)
-            .any(|other| now < self.links[node][other].slow_until.max(self.links[other][node].slow_until))
+    /// Returns upper limits for the links between this manager and the other managers, over the run so far.
+    pub fn slowness_at(&self, node: usize) -> Slowness {
+        let mut slowness = Slowness::default();
+        for (outgoing, from_other) in self.links[node].iter().zip(&self.links).take(MAX_NODES) {
+            let incoming = &from_other[node];
+            slowness.round_trip = slowness.round_trip.max(outgoing.longest_delay + incoming.longest_delay);
+            slowness.until = slowness.until.max(outgoing.slow_until).max(incoming.slow_until);
+        }
+        slowness
     }
 
     /// Returns when a message arrives that is sent over a link now.

@@ -1,5 +1,5 @@
 //! A subscription has one owner per epoch. Another node takes it over within two seconds after its owner became unreachable,
-//! once there is a leader with a majority.
+//! once there is a leader with a majority. Slow links of the leader add their delay.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,6 +9,7 @@ use presence_agent::shard::{Shard, Subscription};
 use super::{Check, History, Rule};
 use crate::names;
 use crate::names::MAX_NODES;
+use crate::network::Slowness;
 
 #[derive(Clone, Default)]
 pub struct Owners {
@@ -19,7 +20,18 @@ pub struct Owners {
     owning_since: BTreeMap<usize, u64>,
 }
 
+/// The leader of a group.
+pub struct Leader {
+    pub node: usize,
+    /// Since when the node has had a majority.
+    pub since: u64,
+    pub slowness: Slowness,
+}
+
 const TAKEN_OVER_WITHIN: u64 = 2_000;
+/// The round trips that a takeover may wait for, one after another: the first entry of the term, the Boot of the leader, its
+/// catalogue, an earlier takeover, and the takeover itself.
+const MAX_ROUND_TRIPS: u64 = 5;
 
 impl Owners {
     pub fn committed(&mut self, index: u64, history: &History) -> Check {
@@ -38,15 +50,15 @@ impl Owners {
         Ok(())
     }
 
-    /// Checks the owners against the nodes that the leader reaches. `leader`: the node, and since when it leads.
+    /// Checks the owners against the nodes that the leader reaches.
     pub fn watched(
         &mut self,
-        leader: Option<(usize, u64)>,
+        leader: Option<Leader>,
         is_reachable: impl Fn(usize, usize) -> bool,
         history: &History,
         now: u64,
     ) -> Check {
-        let Some((leader, since)) = leader else {
+        let Some(Leader { node: leader, since, slowness }) = leader else {
             self.silent_since.clear();
             self.owning_since.clear();
             return Ok(());
@@ -65,7 +77,9 @@ impl Owners {
                 continue;
             };
             let owning = *self.owning_since.entry(node).or_insert(now);
-            if now - silent.max(since).max(owning) > TAKEN_OVER_WITHIN {
+            let start = silent.max(since).max(owning);
+            let delay = (MAX_ROUND_TRIPS * slowness.round_trip).min(slowness.until.saturating_sub(start));
+            if now - start > TAKEN_OVER_WITHIN + delay {
                 let detail =
                     format!("{id} is still owned by {owner}, silent since {silent}, leader since {since}");
                 return Rule::Recovery.broken("a subscription was not taken over", detail);

@@ -3,6 +3,7 @@
 use sip::{Message, Method};
 
 use super::notifies::Sender;
+use super::owners::Leader;
 use super::{Check, Rule, accounts};
 use crate::names::{self, node_id};
 use crate::service::log::Entry;
@@ -75,15 +76,15 @@ impl World {
         }
     }
 
-    /// Checks that a leader which can commit promptly takes over the subscriptions of the managers that it does not reach.
+    /// Checks that a leader which applies its entries promptly takes over the subscriptions of the managers that it does not reach.
     pub fn check_takeovers(&mut self, number: usize) {
         let group = &self.groups[number];
         let is_prompt = |leader: usize| {
             let replica = self.managers[leader].replicas.get(&number);
             replica.is_some_and(|replica| replica.lags_until <= self.now)
-                && !self.network.is_slow_at(leader, self.now)
         };
         let leader = group.log.established(&self.network).filter(|(leader, _)| is_prompt(*leader));
+        let leader = leader.map(|(node, since)| Leader { node, since, slowness: self.network.slowness_at(node) });
         let is_reachable = |one: usize, other: usize| {
             self.network.runs(other)
                 && group.log.is_member(other)
