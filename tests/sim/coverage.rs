@@ -37,7 +37,7 @@ seen! {
         LeaderDeposed => "leaders deposed",
         SnapshotJump => "snapshots sent instead of entries",
         GroupMessage => "messages between groups",
-        Relayed => "messages between groups at different managers",
+        StreamMessage => "messages between groups at different managers",
         StreamBroke => "streams between managers that ended",
     }
     Presence | Features => {
@@ -238,6 +238,8 @@ pub fn missing(seen: &BTreeMap<Workload, Coverage>) -> Vec<(Workload, &'static s
 /// Returns the frequent situations that none of their workloads has reached.
 pub fn missing_frequent(seen: &BTreeMap<Workload, Coverage>) -> Vec<&'static str> {
     let is_rare = |row: usize| RARE.iter().any(|rare| *rare as usize == row);
-    let is_reached = |row: usize| seen.iter().any(|(workload, coverage)| required_of(*workload)[row] && coverage.0[row] > 0);
+    let is_reached = |row: usize| {
+        seen.iter().any(|(workload, coverage)| required_of(*workload)[row] && coverage.0[row] > 0)
+    };
     (0..NAMES.len()).filter(|row| !is_rare(*row) && !is_reached(*row)).map(|row| NAMES[row]).collect()
 }

@@ -95,7 +95,7 @@ const CASES: &[Case] = &[
         rule: "a group learns from other managers that a number may be an alias",
         workload: Features,
         has_shape: |shape| shape.is_placed,
-        situations: &[Killed, BillingUnavailable, Relayed],
+        situations: &[Killed, BillingUnavailable, StreamMessage],
     },
 ];
 

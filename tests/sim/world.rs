@@ -18,7 +18,7 @@ use crate::service::dispatcher::Dispatcher;
 use crate::service::group::Group;
 use crate::service::manager::Manager;
 use crate::service::splits::Splits;
-use crate::service::topology::SystemGroup;
+use crate::service::topology::TopologyState;
 use crate::shape::{Shape, Workload};
 use crate::workloads::lamps::pbx::Pbx;
 use crate::workloads::leavers::Leavers;
@@ -39,7 +39,7 @@ pub struct World {
     pub faults: Range<u64>,
     pub network: Network,
 
-    pub topology: SystemGroup,
+    pub topology: TopologyState,
     pub splits: Splits,
     pub groups: Vec<Group>,
     pub managers: Vec<Manager>,
@@ -122,7 +122,7 @@ impl World {
     fn new(seed: u64, options: Options) -> World {
         let shape = Shape::of(seed);
         let mut rng = Rng::new(seed);
-        let topology = SystemGroup::new(shape, &mut rng);
+        let topology = TopologyState::new(shape, &mut rng);
         World {
             now: 0,
             shape,

@@ -16,8 +16,8 @@ pub fn within_quota(quota: u32, shard: &Shard) -> Check {
         return Ok(());
     }
     let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
-    for (_, held) in living(shard) {
-        *counts.entry(held.dialog.watcher()).or_default() += 1;
+    for (_, subscription) in living(shard) {
+        *counts.entry(subscription.dialog.watcher()).or_default() += 1;
     }
     match counts.into_iter().find(|(_, count)| *count > quota) {
         Some((account, count)) => {
@@ -29,12 +29,12 @@ pub fn within_quota(quota: u32, shard: &Shard) -> Check {
 
 /// Checks that the log agrees with the decisions of billing, which have not changed for a while.
 pub fn decisions_are_applied(decision: impl Fn(&str) -> BillingDecision, history: &History) -> Check {
-    for (id, held) in living(history.shard()) {
-        let watcher = held.dialog.watcher();
+    for (id, subscription) in living(history.shard()) {
+        let watcher = subscription.dialog.watcher();
         let is_applied = match decision(watcher) {
             BillingDecision::Deny => false,
-            BillingDecision::Pending => held.is_pending(),
-            _ => !held.is_pending(),
+            BillingDecision::Pending => subscription.is_pending(),
+            _ => !subscription.is_pending(),
         };
         if !is_applied {
             let expected = decision(watcher);
@@ -64,5 +64,5 @@ pub fn state_is_notified(pending: bool, dialog: &Dialog) -> Check {
 }
 
 fn living(shard: &Shard) -> impl Iterator<Item = (presence_agent::shard::SubscriptionId, &Subscription)> {
-    shard.subscriptions().filter(|(_, held)| held.ended.is_none())
+    shard.subscriptions().filter(|(_, subscription)| subscription.ended.is_none())
 }

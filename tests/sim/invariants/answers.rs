@@ -162,7 +162,7 @@ impl Answers {
         let (_, tag) = request.draft.to.split_once(";tag=").unwrap_or_default();
         let shard = history.shard();
         match shard.subscription_of(tag) {
-            Some(held) if held.ended.is_none() && shard.stamp() < held.expires_at => {
+            Some(subscription) if subscription.ended.is_none() && shard.stamp() < subscription.expires_at => {
                 Rule::AnswerIsTrue.broken("a live dialog was answered 481", format!("{:?}", request.draft))
             }
             _ => Ok(()),

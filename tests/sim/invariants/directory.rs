@@ -8,9 +8,9 @@ use crate::coverage::Seen;
 use crate::names::{Marker, PEOPLE, PORTAL, person};
 use crate::world::World;
 
-/// The record of each address after the last command.
+/// The person at each address after the last command.
 #[derive(Default)]
-pub(super) struct Records([Option<Person>; PEOPLE]);
+pub(super) struct People([Option<Person>; PEOPLE]);
 
 /// The time in ms after the last action within which all erasures end.
 const ERASED_WITHIN: u64 = 10_000;
@@ -30,30 +30,30 @@ impl World {
         if result.is_err() && self.now < since + ERASED_WITHIN {
             return self.after(500, move |world| world.inspect_directory(since));
         }
-        self.record(result);
+        self.report_check(result);
         self.invariants.is_settled = true;
     }
 
     /// Checks what the last command of any group has changed about the people.
     pub(super) fn observe_people(&mut self) {
         for number in 0..PEOPLE {
-            let record = self.catalogue().person(person(number).as_str());
-            self.check_status(number, record.as_ref());
-            let before = std::mem::replace(&mut self.invariants.records.0[number], record.clone());
-            match record {
+            let stored = self.catalogue().person(person(number).as_str());
+            self.check_status(number, stored.as_ref());
+            let before = std::mem::replace(&mut self.invariants.people.0[number], stored.clone());
+            match stored {
                 None if before.is_some() => self.seen.count(Seen::Erased),
-                Some(record) if record.erasure == 0 => self.check_record(number, before, &record),
+                Some(stored) if stored.erasure == 0 => self.check_person(number, before, &stored),
                 _ => {}
             }
         }
     }
 
-    fn check_record(&mut self, number: usize, before: Option<Person>, record: &Person) {
+    fn check_person(&mut self, number: usize, before: Option<Person>, stored: &Person) {
         let before = before.filter(|before| before.erasure == 0);
-        if before.as_ref().is_some_and(|before| before.name == record.name) {
+        if before.as_ref().is_some_and(|before| before.name == stored.name) {
             return;
         }
-        let marker = Marker::all_in(record.name.as_bytes())[0];
+        let marker = Marker::all_in(stored.name.as_bytes())[0];
         let is_addition = matches!(self.invariants.writes.all[marker.0].value, Value::NewPerson);
         if is_addition != before.is_none() {
             let register = Register::Person(number);
@@ -65,7 +65,7 @@ impl World {
         self.took_effect(marker);
     }
 
-    fn check_status(&mut self, number: usize, record: Option<&Person>) {
+    fn check_status(&mut self, number: usize, stored: Option<&Person>) {
         let address = person(number);
         let status = self.groups[self.topology.group_of(&address)]
             .committed
@@ -74,7 +74,7 @@ impl World {
         let Some(status) = status else { return };
         let document = String::from_utf8_lossy(status.document);
         self.seen.count(Seen::OwnStatusCompared);
-        if record.is_none_or(|record| !document.contains(&record.id.to_string())) {
+        if stored.is_none_or(|stored| !document.contains(&stored.id.to_string())) {
             self.violated(Rule::ErasedIsGone, format!("{address} has the status of an erased person"));
         }
     }

@@ -32,7 +32,7 @@ impl World {
                 .ok()
                 .and_then(|from| Address::parse(from.uri))
                 .expect("a user has sent the request");
-            return self.check_read(self.billing.owners(from, 0)[0], message.bytes(), Seen::NoteInRefusal);
+            return self.check_read(self.billing.users_of(from, 0)[0], message.bytes(), Seen::NoteInRefusal);
         }
         let is_fetch =
             self.phones.dialogs.get(message.call_id()).is_some_and(|dialog| dialog.watch == Watch::Fetch);
@@ -81,7 +81,7 @@ impl World {
         let register = write.register;
         let answer = write.answer;
         let has_level_3 = write.has_level_3;
-        if !matches!(write.value, Value::Message(to) if self.billing.owners(to, 0).contains(&user)) {
+        if !matches!(write.value, Value::Message(to) if self.billing.users_of(to, 0).contains(&user)) {
             self.violated(Rule::MessageOnce, format!("{marker} goes to {}", Address::Main(user)));
         }
         if answer == Some(Answer::NotStored) {

@@ -33,7 +33,7 @@ impl World {
             let since = *self.invariants.unrecovered_since.get_or_insert(self.now);
             if self.now >= since + STATE_WITHIN {
                 self.invariants.is_settled = true;
-                self.record(Err(violation));
+                self.report_check(Err(violation));
             }
             return self.after(100, World::inspect_features);
         }
@@ -113,8 +113,8 @@ impl World {
         };
         if shown.is_terminated {
             // A subscription also ends when its address passes to another user.
-            let owners = self.billing.owners(dialog.target, 0);
-            if owners.iter().all(|owner| *owner == owners[0]) && !self.was_refused(dialog.user, &owners) {
+            let users = self.billing.users_of(dialog.target, 0);
+            if users.iter().all(|user| *user == users[0]) && !self.was_refused(dialog.user, &users) {
                 findings.faults.push((
                     Rule::LastState,
                     format!("{call_id} was ended, though its watcher was never refused"),
@@ -137,18 +137,18 @@ impl World {
             let is_listed = entries.contains(address) || inner.contains(address);
             let may_see = |user: User| is_listed && self.may_see(dialog.user, user, u64::MAX, u64::MAX);
             let markers = shown.markers.get(address).map_or(&[][..], Vec::as_slice);
-            // A plain subscription from below level 3 may stay with a former owner of the address.
+            // A plain subscription from below level 3 may stay with a former user of the address.
             let is_plain = shown.version.is_none();
-            let owners = self.billing.owners(*address, if is_plain { 0 } else { u64::MAX });
+            let users = self.billing.users_of(*address, if is_plain { 0 } else { u64::MAX });
             let expected = |user: User| if may_see(user) { &states[user].markers[..] } else { &[] };
-            let Some(&last) = owners.last() else { continue };
-            match owners.iter().find(|user| expected(**user) == markers) {
+            let Some(&last) = users.last() else { continue };
+            match users.iter().find(|user| expected(**user) == markers) {
                 Some(user) if states[*user].markers.is_empty() => {}
                 Some(user) if !may_see(*user) => findings.seen.push(Seen::LastStateHidden),
                 Some(_) if entries.contains(address) => findings.seen.push(Seen::LastStateShown),
                 Some(_) => findings.seen.push(Seen::InnerListShown),
                 None => {
-                    let rule = if owners.iter().any(|user| may_see(*user)) || !is_listed {
+                    let rule = if users.iter().any(|user| may_see(*user)) || !is_listed {
                         Rule::LastState
                     } else {
                         Rule::RightsEnd
@@ -186,7 +186,7 @@ impl World {
             };
             if write.answer == Some(Answer::Stored)
                 && write.effects.is_empty()
-                && !self.billing.owners(to, 0).into_iter().any(waits_for)
+                && !self.billing.users_of(to, 0).into_iter().any(waits_for)
             {
                 findings.faults.push((Rule::MessageNotLost, format!("{marker} for {to} is not delivered")));
             }

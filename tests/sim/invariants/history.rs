@@ -115,8 +115,11 @@ impl History {
             if end.stale {
                 seen.count(Seen::EndOfOldEpoch);
             }
-            let held = self.shard.subscription(end.id);
-            self.ends.push(End { ended: held.is_none_or(|held| held.ended.is_some()), ..end });
+            let subscription = self.shard.subscription(end.id);
+            self.ends.push(End {
+                ended: subscription.is_none_or(|subscription| subscription.ended.is_some()),
+                ..end
+            });
         }
         if expires && self.shard.subscription_count() < subscriptions {
             seen.count(Seen::Expired);
@@ -236,8 +239,11 @@ impl History {
             Kind::TakeOver(take) => {
                 let lost = NodeId(take.node);
                 let present = self.shard.node(lost).is_some_and(|node| node.incarnation == take.incarnation);
-                let taken =
-                    self.shard.subscriptions().filter(|(_, held)| present && held.owner == lost).count();
+                let taken = self
+                    .shard
+                    .subscriptions()
+                    .filter(|(_, subscription)| present && subscription.owner == lost)
+                    .count();
                 (0..taken).for_each(|_| seen.count(Seen::TakenOver));
             }
             _ => {}
@@ -247,12 +253,15 @@ impl History {
     /// Returns the end of a live subscription that a command requests.
     fn end(&self, kind: &Kind) -> Option<End> {
         let Kind::EndSubscription(end) = kind else { return None };
-        let held = self.shard.subscription(SubscriptionId(end.id)).filter(|held| held.ended.is_none())?;
-        Some(End { id: SubscriptionId(end.id), stale: held.epoch > end.epoch, ended: false })
+        let subscription = self
+            .shard
+            .subscription(SubscriptionId(end.id))
+            .filter(|subscription| subscription.ended.is_none())?;
+        Some(End { id: SubscriptionId(end.id), stale: subscription.epoch > end.epoch, ended: false })
     }
 
     fn changes(&self) -> usize {
-        self.shard.presentities().map(|(_, held)| held.history.changes().len()).sum()
+        self.shard.presentities().map(|(_, presentity)| presentity.history.changes().len()).sum()
     }
 
     fn record_request(&mut self, key: &[u8], index: u64, seen: &mut Coverage) {
@@ -285,11 +294,11 @@ impl History {
     }
 
     pub fn record_ownerships(&mut self, index: u64) {
-        for (_, held) in self.shard.subscriptions() {
-            let tag = held.dialog.local_tag();
-            let shown = !held.is_pending() && held.ended != Some(Ended::Rejected);
-            let owner = held.owner;
-            let epoch = held.epoch;
+        for (_, subscription) in self.shard.subscriptions() {
+            let tag = subscription.dialog.local_tag();
+            let shown = !subscription.is_pending() && subscription.ended != Some(Ended::Rejected);
+            let owner = subscription.owner;
+            let epoch = subscription.epoch;
             let now = Ownership { from: index, owner, epoch, shown };
             match self.ownerships.get_mut(tag) {
                 None => drop(self.ownerships.insert(tag.to_owned(), vec![now])),
@@ -310,24 +319,28 @@ fn nothing(key: &PresentityKey) -> Document {
 
 /// Composes the document that a watcher of this presentity must receive.
 fn composed(key: &PresentityKey, presentity: &Presentity) -> Bytes {
-    let scopes: Vec<_> =
-        presentity.publications.iter().map(|(_, held)| format!("{:?}", held.made_by.key)).collect();
-    let published = presentity.publications.iter().zip(&scopes).map(|((_, held), scope)| {
-        let newest = held.documented_at.0;
-        let document = &*held.document;
+    let scopes: Vec<_> = presentity
+        .publications
+        .iter()
+        .map(|(_, publication)| format!("{:?}", publication.made_by.key))
+        .collect();
+    let published = presentity.publications.iter().zip(&scopes).map(|((_, publication), scope)| {
+        let newest = publication.documented_at.0;
+        let document = &*publication.document;
         (package::PRESENCE, Contribution { scope, newest, document, ..Contribution::default() })
     });
     // The only sources are calls that dispatchers observe.
-    let calls = presentity.sources.iter().map(|(scope, held)| {
-        let newest = held.documented_at.0;
-        let document = &*held.document;
+    let calls = presentity.sources.iter().map(|(scope, source)| {
+        let newest = source.documented_at.0;
+        let document = &*source.document;
         ("dialog", Contribution { scope, newest, document, origin: SourceOrigin::Observed })
     });
     let contributions = published.chain(calls).collect();
     let is_reachable = presentity.is_reachable();
     let facts = Facts { entity: &key.uri(), contributions, is_reachable, ..Facts::default() };
     let rules = presentity.documents.get(Fact::Rules);
-    let rules = rules.map(|held| Ruleset::parse(&held.document).expect("a program has stored valid rules"));
+    let rules =
+        rules.map(|stored| Ruleset::parse(&stored.document).expect("a program has stored valid rules"));
     let watcher =
         policy::Watcher { address: "watcher@lab.test", aliases: &[], sphere: None, now: Timestamp(0) };
     match rules.as_ref().and_then(|rules| rules.decide(&watcher)) {

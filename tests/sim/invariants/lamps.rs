@@ -158,11 +158,11 @@ impl World {
         }
     }
 
-    /// Returns what the lamp of an address must show: the foremost state among all hints of its owner.
+    /// Returns what the lamp of an address must show: the foremost state among all hints of its user.
     fn lamp_at_pbx(&self, address: Address) -> Lamp {
-        let owner = |address| self.billing.owners(address, u64::MAX).pop();
-        let of_owner = self.pbx.hints.iter().filter(|(hint, _)| owner(**hint) == owner(address));
-        of_owner.map(|(_, (lamp, _))| *lamp).max().unwrap_or_default()
+        let user_of = |address| self.billing.users_of(address, u64::MAX).pop();
+        let of_user = self.pbx.hints.iter().filter(|(hint, _)| user_of(**hint) == user_of(address));
+        of_user.map(|(_, (lamp, _))| *lamp).max().unwrap_or_default()
     }
 
     /// Describes a lamp that does not show what is expected of its address.
@@ -175,9 +175,9 @@ impl World {
             };
             let (addresses, door) = match &dialog.watch {
                 Watch::Lamps(entries) => (entries.clone(), Seen::LampInList),
-                // The subscription ends when the address passes to another user, or from below level 3 stays with the former owner.
+                // The subscription ends when the address passes to another user, or from below level 3 stays with the former user.
                 _ if dialog.target == Address::Hotline
-                    && self.billing.owners(Address::Hotline, 0).len() > 1 =>
+                    && self.billing.users_of(Address::Hotline, 0).len() > 1 =>
                 {
                     continue;
                 }

@@ -23,7 +23,7 @@ use std::fmt;
 
 use answers::Answers;
 use catalogue::CatalogueVersions;
-use directory::Records;
+use directory::People;
 use effects::Effects;
 pub use history::History;
 use lamps::Lamps;
@@ -109,7 +109,7 @@ pub struct Invariants {
     effects: Effects,
     lamps: Lamps,
     versions: CatalogueVersions,
-    records: Records,
+    people: People,
     /// The first violation.
     pub violation: Option<Violation>,
     /// The run is over.
@@ -126,7 +126,7 @@ struct GroupChecks {
     index_at_fault_end: u64,
 }
 
-/// The result of a check, for [`World::record`].
+/// The result of a check, for [`World::report_check`].
 pub type Check = Result<(), (Rule, String)>;
 
 #[derive(Debug)]
@@ -159,7 +159,7 @@ impl Invariants {
 }
 
 impl World {
-    pub fn record(&mut self, result: Check) {
+    pub fn report_check(&mut self, result: Check) {
         if let Err((rule, detail)) = result {
             self.violated(rule, detail);
         }

@@ -71,7 +71,7 @@ impl Owners {
             }
             let silent = *self.silent_since.entry(node).or_insert(now);
             let owner = names::node_id(node);
-            let owned = history.shard().subscriptions().find(|(_, held)| held.owner == owner);
+            let owned = history.shard().subscriptions().find(|(_, subscription)| subscription.owner == owner);
             let Some((id, _)) = owned else {
                 self.owning_since.remove(&node);
                 continue;
@@ -92,13 +92,14 @@ impl Owners {
 /// Checks that each subscription whose watcher last sent a SUBSCRIBE at or before log index `upto` is with the manager to
 /// which dispatchers send its refreshes. A later SUBSCRIBE may have come through a dispatcher with an outdated list.
 pub fn are_spread(shard: &Shard, upto: u64, eligible_owners: &BTreeSet<usize>) -> Check {
-    let is_meant = |held: &Subscription| held.ended.is_none() && held.asked_at.entry() <= upto;
+    let is_meant =
+        |subscription: &Subscription| subscription.ended.is_none() && subscription.asked_at.entry() <= upto;
     let ranks: BTreeMap<_, _> =
         eligible_owners.iter().map(|node| (names::rank(*node), names::node_id(*node))).collect();
-    for (id, held) in shard.subscriptions().filter(|(_, held)| is_meant(held)) {
-        let ranked = rendezvous::order(held.dialog.call_id().as_bytes(), ranks.keys().copied());
-        if held.owner != ranks[&ranked[0]] {
-            let detail = format!("{id} is owned by {}, not by {}", held.owner, ranks[&ranked[0]]);
+    for (id, subscription) in shard.subscriptions().filter(|(_, subscription)| is_meant(subscription)) {
+        let ranked = rendezvous::order(subscription.dialog.call_id().as_bytes(), ranks.keys().copied());
+        if subscription.owner != ranks[&ranked[0]] {
+            let detail = format!("{id} is owned by {}, not by {}", subscription.owner, ranks[&ranked[0]]);
             return Rule::Recovery.broken("a subscription is not with its preferred manager", detail);
         }
     }

@@ -55,7 +55,7 @@ impl World {
     pub fn check_refusal(&mut self, message: &Message) {
         if message.status() == Some(503) {
             let result = self.invariants.answers.refused(message, &self.groups);
-            self.record(result);
+            self.report_check(result);
         }
     }
 
@@ -122,7 +122,7 @@ impl World {
         self.invariants.is_settled = results.iter().all(|(limit, result)| result.is_ok() || elapsed > *limit);
         for (limit, result) in results {
             if elapsed > limit {
-                self.record(result);
+                self.report_check(result);
             }
         }
         self.after(1_000, World::inspect_presence);

@@ -58,7 +58,7 @@ impl Publications {
                 _ => {}
             }
         }
-        self.live.retain(|_, held| entry.stamp < held.expires_at);
+        self.live.retain(|_, publication| entry.stamp < publication.expires_at);
         touched.iter().try_for_each(|presentity| self.agrees(presentity, entry.stamp, history))
     }
 
@@ -82,7 +82,10 @@ impl Publications {
 
     /// Returns the documents of the live publications of a presentity.
     pub fn in_force(&self, presentity: &str) -> impl Iterator<Item = &bytes::Bytes> {
-        self.live.values().filter(move |held| held.presentity == presentity).map(|held| &held.document)
+        self.live
+            .values()
+            .filter(move |publication| publication.presentity == presentity)
+            .map(|publication| &publication.document)
     }
 
     fn publish(&mut self, publish: v1::Publish, at: Position, stamp: u64) {
@@ -99,8 +102,11 @@ impl Publications {
     }
 
     fn repeated(&self, key: IdempotencyKey) -> Outcome {
-        let held = self.live.iter().find(|(_, held)| held.made_by == key || held.changed_by == key);
-        match held {
+        let publication = self
+            .live
+            .iter()
+            .find(|(_, publication)| publication.made_by == key || publication.changed_by == key);
+        match publication {
             Some((tag, _)) => Outcome::Granted(tag.clone()),
             None if self.outcomes[&key][0].1 == Outcome::Refused => Outcome::Refused,
             None => Outcome::Late,
@@ -111,27 +117,32 @@ impl Publications {
         let slot = Slot::of(&PresentityKey::restored(&publish.presentity));
         let tag = EntityTag::minted(slot, at).to_string();
         if publish.if_match.is_empty() && publish.call != 0 {
-            let is_of_client =
-                |held: &Live| held.call == publish.call && held.presentity == publish.presentity;
-            if self.live.values().any(|held| is_of_client(held) && held.cseq > publish.cseq) {
+            let is_of_client = |publication: &Live| {
+                publication.call == publish.call && publication.presentity == publish.presentity
+            };
+            if self
+                .live
+                .values()
+                .any(|publication| is_of_client(publication) && publication.cseq > publish.cseq)
+            {
                 return Outcome::Late;
             }
-            self.live.retain(|_, held| publish.expires == 0 || !is_of_client(held));
+            self.live.retain(|_, publication| publish.expires == 0 || !is_of_client(publication));
         }
         let old = match publish.if_match.as_str() {
             "" => None,
-            quoted => match self.live.remove(quoted).filter(|held| stamp < held.expires_at) {
-                Some(held) => Some(held),
+            quoted => match self.live.remove(quoted).filter(|publication| stamp < publication.expires_at) {
+                Some(publication) => Some(publication),
                 None => return Outcome::Refused,
             },
         };
         if let Some(old) = old.as_ref().filter(|_| publish.expires == 0 || !publish.document.is_empty()) {
-            let is_twin = |held: &Live| {
-                held.made_by == held.changed_by
-                    && (&held.presentity, &held.source, &held.document)
+            let is_twin = |publication: &Live| {
+                publication.made_by == publication.changed_by
+                    && (&publication.presentity, &publication.source, &publication.document)
                         == (&old.presentity, &old.source, &old.document)
             };
-            self.live.retain(|_, held| !is_twin(held));
+            self.live.retain(|_, publication| !is_twin(publication));
         }
         if publish.expires > 0 {
             let made_by = old.as_ref().map_or(key, |old| old.made_by);
@@ -141,28 +152,30 @@ impl Publications {
                 None => publish.document,
             };
             let v1::Publish { presentity, source, call, cseq, .. } = publish;
-            let held =
+            let publication =
                 Live { presentity, made_by, changed_by: key, source, document, expires_at, call, cseq };
-            self.live.insert(tag.clone(), held);
+            self.live.insert(tag.clone(), publication);
         }
         Outcome::Granted(tag)
     }
 
     /// Checks that the shard holds exactly the publications that this implementation expects.
     fn agrees(&self, presentity: &str, stamp: u64, history: &History) -> Check {
-        let expected = self.live.iter().filter(|(_, held)| held.presentity == presentity);
+        let expected = self.live.iter().filter(|(_, publication)| publication.presentity == presentity);
         let expected: Vec<_> = expected.map(|(tag, _)| tag.clone()).collect();
-        let held = history.shard().presentity(&PresentityKey::restored(presentity));
-        let held = held.into_iter().flat_map(|held| held.publications.iter());
-        let mut held: Vec<_> =
-            held.filter(|(_, held)| stamp < held.expires_at.0).map(|(tag, _)| tag.to_string()).collect();
-        held.sort();
-        if expected == held {
+        let state = history.shard().presentity(&PresentityKey::restored(presentity));
+        let stored = state.into_iter().flat_map(|state| state.publications.iter());
+        let mut stored: Vec<_> = stored
+            .filter(|(_, publication)| stamp < publication.expires_at.0)
+            .map(|(tag, _)| tag.to_string())
+            .collect();
+        stored.sort();
+        if expected == stored {
             return Ok(());
         }
         Rule::PublicationsFollowLog.broken(
             "the publications do not follow from the log",
-            format!("{presentity}: expected {expected:?}, held {held:?}"),
+            format!("{presentity}: expected {expected:?}, stored {stored:?}"),
         )
     }
 }

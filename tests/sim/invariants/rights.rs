@@ -96,9 +96,9 @@ impl World {
     ) -> Vec<Option<Handling>> {
         let versions = self.invariants.writes.values(rules, rules_since);
         let mut handlings = Vec::new();
-        for owner in self.billing.hotline.since(since) {
+        for user in self.billing.hotline.since(since) {
             let addresses = [Address::Main(reader), Address::Number(reader), Address::Hotline];
-            let addresses = &addresses[..if owner == reader { 3 } else { 2 }];
+            let addresses = &addresses[..if user == reader { 3 } else { 2 }];
             handlings.extend(versions.iter().map(|version| match version {
                 Some((_, Value::Rules(rules))) => rules.decide(addresses),
                 _ => None,

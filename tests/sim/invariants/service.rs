@@ -37,22 +37,18 @@ impl World {
         checks.replicas.reference(entry.index, history.shard());
         let result = checks.owners.committed(entry.index, history);
         let result = result.and(accounts::within_quota(self.billing.quota, history.shard()));
-        self.record(result);
+        self.report_check(result);
         if self.shape.workload == Workload::Presence {
             let result = self.check_presence_entry(group, entry);
-            self.record(result);
+            self.report_check(result);
         }
     }
 
     /// Compares a replica that has just applied an entry with the committed state.
     pub fn check_applied(&mut self, Place { node, group }: Place, index: u64) {
         let agent = &self.managers[node].replicas[&group].agent;
-        let result = self
-            .invariants
-            .of_group(group)
-            .replicas
-            .applied(node, index, || agent.snapshot());
-        self.record(result);
+        let result = self.invariants.of_group(group).replicas.applied(node, index, || agent.snapshot());
+        self.report_check(result);
     }
 
     /// Checks a request or response at the moment at which an agent sends it.
@@ -64,11 +60,11 @@ impl World {
             let incarnation = self.managers[place.node].incarnation;
             let sender = Sender { node: node_id(place.node), incarnation, applied, has_lease };
             let result = self.invariants.notifies.check_sent(&sender, message, &group.committed);
-            self.record(result);
+            self.report_check(result);
         }
         if self.shape.workload == Workload::Presence {
             let result = self.check_presence_message(place, message, applied);
-            self.record(result);
+            self.report_check(result);
         } else if is_for_pbx(message) {
             self.check_sent_to_pbx(place, message, has_lease);
         } else {
@@ -84,7 +80,8 @@ impl World {
             replica.is_some_and(|replica| replica.lags_until <= self.now)
         };
         let leader = group.log.established(&self.network).filter(|(leader, _)| is_prompt(*leader));
-        let leader = leader.map(|(node, since)| Leader { node, since, slowness: self.network.slowness_at(node) });
+        let leader =
+            leader.map(|(node, since)| Leader { node, since, slowness: self.network.slowness_at(node) });
         let is_reachable = |one: usize, other: usize| {
             self.network.runs(other)
                 && group.log.is_member(other)
@@ -92,7 +89,7 @@ impl World {
         };
         let result =
             self.invariants.of_group(number).owners.watched(leader, is_reachable, &group.committed, self.now);
-        self.record(result);
+        self.report_check(result);
     }
 
     /// Checks that every replica serves and has caught up, and that the changes of the topology are completed.

@@ -25,7 +25,7 @@ pub struct Watchers {
 #[derive(Default)]
 struct View {
     /// The index of the last received document in the history.
-    held: usize,
+    last_received: usize,
     cseq: u32,
     ended: bool,
 }
@@ -64,20 +64,20 @@ impl Watchers {
         let documents = history.documents(&received.presentity);
         let is_granted = |at: usize| documents.get(at + 1).is_none_or(|next| next.from > floor);
         let matches = |(at, document): &(usize, &Document)| {
-            *at >= view.held && is_granted(*at) && document.body == received.body
+            *at >= view.last_received && is_granted(*at) && document.body == received.body
         };
         match documents.iter().enumerate().find(matches) {
             Some((at, _)) => {
-                view.held = at;
+                view.last_received = at;
                 Ok(())
             }
             None => {
                 let known: Vec<_> =
                     documents.iter().map(|document| (document.from, &document.body)).collect();
-                let held = view.held;
+                let last_received = view.last_received;
                 Rule::InOrder.broken(
                     "a watcher received an outdated document",
-                    format!("{received:?}; held {held}, floor {floor}, of {known:?}"),
+                    format!("{received:?}; last_received {last_received}, floor {floor}, of {known:?}"),
                 )
             }
         }
@@ -106,8 +106,8 @@ impl Watchers {
             );
         }
         let key = PresentityKey::restored(presentity);
-        let held = history.shard().presentity(&key);
-        if held.is_some_and(|held| !held.documents.is_empty()) {
+        let state = history.shard().presentity(&key);
+        if state.is_some_and(|state| !state.documents.is_empty()) {
             // Rules may hide its note.
             return Ok(());
         }

@@ -63,7 +63,7 @@ impl Billing {
     }
 
     /// Returns the users who have had an address since a time.
-    pub fn owners(&self, address: Address, since: u64) -> Vec<User> {
+    pub fn users_of(&self, address: Address, since: u64) -> Vec<User> {
         match address {
             Address::Main(user) | Address::Number(user) => vec![user],
             Address::Hotline => self.hotline.since(since).collect(),
@@ -108,7 +108,7 @@ impl Billing {
     }
 
     fn user_of(&self, address: &str) -> Option<User> {
-        self.owners(Address::parse(address)?, u64::MAX).pop()
+        self.users_of(Address::parse(address)?, u64::MAX).pop()
     }
 
     fn main_address(&self, address: &str) -> Option<PresentityKey> {

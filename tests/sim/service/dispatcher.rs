@@ -17,7 +17,7 @@ use sip::remote::RemoteServer;
 use sip::{Instant, Message, RequestWriter, Transport};
 
 use super::replica::Place;
-use super::topology::SystemGroup;
+use super::topology::TopologyState;
 use crate::coverage::{Coverage, Seen};
 use crate::names::{self, DISPATCHERS, MAX_NODES, group_number, node_id, node_number, parse};
 use crate::network::{Host, Network, Running};
@@ -57,7 +57,7 @@ enum Receiver {
 const LINK_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Dispatcher {
-    pub fn new(number: usize, shape: Shape, topology: &SystemGroup) -> Dispatcher {
+    pub fn new(number: usize, shape: Shape, topology: &TopologyState) -> Dispatcher {
         let listeners = [(names::LISTENER, ListenerProtocol::UdpAndTcp)];
         let local = LocalAddresses::new(names::inner(number), &listeners, &[names::DOMAIN.to_owned()]);
         // Without an upstream the managers get all messages and calls.
@@ -79,7 +79,7 @@ impl Dispatcher {
         dispatcher
     }
 
-    fn follow(&mut self, topology: &SystemGroup) {
+    fn follow(&mut self, topology: &TopologyState) {
         if Arc::ptr_eq(&self.topology, &topology.published) {
             return;
         }

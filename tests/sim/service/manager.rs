@@ -15,7 +15,7 @@ use sip::{Instant, Message};
 use super::operations::Operations;
 use super::replica::{Place, Replica};
 use super::router::Stream;
-use super::topology::SystemGroup;
+use super::topology::TopologyState;
 use crate::coverage::Seen;
 use crate::names::{self, DISPATCHERS, DOMAIN, STARTED_AT, group_id, group_number, node_id};
 use crate::network::{Host, Running};
@@ -51,7 +51,7 @@ pub struct Manager {
 }
 
 impl Manager {
-    pub fn new(node: usize, topology: &SystemGroup) -> Manager {
+    pub fn new(node: usize, topology: &TopologyState) -> Manager {
         Manager {
             incarnation: 0,
             started_at: 0,

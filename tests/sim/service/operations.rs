@@ -71,8 +71,8 @@ impl World {
         }
         let resolve = ApiRequest::Resolve(attempt.address.clone());
         self.ask(self.group_for(&attempt), attempt, resolve, |world, mut attempt, reply| match reply {
-            ApiReply::Resolved(owner) => {
-                attempt.address = owner.main;
+            ApiReply::Resolved(resolved) => {
+                attempt.address = resolved.main;
                 world.perform_for_main_address(attempt);
             }
             _ => world.finish(&attempt, Outcome::Unavailable),
@@ -244,7 +244,7 @@ impl World {
                 self.check_read(*watcher, format!("{state:?}").as_bytes(), Seen::NoteInView);
             }
             (ApiReply::Decided(Decision::Refuse { reason }), Operation::Decide { caller }) => {
-                self.check_read(self.billing.owners(*caller, 0)[0], reason.as_bytes(), Seen::NoteInRefusal);
+                self.check_read(self.billing.users_of(*caller, 0)[0], reason.as_bytes(), Seen::NoteInRefusal);
             }
             (ApiReply::Refused(CommandRefusal::Erased), _) => self.seen.count(Seen::ErasureCameFirst),
             _ => {}

@@ -79,7 +79,7 @@ impl World {
 
     fn poll_stream(&mut self, node: usize, id: StreamId) {
         let Some(&stream) = self.managers[node].streams.get(&id) else { return };
-        self.seen.count(Seen::Relayed);
+        self.seen.count(Seen::StreamMessage);
         if node == stream.caller {
             for message in self.with_router(node, |router, now| router.poll_to_replica(id, now)) {
                 self.send_over(stream, node, |world, peer, id| {

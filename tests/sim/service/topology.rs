@@ -15,7 +15,8 @@ use crate::rng::Rng;
 use crate::shape::Shape;
 use crate::world::World;
 
-pub struct SystemGroup {
+/// The topology with the changes in progress, of which the nodes see only `published`.
+pub struct TopologyState {
     pub level: u32,
     /// After the splits that the logs have committed.
     pub slots: SlotTable,
@@ -50,9 +51,9 @@ pub enum Change {
 /// A leader changes no voter before it has led for this time, in ms.
 const STEADY: u64 = 500;
 
-impl SystemGroup {
-    pub fn new(shape: Shape, rng: &mut Rng) -> SystemGroup {
-        let mut topology = SystemGroup {
+impl TopologyState {
+    pub fn new(shape: Shape, rng: &mut Rng) -> TopologyState {
+        let mut topology = TopologyState {
             splitting: None,
             published: Arc::default(),
             placed: BTreeMap::new(),
@@ -217,7 +218,7 @@ impl World {
     }
 
     fn leave(&mut self, node: usize) -> bool {
-        let SystemGroup { members, withdrawn, placed, .. } = &mut self.topology;
+        let TopologyState { members, withdrawn, placed, .. } = &mut self.topology;
         // As in the cluster, a member that is not drained must stay.
         let is_last = members.difference(withdrawn).all(|other| *other == node);
         if !members.contains(&node) || is_last {
@@ -269,7 +270,7 @@ impl World {
     /// Returns whether a manager can take the replica.
     fn begin_move(&mut self, from: Place) -> bool {
         let mut replicas = self.topology.replicas_of(from.group);
-        let SystemGroup { members, placed, removed, .. } = &mut self.topology;
+        let TopologyState { members, placed, removed, .. } = &mut self.topology;
         let free =
             members.difference(&replicas).copied().find(|&node| !removed.contains(&Place { node, ..from }));
         let Some(to) = free.filter(|_| replicas.contains(&from.node)) else { return false };

@@ -26,14 +26,14 @@ impl World {
         self.after(pause, World::administer);
         let number = self.rng.index(PEOPLE);
         let address = person(number);
-        let Some(record) = self.catalogue().present(address.as_str()) else {
+        let Some(stored) = self.catalogue().present(address.as_str()) else {
             return self.write_person(number, Value::NewPerson);
         };
         match self.rng.between(0, 9) {
             0..5 => self.write_person(number, Value::Marker),
             5..7 => self.call_api(address, None, Operation::ErasePerson),
             // Below level 4 a status does not name the catalogue that admitted it.
-            _ if self.has_level(4) => self.set_own_status(address, record.id),
+            _ if self.has_level(4) => self.set_own_status(address, stored.id),
             _ => {}
         }
     }

@@ -39,7 +39,7 @@ pub struct Dialog {
     pub is_refused: bool,
     /// The phone has sent Expires 0.
     pub is_ending: bool,
-    /// By the notifier's tag: copies of a SUBSCRIBE create different dialogs if the address changes its owner meanwhile.
+    /// By the notifier's tag: copies of a SUBSCRIBE create different dialogs if the address changes its user meanwhile.
     shown: BTreeMap<String, Shown>,
 }
 

@@ -94,8 +94,8 @@ impl Disk {
             if entry.index <= self.base.0 || self.term_at(entry.index) == Some(entry.term) {
                 continue;
             }
-            if let Some(held) = self.entry(entry.index).cloned() {
-                removed = removed.or(Some(held));
+            if let Some(conflicting) = self.entry(entry.index).cloned() {
+                removed = removed.or(Some(conflicting));
                 self.entries.truncate((entry.index - self.base.0 - 1) as usize);
             }
             if entry.index == self.last() + 1 {

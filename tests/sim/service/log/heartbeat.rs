@@ -46,7 +46,7 @@ impl Log {
         }
         let quorum = self.replicas[leader].quorum_at;
         for other in &reached {
-            self.replicas[leader].last_heard[*other] = now;
+            self.replicas[leader].last_answer[*other] = now;
             // A follower gets the previous majority; the one that its answer counts for is not complete.
             let committed = self.replicas[leader].commit;
             let grants = &mut self.replicas[*other].grants;
@@ -114,7 +114,8 @@ impl Log {
         replica.set_leader(leader);
         replica.leads = true;
         replica.first_led = self.disks[leader].last();
-        (replica.matched, replica.last_heard) = (vec![0; nodes], vec![now; nodes]);
+        replica.matched = vec![0; nodes];
+        replica.last_answer = vec![now; nodes];
         replica.quorum_at = now;
         replica.steady_since = Some(now);
     }

@@ -38,7 +38,7 @@ impl Log {
     pub fn join(&mut self, node: usize, now: u64) {
         self.roles[node] = Role::Learner;
         self.disks[node] = Disk::default();
-        self.replicas.iter_mut().for_each(|replica| replica.last_heard[node] = now);
+        self.replicas.iter_mut().for_each(|replica| replica.last_answer[node] = now);
     }
 
     /// Makes a learner a voter if it has all committed entries. Returns whether it did.
@@ -69,7 +69,8 @@ impl Log {
         let replica = &self.replicas[leader];
         let committed = self.committed();
         let counts = |voter: &usize| {
-            let is_there = now - replica.last_heard[*voter] <= LATELY && replica.matched[*voter] >= committed;
+            let is_there =
+                now - replica.last_answer[*voter] <= LATELY && replica.matched[*voter] >= committed;
             self.votes(*voter) && (*voter == leader || is_there)
         };
         let is_safe = (0..self.roles.len()).filter(counts).count() >= self.majority();

@@ -285,7 +285,7 @@ impl Log {
     pub fn silences(&self, node: usize, now: u64) -> Option<Vec<(usize, u64)>> {
         let replica = &self.replicas[node];
         let others = (0..self.disks.len()).filter(|other| *other != node && self.is_member(*other));
-        replica.leads.then(|| others.map(|other| (other, now - replica.last_heard[other])).collect())
+        replica.leads.then(|| others.map(|other| (other, now - replica.last_answer[other])).collect())
     }
 
     /// Returns the leader of the latest term, and since when it has had a majority without interruption.

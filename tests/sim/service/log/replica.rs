@@ -31,7 +31,7 @@ pub(super) struct Replica {
     /// Of a leader: the index up to which each node's log matches (Raft's matchIndex).
     pub matched: Vec<u64>,
     /// Of a leader: when each node last answered.
-    pub last_heard: Vec<u64>,
+    pub last_answer: Vec<u64>,
     pub quorum_at: u64,
     pub steady_since: Option<u64>,
 }
@@ -51,7 +51,7 @@ impl Replica {
             first_led: 0,
             leader_queue: Vec::new(),
             matched: vec![0; nodes],
-            last_heard: vec![0; nodes],
+            last_answer: vec![0; nodes],
             quorum_at: 0,
             steady_since: None,
         }
@@ -222,13 +222,14 @@ impl Log {
         let disk = &self.disks[leader];
         self.replicas[leader].matched[leader] = disk.last();
         let matched = self.replicas[leader].matched.iter().enumerate();
-        let mut held: Vec<_> = matched.filter(|(node, _)| self.votes(*node)).map(|(_, upto)| *upto).collect();
-        held.sort_unstable();
-        let held = held[held.len() - self.majority()];
-        if disk.entry(held).is_some_and(|entry| entry.term == disk.term) {
-            self.note_committed(leader, held);
-            if self.replicas[leader].commit < held {
-                self.advance(leader, held);
+        let mut indices: Vec<_> =
+            matched.filter(|(node, _)| self.votes(*node)).map(|(_, upto)| *upto).collect();
+        indices.sort_unstable();
+        let replicated = indices[indices.len() - self.majority()];
+        if disk.entry(replicated).is_some_and(|entry| entry.term == disk.term) {
+            self.note_committed(leader, replicated);
+            if self.replicas[leader].commit < replicated {
+                self.advance(leader, replicated);
                 self.replicate_to_all(leader);
             }
         }

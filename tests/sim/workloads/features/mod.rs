@@ -173,7 +173,7 @@ impl World {
 
     fn write_message(&mut self, user: User, to: Address) {
         // A message to the sender itself is a feature code.
-        if !self.billing.owners(to, 0).contains(&user)
+        if !self.billing.users_of(to, 0).contains(&user)
             && let Some(marker) = self.begin_write(Register::Messages(user), Value::Message(to))
         {
             self.send_text(user, Some(to), marker, marker.to_string());

@@ -137,7 +137,8 @@ impl World {
             Some(hint) => {
                 self.pbx.count += 1;
                 let value = |name| request.text(name).unwrap_or_default().to_owned();
-                let (local, remote) = (format!("<{}>;tag=pbx{}", to.uri, self.pbx.count), value(Name::From));
+                let local = format!("<{}>;tag=pbx{}", to.uri, self.pbx.count);
+                let remote = value(Name::From);
                 let dialog =
                     Dialog { hint, event: value(Name::Event), dispatcher, local, remote, cseq: 7_000 };
                 self.pbx.dialogs.entry(call_id.to_owned()).or_insert(dialog);

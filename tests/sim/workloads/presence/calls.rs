@@ -111,8 +111,8 @@ impl World {
         for (phone, user) in USERS.iter().enumerate() {
             let last = self.presence.calls.0.values().filter(|of| **of == phone).count();
             let key = Address::Main(phone).key();
-            let held = self.groups[self.topology.group_of(&key)].committed.shard().presentity(&key);
-            let shown: Vec<_> = held.into_iter().flat_map(|held| held.sources.values()).collect();
+            let state = self.groups[self.topology.group_of(&key)].committed.shard().presentity(&key);
+            let shown: Vec<_> = state.into_iter().flat_map(|state| state.sources.values()).collect();
             let is_confirmed =
                 |document: &Bytes| String::from_utf8_lossy(document).contains("<state>confirmed</state>");
             if shown.len() != last || !shown.iter().all(|source| is_confirmed(&source.document)) {

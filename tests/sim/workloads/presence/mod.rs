@@ -146,7 +146,7 @@ impl World {
                 self.presence.phones[number].dispatcher = self.rng.index(DISPATCHERS);
             }
             let result = self.check_phone(number, &report);
-            self.record(result);
+            self.report_check(result);
         }
         for bytes in self.presence.phones[number].take_outgoing() {
             let phone = &self.presence.phones[number];

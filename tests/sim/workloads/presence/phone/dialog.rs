@@ -43,12 +43,18 @@ pub struct ReceivedNotify {
 
 impl Dialog {
     pub fn new(call: Call) -> Dialog {
-        let (remote_tag, remote_target, routes, accepted, body) = Default::default();
-        let expires_at = 0;
-        let over = false;
-        let confirmed = false;
-        let state = None;
-        Dialog { call, remote_tag, confirmed, remote_target, routes, expires_at, over, accepted, body, state }
+        Dialog {
+            call,
+            remote_tag: None,
+            confirmed: false,
+            remote_target: String::new(),
+            routes: Vec::new(),
+            expires_at: 0,
+            over: false,
+            accepted: BTreeMap::new(),
+            body: None,
+            state: None,
+        }
     }
 
     pub fn is_live(&self, now: u64) -> bool {

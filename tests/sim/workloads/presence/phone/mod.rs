@@ -222,8 +222,9 @@ impl Phone {
 
     fn answered(&mut self, message: Message, now: u64, rng: &mut Rng) {
         let cseq = message.cseq().expect("a response has the CSeq of its request").number;
-        let is_answered =
-            |held: &mut Transaction| held.draft.call.id == message.call_id() && held.draft.call.cseq == cseq;
+        let is_answered = |transaction: &mut Transaction| {
+            transaction.draft.call.id == message.call_id() && transaction.draft.call.cseq == cseq
+        };
         self.reports.push(Report::Answered { message: message.clone() });
         let Some(Transaction { draft, .. }) = self.transaction.take_if(is_answered) else { return };
         match message.status() {

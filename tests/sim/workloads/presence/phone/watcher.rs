@@ -23,8 +23,14 @@ pub struct Watcher {
 
 impl Watcher {
     pub fn new(presentity: &str, number: usize, by_list: bool) -> Watcher {
-        let (dialogs, current) = Default::default();
-        Watcher { presentity: presentity.into(), number, by_list, dialogs, current, refresh_at: 0 }
+        Watcher {
+            presentity: presentity.into(),
+            number,
+            by_list,
+            dialogs: BTreeMap::new(),
+            current: None,
+            refresh_at: 0,
+        }
     }
 
     pub fn current(&self) -> Option<&Dialog> {
