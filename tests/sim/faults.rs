@@ -30,6 +30,9 @@ enum Fault {
     BillingDown,
 }
 
+/// In ms; longer than the API server waits for a manager, and than a router waits for a replica.
+const LONG_FAULT: u64 = 8_000;
+
 impl World {
     pub fn plan_faults(&mut self) {
         if !self.shape.has_faults {
@@ -68,12 +71,30 @@ impl World {
         }
     }
 
+    /// Adds a time in which a manager stores writes, and its answers reach the API server too late.
+    pub fn plan_late_answers(&mut self) {
+        let from = Host::Manager(self.any_member());
+        self.plan_long_fault(Fault::Slow { from, to: Host::ApiServer, delay: LONG_FAULT });
+    }
+
+    /// Adds a time in which only one replica of a group runs.
+    pub fn plan_lost_group(&mut self, group: usize) {
+        for node in self.topology.replicas_of(group).into_iter().skip(1) {
+            self.plan_long_fault(Fault::Kill(node));
+        }
+    }
+
     /// Returns the beginning and the end of a fault.
     pub fn any_span_of_faults(&mut self) -> (u64, u64) {
         let from = self.any_time_of_faults();
         let duration =
             if self.rng.percent(60) { self.rng.between(300, 3_000) } else { self.rng.between(3_000, 10_000) };
         (from, (from + duration).min(self.faults.end))
+    }
+
+    fn plan_long_fault(&mut self, fault: Fault) {
+        let from = self.faults.end.saturating_sub(LONG_FAULT).max(self.faults.start);
+        self.at(from, move |world| world.begin_fault(fault, world.faults.end));
     }
 
     /// Returns faults that begin and end together.

@@ -19,6 +19,8 @@ pub struct Shape {
     pub changes_members: bool,
     pub has_faults: bool,
     pub stress: Option<Stress>,
+    /// The workload may add a fault that outlasts a time-out, which the drawn faults rarely do.
+    pub has_long_fault: bool,
 }
 
 /// What the users of [`Workload::Features`] do all the time, so that it meets faults which last only a moment.
@@ -79,6 +81,7 @@ impl Shape {
                 25..35 => Some(Stress::Messages),
                 _ => None,
             },
+            has_long_fault: rng.percent(15),
         }
     }
 

@@ -15,6 +15,9 @@ use crate::world::{ACTIONS, World};
 impl World {
     pub fn plan_directory(&mut self) {
         self.plan_slow_api();
+        if self.shape.has_faults && self.shape.has_long_fault {
+            self.plan_late_answers();
+        }
         self.at(ACTIONS.start, World::administer);
     }
 

@@ -62,6 +62,13 @@ impl World {
             self.plan_account(&format!("watcher{number}@{DOMAIN}"), undecided);
         }
         self.plan_phone_faults();
+        if self.shape.is_placed && self.shape.has_long_fault {
+            let of_catalogue = self.topology.group_of(&people::catalogue_key());
+            let groups = people.map(|person| self.topology.group_of(&person.key()));
+            if let Some(group) = groups.into_iter().find(|group| *group != of_catalogue) {
+                self.plan_lost_group(group);
+            }
+        }
         self.invariants.answers.is_upgraded = self.shape.level < 2;
         self.at(self.faults.end, World::await_final_presence);
     }
