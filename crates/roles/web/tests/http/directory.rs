@@ -152,10 +152,11 @@ async fn a_user_exports_everything_of_itself_without_secrets_and_the_export_is_a
 
     assert_eq!(export["documents"]["calendar"]["url"], "https://cal.example/");
     assert_eq!(export["documents"]["pres-rules"], rules);
-    assert_eq!(
-        (&offline["messages"][0]["text"], &offline["messages"][1]["base64"]),
-        (&json!("Hello"), &json!("/w=="))
-    );
+    let messages = offline["messages"].as_array().unwrap_or_else(|| panic!("{offline}"));
+    assert_eq!(messages.len(), 2, "{offline}");
+    for (field, body) in [("text", "Hello"), ("base64", "/w==")] {
+        assert!(messages.iter().any(|message| message[field] == body), "{offline}");
+    }
     assert_eq!((&export["person"]["name"], &export["state"]["notes"][0]), (&json!("Alice"), &json!("Lunch")));
     for list in ["sources", "phones", "sessions", "history"] {
         assert!(!export[list].as_array().unwrap().is_empty(), "{list}");
@@ -164,11 +165,12 @@ async fn a_user_exports_everything_of_itself_without_secrets_and_the_export_is_a
         !export.to_string().contains("s3cret") && !export.to_string().contains(&sip::hex(&session.key)),
         "{export}"
     );
-    let note = audit(&api).await.remove(0);
-    assert_eq!(
-        [&note["what"], &note["whom"], &note["domain"]],
-        ["person exported", "alice@vedette.test", "vedette.test"]
-    );
+    let mut notes = audit(&api).await;
+    notes.retain(|note| note["what"] == "person exported");
+    assert_eq!(notes.len(), 2, "{notes:?}");
+    for note in notes {
+        assert_eq!([&note["whom"], &note["domain"]], ["alice@vedette.test", "vedette.test"]);
+    }
 }
 
 #[tokio::test]
