@@ -203,8 +203,14 @@ fn a_group_with_a_majority_serves_by_its_rules_while_the_catalogue_has_none_and_
         cluster.ctl(&["status"]).to_string().contains("the catalogue has no majority")
     });
     let subscribe = |watcher, user| Phone::new(watcher, cluster.sip()).subscribe(user).0.status();
-    let served = USERS.into_iter().find(|user| subscribe("bob", user) == Some(200));
-    assert_eq!(subscribe("eve", served.expect("some groups have both remaining managers")), Some(403));
+    // Some groups have both remaining managers, but may still elect a leader.
+    let mut status = None;
+    until("a group that serves", || {
+        let served = USERS.into_iter().find(|user| subscribe("bob", user) == Some(200));
+        status = served.and_then(|user| subscribe("eve", user));
+        status.is_some_and(|status| status < 500)
+    });
+    assert_eq!(status, Some(403));
 }
 
 /// Kills two of the three replicas of a group. Returns the number of the group, and the managers.

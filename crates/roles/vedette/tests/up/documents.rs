@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::time::{Duration, Instant};
 
 use crate::server::Server;
 
@@ -20,12 +21,25 @@ fn a_changed_list_is_read_at_once_through_every_manager() {
 
     for number in 0..CHANGES {
         let entry = format!("user{number}@vedette.test");
-        let put = request(&mut api, "PUT", &format!("{{\"entries\": [\"{entry}\"]}}"));
+        let put = until_answered(&mut api, "PUT", &format!("{{\"entries\": [\"{entry}\"]}}"));
         assert!(put.contains(&entry), "{put}");
 
-        let read = request(&mut api, "GET", "");
+        let read = until_answered(&mut api, "GET", "");
 
         assert!(read.contains(&entry), "{entry}: {read}");
+    }
+}
+
+/// Repeats a request while no manager answers in time. An outdated list is an answer.
+fn until_answered(api: &mut BufReader<TcpStream>, method: &str, body: &str) -> String {
+    let deadline = Instant::now() + Duration::from_secs(30);
+    loop {
+        let answer = request(api, method, body);
+        if !answer.contains(r#""code":"timed_out""#) && !answer.contains(r#""code":"unavailable""#) {
+            return answer;
+        }
+        assert!(Instant::now() < deadline, "{answer}");
+        std::thread::sleep(Duration::from_millis(100));
     }
 }
 

@@ -115,7 +115,7 @@ async fn api_clients_of_all_managers_are_listed_with_the_watchers() {
 async fn the_first_request_to_an_api_reaches_also_the_members_that_its_settings_lack() {
     let [one, two] = TestManager::pair().await;
     let _direct = [watch_at(&one).await, watch_at(&two).await];
-    let api = Api::start(&[&one.address]).await;
+    let api = Api::start_unprobed(config(&[&one.address])).await;
 
     let found: Value = api.get("/v1/watchers/alice@vedette.test").await.json().await.unwrap();
 
@@ -150,7 +150,7 @@ async fn an_unreachable_manager_is_skipped() {
 
 #[tokio::test]
 async fn without_managers_the_client_is_asked_to_retry() {
-    let api = Api::start(&[&nowhere().await]).await;
+    let api = Api::without_managers().await;
 
     let refused = api.get("/v1/presence/alice@vedette.test").await;
 

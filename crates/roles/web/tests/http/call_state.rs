@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use web::{ApiConfig, CallState, Rates};
 
 use crate::manager::{PASSWORD, TestManager};
-use crate::server::{Api, config, nowhere};
+use crate::server::{Api, config};
 
 const NUMBER: &str = "4930987654321";
 
@@ -128,7 +128,8 @@ async fn a_password_that_no_manager_has_checked_does_not_count_as_wrong() {
         [TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap()];
     let addresses = silent.each_ref().map(|manager| manager.local_addr().unwrap().to_string());
     let rates = Rates { failures: Rate { per_second: 0.001, burst: 1 }, ..Rates::default() };
-    let api = Api::start_with(ApiConfig { rates, ..config(&addresses.each_ref().map(String::as_str)) }).await;
+    let api =
+        Api::start_unprobed(ApiConfig { rates, ..config(&addresses.each_ref().map(String::as_str)) }).await;
 
     for _ in 0..2 {
         let unchecked = api.get(&call(PASSWORD, "&number=1")).await;
@@ -147,7 +148,7 @@ async fn neither_password_nor_number_reaches_a_log_or_a_metric() {
     let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
     let _measured = metrics::set_default_local_recorder(&recorder);
     let manager = TestManager::start().await;
-    let (api, lonely) = (Api::start(&[&manager.address]).await, Api::start(&[&nowhere().await]).await);
+    let (api, lonely) = (Api::start(&[&manager.address]).await, Api::without_managers().await);
     let number = format!("&number={NUMBER}");
 
     api.get(&call(PASSWORD, &number)).await;

@@ -78,7 +78,7 @@ impl Request {
 
     pub async fn send(self) -> Result<Response, HttpError> {
         let request = self.head.body(self.body).unwrap();
-        self.client.send(request, Timeouts::total(Duration::from_secs(20))).await.map(Response)
+        self.client.send(request, Timeouts::total(Duration::from_secs(60))).await.map(Response)
     }
 }
 

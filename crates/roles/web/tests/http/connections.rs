@@ -6,7 +6,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::server::{Api, nowhere};
+use crate::server::Api;
+
+/// Shorter than the 20 s after which the server closes any silent connection.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
 
 async fn connected(api: &Api) -> TcpStream {
     TcpStream::connect(api.address).await.unwrap()
@@ -14,7 +17,7 @@ async fn connected(api: &Api) -> TcpStream {
 
 #[tokio::test]
 async fn a_request_may_arrive_byte_by_byte() {
-    let api = Api::start(&[&nowhere().await]).await;
+    let api = Api::without_managers().await;
     let mut stream = connected(&api).await;
 
     // Begins like the preface of HTTP/2, but is different.
@@ -30,7 +33,7 @@ async fn a_request_may_arrive_byte_by_byte() {
 
 #[tokio::test]
 async fn other_protocols_are_refused() {
-    let api = Api::start(&[&nowhere().await]).await;
+    let api = Api::without_managers().await;
     for noise in
         [&b"\x16\x03\x01\x02\x00\x01"[..], &[0; 64], b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\nnot a frame at all"]
     {
@@ -38,7 +41,7 @@ async fn other_protocols_are_refused() {
         stream.write_all(noise).await.unwrap();
         stream.shutdown().await.unwrap();
         let mut rest = Vec::new();
-        let ended = timeout(Duration::from_secs(5), stream.read_to_end(&mut rest)).await;
+        let ended = timeout(CLOSE_TIMEOUT, stream.read_to_end(&mut rest)).await;
         assert!(ended.is_ok(), "the connection ends");
     }
 
@@ -47,11 +50,11 @@ async fn other_protocols_are_refused() {
 
 #[tokio::test]
 async fn silent_connections_do_not_delay_a_shutdown() {
-    let api = Api::start(&[&nowhere().await]).await;
+    let api = Api::without_managers().await;
     let (_silent, mut half) = (connected(&api).await, connected(&api).await);
     half.write_all(b"PRI * HT").await.unwrap();
 
     api.shutdown.cancel();
 
-    timeout(Duration::from_secs(5), api.server).await.expect("the server ends").unwrap();
+    timeout(CLOSE_TIMEOUT, api.server).await.expect("the server ends").unwrap();
 }

@@ -61,6 +61,7 @@ async fn an_explanation_has_the_last_notify_from_the_owner() {
     let api = Api::start(&[&one.address, &two.address]).await;
     api.operate(Method::PUT, &format!("{RULES}/colleagues"), json!({"handling": "allow"})).await;
     two.subscribe_bob().await;
+    one.catch_up().await;
     let path = "/v1/explain?watcher=bob@vedette.test&presentity=alice@vedette.test";
 
     // Managers get requests once a probe has found them serving.

@@ -10,14 +10,16 @@ use serde_json::Value;
 use tonic::transport::Endpoint;
 
 use crate::call_state::Log;
-use crate::server::{ALICE, Api, TOKEN, nowhere};
+use crate::server::{ALICE, Api, TOKEN};
 
 #[tokio::test]
 async fn the_body_the_headers_and_the_log_have_the_same_request_id() {
+    // While there is only one subscriber, the thread of another test could switch a log statement off for all threads.
+    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
     let log = Log::default();
     let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::DEBUG).with_writer(log.clone());
     let _logged = tracing::subscriber::set_default(subscriber.finish());
-    let api = Api::start(&[&nowhere().await]).await;
+    let api = Api::without_managers().await;
     let mut ids = BTreeSet::new();
 
     for (method, path, token, code) in [
@@ -43,7 +45,7 @@ async fn the_body_the_headers_and_the_log_have_the_same_request_id() {
 
 #[tokio::test]
 async fn an_error_that_is_no_json_has_the_headers() {
-    let api = Api::start(&[&nowhere().await]).await;
+    let api = Api::without_managers().await;
 
     for (path, code) in [("/call_state.htm", "invalid_request"), ("/xcap-root/nothing", "not_found")] {
         let response = api.get(path).await;
@@ -55,7 +57,7 @@ async fn an_error_that_is_no_json_has_the_headers() {
 
 #[tokio::test]
 async fn an_error_of_grpc_has_the_metadata() {
-    let api = Api::start(&[&nowhere().await]).await;
+    let api = Api::without_managers().await;
     let mut client =
         PresenceClient::new(Endpoint::from_shared(api.url("")).unwrap().connect().await.unwrap());
 

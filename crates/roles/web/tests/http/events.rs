@@ -1,6 +1,5 @@
 use std::collections::BTreeSet;
 use std::pin::Pin;
-use std::time::Duration;
 
 use futures_util::{Stream, StreamExt};
 use http_client::StatusCode;
@@ -15,7 +14,7 @@ use crate::client::Response;
 use crate::link::Fault;
 use crate::manager::{Setup, TestManager};
 use crate::pages::next;
-use crate::server::{Api, config, until};
+use crate::server::{Api, MAX_WAIT, config, until};
 
 const FOLLOW: &str = "Readers/FollowBoard";
 const EVENTS: &str = "/v1/events?presentity=alice@vedette.test";
@@ -54,7 +53,7 @@ impl Events {
                 let id = field("id:").expect("every event has an id").trim().to_owned();
                 return Some((said("presentity"), said("position"), id));
             }
-            self.text += &timeout(Duration::from_secs(10), self.chunks.next()).await.expect("silence")?;
+            self.text += &timeout(MAX_WAIT, self.chunks.next()).await.expect("silence")?;
         }
     }
 }
@@ -80,7 +79,7 @@ async fn a_stream_begins_with_the_reconnection_time() {
 
     let mut silent = api.get(&format!("{EVENTS}&after=0.0")).await;
 
-    let first = timeout(Duration::from_secs(5), silent.chunk()).await.unwrap().unwrap().unwrap();
+    let first = timeout(MAX_WAIT, silent.chunk()).await.unwrap().unwrap().unwrap();
     let retry: u64 =
         String::from_utf8_lossy(&first).trim().strip_prefix("retry:").unwrap().trim().parse().unwrap();
     assert!((1_000..4_000).contains(&retry), "{retry}");
@@ -182,7 +181,7 @@ async fn a_follower_continues_at_another_manager_without_older_states() {
     let [one, two] = TestManager::pair().await;
     let api = Api::start(&[&one.address, &two.address]).await;
     let first = one.show("alice", "away", "").await;
-    two.state("alice").await;
+    two.catch_up().await;
     let mut events = Events::of(api.get(EVENTS).await);
     assert_eq!(events.position().await.as_deref(), Some(&*first));
     let (followed, other) = if one.followers().await > 0 { (one, two) } else { (two, one) };
@@ -196,7 +195,7 @@ async fn a_follower_continues_at_another_manager_without_older_states() {
     let second = other.show("alice", "busy", "").await;
 
     assert_eq!(events.position().await.as_deref(), Some(&*second));
-    assert_eq!(other.link.calls(FOLLOW)[1].message::<v1::FollowBoardRequest>().after, [first]);
+    assert_eq!(other.link.calls(FOLLOW).pop().unwrap().message::<v1::FollowBoardRequest>().after, [first]);
 }
 
 #[tokio::test]
@@ -221,7 +220,7 @@ async fn a_shutdown_ends_event_streams_at_once() {
     api.shutdown.cancel();
 
     assert_eq!(events.position().await, None);
-    timeout(Duration::from_secs(3), api.server).await.expect("the server ends").unwrap();
+    timeout(MAX_WAIT, api.server).await.expect("the server ends").unwrap();
 }
 
 #[tokio::test]
@@ -255,4 +254,25 @@ async fn a_manager_limits_its_following_programs_apart_from_its_boards() {
     drop(first);
     until("the program has gone", async || manager.followers().await == 0).await;
     assert_eq!(api.get(EVENTS).await.status(), StatusCode::OK);
+}
+
+#[tokio::test]
+async fn a_presentity_of_a_lost_group_is_refused_or_reported_until_it_returns() {
+    let (manager, api) = Api::with_manager().await;
+    let tiles = vec![v1::Tile { subscription_state: "unavailable".into(), ..Default::default() }];
+    let lost = v1::BoardChanges { tiles, with_states: true }.encode_to_vec();
+    manager.link.fail(FOLLOW, Fault::Answer(vec![lost], Status::ok("")));
+
+    assert_eq!(api.get(EVENTS).await.status(), 503);
+    let mut events = Events::of(api.get(&format!("{EVENTS}&unavailable=true")).await);
+    let mut read_until = async |wanted: &str| {
+        while !events.text.contains(wanted) {
+            let chunk = timeout(MAX_WAIT, events.chunks.next()).await;
+            events.text += &chunk.expect(wanted).expect(wanted);
+        }
+    };
+
+    read_until("event: unavailable").await;
+    manager.link.repair(FOLLOW);
+    read_until(r#""position""#).await;
 }

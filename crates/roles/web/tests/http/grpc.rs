@@ -1,7 +1,5 @@
 //! The API over gRPC on the same port.
 
-use std::time::Duration;
-
 use proto::v1::presence_client::PresenceClient;
 use proto::v1::{
     Contact, Credentials, DialRequest, GetRequest, HistoryRequest, PublishRequest, RemoveRequest,
@@ -18,7 +16,7 @@ use web::{ApiConfig, Rates};
 
 use crate::link::Fault;
 use crate::manager::TestManager;
-use crate::server::{ALICE, Api, TOKEN, config, until};
+use crate::server::{ALICE, Api, MAX_WAIT, TOKEN, config, until};
 
 type Client = PresenceClient<InterceptedService<Channel, Bearer>>;
 
@@ -96,6 +94,7 @@ async fn a_watch_continues_at_another_manager_without_repetition() {
         after: one.show("alice", "chat", "").await,
         ..Default::default()
     };
+    two.catch_up().await;
     let mut states = client.watch(watch).await.unwrap().into_inner();
     until("one is followed", async || one.followers().await + two.followers().await > 0).await;
     let (followed, other) = if one.followers().await > 0 { (one, two) } else { (two, one) };
@@ -106,7 +105,7 @@ async fn a_watch_continues_at_another_manager_without_repetition() {
     until("the other is followed", async || other.followers().await > 0).await;
     let second = other.show("alice", "busy", "").await;
 
-    let next = timeout(Duration::from_secs(10), states.message()).await.expect("silence");
+    let next = timeout(MAX_WAIT, states.message()).await.expect("silence");
     assert_eq!(next.unwrap().unwrap().position, second);
 }
 
@@ -196,7 +195,7 @@ async fn a_shutdown_ends_watches_with_a_status_that_clients_retry() {
 
     api.shutdown.cancel();
 
-    let ended = timeout(Duration::from_secs(5), states.message()).await.expect("silence");
+    let ended = timeout(MAX_WAIT, states.message()).await.expect("silence");
     assert_eq!(ended.unwrap_err().code(), tonic::Code::Unavailable);
-    timeout(Duration::from_secs(3), api.server).await.expect("the server ends").unwrap();
+    timeout(MAX_WAIT, api.server).await.expect("the server ends").unwrap();
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use tokio::time::timeout;
@@ -18,14 +17,15 @@ use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use web::ApiConfig;
 
 use crate::client::Client;
-use crate::server::{Api, config, nowhere};
+use crate::server::{Api, MAX_WAIT, config, nowhere};
 
 #[tokio::test]
 async fn the_health_service_follows_the_readiness_until_the_shutdown() {
     let is_ready = Arc::new(AtomicBool::new(true));
     let flag = is_ready.clone();
     let ready = Arc::new(move || flag.load(Ordering::Relaxed).then_some(None).ok_or(String::new()));
-    let api = Api::start_with(ApiConfig { ready, needs_manager: false, ..config(&[&nowhere().await]) }).await;
+    let api =
+        Api::start_unprobed(ApiConfig { ready, needs_manager: false, ..config(&[&nowhere().await]) }).await;
     let mut client = HealthClient::new(channel(&api).await);
     let of = |service: &str| HealthCheckRequest { service: service.into() };
     let mut changes = client.watch(of("")).await.unwrap().into_inner();
@@ -45,7 +45,7 @@ async fn the_health_service_follows_the_readiness_until_the_shutdown() {
 
 #[tokio::test]
 async fn reflection_lists_the_services_of_the_port_and_does_not_delay_a_shutdown() {
-    let api = Api::start(&[&nowhere().await]).await;
+    let api = Api::without_managers().await;
     let message_request = Some(MessageRequest::ListServices(String::new()));
     let requests = stream::iter([ServerReflectionRequest { message_request, ..Default::default() }]);
 
@@ -63,12 +63,12 @@ async fn reflection_lists_the_services_of_the_port_and_does_not_delay_a_shutdown
         [&standard[..], &["vedette.v1.CallPolicy", "vedette.v1.Presence", "vedette.v1.States"]].concat()
     );
     api.shutdown.cancel();
-    timeout(Duration::from_secs(20), api.server).await.expect("the server ends").unwrap();
+    timeout(MAX_WAIT, api.server).await.expect("the server ends").unwrap();
 }
 
 #[tokio::test]
 async fn a_call_of_an_unknown_service_gets_a_grpc_status() {
-    let api = Api::start(&[&nowhere().await]).await;
+    let api = Api::without_managers().await;
 
     let call = Client::new().post(api.url("/vedette.v9.Unknown/Call"));
     let response = call.header("content-type", "application/grpc+proto").send().await.unwrap();

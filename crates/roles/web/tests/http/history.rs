@@ -3,6 +3,7 @@
 use http_client::{Method, StatusCode};
 use prost::Message;
 use proto::v1;
+use proto::v1::record_client::RecordClient;
 use tonic::Status;
 
 use crate::link::Fault;
@@ -44,6 +45,12 @@ async fn an_export_is_a_table_of_what_the_token_covers() {
 async fn an_export_comes_from_a_manager_with_the_whole_record() {
     let [new, old] = TestManager::pair().await;
     old.show("alice", "away", "").await;
+    until("the history is complete", async || {
+        let export = RecordClient::new(old.channel.clone()).export(v1::ExportRequest::default()).await;
+        let Ok(pieces) = export else { return false };
+        !pieces.into_inner().message().await.unwrap().unwrap().incomplete
+    })
+    .await;
     let incomplete = v1::ExportPiece { incomplete: true, changes: Vec::new() };
     new.link.fail("Record/Export", Fault::Answer(vec![incomplete.encode_to_vec()], Status::ok("")));
     let api = Api::start(&[&new.address, &old.address]).await;

@@ -5,9 +5,10 @@ use proto::v1::StatusRequest;
 use proto::v1::admin_client::AdminClient;
 use proto::{OperationInfo, Right, op};
 use serde_json::{Value, json};
+use tokio::task::JoinHandle;
 use tonic::Code;
 
-use crate::client::Request;
+use crate::client::{Request, Response};
 use crate::connectors::allow_loopback;
 use crate::link::HeldCall;
 use crate::manager::{Setup, TestManager};
@@ -48,7 +49,7 @@ async fn no_write_is_stored_after_its_deadline() {
         api.add_person(&user, "First").await;
         let case = case(operation, &user).await;
         case.other.perform(&api).await;
-        let held = hold(&manager, &api, operation, &case.write, TOKEN).await;
+        let (held, _) = hold(&manager, &api, operation, &case.write, TOKEN).await;
         let sent = manager.link.calls(method(operation)).pop().unwrap();
         let deadline: u64 = sent.header("vedette-deadline").parse().expect(operation.name);
         waiting.push((operation.name, case, held, deadline));
@@ -81,11 +82,13 @@ async fn no_write_that_an_erasure_overtakes_leaves_anything_of_the_person() {
         // An operator may also store state under an address without a person.
         let is_own = matches!(operation.right, Right::SetStatus | Right::Change);
         let token = if is_own { own["token"].as_str().unwrap() } else { TOKEN };
-        let held = hold(&manager, &api, operation, &case.write, token).await;
+        let (held, request) = hold(&manager, &api, operation, &case.write, token).await;
         api.operate(Method::DELETE, BOB, Value::Null).await;
         until(name, async || api.ask(Method::GET, BOB, TOKEN, &Value::Null).await.0 == 404).await;
 
         let code = held.release().await;
+        // A later call of this request must not meet the fault of the next write.
+        request.await.unwrap();
 
         let needs_person = is_own || ["SetPerson", "AddPass", "SetPassword"].contains(&name);
         assert!(!needs_person || code != Code::Ok, "{name}");
@@ -153,17 +156,17 @@ async fn case(operation: &OperationInfo, user: &str) -> Case {
     Case { other, write, read: read.to_owned() }
 }
 
-/// Sends a write, and returns when the link holds its call. No task waits for the answer.
+/// Sends a write, and returns when the link holds its call. Also returns the task of the request.
 async fn hold(
     manager: &TestManager,
     api: &Api,
     operation: &OperationInfo,
     write: &Step,
     token: &str,
-) -> HeldCall {
+) -> (HeldCall, JoinHandle<Response>) {
     let held = manager.link.hold(method(operation));
     let mut browser = Browser::new(api);
-    let sent = match write {
+    let mut sent = match write {
         Step::Http(..) => {
             let request = write.request(api, token);
             tokio::spawn(async move { request.send().await.unwrap() })
@@ -184,12 +187,13 @@ async fn hold(
     };
     // An export is answered before its note is written.
     tokio::select! {
+        biased;
         () = held.arrived() => {}
-        answer = sent, if operation.name != "Note" => {
+        answer = &mut sent, if operation.name != "Note" => {
             panic!("{} was not called: {:?}", operation.name, answer.unwrap().text().await)
         }
     }
-    held
+    (held, sent)
 }
 
 impl Step {

@@ -18,7 +18,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use parking_lot::Mutex;
 use prost::Message;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -164,6 +164,12 @@ impl State {
             let server = http2::Builder::new(TokioExecutor::new());
             connections.spawn(server.serve_connection(TokioIo::new(socket), service));
         }
+        // The port stays bound, so that no server of another test gets the calls. A socket that does not listen refuses them.
+        let address = listener.local_addr().unwrap();
+        let reserved = Box::leak(Box::new(TcpSocket::new_v4().unwrap()));
+        reserved.set_reuseaddr(true).unwrap();
+        drop(listener);
+        let _ = reserved.bind(address);
         connections.shutdown().await;
     }
 

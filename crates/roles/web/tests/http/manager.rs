@@ -183,6 +183,11 @@ impl TestManager {
         self.presence().get(request).await.unwrap().into_inner()
     }
 
+    /// Returns when this manager has applied every acknowledged write.
+    pub async fn catch_up(&self) {
+        self.state("alice").await;
+    }
+
     pub async fn sources(&self, user: &str) -> Vec<v1::Source> {
         let request = v1::SourcesRequest { presentity: uri(user) };
         self.presence().sources(request).await.unwrap().into_inner().sources
@@ -233,8 +238,13 @@ impl TestManager {
         let edited = edit(&std::fs::read_to_string(&path).unwrap());
         let marker = format!("edit{}", edited.lines().count());
         let account = format!("[\n{{ uri = \"{}\", password = \"x\" }},", uri(&marker));
-        std::fs::write(path, edited.replacen('[', &account, 1)).unwrap();
-        self.wait_for_account(&marker).await;
+        // With this answer in its cache, the manager learns of the marker only by the invalidation that also has the change.
+        assert!(!self.has_account(&marker).await);
+        // The adapter must never read half a file.
+        let draft = path.with_extension("new");
+        std::fs::write(&draft, edited.replacen('[', &account, 1)).unwrap();
+        std::fs::rename(draft, path).unwrap();
+        until("billing has the account", async || self.has_account(&marker).await).await;
     }
 
     pub async fn block_account(&self, user: &str) {
@@ -247,13 +257,10 @@ impl TestManager {
         self.edit_accounts(|accounts| accounts.replace("701", "703").replace("702", "701")).await;
     }
 
-    async fn wait_for_account(&self, user: &str) {
-        until("billing has the account", async || {
-            let request = v1::ResolveRequest { address: uri(user) };
-            let owner = ReadersClient::new(self.channel.clone()).resolve(request).await;
-            owner.is_ok_and(|owner| owner.get_ref().is_account)
-        })
-        .await;
+    async fn has_account(&self, user: &str) -> bool {
+        let request = v1::ResolveRequest { address: uri(user) };
+        let owner = ReadersClient::new(self.channel.clone()).resolve(request).await;
+        owner.is_ok_and(|owner| owner.get_ref().is_account)
     }
 
     async fn stored(&self, user: &str, name: &str) -> v1::Document {
@@ -276,7 +283,12 @@ fn uri(user: &str) -> String {
 fn timings(managers: usize) -> RaftTimings {
     let milliseconds = if managers == 1 { [50, 240, 250, 260] } else { [300, 1_400, 1_500, 2_500] };
     let [heartbeat, lease, election_min, election_max] = milliseconds.map(Duration::from_millis);
-    RaftTimings { heartbeat, lease, election_min, election_max, ..RaftTimings::default() }
+    let mut timings = RaftTimings { heartbeat, lease, election_min, election_max, ..RaftTimings::default() };
+    if managers == 2 {
+        // No transfer to the preferred leader interrupts a slow test.
+        timings.settle = Duration::from_secs(600);
+    }
+    timings
 }
 
 fn any_port() -> SocketAddr {

@@ -6,7 +6,7 @@ use tonic::Status;
 
 use crate::link::Fault;
 use crate::manager::{Setup, TestManager};
-use crate::server::{ALICE, Api, TOKEN, until};
+use crate::server::{ALICE, Api, TOKEN, config, until};
 
 #[tokio::test]
 async fn a_member_is_drained_removed_and_resumed_by_its_name() {
@@ -23,8 +23,9 @@ async fn a_member_is_drained_removed_and_resumed_by_its_name() {
             .await;
 
         until(state, async || {
-            let listed = api.operate(Method::GET, "/v1/members", json!(null)).await;
-            let mut members = listed["members"].as_array().unwrap().iter();
+            // The list is refused while the leadership moves.
+            let (_, listed) = api.ask(Method::GET, "/v1/members", TOKEN, &json!(null)).await;
+            let mut members = listed["members"].as_array().into_iter().flatten();
             members
                 .any(|member| member["name"] == "m2" && member["state"].as_str().unwrap().starts_with(state))
         })
@@ -62,7 +63,7 @@ async fn a_split_names_the_next_group_and_is_refused_for_a_group_without_slots()
 async fn the_status_has_a_member_that_no_probe_has_reached_yet() {
     let [first, _second] = TestManager::pair().await;
     first.link.fail("Admin/Status", Fault::Refuse(Status::unavailable("no member yet")));
-    let api = Api::start(&[&first.address]).await;
+    let api = Api::start_unprobed(config(&[&first.address])).await;
     // The first requests probe by themselves.
     for _ in 0..2 {
         api.get("/v1/status").await;

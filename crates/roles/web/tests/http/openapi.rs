@@ -3,11 +3,11 @@
 use http_client::{Method, StatusCode, header};
 use serde_json::Value;
 
-use crate::server::{Api, nowhere};
+use crate::server::Api;
 
 #[tokio::test]
 async fn every_path_accepts_exactly_the_documented_methods() {
-    let api = Api::start(&[&nowhere().await]).await;
+    let api = Api::without_managers().await;
     let document: Value = api.get("/v1/openapi.json").await.json().await.unwrap();
 
     for (path, item) in document["paths"].as_object().unwrap() {
@@ -31,7 +31,7 @@ async fn every_path_accepts_exactly_the_documented_methods() {
 
 #[tokio::test]
 async fn the_front_page_names_every_path() {
-    let api = Api::start(&[&nowhere().await]).await;
+    let api = Api::without_managers().await;
     let document: Value = api.get("/v1/openapi.json").await.json().await.unwrap();
     let page = api.get("/").await.text().await.unwrap();
 

@@ -1,7 +1,5 @@
 //! The web pages, as a browser uses them.
 
-use std::time::Duration;
-
 use presence::format::resource_lists::{self, ResourceEntry};
 use tokio::time::timeout;
 use web::{Rates, Rights};
@@ -9,7 +7,7 @@ use web::{Rates, Rights};
 use crate::client::{Client, Response};
 use crate::link::Fault;
 use crate::manager::{PASSWORD, TestManager};
-use crate::server::{Api, TENANT, TOKEN, config, token, until};
+use crate::server::{Api, MAX_WAIT, TENANT, TOKEN, config, token, until};
 
 /// A browser with the cookie of one site.
 pub struct Browser {
@@ -478,5 +476,5 @@ pub async fn next(stream: &mut Response, beginning: &str) -> String {
             }
         }
     };
-    timeout(Duration::from_secs(20), reading).await.expect("no event")
+    timeout(MAX_WAIT, reading).await.expect("no event")
 }

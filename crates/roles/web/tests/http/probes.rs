@@ -8,8 +8,8 @@ use crate::server::{Api, config, nowhere, token, until};
 #[tokio::test]
 async fn a_process_is_ready_when_a_manager_serves_else_it_reports_the_reason() {
     let (manager, dead) = (TestManager::start().await, nowhere().await);
-    let api = Api::start(&[&dead, &manager.address]).await;
-    let lonely = Api::start(&[&dead]).await;
+    let api = Api::start_unprobed(config(&[&dead, &manager.address])).await;
+    let lonely = Api::start_unprobed(config(&[&dead])).await;
 
     until("ready", async || api.get("/readyz").await.status() == 200).await;
 
@@ -23,7 +23,7 @@ async fn a_process_is_ready_when_a_manager_serves_else_it_reports_the_reason() {
 async fn a_process_with_the_api_as_secondary_function_is_ready_without_managers() {
     let dead = nowhere().await;
 
-    let api = Api::start_with(ApiConfig { needs_manager: false, ..config(&[&dead]) }).await;
+    let api = Api::start_unprobed(ApiConfig { needs_manager: false, ..config(&[&dead]) }).await;
 
     assert_eq!(api.get("/readyz").await.text().await.unwrap(), "ready\n");
 }
@@ -31,7 +31,7 @@ async fn a_process_with_the_api_as_secondary_function_is_ready_without_managers(
 #[tokio::test]
 async fn a_process_is_not_ready_if_its_own_check_fails() {
     let manager = TestManager::start().await;
-    let api = Api::start_with(ApiConfig {
+    let api = Api::start_unprobed(ApiConfig {
         ready: Arc::new(|| Err("draining".into())),
         ..config(&[&manager.address])
     })
@@ -42,7 +42,7 @@ async fn a_process_is_not_ready_if_its_own_check_fails() {
 
 #[tokio::test]
 async fn metrics_and_the_front_page_are_served() {
-    let api = Api::start(&[&nowhere().await]).await;
+    let api = Api::without_managers().await;
 
     assert_eq!(api.get("/metrics").await.text().await.unwrap(), "vedette_up 1\n");
     assert!(api.get("/").await.text().await.unwrap().contains("/v1/events"));
@@ -50,7 +50,7 @@ async fn metrics_and_the_front_page_are_served() {
 
 #[tokio::test]
 async fn a_port_in_use_is_refused_by_name() {
-    let api = Api::start(&[&nowhere().await]).await;
+    let api = Api::without_managers().await;
 
     let refused = Web::bind(ApiConfig { listen: api.address, ..config(&["127.0.0.1:1"]) }).await;
 

@@ -15,11 +15,10 @@ use crate::client::Response;
 use crate::link::Fault;
 use crate::manager::{PASSWORD, Setup, TestManager};
 use crate::pages::{Browser, next};
-use crate::server::{ALICE, Api, TENANT, TOKEN, config, until};
+use crate::server::{ALICE, Api, MAX_WAIT, TENANT, TOKEN, config, until};
 
 const ALICE_URI: &str = "sip:alice@vedette.test";
 const BOB_URI: &str = "sip:bob@vedette.test";
-const PATIENCE: Duration = Duration::from_secs(15);
 
 async fn start() -> (TestManager, Api) {
     let manager = TestManager::start_with(Setup::with_globex()).await;
@@ -66,7 +65,7 @@ async fn the_streams_of_a_token_end_when_its_account_is_denied() {
 
     ends(events).await;
     assert_eq!(
-        timeout(PATIENCE, states.message()).await.unwrap().unwrap_err().code(),
+        timeout(MAX_WAIT, states.message()).await.unwrap().unwrap_err().code(),
         Code::PermissionDenied
     );
     assert_eq!(api.ask(Method::GET, "/v1/presence/alice@vedette.test", ALICE, &Value::Null).await.0, 403);
@@ -267,5 +266,5 @@ fn with_token<T>(token: &str, message: T) -> tonic::Request<T> {
 
 async fn ends(mut stream: Response) {
     let reading = async { while stream.chunk().await.unwrap().is_some() {} };
-    timeout(PATIENCE, reading).await.expect("the stream goes on");
+    timeout(MAX_WAIT, reading).await.expect("the stream goes on");
 }

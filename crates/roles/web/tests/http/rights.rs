@@ -83,9 +83,11 @@ async fn the_state_of_the_cluster_is_for_its_operator() {
 #[tokio::test]
 async fn reading_is_open_on_loopback_by_default_but_not_with_a_wrong_token() {
     let (manager, api) = Api::with_manager().await;
-    let wider =
-        Api::start_with(ApiConfig { listen: "0.0.0.0:0".parse().unwrap(), ..config(&[&manager.address]) })
-            .await;
+    let wider = Api::start_unprobed(ApiConfig {
+        listen: "0.0.0.0:0".parse().unwrap(),
+        ..config(&[&manager.address])
+    })
+    .await;
     let wider = format!("http://127.0.0.1:{}/v1/presence/alice@vedette.test", wider.address.port());
 
     assert_eq!(api.get("/v1/presence/alice@vedette.test").await.status(), StatusCode::OK);

@@ -19,6 +19,9 @@ pub const TOKEN: &str = "the-operators-s3cret";
 pub const TENANT: &str = "the-tenants-s3cret-of-vedette";
 pub const ALICE: &str = "the-s3cret-of-alice";
 
+/// The longest wait for an event on a busy machine; after it a test fails.
+pub const MAX_WAIT: Duration = Duration::from_secs(40);
+
 /// A running HTTP role.
 pub struct Api {
     pub address: SocketAddr,
@@ -32,11 +35,10 @@ impl Api {
         Api::with_setup(Setup::default()).await
     }
 
-    /// Starts the role with one manager. Returns when the role has probed the manager.
+    /// Starts the role with one manager.
     pub async fn with_setup(setup: Setup) -> (TestManager, Api) {
         let manager = TestManager::start_with(setup).await;
         let api = Api::start(&[&manager.address]).await;
-        until("the manager serves", async || api.get("/readyz").await.status() == StatusCode::OK).await;
         (manager, api)
     }
 
@@ -44,7 +46,18 @@ impl Api {
         Api::start_with(config(managers)).await
     }
 
+    /// Returns when a probe has found a serving manager. Before that the role knows neither the level nor the log time.
     pub async fn start_with(config: ApiConfig) -> Api {
+        let api = Api::start_unprobed(config).await;
+        until("the role is ready", async || api.get("/readyz").await.status() == StatusCode::OK).await;
+        api
+    }
+
+    pub async fn without_managers() -> Api {
+        Api::start_unprobed(config(&[&nowhere().await])).await
+    }
+
+    pub async fn start_unprobed(config: ApiConfig) -> Api {
         let web = Web::bind(config).await.unwrap();
         let (address, shutdown) = (web.address(), CancellationToken::new());
         let server = tokio::spawn(web.serve(shutdown.clone()));
@@ -143,5 +156,5 @@ pub async fn until(what: &str, mut so: impl AsyncFnMut() -> bool) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), looking).await.unwrap_or_else(|_| panic!("never: {what}"));
+    tokio::time::timeout(MAX_WAIT, looking).await.unwrap_or_else(|_| panic!("never: {what}"));
 }

@@ -1,7 +1,5 @@
 //! Stored tokens at every door, the roles reception and screen, and the actor of writes.
 
-use std::time::Duration;
-
 use http_client::{Method, StatusCode};
 use prost::Message;
 use proto::v1::presence_client::PresenceClient;
@@ -15,12 +13,11 @@ use tonic::transport::{Channel, Endpoint};
 use web::{ApiConfig, Rates};
 
 use crate::manager::{Setup, TestManager};
-use crate::server::{ALICE, Api, TENANT, TOKEN, config};
+use crate::server::{ALICE, Api, MAX_WAIT, TENANT, TOKEN, config};
 
 const PRESENCE: &str = "/v1/presence/alice@vedette.test";
 const PORTAL: &str = "/v1/presence/alice@vedette.test/sources/portal";
 const XCAP: &str = "/xcap-root/pres-rules/users/sip:alice@vedette.test/index";
-const STREAM_END: Duration = Duration::from_secs(8);
 
 #[tokio::test]
 async fn a_token_is_shown_once_stored_as_a_hash_and_refused_by_every_instance_after_its_revocation() {
@@ -69,11 +66,8 @@ async fn the_streams_of_a_revoked_token_end() {
         api.operate(Method::DELETE, &format!("/v1/tokens/{name}"), Value::Null).await;
     }
 
-    assert_eq!(
-        timeout(STREAM_END, states.message()).await.unwrap().unwrap_err().code(),
-        Code::Unauthenticated
-    );
-    let events = timeout(STREAM_END, events.text()).await.unwrap().unwrap();
+    assert_eq!(timeout(MAX_WAIT, states.message()).await.unwrap().unwrap_err().code(), Code::Unauthenticated);
+    let events = timeout(MAX_WAIT, events.text()).await.unwrap().unwrap();
     assert!(events.matches("data:").count() == 1 && !events.contains("Lunch"), "{events}");
 }
 

@@ -8,7 +8,7 @@ use tonic::Status;
 
 use crate::link::Fault;
 use crate::manager::TestManager;
-use crate::server::{Api, TOKEN, until};
+use crate::server::{Api, TOKEN, config};
 
 const PUBLISH: &str = "Presence/Publish";
 const SOURCE: &str = "/v1/presence/alice@vedette.test/sources/desk";
@@ -19,7 +19,6 @@ async fn all_attempts_of_a_write_have_one_idempotency_key_and_one_deadline() {
     one.link.fail(PUBLISH, Fault::LoseAnswer);
     other.link.fail(PUBLISH, Fault::LoseAnswer);
     let api = Api::start(&[&one.address, &other.address]).await;
-    until("the log time is known", async || api.get("/readyz").await.status() == 200).await;
 
     let before = one.status().await;
     let began = Instant::now();
@@ -51,18 +50,22 @@ async fn a_write_that_arrives_after_its_504_does_not_replace_a_later_write() {
 }
 
 #[tokio::test]
-async fn each_write_has_its_own_idempotency_key_and_no_deadline_without_a_log_time() {
+async fn a_write_needs_the_log_time_and_has_its_own_idempotency_key() {
     let manager = TestManager::start().await;
     manager.link.fail("Admin/Status", Fault::Refuse(Status::unavailable("no member yet")));
-    let api = Api::start(&[&manager.address]).await;
+    let api = Api::start_unprobed(config(&[&manager.address])).await;
+    let away = json!({"status": "away"});
 
+    assert_eq!(api.ask(Method::PUT, SOURCE, TOKEN, &away).await.0, 503);
+    assert!(manager.link.calls(PUBLISH).is_empty());
+    manager.link.repair("Admin/Status");
     for _ in 0..2 {
-        assert_eq!(api.ask(Method::PUT, SOURCE, TOKEN, &json!({"status": "away"})).await.0, 200);
+        assert_eq!(api.ask(Method::PUT, SOURCE, TOKEN, &away).await.0, 200);
     }
 
     let keys = metadata(&manager, "vedette-repeat-key");
     assert_ne!(keys[0], keys[1]);
-    assert_eq!(metadata(&manager, "vedette-deadline"), ["", ""]);
+    assert!(metadata(&manager, "vedette-deadline").iter().all(|deadline| !deadline.is_empty()));
 }
 
 #[tokio::test]

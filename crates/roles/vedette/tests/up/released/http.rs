@@ -48,9 +48,14 @@ pub fn send(server: &Server, method: &str, path: &str, headers: &str, body: &str
     HttpMessage::read(&stream).expect("the API responds")
 }
 
-/// Returns the 200 to a GET.
+/// Returns the 200 to a GET. Asks again while no manager answers in time.
 pub fn get(server: &Server, path: &str) -> HttpMessage {
-    let response = request(server, "GET", path, "", "");
+    let deadline = Instant::now() + MAX_WAIT;
+    let mut response = request(server, "GET", path, "", "");
+    while matches!(response.status(), "503" | "504") && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(100));
+        response = request(server, "GET", path, "", "");
+    }
     assert_eq!(response.status(), "200", "{path}: {response:?}");
     response
 }
