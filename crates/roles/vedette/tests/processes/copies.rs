@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use proto::v1::FollowBoardRequest;
+use proto::v1::readers_client::ReadersClient;
+
 use crate::cluster::{Cluster, Number, is_ready, until};
 use crate::kill::number;
 use crate::office::Office;
@@ -177,6 +180,10 @@ fn the_api_serves_the_other_users_while_a_group_has_no_majority_and_the_group_ge
         let ready: Vec<_> = users.iter().filter(is_refused).map(|_| is_ready(api)).collect();
         !ready.is_empty() && !ready.contains(&false)
     });
+    let survivor = cluster.grpc((1..=5).find(|manager| !lost.contains(manager)).unwrap());
+    until("a board is refused only if no person of it has a state", || {
+        opens_board(&survivor, &users) && users.chunks(1).any(|user| !opens_board(&survivor, user))
+    });
     until("the refusal of a split", || {
         let output = cluster.asking(api).args(["group", "split", &stopped]).output().unwrap();
         String::from_utf8_lossy(&output.stderr).contains("no majority of the managers of group")
@@ -211,6 +218,17 @@ fn a_group_with_a_majority_serves_by_its_rules_while_the_catalogue_has_none_and_
         status.is_some_and(|status| status < 500)
     });
     assert_eq!(status, Some(403));
+}
+
+/// Returns whether a manager accepts a stream with the states of these users.
+fn opens_board(manager: &str, users: &[String]) -> bool {
+    let presentities = users.iter().map(|user| format!("sip:{user}")).collect();
+    let request = FollowBoardRequest { presentities, with_states: true, ..Default::default() };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(async {
+        let channel = tonic::transport::Channel::from_shared(manager.to_owned()).unwrap().connect_lazy();
+        ReadersClient::new(channel).follow_board(request).await.is_ok()
+    })
 }
 
 /// Kills two of the three replicas of a group. Returns the number of the group, and the managers.

@@ -1,10 +1,15 @@
 //! The conditions of writes, and writes that a later write overtakes on their way to the manager.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use http_client::Method;
 use serde_json::{Value, json};
 use tonic::Code;
 
-use crate::manager::Setup;
+use crate::link::Fault;
+use crate::manager::{Setup, TestManager};
+use crate::pages::Browser;
 use crate::server::{Api, TOKEN};
 
 const BOB: &str = "/v1/people/bob@vedette.test";
@@ -91,6 +96,54 @@ async fn a_change_of_a_person_that_arrives_after_its_504_is_not_stored_also_at_l
 
     assert_eq!((status.as_u16(), late), (504, Code::Unavailable));
     assert_eq!(etag(&api, BOB).await, before);
+}
+
+#[tokio::test]
+async fn the_form_of_a_person_does_not_replace_a_change_that_overtakes_it() {
+    const PAGE: &str = "/admin/person?of=bob@vedette.test";
+    let (manager, api) = Api::with_manager().await;
+    api.add_person("bob", "Bob").await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TOKEN).await;
+    let page = browser.text(PAGE).await;
+    let [token, id, revision] = ["form", "id", "revision"].map(|field| {
+        page.split(&format!("name=\"{field}\" value=\"")).nth(1).unwrap().split('"').next().unwrap()
+    });
+    let form = [("id", id), ("revision", revision), ("name", "Rob")];
+    let held = manager.link.hold("People/SetPerson");
+    let overtake = async {
+        held.arrived().await;
+        api.operate(Method::PATCH, BOB, name("Robert")).await;
+        held.release().await;
+    };
+
+    let (answer, ()) = tokio::join!(browser.send_as(PAGE, token, &form), overtake);
+
+    assert_eq!(answer.status(), 412);
+    assert_eq!(api.operate(Method::GET, BOB, Value::Null).await["name"], "Robert");
+}
+
+#[tokio::test]
+async fn the_repeat_of_a_stored_write_succeeds_although_its_condition_has_become_false() {
+    let managers = TestManager::pair().await;
+    let api = Api::start(&[&managers[0].address, &managers[1].address]).await;
+    api.add_person("bob", "Bob").await;
+    for (rpc, method, body) in [
+        ("People/SetPerson", Method::PATCH, name("Rob")),
+        ("People/ErasePerson", Method::DELETE, Value::Null),
+    ] {
+        let is_lost = Arc::new(AtomicBool::new(false));
+        for manager in &managers {
+            manager.catch_up().await;
+            manager.link.fail(rpc, Fault::LoseFirstAnswer(is_lost.clone()));
+        }
+        let read = etag(&api, BOB).await;
+
+        let (status, _) = send(&api, method, BOB, ("if-match", &read), &body).await;
+
+        assert!((200..300).contains(&status), "{rpc}: {status}");
+        assert!(is_lost.load(Ordering::Relaxed), "{rpc}");
+    }
 }
 
 fn list(entry: &str) -> Value {

@@ -1,4 +1,4 @@
-//! Connectors: whose token manages them, and the deliveries of all managers.
+//! Connectors and PBXs: whose token manages them, their limits, and the deliveries of all managers.
 
 use connectors::{Connectors, NetworkAccess};
 use http_client::{Method, StatusCode};
@@ -84,6 +84,31 @@ async fn a_refusal_has_the_remedy_of_the_manager() {
 
     assert_eq!(status, StatusCode::CONFLICT);
     assert_eq!([&taken["error"], &taken["hint"]], ["the name \"taken\" is taken", "choose another one"]);
+}
+
+#[tokio::test]
+async fn the_connector_of_a_tenant_has_only_the_domains_of_the_tenant() {
+    let (_manager, api, mut sent) = with_webhook().await;
+    // No user has a state, so the connector sends nothing.
+    sent["url"] = json!("https://helpdesk.invalid/");
+
+    let (status, stored) = api.ask(Method::PUT, PATH, TENANT, &sent).await;
+
+    assert_eq!((status, &stored["domains"]), (StatusCode::OK, &json!(["vedette.test"])), "{stored}");
+    assert_eq!(api.ask(Method::DELETE, PATH, TENANT, &json!(null)).await.0, StatusCode::NO_CONTENT);
+}
+
+#[tokio::test]
+async fn at_the_limit_a_pbx_is_changed_but_not_added() {
+    let setup = Setup { adjust: |config| config.pbxs.limits.stored = 1, ..Setup::with_globex() };
+    let (_manager, api) = Api::with_setup(setup).await;
+    let sent = json!({ "server": nowhere().await });
+    api.operate(Method::PUT, "/v1/pbxs/vedette.test", sent.clone()).await;
+
+    let (status, refused) = api.ask(Method::PUT, "/v1/pbxs/globex.test", TOKEN, &sent).await;
+
+    assert_eq!((status, &refused["error"]), (StatusCode::CONFLICT, &json!("the limit of PBXs is reached")));
+    api.operate(Method::PUT, "/v1/pbxs/vedette.test", json!({ "server": nowhere().await })).await;
 }
 
 /// Also returns the settings of a webhook on this machine, which only the operator may store.

@@ -300,7 +300,7 @@ async fn a_user_ends_one_session_or_all() {
 #[tokio::test]
 async fn the_audit_log_is_json_or_a_table() {
     let (_manager, api) = Api::with_manager().await;
-    assert!(audit(&api).await.is_empty());
+    assert_eq!(json(&api, "/v1/audit", TENANT).await, json!({ "partial": false, "entries": [] }));
     new_token(&api, "screen").await;
     new_token(&api, "reception").await;
 
@@ -338,6 +338,34 @@ async fn links_and_the_redirect_of_a_browser_have_the_base_path() {
     );
     assert_eq!(front("text/html,*/*;q=0.8").await.headers()["location"], "/presence/home");
     assert!(front("*/*").await.text().await.unwrap().contains("This port answers programs"));
+}
+
+#[tokio::test]
+async fn the_audit_log_is_partial_while_auditing_is_off() {
+    let setup = Setup { adjust: |config| config.agent.audit = Some(false), ..Setup::default() };
+    let (_manager, api) = Api::with_setup(setup).await;
+
+    assert_eq!(json(&api, "/v1/audit", TENANT).await, json!({ "partial": true, "entries": [] }));
+}
+
+#[tokio::test]
+async fn an_export_has_no_password_hash_even_if_a_manager_sends_hashes() {
+    let (manager, api) = Api::with_manager().await;
+    let person = v1::Person {
+        address: "alice@vedette.test".into(),
+        name: "Alice".into(),
+        password_hash: "s3cret".into(),
+        account: Some(v1::SipAccount { ha1s: "s3cret".into(), ..Default::default() }),
+        ..Default::default()
+    };
+    let shown = v1::ShownPerson { person: Some(person), has_password: true, has_sip_password: true };
+    let details = v1::PersonDetails { person: Some(shown), ..Default::default() };
+    manager.link.fail("People/GetPerson", Fault::Answer(vec![details.encode_to_vec()], Status::ok("")));
+
+    let export = json(&api, "/v1/people/alice@vedette.test/export", ALICE).await;
+
+    assert_eq!(export["person"]["name"], "Alice", "{export}");
+    assert!(!export.to_string().contains("s3cret"), "{export}");
 }
 
 /// Returns the audit log, newest first.

@@ -1,8 +1,9 @@
 //! Delays every write in the list of operations on its way to the manager, and lets a later write or an erasure overtake it.
 
 use http_client::Method;
-use proto::v1::StatusRequest;
 use proto::v1::admin_client::AdminClient;
+use proto::v1::presence_client::PresenceClient;
+use proto::v1::{PublishRequest, StatusRequest};
 use proto::{OperationInfo, Right, op};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
@@ -10,7 +11,7 @@ use tonic::Code;
 
 use crate::client::{Request, Response};
 use crate::connectors::allow_loopback;
-use crate::link::HeldCall;
+use crate::link::{Fault, HeldCall};
 use crate::manager::{Setup, TestManager};
 use crate::pages::Browser;
 use crate::server::{Api, TOKEN, nowhere, until};
@@ -96,6 +97,32 @@ async fn no_write_that_an_erasure_overtakes_leaves_anything_of_the_person() {
         assert_eq!(manager.document("bob", "call-rules").await, "", "{name}");
         assert_eq!(manager.sources("bob").await, [], "{name}");
     }
+}
+
+#[tokio::test]
+async fn the_write_of_a_person_is_stored_although_the_erasure_of_another_person_overtakes_it() {
+    const ALICE: &str = "/v1/people/alice@vedette.test";
+    let (manager, api) = Api::with_manager().await;
+    api.add_person("alice", "Alice").await;
+    api.add_person("bob", "Bob").await;
+    // Only after a deletion of the history does the group suspect that an erasure concerned bob.
+    api.operate(Method::DELETE, "/v1/history/bob@vedette.test", Value::Null).await;
+    let own = json!({"name": "own", "role": "user", "scope": "bob@vedette.test"});
+    let own = api.operate(Method::POST, "/v1/tokens", own).await;
+    manager.link.fail("Presence/Publish", Fault::Refuse(tonic::Status::invalid_argument("not delivered")));
+    let portal = "/v1/presence/bob@vedette.test/sources/portal";
+    api.ask(Method::PUT, portal, own["token"].as_str(), &json!({"status": "away"})).await;
+    // A copy without the deadline may wait for an erasure of any duration.
+    let call = manager.link.calls("Presence/Publish").remove(0);
+    let mut late = tonic::Request::new(call.message::<PublishRequest>());
+    *late.metadata_mut() = tonic::metadata::MetadataMap::from_headers(call.headers);
+    late.metadata_mut().remove("vedette-deadline");
+    api.operate(Method::DELETE, ALICE, Value::Null).await;
+    until("alice is erased", async || api.ask(Method::GET, ALICE, TOKEN, &Value::Null).await.0 == 404).await;
+
+    PresenceClient::new(manager.channel.clone()).publish(late).await.unwrap();
+
+    assert_eq!(manager.sources("bob").await.len(), 1);
 }
 
 fn writes() -> impl Iterator<Item = &'static OperationInfo> {

@@ -5,6 +5,7 @@
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::BoxError;
@@ -28,6 +29,8 @@ use tonic::codegen::Service;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
+use crate::server::MAX_WAIT;
+
 /// The bytes before each gRPC message: a flag for compression, and the length.
 const PREFIX: usize = 5;
 
@@ -45,6 +48,10 @@ pub enum Fault {
     Answer(Vec<Vec<u8>>, Status),
     /// The manager performs the call, and the caller gets the status of an unknown result.
     LoseAnswer,
+    /// The same for only the first call at any of the links that share this flag. That call sets the flag.
+    LoseFirstAnswer(Arc<AtomicBool>),
+    /// The answer has the second text in place of the first text. Both have the same length, so the encoding stays valid.
+    Replace(&'static str, &'static str),
     /// The end of the answer comes later by this time.
     DelayEnd(Duration),
     /// See [`Link::hold`].
@@ -133,7 +140,7 @@ impl Link {
 
 impl HeldCall {
     pub async fn arrived(&self) {
-        self.arrived.notified().await;
+        tokio::time::timeout(MAX_WAIT, self.arrived.notified()).await.expect("the call arrives");
     }
 
     /// Delivers the call, also if its caller has given up. Returns the code of the manager's answer.
@@ -183,7 +190,9 @@ impl State {
             None => forwarded.await,
             Some(Fault::Refuse(status)) => Ok(status.into_http()),
             Some(Fault::Answer(messages, status)) => Ok(response_of(messages, &status)),
-            Some(Fault::LoseAnswer) => {
+            Some(Fault::Replace(old, new)) => Ok(forwarded.await?.map(|body| replace(body, old, new))),
+            Some(Fault::LoseFirstAnswer(is_lost)) if is_lost.swap(true, Ordering::Relaxed) => forwarded.await,
+            Some(Fault::LoseAnswer | Fault::LoseFirstAnswer(_)) => {
                 read_whole(forwarded.await?).await;
                 Ok(Status::deadline_exceeded("the answer was lost").into_http())
             }
@@ -239,6 +248,17 @@ fn response_of(messages: Vec<Vec<u8>>, status: &Status) -> Response<Body> {
     status.add_header(&mut trailers).unwrap();
     frames.push(Frame::trailers(trailers));
     Response::new(Body::new(StreamBody::new(stream::iter(frames).map(Ok::<_, Status>))))
+}
+
+fn replace(body: Body, old: &'static str, new: &'static str) -> Body {
+    let replaced = move |data: Bytes| {
+        let mut data = data.to_vec();
+        if let Some(start) = data.windows(old.len()).position(|part| part == old.as_bytes()) {
+            data[start..start + old.len()].copy_from_slice(new.as_bytes());
+        }
+        Bytes::from(data)
+    };
+    Body::new(body.map_frame(move |frame| frame.map_data(replaced)))
 }
 
 fn delay_end(body: Body, time: Duration) -> Body {

@@ -1,6 +1,7 @@
 //! Boards and "My status". The tests with a browser are in
 //! `crates/roles/vedette/tests/pages/reception.rs`.
 
+use crate::link::Fault;
 use crate::manager::{PASSWORD, Setup};
 use crate::pages::{Browser, next};
 use crate::server::{Api, TENANT, until};
@@ -107,6 +108,8 @@ async fn a_calendar_is_connected_shown_with_its_health_and_disconnected() {
     // The managers of these tests have no HTTP client.
     let failure = "The calendar cannot be read: this system trusts no CA";
     until("the page has the failure", async || browser.text("/me").await.contains(failure)).await;
+    manager.link.fail("Presence/GetDocument", Fault::Replace("trusts no CA", "sends <404>!"));
+    assert!(browser.text("/me").await.contains("this system sends &#60;404&#62;!"));
     browser.send("/me", "/me/calendar", &[("do", "remove")]).await;
 
     assert_eq!(stored().await, "");

@@ -252,6 +252,9 @@ async fn the_address_of_an_account_becomes_no_list_at_any_door() {
         refused.message().contains("of its entries"),
         "the largest document reaches the check of its kind: {refused}"
     );
+    let entry = "carol@vedette.test";
+    let padded = entry.to_owned() + &" ".repeat(facts::Fact::List.max_bytes() - entry.len());
+    grpc.set_document(list("sip:all@vedette.test", padded)).await.expect("the largest list fits");
 }
 
 fn grpc(api: &Api) -> PresenceClient<Channel> {

@@ -1,8 +1,9 @@
 //! The statuses of many people for programs, the token that sees colleagues, and what a name means.
 
 use http_client::{Method, StatusCode};
+use proto::v1::people_client::PeopleClient;
 use proto::v1::states_client::StatesClient;
-use proto::v1::{StatesRequest, Visibility};
+use proto::v1::{self, StatesRequest, Visibility};
 use serde_json::{Value, json};
 use tonic::transport::Channel;
 
@@ -184,6 +185,34 @@ async fn a_stream_follows_the_entries_of_its_list_and_ends_without_a_manager() {
     };
 
     tokio::join!(follows, ends);
+}
+
+#[tokio::test]
+async fn a_user_gets_no_name_of_a_person_of_another_tenant_at_billing() {
+    let (manager, api) = Api::with_manager().await;
+    let token = token_with_colleagues(&api).await;
+    api.add_person("bob", "Bob Stone").await;
+    api.add_person("carol", "Carol Li").await;
+    for (user, tenant) in [("alice", "acme"), ("bob", "acme"), ("carol", "globex")] {
+        let address = format!("{user}@vedette.test");
+        let request = v1::SetPersonRequest {
+            rights: Some(v1::ConnectorRights { is_operator: true, domains: Vec::new() }),
+            fields: Some(v1::PersonFields {
+                address,
+                billing_tenant: Some(tenant.into()),
+                ..Default::default()
+            }),
+            is_new: false,
+        };
+        PeopleClient::new(manager.channel.clone()).set_person(request).await.unwrap();
+    }
+    manager.show("carol", "away", "").await;
+
+    let (_, found) = get(&api, &token, "/v1/states?of=bob@vedette.test&of=carol@vedette.test").await;
+
+    let carol = &found["states"][1];
+    assert_eq!([&found["states"][0]["name"], &carol["status"]], ["Bob Stone", "away"], "{found}");
+    assert_eq!([carol.get("name"), carol.get("department")], [None, None]);
 }
 
 /// Makes the token `crm` of alice on the page of tokens.

@@ -2,6 +2,8 @@
 
 use cluster::LEVEL;
 use http_client::{Method, StatusCode};
+use prost::Message;
+use proto::v1;
 use serde_json::Value;
 
 use crate::link::Fault;
@@ -16,12 +18,14 @@ async fn finish(api: &Api, token: Option<&str>) -> (StatusCode, Value) {
 async fn a_manager_of_the_newer_release_is_found() {
     let [older, newer] = TestManager::pair().await;
     lacks_upgrades(&older);
+    let unfinished = v1::UpgradeStatus { level: LEVEL - 1, next: LEVEL, ..Default::default() };
+    newer.link.fail("Admin/Upgrade", Fault::Answer(vec![unfinished.encode_to_vec()], tonic::Status::ok("")));
     let api = Api::start(&[&older.address, &newer.address]).await;
 
     // Requests go to the managers in turn.
     for _ in 0..2 {
         let status: Value = api.get("/v1/upgrade").await.json().await.unwrap();
-        assert_eq!(status["level"], LEVEL);
+        assert_eq!(status["level"], LEVEL - 1);
     }
     for _ in 0..2 {
         let (status, body) = finish(&api, Some(TOKEN)).await;
