@@ -30,7 +30,7 @@ use crate::ports::free_address;
 use crate::relays::Relays;
 
 /// Generous, since these tests share their machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const MAX_WAIT: Duration = Duration::from_secs(60);
 pub const GROUP: GroupId = GroupId(1);
 /// Threads of each node.
 const THREADS: usize = 2;
@@ -85,7 +85,7 @@ struct Entered {
 
 /// Limits for tests on a busy machine: a command must not fail because there was no leader for a while.
 pub fn patient() -> NodeLimits {
-    NodeLimits { leaderless_wait: PATIENCE, give_up: PATIENCE, ..NodeLimits::default() }
+    NodeLimits { leaderless_wait: MAX_WAIT, give_up: MAX_WAIT, ..NodeLimits::default() }
 }
 
 /// A node whose threads are all blocked.
@@ -178,7 +178,7 @@ impl Cluster {
         let name = self.nodes[at].name.clone();
         let running = self.nodes[at].running.as_mut().expect("the test started it");
         let Some(entering) = running.entering.take() else { return Ok(()) };
-        let entered = running.runtime.block_on(async { tokio::time::timeout(PATIENCE, entering).await });
+        let entered = running.runtime.block_on(async { tokio::time::timeout(MAX_WAIT, entering).await });
         let waiting = running.waiting.borrow().clone();
         let entered = entered.unwrap_or_else(|_| panic!("{name} does not take part: {waiting}")).unwrap();
         match entered {
@@ -238,13 +238,13 @@ impl Cluster {
             runtime.block_on(node.shutdown());
             drop(groups);
         }
-        runtime.shutdown_timeout(PATIENCE);
+        runtime.shutdown_timeout(MAX_WAIT);
     }
 
     /// Kills a node.
     pub fn kill(&mut self, at: usize) {
         if let Some(Running { runtime, entered, .. }) = self.nodes[at].running.take() {
-            runtime.shutdown_timeout(PATIENCE);
+            runtime.shutdown_timeout(MAX_WAIT);
             drop(entered);
         }
     }
@@ -263,7 +263,7 @@ impl Cluster {
         });
         let paused = Paused { _releases: releases.collect() };
         for _ in 0..THREADS {
-            threads.recv_timeout(PATIENCE).expect("every thread of the node is blocked");
+            threads.recv_timeout(MAX_WAIT).expect("every thread of the node is blocked");
         }
         paused
     }
@@ -346,7 +346,7 @@ impl Cluster {
 
     /// Lets a member leave the cluster, then stops it.
     pub fn leave(&mut self, at: usize) {
-        self.runtime(at).block_on(self.node(at).members().leave(PATIENCE)).unwrap();
+        self.runtime(at).block_on(self.node(at).members().leave(MAX_WAIT)).unwrap();
         self.stop(at);
     }
 
@@ -417,7 +417,7 @@ impl Cluster {
     /// Waits until a node must not continue, and returns the reason.
     pub fn ended(&self, at: usize) -> String {
         let ended = self.node(at).ended();
-        let ended = async { tokio::time::timeout(PATIENCE, ended).await };
+        let ended = async { tokio::time::timeout(MAX_WAIT, ended).await };
         self.runtime(at).block_on(ended).expect("it ends in time")
     }
 
@@ -519,16 +519,16 @@ impl Drop for Cluster {
 
 /// For conditions that no ledger shows.
 pub fn until(what: &str, done: impl FnMut() -> bool) {
-    until_within(PATIENCE, what, done);
+    until_within(MAX_WAIT, what, done);
 }
 
 /// For what requires a healthy cluster for a while, which a busy machine may delay.
 pub fn until_at_last(what: &str, done: impl FnMut() -> bool) {
-    until_within(5 * PATIENCE, what, done);
+    until_within(5 * MAX_WAIT, what, done);
 }
 
-fn until_within(patience: Duration, what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + patience;
+fn until_within(max_wait: Duration, what: &str, mut done: impl FnMut() -> bool) {
+    let deadline = Instant::now() + max_wait;
     while !done() {
         assert!(Instant::now() < deadline, "waited for {what}");
         std::thread::sleep(Duration::from_millis(5));

@@ -11,7 +11,7 @@ use placement::NodeId;
 use tokio::sync::watch;
 
 use crate::erasure::DELETED;
-use crate::harness::PATIENCE;
+use crate::harness::MAX_WAIT;
 
 /// The events that one group reported to one node.
 #[derive(Default)]
@@ -61,7 +61,7 @@ impl Ledger {
 
     /// Waits until the ledger has the expected content, and returns it.
     pub fn until(&self, what: &str, mut done: impl FnMut(&Page) -> bool) -> Page {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + MAX_WAIT;
         let mut page = self.page.lock();
         while !done(&page) {
             let late = self.changed.wait_until(&mut page, deadline).timed_out();

@@ -29,7 +29,7 @@ fn a_full_queue_refuses_until_its_commands_have_an_outcome() {
 
 #[test]
 fn proposals_wait_for_a_leader() {
-    let limits = NodeLimits { leaderless_wait: crate::harness::PATIENCE, ..patient() };
+    let limits = NodeLimits { leaderless_wait: crate::harness::MAX_WAIT, ..patient() };
     let mut cluster = Cluster::start(1, limits);
     let at = leave_one(&mut cluster);
     cluster.propose(at, GROUP, 0..10);

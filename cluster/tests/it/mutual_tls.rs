@@ -6,7 +6,7 @@ use test_authority::{Authority, Party};
 use tls::InternalTls;
 use tonic::transport::Endpoint;
 
-use crate::harness::{Cluster, GROUP, PATIENCE, patient, until};
+use crate::harness::{Cluster, GROUP, MAX_WAIT, patient, until};
 
 const HERE: &[&str] = &["127.0.0.1"];
 
@@ -67,7 +67,7 @@ fn a_client_without_a_certificate_gets_no_answer() {
             followed.map(drop).map_err(Box::<dyn std::error::Error>::from)
         };
         // A closed connection is the expected result as well.
-        runtime.block_on(async { tokio::time::timeout(PATIENCE, asking).await? })
+        runtime.block_on(async { tokio::time::timeout(MAX_WAIT, asking).await? })
     };
 
     assert!(ask(&InternalTls::plain()).is_err());

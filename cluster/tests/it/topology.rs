@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use tonic::Streaming;
 use tonic::transport::Endpoint;
 
-use crate::harness::{Cluster, GROUP, PATIENCE, patient, until};
+use crate::harness::{Cluster, GROUP, MAX_WAIT, patient, until};
 
 #[test]
 fn a_client_receives_the_topology_and_every_change() {
@@ -90,5 +90,5 @@ async fn follow(address: std::net::SocketAddr) -> Streaming<DirectoryState> {
 }
 
 async fn next(states: &mut Streaming<DirectoryState>) -> DirectoryState {
-    timeout(PATIENCE, states.message()).await.expect("in time").unwrap().expect("the stream has no end")
+    timeout(MAX_WAIT, states.message()).await.expect("in time").unwrap().expect("the stream has no end")
 }

@@ -197,9 +197,9 @@ fn name(message: &Message) -> Option<(String, u32)> {
 /// Returns the idempotency key of a phone's request.
 pub fn key_of(command: &Kind) -> Option<IdempotencyKey> {
     let key = match command {
-        Kind::Publish(publish) => &publish.idempotency_key,
-        Kind::Subscribe(subscribe) => &subscribe.idempotency_key,
-        Kind::Register(register) => &register.idempotency_key,
+        Kind::Publish(publish) => &publish.repeat_key,
+        Kind::Subscribe(subscribe) => &subscribe.repeat_key,
+        Kind::Register(register) => &register.repeat_key,
         _ => return None,
     };
     Some(IdempotencyKey::from_bytes(key))

@@ -227,9 +227,9 @@ impl History {
 
     fn record(&mut self, kind: &Kind, index: u64, seen: &mut Coverage) {
         match kind {
-            Kind::Publish(publish) => self.record_request(&publish.idempotency_key, index, seen),
-            Kind::Subscribe(subscribe) => self.record_request(&subscribe.idempotency_key, index, seen),
-            Kind::Register(register) => self.record_request(&register.idempotency_key, index, seen),
+            Kind::Publish(publish) => self.record_request(&publish.repeat_key, index, seen),
+            Kind::Subscribe(subscribe) => self.record_request(&subscribe.repeat_key, index, seen),
+            Kind::Register(register) => self.record_request(&register.repeat_key, index, seen),
             Kind::Boot(boot) => {
                 self.boots.entry(NodeId(boot.node)).or_default().push((index, boot.incarnation));
             }

@@ -89,7 +89,7 @@ impl Publications {
     }
 
     fn publish(&mut self, publish: v1::Publish, at: Position, stamp: u64) {
-        let key = IdempotencyKey::from_bytes(&publish.idempotency_key);
+        let key = IdempotencyKey::from_bytes(&publish.repeat_key);
         // Identified before the level rose: its manager identifies it again.
         if self.is_level_2 && publish.call == 0 && !self.outcomes.contains_key(&key) {
             return;

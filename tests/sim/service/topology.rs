@@ -101,7 +101,7 @@ impl TopologyState {
         let next = Topology {
             level: self.level,
             splitting: self.splitting.clone(),
-            holders: self.placed.clone(),
+            replicas: self.placed.clone(),
             withdrawn: self.withdrawn.iter().map(|node| (node_id(*node), Withdrawal::Drained)).collect(),
             ..Topology::initial(CLUSTER, slots.clone(), self.members.iter().map(member).collect())
         };

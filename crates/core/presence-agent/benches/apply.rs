@@ -62,7 +62,7 @@ fn idempotency_key(kind: u64, n: u64) -> bytes::Bytes {
 
 fn publish(n: u64, repeat: u64, if_match: &str, document: &'static str) -> Kind {
     Kind::Publish(v1::Publish {
-        idempotency_key: idempotency_key(1, repeat),
+        repeat_key: idempotency_key(1, repeat),
         presentity: presentity(n),
         event: "presence".into(),
         if_match: if_match.into(),
@@ -100,7 +100,7 @@ fn subscribe(n: u64, call: u64, cseq: u32) -> Kind {
         ..DialogFields::default()
     };
     Kind::Subscribe(v1::Subscribe {
-        idempotency_key: idempotency_key(2, call << 20 | u64::from(cseq)),
+        repeat_key: idempotency_key(2, call << 20 | u64::from(cseq)),
         dialog: fields.lines(),
         cseq,
         expires: 3600,

@@ -45,7 +45,7 @@ impl Owner {
             presentity: ALICE.into(),
             source: "bench".into(),
             document: document.into(),
-            idempotency_key: [self.index.to_be_bytes(); 2].concat().into(),
+            repeat_key: [self.index.to_be_bytes(); 2].concat().into(),
             ..v1::SetSource::default()
         }));
     }

@@ -266,7 +266,7 @@ impl Router {
     /// Decides where these groups are. No other code changes a location.
     fn locate(&mut self, groups: impl IntoIterator<Item = GroupId>, now: Instant) {
         for group in groups {
-            let replicas = self.topology.holders_of(group).filter(|_| self.routes.is_placed);
+            let replicas = self.topology.replicas_of(group).filter(|_| self.routes.is_placed);
             let agent = self.agents.get(&group).map(|agent| agent.state);
             let will_never_start = agent.is_some_and(|agent| !agent.has_started)
                 && replicas.is_some_and(|replicas| !replicas.contains(self.node));

@@ -141,7 +141,7 @@ impl GroupRoutes {
         if topology.standby.contains(&node) {
             return true;
         }
-        let replicas = topology.holders_of(group);
+        let replicas = topology.replicas_of(group);
         // The users of such a group have no other manager to go to, and pings reach the group of the catalogue.
         if replicas.is_some() && group != self.catalogue_group() {
             return false;
@@ -222,7 +222,7 @@ mod tests {
         let mut withdraws = |voters: [u64; 3], moving_since| {
             let replicas =
                 GroupReplicas { voters: voters.map(NodeId).into(), moving_since, ..GroupReplicas::default() };
-            topology.holders.insert(GroupId(1), replicas);
+            topology.replicas.insert(GroupId(1), replicas);
             routes.is_withdrawn(&topology, NodeId(1), GroupId(1))
         };
 

@@ -195,7 +195,7 @@ fn a_feed_that_is_repeated_for_a_new_listener_does_not_reach_the_others() {
 #[test]
 fn a_group_has_one_source_at_each_step_of_a_move_here_and_away() {
     let mut lab = Lab::start();
-    lab.change(|topology| _ = topology.holders.insert(FAR, replicas(&[0, 1, 2])));
+    lab.change(|topology| _ = topology.replicas.insert(FAR, replicas(&[0, 1, 2])));
     assert!(lab.routers[0].add_agent(FAR, lab.now));
     lab.settle();
     let counted = |lab: &mut Lab| {
@@ -211,7 +211,7 @@ fn a_group_has_one_source_at_each_step_of_a_move_here_and_away() {
     assert_eq!(counted(&mut lab), 5);
     assert!(lab.location().is_here());
     lab.silent = vec![1, 2];
-    lab.change(|topology| _ = topology.holders.insert(FAR, replicas(&[1, 2])));
+    lab.change(|topology| _ = topology.replicas.insert(FAR, replicas(&[1, 2])));
     lab.routers[0].remove_agent(FAR, lab.now);
 
     assert_eq!(lab.location(), GroupLocation::Elsewhere { is_reached: false });
@@ -422,7 +422,7 @@ impl Lab {
 fn topology() -> Topology {
     let members = [0, 1, 2].map(|node| (NodeId(node), Member::default()));
     let mut topology = Topology::initial(ClusterId(1), SlotTable::round_robin(2), members.into());
-    topology.holders = [(NEAR, replicas(&[0])), (FAR, replicas(&[1, 2]))].into();
+    topology.replicas = [(NEAR, replicas(&[0])), (FAR, replicas(&[1, 2]))].into();
     topology
 }
 

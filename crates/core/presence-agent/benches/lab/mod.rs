@@ -36,7 +36,7 @@ pub fn subscribe(n: u64, presentity: &str, owner: u64) -> v1::Subscribe {
         ..DialogFields::default()
     };
     v1::Subscribe {
-        idempotency_key: [n.to_be_bytes(); 2].concat().into(),
+        repeat_key: [n.to_be_bytes(); 2].concat().into(),
         dialog: fields.lines(),
         cseq: 1,
         expires: 3600,

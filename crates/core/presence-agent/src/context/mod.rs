@@ -139,7 +139,7 @@ impl Outbox {
         match &mut command {
             Kind::SetSource(set) if level.has(Capability::Deadlines) => set.deadline = deadline.0,
             Kind::SetDocument(set) if level.has(Capability::DocumentRepeats) => set.deadline = deadline.0,
-            Kind::SetDocument(set) => set.idempotency_key.clear(),
+            Kind::SetDocument(set) => set.repeat_key.clear(),
             _ => {}
         }
         self.propose(waiting, command);

@@ -94,10 +94,10 @@ impl Tracing {
             return None;
         }
         let key = match command {
-            Kind::Publish(command) => &command.idempotency_key,
-            Kind::Subscribe(command) => &command.idempotency_key,
-            Kind::Register(command) => &command.idempotency_key,
-            Kind::SetSource(command) => &command.idempotency_key,
+            Kind::Publish(command) => &command.repeat_key,
+            Kind::Subscribe(command) => &command.repeat_key,
+            Kind::Register(command) => &command.repeat_key,
+            Kind::SetSource(command) => &command.repeat_key,
             _ => return None,
         };
         let key = IdempotencyKey::from_bytes(key);

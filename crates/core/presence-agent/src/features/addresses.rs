@@ -224,7 +224,7 @@ fn remove_bindings(cx: &mut Context<'_>, user: &PresentityKey) {
     let call_id = cx.outbox.next_branch().to_string();
     let idempotency_key = RequestId::new(cx.keys.tags.own_key(&call_id), 0).asking().into();
     let remove = v1::Register {
-        idempotency_key,
+        repeat_key: idempotency_key,
         aor: user.to_string(),
         call_id,
         remove_all: true,
@@ -242,7 +242,7 @@ fn remove_publications(cx: &mut Context<'_>, user: &PresentityKey) {
         let remove = v1::SetSource {
             presentity: user.to_string(),
             source: [PHONE, publisher].concat(),
-            idempotency_key: new_idempotency_key(cx),
+            repeat_key: new_idempotency_key(cx),
             ..v1::SetSource::default()
         };
         cx.outbox.propose_write(Waiting::Nothing, Kind::SetSource(remove), cx.now.write_deadline(), level);

@@ -149,7 +149,7 @@ mod tests {
                 presentity: TYPED.into(),
                 source: "desk".into(),
                 document: "open".into(),
-                idempotency_key: vec![1; 16].into(),
+                repeat_key: vec![1; 16].into(),
                 ..Default::default()
             };
             old.apply(Kind::SetSource(set));

@@ -311,7 +311,7 @@ impl User {
             source,
             document,
             expires,
-            idempotency_key,
+            repeat_key: idempotency_key,
             ..v1::SetSource::default()
         })
     }

@@ -57,7 +57,7 @@ impl Job for QuietHours {
             source: SOURCE.to_owned(),
             document,
             expires: seconds.min(MAX_LIFETIME),
-            idempotency_key: new_idempotency_key(cx),
+            repeat_key: new_idempotency_key(cx),
             ..v1::SetSource::default()
         }))
     }

@@ -520,7 +520,7 @@ impl Leader {
             aor: user.into(),
             call_id: user.into(),
             cseq: self.index as u32,
-            idempotency_key: vec![self.index as u8; 20].into(),
+            repeat_key: vec![self.index as u8; 20].into(),
             bindings: vec![Default::default()],
             ..Default::default()
         };
@@ -567,7 +567,7 @@ fn source(user: &str, name: &str, status: Option<Status>, request: u64) -> Kind 
         presentity: user.into(),
         source: name.into(),
         document: document.unwrap_or_default().into(),
-        idempotency_key: u128::from(request).to_be_bytes().to_vec().into(),
+        repeat_key: u128::from(request).to_be_bytes().to_vec().into(),
         ..Default::default()
     })
 }

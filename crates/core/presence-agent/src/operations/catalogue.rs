@@ -39,7 +39,7 @@ pub(crate) fn change_catalogue(
     let deadline = write.deadline.filter(|_| !broken(Mutant::CatalogueDeadlineRenewed));
     let command = v1::ChangeRoster {
         changes,
-        idempotency_key: writes::idempotency_key(cx, &write),
+        repeat_key: writes::idempotency_key(cx, &write),
         deadline: deadline.unwrap_or(cx.now.write_deadline()).0,
         audit: v1::AuditEntries { entries: audit }.encode_to_vec().into(),
     };

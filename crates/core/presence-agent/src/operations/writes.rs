@@ -149,7 +149,7 @@ fn propose_source(cx: &mut Context<'_>, ticket: ApiTicket, change: SetSource) {
         source,
         document,
         expires,
-        idempotency_key,
+        repeat_key: idempotency_key,
         event: event.to_owned(),
         audit: audit.unwrap_or_default(),
         admitted_at: change.write.admitted_at,
@@ -175,12 +175,12 @@ fn end_earlier_choice(
     {
         return;
     }
-    let idempotency_key = cx.keys.tags.own_key(&format!("available {:?}", available.idempotency_key));
+    let idempotency_key = cx.keys.tags.own_key(&format!("available {:?}", available.repeat_key));
     let command = v1::SetSource {
         presentity: user.to_string(),
         source: SOURCE.to_owned(),
         document: dial::dialled(cx.shard, user, Status::Available, None),
-        idempotency_key: Bytes::copy_from_slice(&idempotency_key.0),
+        repeat_key: Bytes::copy_from_slice(&idempotency_key.0),
         admitted_at: available.admitted_at,
         ..Default::default()
     };
@@ -254,7 +254,7 @@ pub(crate) fn set_document(
     };
     let upload = cx.outbox.next_upload();
     if cx.shard.level().has(Capability::DocumentRepeats) {
-        (set.idempotency_key, set.deadline) = (idempotency_key(cx, &write), deadline.0);
+        (set.repeat_key, set.deadline) = (idempotency_key(cx, &write), deadline.0);
     }
     let mut commands = in_parts(set, upload);
     commands.reverse();

@@ -70,7 +70,7 @@ impl DialRequest {
             document,
             // 0 is unlimited, which exceeds any granted lifetime.
             expires: self.max_expires,
-            idempotency_key,
+            repeat_key: idempotency_key,
             ..v1::SetSource::default()
         }
     }

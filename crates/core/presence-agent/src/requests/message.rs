@@ -62,7 +62,7 @@ impl MessageRequest {
             presentity: self.presentity.to_string(),
             name: facts::message_name(client.id.key.0),
             document: self.kept.encode_to_vec().into(),
-            idempotency_key: client.idempotency_key(),
+            repeat_key: client.idempotency_key(),
             ..v1::SetDocument::default()
         }
     }

@@ -158,7 +158,7 @@ impl PublishRequest {
             }
         }
         v1::Publish {
-            idempotency_key: client.idempotency_key(),
+            repeat_key: client.idempotency_key(),
             presentity: self.presentity.as_str().to_owned(),
             event: self.package.name.to_owned(),
             if_match: self.if_match.clone(),
@@ -179,7 +179,7 @@ impl PublishRequest {
             presentity: self.presentity.as_str().to_owned(),
             source: VOICEMAIL.to_owned(),
             document: client.request.body(),
-            idempotency_key: client.idempotency_key(),
+            repeat_key: client.idempotency_key(),
             event: self.package.name.to_owned(),
             ..v1::SetSource::default()
         }

@@ -89,7 +89,7 @@ impl RegisterRequest {
 
     pub fn command(&self, request: &Message, idempotency_key: Bytes) -> v1::Register {
         v1::Register {
-            idempotency_key,
+            repeat_key: idempotency_key,
             aor: self.aor.to_string(),
             call_id: request.call_id().to_owned(),
             cseq: request.cseq().map_or(0, |cseq| cseq.number),

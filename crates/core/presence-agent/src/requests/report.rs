@@ -57,7 +57,7 @@ impl ObservedCall {
             source: self.source.clone(),
             document: self.document.clone(),
             expires: self.expires,
-            idempotency_key,
+            repeat_key: idempotency_key,
             event: package::DIALOG.to_owned(),
             call: Bytes::copy_from_slice(self.source.trim_start_matches("call:").as_bytes()),
             ..v1::SetSource::default()

@@ -309,7 +309,7 @@ impl SubscribeRequest {
             entries: &self.entries,
         };
         let mut command = v1::Subscribe {
-            idempotency_key,
+            repeat_key: idempotency_key,
             cseq: request.cseq().map_or(0, |cseq| cseq.number),
             expires: self.expires,
             owner: owner.0,

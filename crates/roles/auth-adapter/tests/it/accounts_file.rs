@@ -37,7 +37,7 @@ async fn a_manager_learns_whose_an_address_is_without_a_phone() {
     let life = Duration::from_secs(3600);
     let manager = Manager::before(AccountSource::File { path: file.path().to_owned(), life }).await;
 
-    for (user, main, further, tenant) in [
+    for (user, main, alias, tenant) in [
         ("alice", "", Some("101"), "acme"),
         ("101", "sip:alice@vedette.test", Some("101"), "acme"),
         ("carol", "", Some("103"), ""),
@@ -47,8 +47,8 @@ async fn a_manager_learns_whose_an_address_is_without_a_phone() {
         let answer = manager.ask(whose(user)).await.unwrap();
 
         assert_eq!((&*answer.identity, &*answer.presentity, &*answer.tenant), (main, main, tenant), "{user}");
-        assert_eq!(answer.addresses, Vec::from_iter(further.map(|user| format!("sip:{user}@vedette.test"))));
-        assert_eq!([answer.unknown_account, answer.unknown_presentity], [further.is_none(); 2], "{user}");
+        assert_eq!(answer.addresses, Vec::from_iter(alias.map(|user| format!("sip:{user}@vedette.test"))));
+        assert_eq!([answer.unknown_account, answer.unknown_presentity], [alias.is_none(); 2], "{user}");
         assert_eq!(answer.cache_seconds, 3600, "{user}");
     }
 }

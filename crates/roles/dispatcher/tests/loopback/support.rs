@@ -16,7 +16,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 /// Fails a test that waits longer.
-const PATIENCE: Duration = Duration::from_secs(10);
+const MAX_WAIT: Duration = Duration::from_secs(10);
 
 /// A running dispatcher on ports of its own.
 pub struct Running {
@@ -346,5 +346,5 @@ pub fn ok(request: &Message) -> Bytes {
 }
 
 pub async fn soon<T>(wait: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, wait).await.expect("it should have happened by now")
+    tokio::time::timeout(MAX_WAIT, wait).await.expect("it should have happened by now")
 }

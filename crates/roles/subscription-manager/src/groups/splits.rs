@@ -62,7 +62,7 @@ pub(crate) async fn split(link: &ApiLink, request: SplitGroupRequest) -> Result<
         split.ok_or_else(|| Status::failed_precondition(format!("group {group} has only one slot")))?;
     // The topology has other voters than the group, and a split that cannot end delays all others.
     if topology.splitting.is_none()
-        && topology.holders_of(group).is_some()
+        && topology.replicas_of(group).is_some()
         && !has_majority(link, group).await
     {
         return Err(Status::failed_precondition(format!(

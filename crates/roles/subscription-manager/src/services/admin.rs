@@ -157,14 +157,14 @@ impl Admin for AdminService {
                 .as_ref()
                 .map(|split| SplitInProgress { group: split.parent.0, child: split.child.0 }),
             copies: topology.copies as u32,
-            holders: cluster::holders(&topology),
+            holders: cluster::replicas(&topology),
             steps_left: *self.controls.get()?.steps_left.borrow() as u32,
             uptime: self.started.elapsed().as_secs(),
             groups,
             members: members.collect(),
             cluster: topology.cluster.0,
             level: topology.level,
-            topology: topology.version,
+            directory: topology.version,
             work: api.work.borrow().clone(),
             issuers: self.link.api()?.catalogue().map_or(0, |state| {
                 state.served.catalogue.tenants().values().filter(|tenant| tenant.issuer.is_some()).count()

@@ -111,15 +111,15 @@ impl People for PeopleService {
     async fn find_passes(&self, request: Request<v1::FindPassesRequest>) -> Answer<v1::FoundPasses> {
         let api = self.link.api()?;
         Ok(Response::new(v1::FoundPasses {
-            credentials: credentials::find(api, &api.catalogue()?.served, request.get_ref())?,
+            passes: credentials::find(api, &api.catalogue()?.served, request.get_ref())?,
         }))
     }
 
-    async fn add_credential(&self, request: Request<v1::AddPassRequest>) -> Answer<v1::PassAdded> {
+    async fn add_pass(&self, request: Request<v1::AddPassRequest>) -> Answer<v1::PassAdded> {
         credentials::add(&self.link, &write_of(&request), request.into_inner()).await.map(Response::new)
     }
 
-    async fn remove_credential(&self, request: Request<v1::RemovePassRequest>) -> Answer<v1::PassRemoved> {
+    async fn remove_pass(&self, request: Request<v1::RemovePassRequest>) -> Answer<v1::PassRemoved> {
         credentials::remove(&self.link, &write_of(&request), request.into_inner()).await.map(Response::new)
     }
 

@@ -177,7 +177,7 @@ impl Readers for ReadersService {
         if request.is_stored && served.catalogue.pass(&request.id, now).is_none() {
             // The session may just have begun at another manager.
             served = self.link.catalogue().newest().await?;
-            served.catalogue.pass(&request.id, now).ok_or_else(has_ended)?;
+            served.catalogue.credential(&request.id, now).ok_or_else(has_ended)?;
         }
         let (account, holder) = match (request.proof.is_empty(), request.is_stored) {
             (true, false) => return Ok(Response::new(v1::CheckSessionResponse::default())),
@@ -193,7 +193,7 @@ impl Readers for ReadersService {
             }
             (false, _) => {
                 let account =
-                    self.account_of(&request.proof, served.catalogue.pass(&request.id, now)).await?;
+                    self.account_of(&request.proof, served.catalogue.credential(&request.id, now)).await?;
                 let person = served.catalogue.present(account.as_str());
                 let holder =
                     person.map(|person| served.holder_of(&person).ok_or_else(has_ended)).transpose()?;

@@ -17,7 +17,7 @@ const EXPIRES: u32 = 3_600;
 pub struct Visitor<'o> {
     pub reader: Reader,
     office: &'o Office,
-    /// The holder of a token has no phone.
+    /// A reader with a token has no phone.
     phone: Option<Phone>,
     grpc: grpc::Client,
     cookie: String,

@@ -18,7 +18,7 @@ use tempfile::TempDir;
 /// The names under which the browser is searched in PATH.
 const PROGRAMS: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
 /// The longest time for an event on a busy machine; after it a test fails.
-const PATIENCE: Duration = Duration::from_secs(40);
+const MAX_WAIT: Duration = Duration::from_secs(40);
 /// The widths of the window for which `look_at` checks a page: a screen and a telephone.
 const WIDTHS: [(u32, u32); 2] = [(1200, 900), (390, 844)];
 /// A folder for pictures of all pages. They are only taken if this variable is set.
@@ -133,7 +133,7 @@ impl Browser {
 
     /// Does something that loads a page, and waits for it.
     pub fn loading(&mut self, act: impl FnOnce(&mut Browser)) {
-        let (before, deadline) = (self.pages_loaded, Instant::now() + PATIENCE);
+        let (before, deadline) = (self.pages_loaded, Instant::now() + MAX_WAIT);
         act(self);
         while self.pages_loaded == before {
             let message = self.receive("a page to load", deadline);
@@ -179,7 +179,7 @@ impl Browser {
         );
         let params = json!({ "expression": promise, "awaitPromise": true });
         // If a new page replaces the document, the command fails and continues there.
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + MAX_WAIT;
         while self.try_call("Runtime.evaluate", params.clone(), deadline).is_err() {}
     }
 
@@ -377,7 +377,7 @@ impl Browser {
 
     #[track_caller]
     fn call(&mut self, method: &str, params: Value) -> Value {
-        self.try_call(method, params, Instant::now() + PATIENCE)
+        self.try_call(method, params, Instant::now() + MAX_WAIT)
             .unwrap_or_else(|error| panic!("{method}: {error}"))
     }
 
@@ -406,7 +406,7 @@ impl Browser {
         let received = self.messages.recv_timeout(deadline.saturating_duration_since(Instant::now()));
         let errors = &self.errors;
         received.unwrap_or_else(|error| {
-            panic!("waited {PATIENCE:?} for {awaited}: {error}; errors in the console: {errors:#?}")
+            panic!("waited {MAX_WAIT:?} for {awaited}: {error}; errors in the console: {errors:#?}")
         })
     }
 

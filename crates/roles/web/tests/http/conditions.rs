@@ -59,11 +59,11 @@ async fn a_condition_that_was_true_at_the_door_is_decided_at_the_write() {
         ("People/ErasePerson", BOB, [Method::DELETE, Method::PATCH], [Value::Null, name("Robert")]),
     ] {
         let read = etag(&api, path).await;
-        let held = manager.link.hold(rpc);
+        let delayed = manager.link.hold(rpc);
         let overtake = async {
-            held.arrived().await;
+            delayed.arrived().await;
             let later = send(&api, later_method, path, ("if-match", &read), &later_body).await;
-            held.release().await;
+            delayed.release().await;
             later
         };
 
@@ -89,10 +89,10 @@ async fn a_change_of_a_person_that_arrives_after_its_504_is_not_stored_also_at_l
     let (manager, api) = Api::with_setup(Setup::at_level(3)).await;
     api.add_person("bob", "Bob").await;
     let before = etag(&api, BOB).await;
-    let held = manager.link.hold("People/SetPerson");
+    let delayed = manager.link.hold("People/SetPerson");
     let (status, _) = api.ask(Method::PATCH, BOB, TOKEN, &json!({"role": "administrator"})).await;
 
-    let late = held.release().await;
+    let late = delayed.release().await;
 
     assert_eq!((status.as_u16(), late), (504, Code::Unavailable));
     assert_eq!(etag(&api, BOB).await, before);
@@ -110,11 +110,11 @@ async fn the_form_of_a_person_does_not_replace_a_change_that_overtakes_it() {
         page.split(&format!("name=\"{field}\" value=\"")).nth(1).unwrap().split('"').next().unwrap()
     });
     let form = [("id", id), ("revision", revision), ("name", "Rob")];
-    let held = manager.link.hold("People/SetPerson");
+    let delayed = manager.link.hold("People/SetPerson");
     let overtake = async {
-        held.arrived().await;
+        delayed.arrived().await;
         api.operate(Method::PATCH, BOB, name("Robert")).await;
-        held.release().await;
+        delayed.release().await;
     };
 
     let (answer, ()) = tokio::join!(browser.send_as(PAGE, token, &form), overtake);

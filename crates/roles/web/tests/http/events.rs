@@ -184,14 +184,14 @@ async fn a_follower_continues_at_another_manager_without_older_states() {
     two.catch_up().await;
     let mut events = Events::of(api.get(EVENTS).await);
     assert_eq!(events.position().await.as_deref(), Some(&*first));
-    let (followed, other) = if one.followers().await > 0 { (one, two) } else { (two, one) };
+    let (followed, other) = if one.streams().await > 0 { (one, two) } else { (two, one) };
 
     let lagging = v1::PresentityState { position: "0.1".into(), ..other.state("alice").await };
     let tiles = vec![v1::Tile { state: Some(lagging), ..Default::default() }];
     let lagging = v1::BoardChanges { tiles, with_states: true };
     other.link.fail_once(FOLLOW, Fault::Answer(vec![lagging.encode_to_vec()], Status::ok("")));
     followed.link.cut().await;
-    until("the other is followed", async || other.followers().await > 0).await;
+    until("the other is followed", async || other.streams().await > 0).await;
     let second = other.show("alice", "busy", "").await;
 
     assert_eq!(events.position().await.as_deref(), Some(&*second));
@@ -252,7 +252,7 @@ async fn a_manager_limits_its_following_programs_apart_from_its_boards() {
     assert!(api.get(EVENTS).await.text().await.unwrap().contains("limits.followers"));
 
     drop(first);
-    until("the program has gone", async || manager.followers().await == 0).await;
+    until("the program has gone", async || manager.streams().await == 0).await;
     assert_eq!(api.get(EVENTS).await.status(), StatusCode::OK);
 }
 

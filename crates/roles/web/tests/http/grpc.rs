@@ -96,13 +96,13 @@ async fn a_watch_continues_at_another_manager_without_repetition() {
     };
     two.catch_up().await;
     let mut states = client.watch(watch).await.unwrap().into_inner();
-    until("one is followed", async || one.followers().await + two.followers().await > 0).await;
-    let (followed, other) = if one.followers().await > 0 { (one, two) } else { (two, one) };
+    until("one is followed", async || one.streams().await + two.streams().await > 0).await;
+    let (followed, other) = if one.streams().await > 0 { (one, two) } else { (two, one) };
 
     let first = followed.show("alice", "away", "").await;
     assert_eq!(states.message().await.unwrap().unwrap().position, first);
     followed.link.cut().await;
-    until("the other is followed", async || other.followers().await > 0).await;
+    until("the other is followed", async || other.streams().await > 0).await;
     let second = other.show("alice", "busy", "").await;
 
     let next = timeout(MAX_WAIT, states.message()).await.expect("silence");

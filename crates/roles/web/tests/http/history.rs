@@ -42,7 +42,7 @@ async fn an_export_is_a_table_of_what_the_token_covers() {
 }
 
 #[tokio::test]
-async fn an_export_comes_from_a_manager_with_the_whole_record() {
+async fn an_export_comes_from_a_manager_with_the_whole_history() {
     let [new, old] = TestManager::pair().await;
     old.show("alice", "away", "").await;
     until("the history is complete", async || {

@@ -11,7 +11,7 @@ use tonic::Code;
 
 use crate::client::{Request, Response};
 use crate::connectors::allow_loopback;
-use crate::link::{Fault, HeldCall};
+use crate::link::{DelayedCall, Fault};
 use crate::manager::{Setup, TestManager};
 use crate::pages::Browser;
 use crate::server::{Api, TOKEN, nowhere, until};
@@ -50,18 +50,18 @@ async fn no_write_is_stored_after_its_deadline() {
         api.add_person(&user, "First").await;
         let case = case(operation, &user).await;
         case.other.perform(&api).await;
-        let (held, _) = hold(&manager, &api, operation, &case.write, TOKEN).await;
+        let (delayed, _) = hold(&manager, &api, operation, &case.write, TOKEN).await;
         let sent = manager.link.calls(method(operation)).pop().unwrap();
         let deadline: u64 = sent.header("vedette-deadline").parse().expect(operation.name);
-        waiting.push((operation.name, case, held, deadline));
+        waiting.push((operation.name, case, delayed, deadline));
     }
 
-    for (name, case, held, deadline) in waiting {
+    for (name, case, delayed, deadline) in waiting {
         until("the deadline has passed", async || log_time(&manager).await > deadline).await;
         case.other.perform(&api).await;
         let before = stored(&api, &case.read).await;
 
-        let code = held.release().await;
+        let code = delayed.release().await;
 
         assert_eq!(code, Code::Unavailable, "{name}");
         assert_eq!(stored(&api, &case.read).await, before, "{name}");
@@ -83,11 +83,11 @@ async fn no_write_that_an_erasure_overtakes_leaves_anything_of_the_person() {
         // An operator may also store state under an address without a person.
         let is_own = matches!(operation.right, Right::SetStatus | Right::Change);
         let token = if is_own { own["token"].as_str().unwrap() } else { TOKEN };
-        let (held, request) = hold(&manager, &api, operation, &case.write, token).await;
+        let (delayed, request) = hold(&manager, &api, operation, &case.write, token).await;
         api.operate(Method::DELETE, BOB, Value::Null).await;
         until(name, async || api.ask(Method::GET, BOB, TOKEN, &Value::Null).await.0 == 404).await;
 
-        let code = held.release().await;
+        let code = delayed.release().await;
         // A later call of this request must not meet the fault of the next write.
         request.await.unwrap();
 
@@ -190,8 +190,8 @@ async fn hold(
     operation: &OperationInfo,
     write: &Step,
     token: &str,
-) -> (HeldCall, JoinHandle<Response>) {
-    let held = manager.link.hold(method(operation));
+) -> (DelayedCall, JoinHandle<Response>) {
+    let delayed = manager.link.hold(method(operation));
     let mut browser = Browser::new(api);
     let mut sent = match write {
         Step::Http(..) => {
@@ -215,12 +215,12 @@ async fn hold(
     // An export is answered before its note is written.
     tokio::select! {
         biased;
-        () = held.arrived() => {}
+        () = delayed.arrived() => {}
         answer = &mut sent, if operation.name != "Note" => {
             panic!("{} was not called: {:?}", operation.name, answer.unwrap().text().await)
         }
     }
-    (held, sent)
+    (delayed, sent)
 }
 
 impl Step {

@@ -55,12 +55,12 @@ pub enum Fault {
     /// The end of the answer comes later by this time.
     DelayEnd(Duration),
     /// See [`Link::hold`].
-    Hold(HeldCall),
+    Hold(DelayedCall),
 }
 
 /// A call that waits in the link.
 #[derive(Clone, Default)]
-pub struct HeldCall {
+pub struct DelayedCall {
     arrived: Arc<Notify>,
     released: Arc<Notify>,
     result: watch::Sender<Option<Code>>,
@@ -120,10 +120,10 @@ impl Link {
     }
 
     /// Keeps the next call of a method from the manager until the test releases it.
-    pub fn hold(&self, method: &str) -> HeldCall {
-        let held = HeldCall::default();
-        self.fail_once(method, Fault::Hold(held.clone()));
-        held
+    pub fn hold(&self, method: &str) -> DelayedCall {
+        let delayed = DelayedCall::default();
+        self.fail_once(method, Fault::Hold(delayed.clone()));
+        delayed
     }
 
     /// Returns the calls of a method so far, with those that met a fault.
@@ -138,7 +138,7 @@ impl Link {
     }
 }
 
-impl HeldCall {
+impl DelayedCall {
     pub async fn arrived(&self) {
         tokio::time::timeout(MAX_WAIT, self.arrived.notified()).await.expect("the call arrives");
     }
@@ -197,13 +197,13 @@ impl State {
                 Ok(Status::deadline_exceeded("the answer was lost").into_http())
             }
             Some(Fault::DelayEnd(time)) => Ok(forwarded.await?.map(|body| delay_end(body, time))),
-            Some(Fault::Hold(held)) => {
+            Some(Fault::Hold(delayed)) => {
                 // A task of its own outlives a caller that gives up.
                 let delivery = tokio::spawn(async move {
-                    held.arrived.notify_one();
-                    held.released.notified().await;
+                    delayed.arrived.notify_one();
+                    delayed.released.notified().await;
                     let (code, response) = read_whole(forwarded.await.unwrap()).await;
-                    held.result.send_replace(Some(code));
+                    delayed.result.send_replace(Some(code));
                     response
                 });
                 Ok(delivery.await?)

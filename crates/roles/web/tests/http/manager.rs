@@ -213,7 +213,7 @@ impl TestManager {
     }
 
     /// Returns the number of programs that follow alice at this manager.
-    pub async fn followers(&self) -> usize {
+    pub async fn streams(&self) -> usize {
         let request = v1::WatchersRequest { presentity: uri("alice"), followers_only: true };
         self.presence().watchers(request).await.unwrap().into_inner().followers.len()
     }

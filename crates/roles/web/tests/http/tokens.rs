@@ -165,7 +165,7 @@ async fn reception_and_screens_read_only_the_view_that_the_rules_give() {
             assert_eq!(status(&api, Method::GET, path, &token).await, 403, "{role} {path}");
         }
     }
-    assert_eq!(manager.followers().await, 0);
+    assert_eq!(manager.streams().await, 0);
 }
 
 #[tokio::test]

@@ -38,12 +38,12 @@ async fn all_attempts_of_a_write_have_one_idempotency_key_and_one_deadline() {
 #[tokio::test]
 async fn a_write_that_arrives_after_its_504_does_not_replace_a_later_write() {
     let (manager, api) = Api::with_manager().await;
-    let held = manager.link.hold(PUBLISH);
+    let delayed = manager.link.hold(PUBLISH);
     let away = json!({"status": "away"});
-    let ((status, _), ()) = tokio::join!(api.ask(Method::PUT, SOURCE, TOKEN, &away), held.arrived());
+    let ((status, _), ()) = tokio::join!(api.ask(Method::PUT, SOURCE, TOKEN, &away), delayed.arrived());
     api.operate(Method::PUT, SOURCE, json!({"status": "chat"})).await;
 
-    let late = held.release().await;
+    let late = delayed.release().await;
 
     assert_eq!((status.as_u16(), late), (504, tonic::Code::Unavailable));
     assert_eq!(manager.changes().await, ["alice desk chat"]);

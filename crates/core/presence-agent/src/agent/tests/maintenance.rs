@@ -78,7 +78,7 @@ fn no_leader_lets_a_record_expire_for_two_minutes_after_a_promotion() {
         source: "portal".into(),
         document: "away".into(),
         expires: 60,
-        idempotency_key: vec![1; 16].into(),
+        repeat_key: vec![1; 16].into(),
         ..Default::default()
     }));
     let expires_at = |state: &Manager, seconds: u64| {

@@ -22,7 +22,7 @@ fn the_sources_are_the_live_ones_of_programs_and_phones() {
         source: "portal".into(),
         document: document.into(),
         expires,
-        idempotency_key: vec![expires as u8; 16].into(),
+        repeat_key: vec![expires as u8; 16].into(),
         ..v1::SetSource::default()
     };
     manager.apply(Kind::SetSource(source(0, "away")));
@@ -32,7 +32,7 @@ fn the_sources_are_the_live_ones_of_programs_and_phones() {
         document: "open".into(),
         expires: 60,
         source: "192.0.2.7:5060".into(),
-        idempotency_key: vec![9; 20].into(),
+        repeat_key: vec![9; 20].into(),
         ..v1::Publish::default()
     }));
 
@@ -63,7 +63,7 @@ fn an_ended_subscription_is_not_listed_as_a_watcher() {
     };
     let subscribe = |cseq, expires| {
         Kind::Subscribe(v1::Subscribe {
-            idempotency_key: vec![cseq as u8; 20].into(),
+            repeat_key: vec![cseq as u8; 20].into(),
             dialog: fields.lines(),
             cseq,
             expires,

@@ -114,7 +114,7 @@ fn set_rules(
         name: Fact::CallRules.name().to_owned(),
         document: rules::written(new),
         replaces: rules::position(state).0,
-        idempotency_key,
+        repeat_key: idempotency_key,
         ..v1::SetDocument::default()
     }
 }
@@ -134,7 +134,7 @@ fn set_source(
         source,
         event,
         document,
-        idempotency_key,
+        repeat_key: idempotency_key,
         ..v1::SetSource::default()
     })
 }

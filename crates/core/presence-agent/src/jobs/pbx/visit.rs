@@ -247,7 +247,7 @@ impl PbxSources {
             source: name.clone(),
             event: source_event(event).to_owned(),
             document,
-            idempotency_key: new_idempotency_key(cx),
+            repeat_key: new_idempotency_key(cx),
             ..v1::SetSource::default()
         })
     }

@@ -60,7 +60,7 @@ pub async fn add(
     let version = link.catalogue().edit(plan).await?;
     Ok(v1::PassAdded {
         version,
-        credential: api.known_catalogue().catalogue.credential(&typed.key, 0).cloned(),
+        pass: api.known_catalogue().catalogue.credential(&typed.key, 0).cloned(),
     })
 }
 
@@ -106,7 +106,7 @@ pub async fn remove(
             is_audited.then_some(entry).into_iter().collect(),
         )
         .await?;
-    Ok(v1::PassRemoved { version, credential: Some(credential) })
+    Ok(v1::PassRemoved { version, pass: Some(credential) })
 }
 
 fn entry(

@@ -63,10 +63,10 @@ impl Office {
     /// Returns the entries for an accounts file.
     pub fn accounts(&self) -> String {
         let entry = |name: &str| {
-            let further =
+            let aliases =
                 if name.starts_with("dave") { self.fill("\"sip:10#@vedette.test\"") } else { String::new() };
             format!(
-                "[[account]]\nuri = \"sip:{name}@vedette.test\"\npassword = \"{name}pw\"\naddresses = [{further}]\n"
+                "[[account]]\nuri = \"sip:{name}@vedette.test\"\npassword = \"{name}pw\"\naddresses = [{aliases}]\n"
             )
         };
         let without_phone = ["judy#", "ken#"].map(|user| entry(&self.fill(user)));
