@@ -64,7 +64,7 @@ pub use events::{CaptureReply, CommittedEntry, GroupEvent, GroupEvents, Snapshot
 pub use groups::Group;
 pub use leadership::leader_state::Leading;
 pub use membership::bootstrap::StartRefusal;
-pub use membership::data_folder::{BACKUP_HEALTH, RECORD, empty_folder, holds_a_member};
+pub use membership::data_folder::{BACKUP_HEALTH, HISTORY_FOLDER, empty_folder, holds_a_member};
 pub use membership::member_changes::{MemberAction, NotChanged};
 pub use membership::releases::{ReleaseTooOld, check_releases};
 pub use node::startup::Startup;

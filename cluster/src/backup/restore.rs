@@ -23,7 +23,7 @@ use crate::config::{LEVEL, is_name};
 use crate::disk_space::release_reserve;
 use crate::entry;
 use crate::events::{CommittedEntry, SnapshotChunks};
-use crate::membership::data_folder::{self, Identity, RECORD, STAGING};
+use crate::membership::data_folder::{self, HISTORY_FOLDER, Identity, STAGING};
 use crate::membership::succession;
 use crate::snapshots::format::{self, SnapshotError};
 use crate::snapshots::path_of;
@@ -85,7 +85,7 @@ pub struct Founded {
     /// The name of the founder.
     pub name: String,
     pub backup: BackupBegin,
-    pub has_record: bool,
+    pub has_history: bool,
     /// Where the earlier files of the data folder are, if it had any.
     pub set_aside: Option<PathBuf>,
 }
@@ -199,14 +199,14 @@ fn in_empty_folder(
     let founded = write(Founder { data: &staging, ..founder }, replaced)
         .inspect_err(|_| drop(fs::remove_dir_all(&staging)))?;
     let set_aside = replace_files(data, &staging).map_err(unwritten(data))?;
-    Ok(Founded { set_aside: Some(set_aside), has_record: data.join(RECORD).exists(), ..founded })
+    Ok(Founded { set_aside: Some(set_aside), has_history: data.join(HISTORY_FOLDER).exists(), ..founded })
 }
 
 /// Returns the quarantine folder. The earlier identity leaves first and the new one arrives last.
 fn replace_files(data: &Path, staging: &Path) -> io::Result<PathBuf> {
     let quarantine = data_folder::quarantine(data)?;
     // The earlier history stays if the backup has none.
-    if staging.join(RECORD).exists() {
+    if staging.join(HISTORY_FOLDER).exists() {
         data_folder::set_history_aside(data, &quarantine)?;
     }
     for name in OURS {
@@ -225,7 +225,7 @@ fn undo_replacement(data: &Path) -> io::Result<()> {
         return Ok(());
     };
     if !staging.join("log").exists() {
-        let is_new = |name: &&str| *name != RECORD || quarantine.join(RECORD).exists();
+        let is_new = |name: &&str| *name != HISTORY_FOLDER || quarantine.join(HISTORY_FOLDER).exists();
         for name in OURS.into_iter().rev().filter(is_new) {
             existing(fs::rename(data.join(name), staging.join(name)))?;
             File::open(data)?.sync_all()?;
@@ -269,7 +269,7 @@ fn write_folder<E: Display>(
     let id = data_folder::fresh_id();
     let cluster = succession::successor_id(latest);
     let unfinished = Unfinished::begin(data)?;
-    let mut history = HistoryFolder { path: data.join(RECORD), last: None };
+    let mut history = HistoryFolder { path: data.join(HISTORY_FOLDER), last: None };
     let mut group: Option<ReadGroup> = None;
     for part in parts {
         let part = part?;
@@ -311,7 +311,7 @@ fn write_folder<E: Display>(
     Identity { id, name: name.clone(), incarnation: 0, cluster: Some(cluster), set_aside: false }
         .save(data)?;
     unfinished.keep();
-    Ok(Founded { cluster, name, backup, has_record: history.last.is_some(), set_aside: None })
+    Ok(Founded { cluster, name, backup, has_history: history.last.is_some(), set_aside: None })
 }
 
 /// Returns the topology with the founder only, which adds its address when it starts. Its level is the highest one:
@@ -424,7 +424,7 @@ impl HistoryFolder {
 struct Unfinished<'a>(Option<&'a Path>);
 
 /// In the order in which they are created: with the folder `log` alone, a manager does not use the others.
-const OURS: [&str; 5] = ["log", "snapshots", RECORD, "directory", "node"];
+const OURS: [&str; 5] = ["log", "snapshots", HISTORY_FOLDER, "directory", "node"];
 
 impl<'a> Unfinished<'a> {
     fn begin(data: &'a Path) -> Result<Unfinished<'a>, NotRestored> {

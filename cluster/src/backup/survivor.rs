@@ -15,7 +15,7 @@ use super::contents::{Contents, GroupContents, HistoryFile};
 use super::format::{BackupBegin, is_file_name};
 use super::restore::NotRestored;
 use crate::atomic_file::existing;
-use crate::membership::data_folder::{self, Identity, RECORD};
+use crate::membership::data_folder::{self, HISTORY_FOLDER, Identity};
 use crate::raft::disk::Disk;
 use crate::raft::log_files::LogFiles;
 use crate::raft::tail;
@@ -80,7 +80,7 @@ pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
         }
         groups.push(GroupContents { id, snapshot, entries: tail.entries });
     }
-    let history = open_history(&folder.join(RECORD)).map_err(NotRestored::Unread)?;
+    let history = open_history(&folder.join(HISTORY_FOLDER)).map_err(NotRestored::Unread)?;
     let taken_at = groups.iter().map(GroupContents::last_time).max().filter(|stamp| *stamp > 0);
     let taken_at = taken_at.ok_or(NotRestored::NoCluster)?;
     let begin = BackupBegin { topology, taken_at, release: String::new(), without_majority: true, lacks };

@@ -52,7 +52,7 @@ pub struct BackupOrder {
     /// What the history may lack.
     pub lacks: Vec<String>,
     /// Opens the files of the history. It is called once the snapshots are written, and may block.
-    pub open_record: Box<dyn FnOnce() -> io::Result<Vec<HistoryFile>> + Send>,
+    pub open_history: Box<dyn FnOnce() -> io::Result<Vec<HistoryFile>> + Send>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -114,7 +114,7 @@ impl Backups {
 
     /// Returns what the backup may lack.
     async fn write(&self, order: BackupOrder, output: &mut Output) -> Result<Vec<String>, Ended> {
-        let BackupOrder { reached, release, mut lacks, open_record } = order;
+        let BackupOrder { reached, release, mut lacks, open_history } = order;
         let without_majority = reached.is_none();
         let known = self.peers.local.topology();
         if without_majority {
@@ -142,7 +142,7 @@ impl Backups {
             let reached = reached.as_ref().map(|reached| reached.get(&id).copied().unwrap_or_default());
             groups.push(output.while_waiting(self.contents(id, reached)).await?.map_err(Ended::Failed)?);
         }
-        let contents = Contents { history: blocking(open_record).await?, groups };
+        let contents = Contents { history: blocking(open_history).await?, groups };
         if let Some(child) = contents.missing_child(&self.peers.local.topology()) {
             return Err(Ended::Failed(format!(
                 "a split has made group {child}, and this manager did not have it when the backup began; take the backup again"

@@ -123,7 +123,7 @@ const PREFIX: &str = "quarantine-";
 const OURS: [&str; 5] = ["node", "directory", "watermark", "snapshots", "log"];
 
 /// The history. It checks itself, so it stays when the log goes to quarantine.
-pub const RECORD: &str = "record";
+pub const HISTORY_FOLDER: &str = "record";
 /// The file in which the consumer keeps the outcome of the latest backups.
 pub const BACKUP_HEALTH: &str = "backup-health";
 
@@ -170,7 +170,7 @@ pub fn former_topology(data: &Path) -> Option<Topology> {
 
 /// Moves the files of a quarantine folder back, the identity last, and removes the folder.
 pub fn take_back(data: &Path, quarantine: &Path) -> io::Result<()> {
-    for name in [RECORD].into_iter().chain(OURS.into_iter().rev()) {
+    for name in [HISTORY_FOLDER].into_iter().chain(OURS.into_iter().rev()) {
         atomic_file::existing(fs::rename(quarantine.join(name), data.join(name)))?;
         File::open(data)?.sync_all()?;
     }
@@ -179,15 +179,18 @@ pub fn take_back(data: &Path, quarantine: &Path) -> io::Result<()> {
 
 /// Moves the history, if there is one, to a quarantine folder.
 pub fn set_history_aside(data: &Path, quarantine: &Path) -> io::Result<()> {
-    atomic_file::existing(fs::rename(data.join(RECORD), quarantine.join(RECORD)))?;
+    atomic_file::existing(fs::rename(data.join(HISTORY_FOLDER), quarantine.join(HISTORY_FOLDER)))?;
     File::open(quarantine)?.sync_all()
 }
 
 /// Removes everything that the node wrote, quarantine folders included. For a node that has left its cluster.
 pub fn empty_folder(data: &Path) -> io::Result<()> {
     let aside = numbers(data)?.into_iter().map(|number| format!("{PREFIX}{number}"));
-    for name in
-        OURS.into_iter().chain([disk_space::RESERVE, RECORD, BACKUP_HEALTH]).map(str::to_owned).chain(aside)
+    for name in OURS
+        .into_iter()
+        .chain([disk_space::RESERVE, HISTORY_FOLDER, BACKUP_HEALTH])
+        .map(str::to_owned)
+        .chain(aside)
     {
         let path = data.join(name);
         match path.is_dir() {

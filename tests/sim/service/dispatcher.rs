@@ -361,8 +361,8 @@ fn settings() -> ProxySettings {
             ringing: 180 * second,
             upstream_probe: second,
             upstream_idle: 30 * second,
-            upstream_silence: 4 * second,
-            upstream_hold: Duration::ZERO,
+            upstream_timeout: 4 * second,
+            max_wait_for_upstream: Duration::ZERO,
             ..ProxyTimings::default()
         },
         ..ProxySettings::default()

@@ -61,7 +61,7 @@ fn replaced_files_are_set_aside_only_after_a_complete_restore_and_their_record_s
 {
     let data = tempfile::tempdir().unwrap();
     fs::write(data.path().join("node"), "of another node").unwrap();
-    fs::create_dir(data.path().join(RECORD)).unwrap();
+    fs::create_dir(data.path().join(HISTORY_FOLDER)).unwrap();
     let (whole, founder) = (backup(1), Founder { data: data.path(), replace: true, name: None, now: NOW });
 
     restore(&whole[..whole.len() - 1], founder, carry_over, |_| {}).unwrap_err();
@@ -70,7 +70,7 @@ fn replaced_files_are_set_aside_only_after_a_complete_restore_and_their_record_s
 
     assert_eq!(fs::read(founded.set_aside.unwrap().join("node")).unwrap(), b"of another node");
     assert_eq!(data_folder::identity(data.path()).unwrap().unwrap().cluster, Some(founded.cluster));
-    assert!(founded.has_record && !data.path().join(STAGING).exists());
+    assert!(founded.has_history && !data.path().join(STAGING).exists());
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn no_restore_removes_the_files_that_an_earlier_one_has_set_aside() {
 
 #[test]
 fn a_replacement_that_was_interrupted_at_any_move_is_undone() {
-    let earlier = ["node", "directory", "watermark", "snapshots", "log", RECORD];
+    let earlier = ["node", "directory", "watermark", "snapshots", "log", HISTORY_FOLDER];
     for done in 1..earlier.len() + OURS.len() {
         let folder = tempfile::tempdir().unwrap();
         let [data, staging, quarantine] = ["", STAGING, "quarantine-1"].map(|name| folder.path().join(name));

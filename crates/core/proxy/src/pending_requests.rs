@@ -5,7 +5,7 @@
 //! its sender has given up. Retries are harmless, because managers repeat their first response.
 //!
 //! If a manager refuses and still answers pings with 200, it is overloaded, and the sender soon gets 503. If no manager serves, as
-//! while the last one is replaced, a request waits for the first that does; after [`ProxyTimings::hold`] the sender gets 503.
+//! while the last one is replaced, a request waits for the first that does; after [`ProxyTimings::max_wait_for_manager`] the sender gets 503.
 //!
 //! The keys of answered requests are kept while their senders may retransmit them ([`answered`]): a retransmission that crossed the
 //! response is never answered 503. One that crossed a 503 gets 503 again: its sender assumes that nothing was stored.
@@ -76,10 +76,10 @@ impl PendingRequests {
     pub fn new(limits: &ProxyLimits, timings: &ProxyTimings) -> PendingRequests {
         // Pauses of 0 would repeat rounds without end.
         let at_least = |wait: Duration| wait.max(Duration::from_millis(1));
-        let (patience, pause) = (at_least(timings.patience), at_least(timings.pause));
+        let (manager_timeout, pause) = (at_least(timings.manager_timeout), at_least(timings.pause));
         PendingRequests {
             limits: *limits,
-            timings: ProxyTimings { patience, pause, ..*timings },
+            timings: ProxyTimings { manager_timeout, pause, ..*timings },
             entries: BTreeMap::new(),
             answered: Answered::new(limits.answered, timings.give_up),
             just_refused: Answered::new(limits.answered, CROSSING),
@@ -257,9 +257,9 @@ impl PendingRequests {
         let wait = match entry.next(healths) {
             Some((manager, request)) => {
                 self.outputs.push_back(RequestAction::Send { key, manager, request, retry });
-                self.timings.patience
+                self.timings.manager_timeout
             }
-            None if !entry.is_refused() => entry.rest(self.timings.patience),
+            None if !entry.is_refused() => entry.rest(self.timings.manager_timeout),
             None => match entry.wait(healths, &self.timings, now) {
                 Some(wait) => wait,
                 None => return self.refuse(key, now),

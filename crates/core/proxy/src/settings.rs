@@ -124,10 +124,10 @@ pub struct ProxyTimings {
     /// A manager gets new requests for this time after it last answered a ping with 200.
     pub live: Duration,
     /// Time without a response after which a request goes to the next manager.
-    pub patience: Duration,
+    pub manager_timeout: Duration,
     /// Time for which a request waits while no manager accepts it; then it is answered 503. Also applies while a manager has no
     /// leader.
-    pub hold: Duration,
+    pub max_wait_for_manager: Duration,
     /// Time between the refusal of a request by all managers and the 503, if one of them still serves. Longer than the interval of
     /// pings, so that a manager that stops has declined a ping by then.
     pub pause: Duration,
@@ -143,9 +143,9 @@ pub struct ProxyTimings {
     pub upstream_idle: Duration,
     /// The upstream is silent when several messages in a row are unanswered and the first has waited for this time, or for twice
     /// the duration of the last response if that is longer.
-    pub upstream_silence: Duration,
+    pub upstream_timeout: Duration,
     /// Time for which a request waits while the upstream is silent; then it is answered 504.
-    pub upstream_hold: Duration,
+    pub max_wait_for_upstream: Duration,
     /// Time after which a ringing call is removed; later messages of it are routed like new requests.
     pub ringing: Duration,
     /// The value of Retry-After in a 503, and in the 480 of a throttled source.
@@ -209,16 +209,16 @@ impl Default for ProxyTimings {
     fn default() -> ProxyTimings {
         ProxyTimings {
             live: Duration::from_millis(750),
-            patience: Duration::from_secs(1),
-            hold: Duration::from_secs(3),
+            manager_timeout: Duration::from_secs(1),
+            max_wait_for_manager: Duration::from_secs(3),
             pause: Duration::from_millis(500),
             give_up: Duration::from_secs(32),
             server_timeout: Duration::from_secs(4),
             retry_after_failure: Duration::from_secs(30),
             upstream_probe: Duration::from_secs(2),
             upstream_idle: Duration::from_secs(10),
-            upstream_silence: Duration::from_secs(8),
-            upstream_hold: Duration::from_secs(3),
+            upstream_timeout: Duration::from_secs(8),
+            max_wait_for_upstream: Duration::from_secs(3),
             ringing: Duration::from_secs(200),
             retry_after: Duration::from_secs(5),
         }

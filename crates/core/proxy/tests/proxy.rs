@@ -368,8 +368,8 @@ fn proxy_with(has_upstream: bool) -> Proxy {
         timings: ProxyTimings {
             upstream_probe: second,
             upstream_idle: 30 * second,
-            upstream_silence: 4 * second,
-            upstream_hold: Duration::ZERO,
+            upstream_timeout: 4 * second,
+            max_wait_for_upstream: Duration::ZERO,
             ..ProxyTimings::default()
         },
         ..ProxySettings::default()

@@ -7,7 +7,7 @@ use proto::v1::{Issuer, PassKind, Person};
 use crate::{LoginRefusal, ProvenUser};
 
 /// Returns the person with a password whom an address means, or else the only such person with this mail address.
-pub fn password_holder(served: &Served, account: &str) -> Option<Person> {
+pub fn password_user(served: &Served, account: &str) -> Option<Person> {
     let has_password = |person: &Person| !person.password_hash.is_empty();
     let mail = account.trim().to_lowercase();
     let by_mail =
@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn a_password_belongs_to_an_address_or_to_an_unambiguous_mail_address() {
-        let holder = |typed| password_holder(&company(), typed).map(|person| person.address);
+        let holder = |typed| password_user(&company(), typed).map(|person| person.address);
 
         for typed in ["1@a.test", "sip:1@A.test", " Anna@mail.test"] {
             assert_eq!(holder(typed).as_deref(), Some("1@a.test"), "{typed}");

@@ -16,7 +16,7 @@ mod providers;
 mod signatures;
 mod workers;
 
-pub use accounts::{bind, invited, password_holder, tenant_for};
+pub use accounts::{bind, invited, password_user, tenant_for};
 pub use passwords::{check_new_password, hash_password, verify_password};
 pub use providers::{ProvenUser, Providers};
 pub use workers::Workers;

@@ -24,9 +24,9 @@ mod route;
 /// The server answers within 5 s, at least with an error.
 const ANSWER: Timeouts = Timeouts::total(Duration::from_secs(10));
 /// Event streams, exports and backups have data at least every 10 s.
-const STREAM: Timeouts = Timeouts { total: None, silence: Some(Duration::from_secs(25)) };
+const STREAM: Timeouts = Timeouts { total: None, idle: Some(Duration::from_secs(25)) };
 /// The server answers an import or a calendar file after long work.
-const UPLOAD: Timeouts = Timeouts { total: None, silence: Some(Duration::from_secs(180)) };
+const UPLOAD: Timeouts = Timeouts { total: None, idle: Some(Duration::from_secs(180)) };
 /// In bytes; the watchers of a presentity, the longest answer, have some megabytes.
 pub const MAX_ANSWER: usize = 1 << 30;
 /// Of a reverse proxy; the API itself does not redirect.

@@ -260,7 +260,8 @@ impl Receiver {
         self.update_health();
         self.metrics.in_flight.set(at_managers as f64);
         self.metrics.queued.set(self.connections.queued() as f64);
-        let latest = self.now() + self.config.proxy.timings.patience.min(self.config.proxy.timings.pause);
+        let latest =
+            self.now() + self.config.proxy.timings.manager_timeout.min(self.config.proxy.timings.pause);
         due.map_or(latest, |due| due.min(latest))
     }
 

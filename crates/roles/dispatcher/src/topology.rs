@@ -42,7 +42,7 @@ pub struct TopologyTimings {
     /// Time for a manager to send the topology.
     pub answer: Duration,
     /// Time without a change after which the next manager is asked.
-    pub silence: Duration,
+    pub idle_timeout: Duration,
     /// If another cluster answers at every address for this time, it has replaced this one. An operator can correct a wrong address
     /// within this time.
     pub successor: Duration,
@@ -122,7 +122,7 @@ impl Default for TopologyTimings {
     fn default() -> TopologyTimings {
         TopologyTimings {
             answer: Duration::from_secs(2),
-            silence: Duration::from_secs(30),
+            idle_timeout: Duration::from_secs(30),
             successor: Duration::from_secs(30),
             retry: (Duration::from_millis(100), Duration::from_secs(1)),
         }
@@ -187,7 +187,7 @@ impl TopologyWatcher {
         let (mut next, mut states) = answer.inspect_err(|_| self.foreign_clusters.silent(address))?;
         while let Some(state) = next {
             self.learn(&state, address)?;
-            next = match timeout(self.timings.silence, states.message()).await {
+            next = match timeout(self.timings.idle_timeout, states.message()).await {
                 Ok(state) => state.map_err(reason)?,
                 Err(_silent) => return Ok(()),
             };

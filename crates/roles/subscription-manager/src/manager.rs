@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use anyhow::Context;
-use cluster::{DiskSpace, Group, GroupEvents, Members, Node, RECORD, Startup};
+use cluster::{DiskSpace, Group, GroupEvents, HISTORY_FOLDER, Members, Node, Startup};
 use history::Recorder;
 use placement::rendezvous;
 use proto::v1::people_server::People;
@@ -419,7 +419,7 @@ impl ActiveManager {
     async fn open_history(&self) -> Option<Recorder> {
         let data = self.config.node.data.clone();
         let mut limits = self.config.record;
-        let folder = data.join(RECORD);
+        let folder = data.join(HISTORY_FOLDER);
         let cluster = self.node.topology().borrow().cluster.0;
         let opened = tokio::task::spawn_blocking(move || {
             if limits.keep_days == 0 {
@@ -435,7 +435,7 @@ impl ActiveManager {
             Recorder::open(&folder, cluster, limits).map(Some)
         });
         opened.await.map_err(std::io::Error::other).flatten().unwrap_or_else(|error| {
-            let folder = self.config.node.data.join(RECORD);
+            let folder = self.config.node.data.join(HISTORY_FOLDER);
             error!(%error, folder = %folder.display(), "Cannot open the record of presence changes; they are not recorded here until the next start");
             None
         })

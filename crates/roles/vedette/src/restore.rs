@@ -77,7 +77,7 @@ fn open(file: &Path) -> io::Result<Box<dyn Read>> {
 }
 
 fn report(founded: &Founded, seen: &Seen, data: &Path, now: u64) -> String {
-    let Founded { cluster, name, backup, has_record, set_aside } = founded;
+    let Founded { cluster, name, backup, has_history, set_aside } = founded;
     let age = span(now.saturating_sub(backup.taken_at) / 1000);
     let others =
         backup.directory.members.values().map(|member| member.name.as_str()).filter(|other| other != name);
@@ -87,7 +87,7 @@ fn report(founded: &Founded, seen: &Seen, data: &Path, now: u64) -> String {
     let are_known = !others.is_empty() && backup.directory.id_of(name).is_some();
     let others = if are_known { others.join(", ") } else { "other managers".to_owned() };
     let mut notes: String = backup.lacks.iter().map(|lack| format!("Warning: {lack}.\n")).collect();
-    if !has_record {
+    if !has_history {
         notes += "It has no record of changes. The new record begins with the latest changes of each user.\n";
     }
     if let Some(folder) = set_aside {

@@ -71,7 +71,7 @@ pub struct Timeouts {
     /// For the whole exchange, from the DNS query to the end of the body.
     pub total: Option<Duration>,
     /// For the head of the response, and for each part of its body.
-    pub silence: Option<Duration>,
+    pub idle: Option<Duration>,
 }
 
 /// Why a response is missing or incomplete. Contains neither the path nor the query of the URL.
@@ -98,7 +98,7 @@ struct Connect(Arc<dyn Fn(Uri) -> BoxFuture<'static, Result<Stream, BoxError>> +
 #[derive(Clone, Copy, Debug)]
 struct Deadlines {
     end: Option<Instant>,
-    silence: Option<Duration>,
+    idle: Option<Duration>,
 }
 
 impl HttpClient {
@@ -140,7 +140,7 @@ impl HttpClient {
             request.headers_mut().insert(header::CONTENT_LENGTH, HeaderValue::from_static("0"));
         }
         let end = timeouts.total.map(|total| Instant::now() + total);
-        let deadlines = Deadlines { end, silence: timeouts.silence };
+        let deadlines = Deadlines { end, idle: timeouts.idle };
         let response = self.pool.request(request.map(Full::new));
         Box::pin(async move {
             let response = deadlines.wait(response).await?;
@@ -214,13 +214,13 @@ impl Default for ConnectionLimits {
 
 impl Timeouts {
     pub const fn total(total: Duration) -> Timeouts {
-        Timeouts { total: Some(total), silence: None }
+        Timeouts { total: Some(total), idle: None }
     }
 }
 
 impl Deadlines {
     async fn wait<T>(self, step: impl Future<Output = T>) -> Result<T, HttpError> {
-        let silence_ends = self.silence.map(|silence| Instant::now() + silence);
+        let silence_ends = self.idle.map(|idle| Instant::now() + idle);
         match self.end.into_iter().chain(silence_ends).min() {
             Some(deadline) => timeout_at(deadline, step).await.map_err(|_| HttpError::TimedOut),
             None => Ok(step.await),
@@ -309,7 +309,7 @@ mod tests {
     #[tokio::test]
     async fn each_time_out_ends_a_body_that_stops() {
         let minute = Duration::from_secs(60);
-        for timeouts in [Timeouts::total(minute), Timeouts { total: None, silence: Some(minute) }] {
+        for timeouts in [Timeouts::total(minute), Timeouts { total: None, idle: Some(minute) }] {
             let mut response = response_to(CHUNKED, timeouts).await;
 
             tokio::time::pause();

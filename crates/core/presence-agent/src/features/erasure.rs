@@ -87,13 +87,21 @@ impl Erasure {
         if let Some(set) = changed {
             self.store(
                 cx,
-                v1::SetDocument { place: v1::DocumentPlace::Catalogue.into(), repeat_key: idempotency_key, ..set },
+                v1::SetDocument {
+                    place: v1::DocumentPlace::Catalogue.into(),
+                    repeat_key: idempotency_key,
+                    ..set
+                },
             );
         } else {
             let changes = vec![people::change(FinishErasures(upto))];
             self.propose(
                 cx,
-                Kind::ChangeRoster(v1::ChangeRoster { changes, repeat_key: idempotency_key, ..Default::default() }),
+                Kind::ChangeRoster(v1::ChangeRoster {
+                    changes,
+                    repeat_key: idempotency_key,
+                    ..Default::default()
+                }),
             );
         }
         true

@@ -129,7 +129,8 @@ impl PendingRequest {
         let (age, at_rest) = (now - self.arrived_at, now - since);
         // The 503 of a manager that stops does not count; after `pause` it has declined a ping.
         let is_final = at_rest >= timings.pause && self.was_refused_by_live_manager(healths);
-        (age < timings.hold && !is_final).then(|| timings.pause.min(timings.hold - age))
+        (age < timings.max_wait_for_manager && !is_final)
+            .then(|| timings.pause.min(timings.max_wait_for_manager - age))
     }
 
     /// Forgets an earlier refusal of a manager that serves again. Returns whether the request waits for a manager.

@@ -416,7 +416,7 @@ impl Proxy {
             network.note(ProxyEvent::UpstreamSilent(at));
         }
         if let Some(since) = upstream.health.refuses_since() {
-            upstream.failover.refuse_waiting(since, self.settings.timings.upstream_hold, now);
+            upstream.failover.refuse_waiting(since, self.settings.timings.max_wait_for_upstream, now);
             self.perform_failover(at, now, network);
         }
     }

@@ -162,7 +162,7 @@ impl UpstreamHealth {
     pub fn falls_silent(&mut self, now: Instant) -> bool {
         let Some(asked_at) = self.asked_at.filter(|_| self.silent_since.is_none()) else { return false };
         let probes = if self.do_probes_count() { self.probes } else { 0 };
-        let response_timeout = self.timings.upstream_silence.max(self.took * 2);
+        let response_timeout = self.timings.upstream_timeout.max(self.took * 2);
         let is_mute = self.requests + probes >= SEVERAL && now - asked_at >= response_timeout;
         if !is_mute && !self.is_closed() {
             return false;

@@ -12,7 +12,7 @@ use crate::support::{FakeManager, Phone, Running, Stream, config, following, req
 async fn after_the_first_topology_it_is_ready_and_answers_503_without_managers() {
     let list = watch::Sender::new(Vec::new());
     let mut config = following(list.subscribe());
-    config.proxy.timings.hold = Duration::from_millis(50);
+    config.proxy.timings.max_wait_for_manager = Duration::from_millis(50);
     let server = Running::start(config).await;
     let phone = Phone::new().await;
     let unknown = server.status.ready().unwrap_err();

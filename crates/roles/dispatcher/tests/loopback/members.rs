@@ -45,7 +45,7 @@ async fn the_requests_of_a_manager_that_left_go_to_another() {
     let list = watch::Sender::new(all.clone());
     let mut config = following(list.subscribe());
     // A time-out must not be what moves the request.
-    config.proxy.timings.patience = Duration::from_secs(60);
+    config.proxy.timings.manager_timeout = Duration::from_secs(60);
     let server = Running::serving(config).await;
     let phone = Phone::new().await;
     phone.send(request(Method::Publish, "UDP", phone.address(), "1"), server.public).await;
@@ -144,7 +144,7 @@ async fn a_503_of_a_manager_that_stops_does_not_reach_the_phone() {
 async fn the_sender_gets_only_the_first_response() {
     let mut managers = [FakeManager::start().await, FakeManager::start().await];
     let mut config = config(&[&managers[0], &managers[1]]);
-    config.proxy.timings.patience = Duration::from_millis(50);
+    config.proxy.timings.manager_timeout = Duration::from_millis(50);
     let server = Running::serving(config).await;
     let mut phone = Stream::connect(server.public).await;
     phone.write(request(Method::Publish, "TCP", phone.address(), "1")).await;

@@ -82,7 +82,7 @@ async fn an_address_that_accepts_the_connection_and_sends_nothing_is_skipped() {
 async fn after_a_silence_the_next_manager_is_asked() {
     let lagging = FakeTopology::start(state(1, &["a"])).await;
     let ahead = FakeTopology::start(state(2, &["b"])).await;
-    let timings = TopologyTimings { silence: Duration::from_millis(50), ..hasty() };
+    let timings = TopologyTimings { idle_timeout: Duration::from_millis(50), ..hasty() };
 
     let mut managers = follow(&[lagging.address(), ahead.address()], timings).unwrap();
 
@@ -95,7 +95,7 @@ async fn the_topology_of_another_cluster_is_not_used_and_a_replaced_cluster_is_r
         (FakeTopology::start(state(1, &["a"])).await, FakeTopology::start(state(1, &["a"])).await);
     let timings = TopologyTimings {
         successor: Duration::from_millis(50),
-        silence: Duration::from_millis(20),
+        idle_timeout: Duration::from_millis(20),
         ..hasty()
     };
     let addresses = [one.address(), other.address()];

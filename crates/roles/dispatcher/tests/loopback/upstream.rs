@@ -246,7 +246,8 @@ async fn while_the_upstream_is_silent_its_requests_are_answered_504_and_presence
     let (upstream, phone) = (Phone::new().await, Phone::new().await);
     let mut config = before(&manager, &upstream.address().to_string());
     let (moment, timings) = (Duration::from_millis(20), &mut config.proxy.timings);
-    (timings.upstream_probe, timings.upstream_silence, timings.upstream_hold) = (moment, 4 * moment, moment);
+    (timings.upstream_probe, timings.upstream_timeout, timings.max_wait_for_upstream) =
+        (moment, 4 * moment, moment);
     timings.pause = moment;
     let server = Running::serving(config).await;
     assert_eq!(server.status.warning(), None);
@@ -285,8 +286,8 @@ async fn an_upstream_that_is_not_running_is_detected_by_its_closed_port() {
     drop(upstream);
     // The time-out alone would take an hour.
     let (moment, timings) = (Duration::from_millis(20), &mut config.proxy.timings);
-    timings.upstream_silence = Duration::from_secs(3600);
-    (timings.upstream_probe, timings.upstream_hold, timings.pause) = (4 * moment, moment, moment);
+    timings.upstream_timeout = Duration::from_secs(3600);
+    (timings.upstream_probe, timings.max_wait_for_upstream, timings.pause) = (4 * moment, moment, moment);
     let server = Running::start(config).await;
 
     phone.send(request(Method::Register, "UDP", phone.address(), "1"), server.public).await;

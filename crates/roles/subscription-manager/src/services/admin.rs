@@ -124,7 +124,7 @@ impl Admin for AdminService {
             reached,
             release: env!("CARGO_PKG_VERSION").to_owned(),
             lacks: lack.into_iter().map(str::to_owned).collect(),
-            open_record: Box::new(open_history),
+            open_history: Box::new(open_history),
         };
         let pieces = controls.backups.begin(order, move |outcome| health.record(outcome));
         let pieces = pieces.map_err(|busy| Status::resource_exhausted(busy.to_string()))?;

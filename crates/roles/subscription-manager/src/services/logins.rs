@@ -187,7 +187,7 @@ async fn proven(served: &Served, request: v1::CheckPasswordRequest) -> Result<Pe
     }
     let served = served.clone();
     let check = move || {
-        let person = logins::password_holder(&served, &request.account).unwrap_or_default();
+        let person = logins::password_user(&served, &request.account).unwrap_or_default();
         logins::verify_password(&request.password, &person.password_hash)
             .then_some(person)
             .ok_or(LoginRefusal::WrongPassword)

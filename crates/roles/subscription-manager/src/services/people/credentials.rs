@@ -58,10 +58,7 @@ pub async fn add(
         Ok(Some(ChangeRoster::one(write, Kind::AddPass(credential), is_audited.then_some(entry))))
     };
     let version = link.catalogue().edit(plan).await?;
-    Ok(v1::PassAdded {
-        version,
-        pass: api.known_catalogue().catalogue.credential(&typed.key, 0).cloned(),
-    })
+    Ok(v1::PassAdded { version, pass: api.known_catalogue().catalogue.credential(&typed.key, 0).cloned() })
 }
 
 pub async fn remove(

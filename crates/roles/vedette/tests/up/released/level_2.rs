@@ -40,7 +40,7 @@ fn the_backup_is_complete_and_an_earlier_record_shows_no_deleted_history() {
     let mut fixture = Fixture::unpack(ARCHIVE);
 
     restore(&fixture.path("vedette.backup"), &fixture.path("data"));
-    fixture.rename("early-record", RECORD);
+    fixture.rename("early-record", HISTORY_FOLDER);
     let server = fixture.start();
 
     fixture.assert_contents(&server);
@@ -91,4 +91,4 @@ fn the_histories_in_a_backup_without_a_record_are_in_the_export() {
     assert_eq!(export.matches("\"sip:alice1@").count(), of_user.lines().count(), "{export}");
 }
 
-const RECORD: &str = "data/manager-1/record";
+const HISTORY_FOLDER: &str = "data/manager-1/record";
