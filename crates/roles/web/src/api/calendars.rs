@@ -80,6 +80,8 @@ pub async fn set_calendar(
     }
     let document = UserCalendar { last_read, ..calendar.clone() }.document();
     let condition = Precondition::read(&headers);
+    // An upload may take minutes, in which the token can be revoked.
+    let caller = in_own_time(service.gate.identify_again(&caller)).await?;
     let stored =
         in_own_time(service.documents.overwrite(&caller, &user, Fact::Calendar, document.into(), &condition))
             .await?;

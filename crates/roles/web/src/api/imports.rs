@@ -19,6 +19,7 @@ use super::input::{Parameters, Shared, parameters, prefers};
 use super::uploads::{FileKind, Upload, Uploads};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
+use crate::managers::writes::in_own_time;
 use crate::features::imports::{self, Import};
 
 pub const FILES: FileKind = FileKind {
@@ -60,6 +61,8 @@ pub async fn import(
                     "send a CSV or xlsx file, or ask for `source=accounts` or `pbx`",
                 ));
             }
+            // An upload may take minutes, in which the token can be revoked.
+            let caller = in_own_time(service.gate.identify_again(&caller)).await?;
             service.imports.import_file(&caller, bytes, domain.as_deref(), preview).await?
         }
         Some(ImportOrigin::Accounts) => {

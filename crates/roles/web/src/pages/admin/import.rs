@@ -19,9 +19,10 @@ use tokio::time::timeout;
 use super::form::{Form, answer};
 use super::upload::Upload;
 use super::{Scope, Visit};
+use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
 use crate::features::imports::{Import, MAX_IMPORT_BYTES};
-use crate::pages::visitor::{Answer, Fields, Frame, sentence};
+use crate::pages::visitor::{lasts, Answer, Fields, Frame, sentence};
 
 /// The largest file that a preview carries, in bytes.
 const MAX_KEPT_BYTES: usize = 2 << 20;
@@ -73,6 +74,10 @@ pub async fn send(visit: Visit, headers: HeaderMap, body: Body) -> Answer {
         Err(error) => return show(&visit, Form::refused(Fields::default(), error), None).await,
     };
     let fields = Fields::of_form(&visit.pages, &visit.visitor, upload.fields.as_bytes())?;
+    // An upload may take minutes, in which the session can end.
+    if !lasts(&visit.pages, RequestKind::Write, visit.caller(), &visit.visitor.session).await? {
+        return Err(ApiError::forbidden("the log-in or its rights have ended during the upload", "log in again").into());
+    }
     match import(&visit, &fields, upload).await {
         Ok((form, preview)) => show(&visit, form, preview).await,
         Err(error) => show(&visit, Form::refused(fields, error), None).await,
