@@ -19,8 +19,8 @@ use super::input::{Parameters, Shared, parameters, prefers};
 use super::uploads::{FileKind, Upload, Uploads};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::managers::writes::in_own_time;
 use crate::features::imports::{self, Import};
+use crate::managers::writes::in_own_time;
 
 pub const FILES: FileKind = FileKind {
     name: "file",

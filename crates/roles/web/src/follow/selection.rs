@@ -85,6 +85,36 @@ impl PeopleSelector<'_> {
         Ok(selected)
     }
 
+    /// Refuses a named list that was not replaced by its people, and so would appear as a person who is offline.
+    pub async fn check_lists(&self, selected: &SelectedPeople, board: &StatusBoard) -> Result<(), ApiError> {
+        let is_shown = |address: &&PresentityKey| {
+            selected
+                .places
+                .get(*address)
+                .is_some_and(|place| matches!(board.seen[*place], SeenPerson::Visible(..)))
+        };
+        let shown: Vec<_> = selected.named.iter().filter(is_shown).cloned().collect();
+        let closed: Vec<_> = shown.iter().filter(|address| !self.may_look_up(address)).cloned().collect();
+        let mut closed_lists = HashSet::new();
+        if !closed.is_empty() && !self.caller.sees_only_itself() {
+            closed_lists = stored_lists(self.service, &closed).await.unwrap_or_default();
+        }
+        for address in &shown {
+            let is_list = people::is_list_name(&address.user()) || closed_lists.contains(address.as_str());
+            if !is_list || self.service.readers.resolve(RequestKind::Read, address).await?.is_account {
+                continue;
+            }
+            if closed.contains(address) {
+                let error = format!("{address} is a list of another domain");
+                return Err(ApiError::forbidden(&error, "name its people, or a list of your own domain"));
+            }
+            let hint =
+                "name a department of the directory, as department.NAME@DOMAIN if it is in another domain";
+            return Err(ApiError::bad_request(format!("{address} has no people"), hint));
+        }
+        Ok(())
+    }
+
     /// Also returns the refusal of the first text that means no person.
     async fn interpret(&self, texts: &[&str]) -> Result<(SelectedPeople, Option<ApiError>), ApiError> {
         self.service.gate.count(RequestKind::Read, self.caller)?;
@@ -131,6 +161,10 @@ impl PeopleSelector<'_> {
         let billing = timeout(LOOKUP_TIMEOUT, service.readers.resolve(RequestKind::Read, literal)).await;
         let billing = billing.ok().and_then(Result::ok);
         if billing.as_ref().is_some_and(|user| user.is_account) {
+            return Ok(literal.clone());
+        }
+        if caller.sees_only_itself() && people::is_list_name(word) {
+            // The board refuses the address with 403.
             return Ok(literal.clone());
         }
         let slug = people::slug(word);
@@ -324,18 +358,10 @@ impl PeopleSelector<'_> {
 
 impl SelectedPeople {
     /// Returns the places of the people whose addresses the caller must not get unless it sees them: the lists of the directory also
-    /// have the people to whom billing gives another tenant than to the caller.
-    pub fn unnamed(&self, caller: &Caller) -> BTreeSet<usize> {
-        if caller.reader().is_none() {
-            return BTreeSet::new();
-        }
+    /// have the people to whom billing gives another tenant than to the caller, and those in domains that its token does not cover.
+    pub fn unnamed(&self) -> BTreeSet<usize> {
         let of_directory = self.sections.iter().filter(|section| people::is_list_name(&section.title));
         of_directory.flat_map(|section| section.places.iter().copied()).collect()
-    }
-
-    /// Returns whether [`PeopleSelector::renew`] can find other people.
-    pub fn may_change(&self) -> bool {
-        !self.lists.is_empty() || !self.unread.is_empty()
     }
 
     /// Refuses a board that could show a list as a person who is offline. An address in a group without a majority is shown as

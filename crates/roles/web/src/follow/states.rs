@@ -144,7 +144,8 @@ impl Checks {
         if let Some(Rights::User(user)) = &caller.rights {
             service.gate.authorize(Right::ReadState, caller, user).await?;
         }
-        if !self.selected.may_change() || self.selected_at.elapsed() < SELECT_AGAIN {
+        // Also without lists, because a named address can become a list.
+        if self.selected_at.elapsed() < SELECT_AGAIN {
             return Ok(None);
         }
         self.selected_at = Instant::now();
@@ -162,7 +163,8 @@ impl States {
     async fn open(service: &Service, caller: &Caller, selected: &SelectedPeople) -> Result<States, ApiError> {
         let board = StatusBoard::open(service, caller, selected.people.as_slice().into()).await?;
         selected.check_unread(&board)?;
-        Ok(States { board, unnamed: selected.unnamed(caller), omitted: BTreeSet::new() })
+        PeopleSelector { service, caller, max: MAX_PEOPLE }.check_lists(selected, &board).await?;
+        Ok(States { board, unnamed: selected.unnamed(), omitted: BTreeSet::new() })
     }
 
     fn all(&mut self) -> v1::PersonStates {

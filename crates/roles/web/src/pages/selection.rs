@@ -40,7 +40,7 @@ impl Selection {
     async fn open(pages: &Pages, caller: &Caller, selected: SelectedPeople) -> Result<Selection, ApiError> {
         let board = Board::open(pages, caller, selected.people.as_slice().into()).await?;
         selected.check_unread(&board.statuses)?;
-        let unnamed = selected.unnamed(caller);
+        let unnamed = selected.unnamed();
         let SelectedPeople { people, mut sections, lists, .. } = selected;
         for section in &mut sections {
             section.places.retain(|place| !board.hidden.contains(place));

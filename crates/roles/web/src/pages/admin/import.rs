@@ -22,7 +22,7 @@ use super::{Scope, Visit};
 use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
 use crate::features::imports::{Import, MAX_IMPORT_BYTES};
-use crate::pages::visitor::{lasts, Answer, Fields, Frame, sentence};
+use crate::pages::visitor::{Answer, Fields, Frame, lasts, sentence};
 
 /// The largest file that a preview carries, in bytes.
 const MAX_KEPT_BYTES: usize = 2 << 20;
@@ -76,7 +76,11 @@ pub async fn send(visit: Visit, headers: HeaderMap, body: Body) -> Answer {
     let fields = Fields::of_form(&visit.pages, &visit.visitor, upload.fields.as_bytes())?;
     // An upload may take minutes, in which the session can end.
     if !lasts(&visit.pages, RequestKind::Write, visit.caller(), &visit.visitor.session).await? {
-        return Err(ApiError::forbidden("the log-in or its rights have ended during the upload", "log in again").into());
+        return Err(ApiError::forbidden(
+            "the log-in or its rights have ended during the upload",
+            "log in again",
+        )
+        .into());
     }
     match import(&visit, &fields, upload).await {
         Ok((form, preview)) => show(&visit, form, preview).await,
