@@ -24,7 +24,7 @@ use crate::links::integrations::{IntegrationEntries, Integrations};
 use crate::metrics::FULL;
 use crate::routing::input::Delivered;
 use crate::routing::input::Input;
-use crate::services::writes::{for_tenant, write_of};
+use crate::services::writes::{for_tenant, checked_write};
 
 pub struct ConnectorsService {
     pub link: ApiLink,
@@ -45,7 +45,7 @@ impl Connectors for ConnectorsService {
     }
 
     async fn set(&self, request: Request<SetConnectorRequest>) -> Result<Response<Connector>, Status> {
-        let write = for_tenant(write_of(&request), request.get_ref().rights.as_ref());
+        let write = for_tenant(checked_write(&self.link, &request)?, request.get_ref().rights.as_ref());
         let SetConnectorRequest { rights, name, settings } = request.into_inner();
         let api = self.link.api()?;
         let rights = rights.unwrap_or_default();
@@ -73,7 +73,7 @@ impl Connectors for ConnectorsService {
         &self,
         request: Request<RemoveConnectorRequest>,
     ) -> Result<Response<ConnectorRemoved>, Status> {
-        let write = for_tenant(write_of(&request), request.get_ref().rights.as_ref());
+        let write = for_tenant(checked_write(&self.link, &request)?, request.get_ref().rights.as_ref());
         let RemoveConnectorRequest { rights, name } = request.into_inner();
         let api = self.link.api()?;
         let rights = rights.unwrap_or_default();

@@ -22,7 +22,7 @@ use crate::history::reader::{HistoryReader, MAX_CHANGES};
 use crate::history::writer::change;
 use crate::routing::input::Input;
 use crate::services::codec;
-use crate::services::writes::write_of;
+use crate::services::writes::checked_write;
 
 /// The changes of an answer without a limit.
 const LATEST: usize = 32;
@@ -136,7 +136,7 @@ impl Record for HistoryService {
         let (key, group) = self.link.key(&request.get_ref().presentity).await?;
         // An equal document would be taken for a repeated command.
         let document = |_: &Bytes, replaces| Ok(format!("after {replaces}").into());
-        let write = write_of(&request);
+        let write = checked_write(&self.link, &request)?;
         // An alias has a history if it was the main address earlier.
         let aliases = self.link.resolve(key.clone()).await?.addresses;
         let (position, _) =

@@ -28,7 +28,7 @@ use crate::links::pbxs::names_in;
 use crate::metrics::FULL;
 use crate::routing::input::{Input, PbxHealth};
 use crate::services::views::ReaderViews;
-use crate::services::writes::{time_left, write_of};
+use crate::services::writes::{time_left, checked_write};
 
 pub struct PbxsService {
     pub link: ApiLink,
@@ -57,7 +57,7 @@ impl Pbxs for PbxsService {
     }
 
     async fn set(&self, request: Request<SetPbxRequest>) -> Result<Response<Pbx>, Status> {
-        let write = write_of(&request);
+        let write = checked_write(&self.link, &request)?;
         let SetPbxRequest { rights, domain, settings } = request.into_inner();
         let api = self.link.api()?;
         let rights = rights.unwrap_or_default();
@@ -100,7 +100,7 @@ impl Pbxs for PbxsService {
     }
 
     async fn remove(&self, request: Request<RemovePbxRequest>) -> Result<Response<PbxRemoved>, Status> {
-        let write = write_of(&request);
+        let write = checked_write(&self.link, &request)?;
         let RemovePbxRequest { rights, domain } = request.into_inner();
         let rights = rights.unwrap_or_default();
         let api = self.link.api()?;
@@ -130,7 +130,7 @@ impl Pbxs for PbxsService {
 
     async fn start_call(&self, request: Request<StartCallRequest>) -> Result<Response<CallStarted>, Status> {
         let api = self.link.api()?;
-        let deadline = Instant::now() + time_left(&write_of(&request), api).unwrap_or_default();
+        let deadline = Instant::now() + time_left(&checked_write(&self.link, &request)?, api).unwrap_or_default();
         let StartCallRequest { user, number, is_pickup } = request.into_inner();
         let resolved = self
             .link

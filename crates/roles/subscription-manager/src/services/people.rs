@@ -21,7 +21,7 @@ use tonic::{Request, Response, Status};
 use crate::groups::api_link::ApiLink;
 use crate::refusals::refusal;
 use crate::services::history::HistoryService;
-use crate::services::writes::write_of;
+use crate::services::writes::{checked_write, write_of};
 
 /// The largest request, in bytes: the rows of an import.
 pub const MAX_REQUEST: usize = 128 << 20;
@@ -69,15 +69,18 @@ impl People for PeopleService {
     }
 
     async fn set_person(&self, request: Request<v1::SetPersonRequest>) -> Answer<v1::PersonChanged> {
-        persons::set(&self.link, &write_of(&request), request.into_inner()).await.map(Response::new)
+        let write = checked_write(&self.link, &request)?;
+        persons::set(&self.link, &write, request.into_inner()).await.map(Response::new)
     }
 
     async fn erase_person(&self, request: Request<v1::GetPersonRequest>) -> Answer<v1::PersonErased> {
-        persons::erase(&self.link, &write_of(&request), request.into_inner()).await.map(Response::new)
+        let write = checked_write(&self.link, &request)?;
+        persons::erase(&self.link, &write, request.into_inner()).await.map(Response::new)
     }
 
     async fn import(&self, request: Request<v1::ImportRequest>) -> Answer<Self::ImportStream> {
-        imports::import(self, write_of(&request), request.into_inner()).await.map(Response::new)
+        let write = checked_write(&self.link, &request)?;
+        imports::import(self, write, request.into_inner()).await.map(Response::new)
     }
 
     async fn find_tenants(&self, request: Request<ConnectorRights>) -> Answer<v1::FoundTenants> {
@@ -87,7 +90,8 @@ impl People for PeopleService {
     }
 
     async fn set_tenant(&self, request: Request<v1::SetTenantRequest>) -> Answer<RosterChanged> {
-        let version = tenants::set(self, &write_of(&request), request.get_ref()).await?;
+        let write = checked_write(&self.link, &request)?;
+        let version = tenants::set(self, &write, request.get_ref()).await?;
         Ok(Response::new(RosterChanged { version }))
     }
 
@@ -116,11 +120,13 @@ impl People for PeopleService {
     }
 
     async fn add_pass(&self, request: Request<v1::AddPassRequest>) -> Answer<v1::PassAdded> {
-        credentials::add(&self.link, &write_of(&request), request.into_inner()).await.map(Response::new)
+        let write = checked_write(&self.link, &request)?;
+        credentials::add(&self.link, &write, request.into_inner()).await.map(Response::new)
     }
 
     async fn remove_pass(&self, request: Request<v1::RemovePassRequest>) -> Answer<v1::PassRemoved> {
-        credentials::remove(&self.link, &write_of(&request), request.into_inner()).await.map(Response::new)
+        let write = checked_write(&self.link, &request)?;
+        credentials::remove(&self.link, &write, request.into_inner()).await.map(Response::new)
     }
 
     async fn identify(&self, request: Request<v1::IdentifyRequest>) -> Answer<v1::Holder> {

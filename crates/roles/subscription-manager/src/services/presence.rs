@@ -22,7 +22,7 @@ use crate::services::boards;
 use crate::services::codec;
 use crate::services::history::HistoryService;
 use crate::services::readers::ReadersService;
-use crate::services::writes::{admitted, write_of};
+use crate::services::writes::{admitted, checked_write};
 
 #[derive(Clone)]
 pub struct PresenceService {
@@ -37,20 +37,20 @@ impl Presence for PresenceService {
     type WatchStream = BoxStream<'static, Result<PresentityState, Status>>;
 
     async fn publish(&self, request: Request<PublishRequest>) -> Result<Response<PublishResponse>, Status> {
-        let write = write_of(&request);
+        let write = checked_write(&self.link, &request)?;
         let change = codec::set_source(request.into_inner(), write, &self.link.api()?.domains()?);
         self.change(change.map_err(Status::invalid_argument)?).await
     }
 
     async fn remove(&self, request: Request<RemoveRequest>) -> Result<Response<PublishResponse>, Status> {
-        let write = write_of(&request);
+        let write = checked_write(&self.link, &request)?;
         let change = codec::remove_source(request.into_inner(), write, &self.link.api()?.domains()?);
         self.change(change.map_err(Status::invalid_argument)?).await
     }
 
     async fn dial(&self, request: Request<DialRequest>) -> Result<Response<DialResponse>, Status> {
         let domains = &self.link.api()?.domains()?;
-        let write = write_of(&request);
+        let write = checked_write(&self.link, &request)?;
         let dialled = codec::dial(request.into_inner(), write, &self.feature_code, domains);
         let (status, change) = dialled.map_err(Status::invalid_argument)?;
         let position = self.change(change).await?.into_inner().position;
@@ -123,7 +123,8 @@ impl Presence for PresenceService {
 
     async fn set_document(&self, request: Request<SetDocumentRequest>) -> Result<Response<Document>, Status> {
         let store = |write| self.store_document(request.get_ref().clone(), write);
-        admitted(&self.link, write_of(&request), store).await
+        let address = PresentityKey::read(&request.get_ref().presentity).ok();
+        admitted(&self.link, checked_write(&self.link, &request)?, address.as_ref(), store).await
     }
 
     async fn explain(&self, request: Request<ExplainRequest>) -> Result<Response<Explanation>, Status> {
@@ -188,7 +189,7 @@ impl PresenceService {
             let request = ApiRequest::SetSource(SetSource { presentity, write, ..change.clone() });
             done(self.link.call(group, request).await?)
         };
-        let position = admitted(&self.link, change.write.clone(), store).await?;
+        let position = admitted(&self.link, change.write.clone(), Some(&change.presentity), store).await?;
         Ok(Response::new(PublishResponse { position: position.to_string() }))
     }
 

@@ -3,16 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use people::Catalogue;
+use people::{BadChangeKind, Catalogue, Served};
+use placement::PresentityKey;
 use presence::repeat::IdempotencyKey;
 use presence::time::Timestamp;
 use presence_agent::api::Write;
-use proto::v1::ConnectorRights;
+use proto::v1::{ConnectorRights, PassKind};
 use proto::{RefusalCause, WriteMetadata};
 use tonic::{Request, Status};
 use tracing::debug;
 
 use crate::groups::api_link::{Api, ApiLink};
+use crate::refusals::refusal;
 
 /// Returns the write of a call. Its deadline is in the log time of the system group, which the driver of a group converts to its own.
 pub fn write_of<T>(request: &Request<T>) -> Write {
@@ -25,6 +27,13 @@ pub fn write_of<T>(request: &Request<T>) -> Write {
         admitted_at,
         condition,
     }
+}
+
+/// Returns the write of a call, unless the writer was revoked, blocked or erased after the door had checked the credential.
+pub fn checked_write<T>(link: &ApiLink, request: &Request<T>) -> Result<Write, Status> {
+    let write = write_of(request);
+    check_writer(link.api()?, &write)?;
+    Ok(write)
 }
 
 /// Lets the administrators of the writer's tenant read the audit entry of something that has no domain.
@@ -42,40 +51,57 @@ pub fn time_left(write: &Write, api: &Api) -> Option<Duration> {
     Some(Duration::from_millis(write.deadline?.0.saturating_sub(api.system.now().log)))
 }
 
-/// Performs a write about a person. `store` resolves the address and proposes the change, again if an erasure came between.
-pub async fn admitted<T, F>(link: &ApiLink, write: Write, store: impl Fn(Write) -> F) -> Result<T, Status>
+/// Performs a write about `address`. `store` resolves the address and proposes the change, again if an erasure came between.
+pub async fn admitted<T, F>(link: &ApiLink, write: Write, address: Option<&PresentityKey>, store: impl Fn(Write) -> F) -> Result<T, Status>
 where
     F: Future<Output = Result<T, Status>>,
 {
     let at = |version| Write { admitted_at: Some(version), ..write.clone() };
     let version = write.admitted_at.unwrap_or(link.api()?.known_catalogue().catalogue.version());
-    let refusal = match store(at(version)).await {
-        Err(refusal) if RefusalCause::Erased.is_cause_of(&refusal) => refusal,
+    let erased = match store(at(version)).await {
+        Err(status) if RefusalCause::Erased.is_cause_of(&status) => status,
         result => return result,
     };
     let newest = link.catalogue().newest().await?.catalogue;
-    if !is_still_admitted(&write, &newest) {
-        return Err(refusal);
+    check_writer(link.api()?, &write)?;
+    // The door has admitted the write for the user of the address at that version, not for the next user.
+    if write.admitted_at.is_some() && !address.is_some_and(|address| is_unchanged(&newest, address.as_str(), version)) {
+        return Err(erased);
     }
     debug!(version, "An erasure has overtaken a write, which is admitted again");
     store(at(newest.version())).await
 }
 
-/// Returns whether the writer is no person, or a person who has not changed since the door checked the credential.
-///
-/// The credential of a person ends with the erasure, and only the door has that credential. But an erasure raises the revision of the
-/// person, and the next user of the address begins with a still higher revision.
-fn is_still_admitted(write: &Write, catalogue: &Catalogue) -> bool {
-    let Some(version) = write.admitted_at else { return true };
-    let Some(actor) = &write.actor else { return false };
-    catalogue
-        .present(&actor.who)
-        .is_some_and(|person| person.address == actor.who && person.revision <= version)
+fn check_writer(api: &Api, write: &Write) -> Result<(), Status> {
+    let (Some(version), Some(actor)) = (write.admitted_at, &write.actor) else { return Ok(()) };
+    let served = api.known_catalogue();
+    if served.catalogue.version() <= version || has_rights(&served, &actor.who, api.catalogue_time()) {
+        return Ok(());
+    }
+    debug!(version, who = actor.who, "The rights of a writer have ended since the admission");
+    Err(refusal(BadChangeKind::Forbidden.because(
+        format!("the rights of {} ended while the request was on its way", actor.who),
+        "use another token or account",
+    )))
+}
+
+/// Returns whether an actor still has any rights. Only the door has the key of a token, so any valid token with that name counts.
+fn has_rights(served: &Served, who: &str, now: u64) -> bool {
+    let Some(name) = who.strip_prefix("token ") else {
+        return served.catalogue.present(who).is_some_and(|person| served.holder_of(&person).is_some());
+    };
+    let mut named = served.catalogue.credentials(now).filter(|credential| credential.name == name);
+    named.any(|credential| served.holder(PassKind::Token, &credential.key, now).is_some())
+}
+
+/// Returns whether an address belongs to a person who has not changed since a version. An erasure raises the revision of the person,
+/// and the next user of the address begins with a still higher revision.
+fn is_unchanged(catalogue: &Catalogue, address: &str, version: u64) -> bool {
+    catalogue.present(address).is_some_and(|person| person.revision <= version)
 }
 
 #[cfg(test)]
 mod tests {
-    use presence_agent::api::Actor;
     use proto::v1::Person;
     use proto::v1::roster_change::Kind;
 
@@ -86,17 +112,11 @@ mod tests {
         let mut catalogue = Catalogue::default();
         set(&mut catalogue, "stays@lab.test", 0);
         set(&mut catalogue, "leaves@lab.test", 0);
-        let admitted_at = Some(catalogue.version());
+        let admitted_at = catalogue.version();
         set(&mut catalogue, "leaves@lab.test", 1);
         set(&mut catalogue, "next@lab.test", 0);
 
-        let admitted = ["stays", "leaves", "next", "gone"].map(|user| {
-            let actor = Actor { who: format!("{user}@lab.test"), ..Actor::default() };
-            is_still_admitted(
-                &Write { admitted_at, actor: Some(Arc::new(actor)), ..Write::internal() },
-                &catalogue,
-            )
-        });
+        let admitted = ["stays", "leaves", "next", "gone"].map(|user| is_unchanged(&catalogue, &format!("{user}@lab.test"), admitted_at));
 
         assert_eq!(admitted, [true, false, false, false]);
     }
