@@ -174,15 +174,22 @@ impl ApiLink {
                 is_blocked: false,
             });
         }
+        let demux = &self.api()?.demux;
+        let is_lost = demux.is_lost(demux.group_of(&address));
+        let resolved = self.resolve_anywhere(address).await?;
+        if is_lost && demux.is_lost(demux.group_of(&resolved.main)) {
+            return Err(failure(ApiReply::Unavailable(Cause::NoLeader)));
+        }
+        Ok(resolved)
+    }
+
+    /// Returns the present user of an address, also if the group of that user has no majority.
+    pub(crate) async fn resolve_anywhere(&self, address: PresentityKey) -> Result<AddressUser, Status> {
         // Any group can ask billing, and the user may be in a group that serves.
         let api = self.api()?;
         let own = api.demux.group_of(&address);
         let group = if api.demux.is_lost(own) { api.home() } else { own };
-        let resolved = call!(self, group, ApiRequest::Resolve(address), Resolved(resolved));
-        match group != own && api.demux.is_lost(api.demux.group_of(&resolved.main)) {
-            true => Err(failure(ApiReply::Unavailable(Cause::NoLeader))),
-            false => Ok(resolved),
-        }
+        Ok(call!(self, group, ApiRequest::Resolve(address), Resolved(resolved)))
     }
 
     /// Changes a stored document. `change` makes the new one from the present one and its position, again if another change

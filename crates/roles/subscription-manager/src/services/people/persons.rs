@@ -147,10 +147,17 @@ pub async fn set(
     let before = link.catalogue().newest().await?;
     let typed = api.editor(&before, &rights).address(&fields.address).map_err(refusal)?;
     let address = match before.catalogue.person(typed.as_str()) {
-        Some(person) if !request.is_new => PresentityKey::restored(&person.address),
+        Some(person) if !request.is_new => {
+ link.catalogue().refuse_moved(&before, &typed).await?;
+ PresentityKey::restored(&person.address) }
         _ => typed,
     };
-    let resolved = link.resolve(address.clone()).await?;
+    // Other groups serve the phones of a person whose own group has no majority, so a block must not need that group.
+    let resolved = if request.is_new {
+        link.resolve(address.clone()).await?
+    } else {
+        link.resolve_anywhere(address.clone()).await?
+    };
     if resolved.main != address && !api.has_accounts && before.catalogue.person(address.as_str()).is_none() {
         return Err(refusal(BadChangeKind::Conflict.because(
             format!("{address} is a further address of an account"),
