@@ -269,6 +269,20 @@ pub mod tests {
         assert!(known.entries().pbxs.get("a.test").is_none());
     }
 
+    #[tokio::test]
+    async fn a_pbx_of_the_settings_hides_the_stored_pbx() {
+        let pbx = |sent: &str| StoredPbx::new("a.test", sent.as_bytes(), None, PbxAuthor::Operator).unwrap();
+        let domains = [("a.test".to_owned(), Vec::new())].into();
+        let mut pbxs = Pbxs::new(domains, PbxLimits::default(), Resolver::default(), None);
+        pbxs.add(pbx(r#"{"server": "127.0.0.1"}"#).settings()).unwrap();
+        let known = Integrations::new(Connectors::default(), pbxs);
+
+        store(&known, facts::pbx_key("a.test"), Fact::Pbx, &pbx(r#"{"server": "127.0.0.2"}"#).document());
+
+        assert_eq!(known.entries().pbx("a.test").unwrap().settings.server.as_deref(), Some("127.0.0.1"));
+        assert_eq!(known.entries().pbxs.added().count(), 0);
+    }
+
     pub fn known(in_settings: &[&str]) -> Integrations {
         let settings = in_settings.iter().map(|name| {
             StoredConnector::read(&webhook(name, "https://file.test")).unwrap().settings().unwrap()

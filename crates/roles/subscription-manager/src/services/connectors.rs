@@ -24,7 +24,7 @@ use crate::links::integrations::{IntegrationEntries, Integrations};
 use crate::metrics::FULL;
 use crate::routing::input::Delivered;
 use crate::routing::input::Input;
-use crate::services::writes::{for_tenant, checked_write};
+use crate::services::writes::{checked_write, for_tenant};
 
 pub struct ConnectorsService {
     pub link: ApiLink,

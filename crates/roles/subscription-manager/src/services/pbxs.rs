@@ -28,7 +28,7 @@ use crate::links::pbxs::names_in;
 use crate::metrics::FULL;
 use crate::routing::input::{Input, PbxHealth};
 use crate::services::views::ReaderViews;
-use crate::services::writes::{time_left, checked_write};
+use crate::services::writes::{checked_write, time_left};
 
 pub struct PbxsService {
     pub link: ApiLink,
@@ -130,7 +130,8 @@ impl Pbxs for PbxsService {
 
     async fn start_call(&self, request: Request<StartCallRequest>) -> Result<Response<CallStarted>, Status> {
         let api = self.link.api()?;
-        let deadline = Instant::now() + time_left(&checked_write(&self.link, &request)?, api).unwrap_or_default();
+        let deadline =
+            Instant::now() + time_left(&checked_write(&self.link, &request)?, api).unwrap_or_default();
         let StartCallRequest { user, number, is_pickup } = request.into_inner();
         let resolved = self
             .link

@@ -120,8 +120,7 @@ impl People for PeopleService {
     }
 
     async fn add_pass(&self, request: Request<v1::AddPassRequest>) -> Answer<v1::PassAdded> {
-        let write = checked_write(&self.link, &request)?;
-        credentials::add(&self.link, &write, request.into_inner()).await.map(Response::new)
+        credentials::add(&self.link, &write_of(&request), request.into_inner()).await.map(Response::new)
     }
 
     async fn remove_pass(&self, request: Request<v1::RemovePassRequest>) -> Answer<v1::PassRemoved> {

@@ -52,7 +52,12 @@ pub fn time_left(write: &Write, api: &Api) -> Option<Duration> {
 }
 
 /// Performs a write about `address`. `store` resolves the address and proposes the change, again if an erasure came between.
-pub async fn admitted<T, F>(link: &ApiLink, write: Write, address: Option<&PresentityKey>, store: impl Fn(Write) -> F) -> Result<T, Status>
+pub async fn admitted<T, F>(
+    link: &ApiLink,
+    write: Write,
+    address: Option<&PresentityKey>,
+    store: impl Fn(Write) -> F,
+) -> Result<T, Status>
 where
     F: Future<Output = Result<T, Status>>,
 {
@@ -65,7 +70,9 @@ where
     let newest = link.catalogue().newest().await?.catalogue;
     check_writer(link.api()?, &write)?;
     // The door has admitted the write for the user of the address at that version, not for the next user.
-    if write.admitted_at.is_some() && !address.is_some_and(|address| is_unchanged(&newest, address.as_str(), version)) {
+    if write.admitted_at.is_some()
+        && !address.is_some_and(|address| is_unchanged(&newest, address.as_str(), version))
+    {
         return Err(erased);
     }
     debug!(version, "An erasure has overtaken a write, which is admitted again");
@@ -116,7 +123,8 @@ mod tests {
         set(&mut catalogue, "leaves@lab.test", 1);
         set(&mut catalogue, "next@lab.test", 0);
 
-        let admitted = ["stays", "leaves", "next", "gone"].map(|user| is_unchanged(&catalogue, &format!("{user}@lab.test"), admitted_at));
+        let admitted = ["stays", "leaves", "next", "gone"]
+            .map(|user| is_unchanged(&catalogue, &format!("{user}@lab.test"), admitted_at));
 
         assert_eq!(admitted, [true, false, false, false]);
     }

@@ -148,8 +148,9 @@ pub async fn set(
     let typed = api.editor(&before, &rights).address(&fields.address).map_err(refusal)?;
     let address = match before.catalogue.person(typed.as_str()) {
         Some(person) if !request.is_new => {
- link.catalogue().refuse_moved(&before, &typed).await?;
- PresentityKey::restored(&person.address) }
+            link.catalogue().refuse_moved(&before, &typed).await?;
+            PresentityKey::restored(&person.address)
+        }
         _ => typed,
     };
     // Other groups serve the phones of a person whose own group has no majority, so a block must not need that group.
