@@ -41,6 +41,8 @@ pub struct Catalogue {
     logins: SharedMap<[u64; 3], Encoded>,
     /// The people who are being erased, with the version in which that began.
     leaving: SharedMap<PresentityKey, u64>,
+    /// The main addresses of the people whose accounts are blocked.
+    blocked: SharedMap<PresentityKey, ()>,
     passwords: usize,
     supplied: usize,
     tenants: Arc<BTreeMap<String, Tenant>>,
@@ -161,6 +163,12 @@ impl Catalogue {
     /// Returns whether the user of an address or a login is being erased.
     pub fn is_leaving(&self, name: &str) -> bool {
         self.leaving.len() > 0 && self.person(name).is_some_and(|person| person.erasure > 0)
+    }
+
+    /// Returns whether the person with this main address is being erased, or is blocked in a directory that `has_accounts`. Decodes no
+    /// record, because the gate asks for each NOTIFY.
+    pub fn is_barred(&self, main: &str, has_accounts: bool) -> bool {
+        self.leaving.get(main).is_some() || has_accounts && self.blocked.get(main).is_some()
     }
 
     /// Returns the main addresses of the people who are being erased, each with the version in which that began.
@@ -345,6 +353,9 @@ impl Catalogue {
         if person.erasure > 0 {
             self.leaving.insert_cow(PresentityKey::restored(&person.address), person.erasure);
         }
+        if is_blocked(person) {
+            self.blocked.insert_cow(PresentityKey::restored(&person.address), ());
+        }
         self.supplied += usize::from(person.is_supplied);
         self.passwords += usize::from(!person.password_hash.is_empty());
     }
@@ -354,6 +365,7 @@ impl Catalogue {
         login_keys(person).for_each(|key| _ = self.logins.remove_cow(&key));
         self.sorted.remove_cow(&Arc::<str>::from(sort_key(person)));
         self.leaving.remove_cow(&PresentityKey::restored(&person.address));
+        self.blocked.remove_cow(&PresentityKey::restored(&person.address));
         self.supplied -= usize::from(person.is_supplied);
         self.passwords -= usize::from(!person.password_hash.is_empty());
     }

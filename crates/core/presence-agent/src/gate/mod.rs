@@ -207,7 +207,10 @@ impl Gate<'_> {
     ) -> Arc<Composed> {
         let state = self.shard.presentity_of(presentity);
         let permit = self.permit_in(watcher, addresses, presentity, state);
+        // The subscriptions of such a watcher end by commands, which a change of the presentity can overtake.
+        let is_barred = self.env.served.catalogue.is_barred(watcher, self.env.config.has_accounts);
         let sight = match self.may_ask(watcher, presentity, package) {
+            _ if is_barred && watcher != presentity => Sight::Nothing,
             _ if self.shares_mailbox(watcher, addresses, presentity, package) => Sight::Everything,
             _ if broken(Mutant::RulesIgnored) => Sight::Everything,
             true => rules::sight(permit.as_ref()),

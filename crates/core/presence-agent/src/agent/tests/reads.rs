@@ -2,6 +2,9 @@ use std::sync::Arc;
 
 use placement::{GroupId, PresentityKey, Slot, SlotTable};
 use presence::position::Position;
+use presence::package;
+use presence::status::Status;
+use proto::v1::roster_change::Kind::SetPerson;
 use proto::v1;
 use proto::v1::command::Kind;
 
@@ -9,6 +12,7 @@ use crate::agent::testing::{Manager, config, now};
 use crate::api::{ApiReply, ApiRequest, ApiTicket, Cause};
 use crate::config::AgentConfig;
 use crate::exchange::{FeedUpdate, FromRouter, ListDocuments};
+use crate::gate::Reader;
 use crate::shard::{DialogFields, SharedValues};
 
 const TICKET: ApiTicket = ApiTicket(7);
@@ -116,4 +120,27 @@ fn the_lists_are_unavailable_and_not_absent_until_every_group_has_reported_after
     }
 
     assert_eq!(all_lists(&mut manager), Some(ApiReply::Addresses(vec![team])));
+}
+
+#[test]
+fn a_watcher_who_is_blocked_or_being_erased_sees_nothing_before_any_subscription_has_ended() {
+    let mut manager = Manager::start(AgentConfig { has_accounts: true, ..config(false) }, None);
+    manager.set_source("portal", Some(Status::Away));
+    let person = |id, address: &str| v1::Person { id, address: address.into(), ..v1::Person::default() };
+    let account = Some(v1::SipAccount { is_blocked: true, ..v1::SipAccount::default() });
+    let watchers = [
+        person(1, "bob@lab.test"),
+        v1::Person { account, ..person(2, "eve@lab.test") },
+        v1::Person { erasure: 1, ..person(3, "zoe@lab.test") },
+    ];
+    let changes = watchers.iter().map(|watcher| people::change(SetPerson(watcher.clone()))).collect();
+
+    manager.apply(Kind::ChangeRoster(v1::ChangeRoster { changes, ..v1::ChangeRoster::default() }));
+
+    let sees_status = watchers.map(|watcher| {
+        let reader = Reader::User(&watcher.address);
+        let shown = manager.with_context(|cx| cx.gate.show(reader, "alice@lab.test", package::presence()));
+        shown.status == Status::Away
+    });
+    assert_eq!(sees_status, [true, false, false]);
 }
