@@ -49,8 +49,12 @@ impl Agent {
                 self.outbox.tracing.applied(request, position);
                 self.outbox.trace_step(request, TraceStep::Applied { index: entry.index, is_own });
             }
-            if let Some(waiting) = waiting {
-                self.committed(waiting, applied.outcome, position, now);
+            let precedes_snapshot = ticket.is_some_and(|ticket| self.outbox.pending.precedes_snapshot(ticket));
+            match (waiting, applied.outcome) {
+                // The snapshot may contain an earlier copy of the command that succeeded.
+                (Some(Waiting::Api(call)), Outcome::Refused(_)) if precedes_snapshot => self.outbox.reply(call, ApiReply::Unknown),
+                (Some(waiting), outcome) => self.committed(waiting, outcome, position, now),
+                (None, _) => {}
             }
             for effect in applied.effects {
                 match effect {

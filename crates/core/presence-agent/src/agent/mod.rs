@@ -314,6 +314,7 @@ impl Agent {
         };
         self.account_counts = AccountCounts::default();
         self.status.applied = index;
+        self.outbox.pending.note_snapshot();
         self.status.raised_at = Some(now.monotonic);
         self.jobs.restart(&mut context!(self, now));
         self.follow_moved(now);

@@ -22,6 +22,8 @@ use crate::values::Ticket;
 pub(crate) struct Pending {
     waiting: BTreeMap<Ticket, Waiting>,
     next: u64,
+    /// The first ticket after the last snapshot was loaded.
+    first_after_snapshot: u64,
     /// The number of client requests among them. Commands of the agent itself do not count.
     requests: usize,
     /// The numbers of questions to billing among them that check subscriptions, and copies of addresses.
@@ -167,6 +169,7 @@ impl Pending {
         Pending {
             waiting: BTreeMap::new(),
             next: 1,
+            first_after_snapshot: 0,
             requests: 0,
             rechecks: 0,
             address_checks: 0,
@@ -195,6 +198,15 @@ impl Pending {
             self.copies.remove(&(repeat, ticket));
         }
         Some(waiting)
+    }
+
+    pub fn note_snapshot(&mut self) {
+        self.first_after_snapshot = self.next;
+    }
+
+    /// Returns whether a snapshot was loaded while this ticket was open.
+    pub fn precedes_snapshot(&self, ticket: Ticket) -> bool {
+        ticket.0 < self.first_after_snapshot
     }
 
     /// Returns whether a copy of this request is proposed.

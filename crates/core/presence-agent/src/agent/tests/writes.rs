@@ -1,3 +1,5 @@
+use facts::Fact;
+use presence::position::Position;
 use placement::PresentityKey;
 use presence::status::Status;
 use proto::v1;
@@ -5,13 +7,33 @@ use proto::v1::command::Kind;
 use sip::digest::{Algorithm, ha1};
 
 use crate::agent::testing::{Manager, agent, config, now};
-use crate::api::{ApiReply, ApiRequest, ApiTicket, Cause, ProgramCredentials, SetSource, SourceState, Write};
+use crate::api::{ApiReply, ApiRequest, ApiTicket, Cause, ProgramCredentials, SetDocument, SetSource, SourceState, Write};
 use crate::auth::{Authorisation, BillingDecision, Proof};
 use crate::context::{AgentOutput, MetricEvent};
 use crate::requests::feature_code::SOURCE;
-use crate::shard::Bound;
+use crate::shard::{Bound, CommandRefusal};
 
 const TICKET: ApiTicket = ApiTicket(7);
+
+#[test]
+fn a_refused_write_has_an_unknown_result_if_a_snapshot_may_contain_its_first_copy() {
+    let mut manager = Manager::start(config(true), None);
+
+    let replies = [true, false].map(|loads_snapshot| {
+        let key = PresentityKey::restored("alice@lab.test");
+        let outdated = SetDocument { key, fact: Fact::Calendar, document: "{}".into(), replaces: Position(5), write: Write::internal() };
+        let agent = &mut manager.agent;
+        agent.handle_api(TICKET, ApiRequest::SetDocument(outdated), now());
+        if loads_snapshot {
+            let chunks = agent.snapshot().chunks().collect();
+            agent.restore(chunks, agent.applied(), now());
+        }
+        manager.perform();
+        manager.replied.take().unwrap()
+    });
+
+    assert_eq!(replies, [ApiReply::Unknown, ApiReply::Refused(CommandRefusal::DocumentChanged)]);
+}
 
 #[test]
 fn a_change_beyond_the_limit_of_pending_requests_is_refused_and_counted() {
