@@ -148,7 +148,9 @@ pub(crate) fn belongings(cx: &Context<'_>, key: &PresentityKey) -> ApiReply {
         seconds_left: binding.expires_at.seconds_after(cx.now.log),
     });
     let messages = state.documents.iter().filter(|(name, _)| Fact::of_stored(name) == Some(Fact::Message));
-    ApiReply::Belongings(phones.collect(), messages.map(|(_, message)| message.document.clone()).collect())
+    let mut messages: Vec<_> = messages.collect();
+    messages.sort_by_key(|(_, message)| message.changed_at);
+    ApiReply::Belongings(phones.collect(), messages.into_iter().map(|(_, message)| message.document.clone()).collect())
 }
 
 /// Returns the state that a document shows, without positions and counts.

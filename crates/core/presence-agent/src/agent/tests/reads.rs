@@ -144,3 +144,22 @@ fn a_watcher_who_is_blocked_or_being_erased_sees_nothing_before_any_subscription
     });
     assert_eq!(sees_status, [true, false, false]);
 }
+
+#[test]
+fn kept_messages_are_exported_oldest_first() {
+    let mut manager = Manager::start(config(false), None);
+    let alice = PresentityKey::restored("alice@lab.test");
+    for (key, text) in [(9, "first"), (1, "second")] {
+        manager.apply(Kind::SetDocument(v1::SetDocument {
+            presentity: alice.to_string(),
+            name: facts::message_name([key; 16]),
+            document: text.into(),
+            ..v1::SetDocument::default()
+        }));
+    }
+
+    manager.agent.handle_api(TICKET, ApiRequest::Belongings(alice), now());
+    manager.perform();
+
+    assert_eq!(manager.replied, Some(ApiReply::Belongings(Vec::new(), vec!["first".into(), "second".into()])));
+}
