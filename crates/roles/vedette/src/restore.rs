@@ -80,11 +80,11 @@ fn report(founded: &Founded, seen: &Seen, data: &Path, now: u64) -> String {
     let Founded { cluster, name, backup, has_history, set_aside } = founded;
     let age = span(now.saturating_sub(backup.taken_at) / 1000);
     let others =
-        backup.directory.members.values().map(|member| member.name.as_str()).filter(|other| other != name);
+        backup.topology.members.values().map(|member| member.name.as_str()).filter(|other| other != name);
     let mut others: Vec<_> = others.collect();
     others.sort_unstable();
     // A founder with a new name may have other neighbours than the lost cluster had.
-    let are_known = !others.is_empty() && backup.directory.id_of(name).is_some();
+    let are_known = !others.is_empty() && backup.topology.id_of(name).is_some();
     let others = if are_known { others.join(", ") } else { "other managers".to_owned() };
     let mut notes: String = backup.lacks.iter().map(|lack| format!("Warning: {lack}.\n")).collect();
     if !has_history {
@@ -102,7 +102,7 @@ fn report(founded: &Founded, seen: &Seen, data: &Path, now: u64) -> String {
          2. Start {others}; they join. Empty data folders always work; docs/recovery.md says when the old ones do.\n  \
          3. Restart the dispatchers.\n",
         size(seen.bytes + seen.record_bytes),
-        backup.directory.cluster,
+        backup.topology.cluster,
         data.display(),
     )
 }

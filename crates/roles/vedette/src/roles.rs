@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use anyhow::{Context, bail};
 use auth_adapter::AuthAdapter;
 use cluster::Members;
-use dispatcher::{Dispatcher, Listener, directory};
+use dispatcher::{Dispatcher, Listener, topology};
 use proxy::upstream::locate::Destination;
 use subscription_manager::Manager;
 use tokio::task::{JoinError, JoinHandle};
@@ -29,7 +29,7 @@ pub async fn dispatcher(args: RoleArgs) -> anyhow::Result<()> {
     warn_of_own_upstreams(&settings, &config.listeners);
     let cluster = config.cluster.clone();
     let refused =
-        directory::secrets::refused(cluster.clone(), config.secret.ids(), config.internal_tls.clone());
+        topology::secrets::refused(cluster.clone(), config.secret.ids(), config.internal_tls.clone());
     let drained = shutdown::after_drain(&shutdown, config.timings.drain.max(settings.http.drain_time()));
     let dispatcher = Dispatcher::bind(config).await?;
     let ready = dispatcher_ready(&dispatcher);

@@ -49,10 +49,13 @@ impl Agent {
                 self.outbox.tracing.applied(request, position);
                 self.outbox.trace_step(request, TraceStep::Applied { index: entry.index, is_own });
             }
-            let precedes_snapshot = ticket.is_some_and(|ticket| self.outbox.pending.precedes_snapshot(ticket));
+            let precedes_snapshot =
+                ticket.is_some_and(|ticket| self.outbox.pending.precedes_snapshot(ticket));
             match (waiting, applied.outcome) {
                 // The snapshot may contain an earlier copy of the command that succeeded.
-                (Some(Waiting::Api(call)), Outcome::Refused(_)) if precedes_snapshot => self.outbox.reply(call, ApiReply::Unknown),
+                (Some(Waiting::Api(call)), Outcome::Refused(_)) if precedes_snapshot => {
+                    self.outbox.reply(call, ApiReply::Unknown)
+                }
                 (Some(waiting), outcome) => self.committed(waiting, outcome, position, now),
                 (None, _) => {}
             }

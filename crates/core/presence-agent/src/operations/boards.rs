@@ -160,8 +160,42 @@ fn since(state: &Presentity, status: Status) -> Option<Timestamp> {
         SourceEventKind::Removed | SourceEventKind::Expired => false,
     };
     let newest_first = || state.history.changes().iter().rev();
+    // A full history may have dropped the entry with which the status began.
+    if newest_first().len() >= Presentity::MAX_CHANGES && newest_first().all(|entry| is_status(&entry)) {
+        return None;
+    }
     let chosen = newest_first().take_while(is_status).last().filter(|_| status != Status::Available);
     chosen
         .or_else(|| newest_first().next().filter(|last| last.position == state.position))
         .map(|entry| entry.at)
+}
+
+#[cfg(test)]
+mod tests {
+    use presence::position::Position;
+    use proto::v1::command::Kind;
+
+    use super::*;
+    use crate::shard::Shard;
+
+    #[test]
+    fn the_beginning_of_a_status_is_unknown_once_the_status_fills_the_history() {
+        let mut shard = Shard::default();
+        let summary = v1::StatusSummary { status: Status::Away.name().into(), ..Default::default() };
+
+        for number in 1..=Presentity::MAX_CHANGES {
+            let away = v1::SetSource {
+                presentity: "alice@lab.test".into(),
+                source: format!("program-{number}"),
+                document: "away".into(),
+                summary: summary.encode_to_vec().into(),
+                keep: 3_600,
+                ..Default::default()
+            };
+            shard.apply(Kind::SetSource(away), Position::new(number as u64, 0), Timestamp(number as u64));
+
+            let began = since(shard.presentity_of("alice@lab.test").unwrap(), Status::Away);
+            assert_eq!(began, (number < Presentity::MAX_CHANGES).then_some(Timestamp(1)));
+        }
+    }
 }

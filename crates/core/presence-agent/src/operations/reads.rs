@@ -150,7 +150,10 @@ pub(crate) fn belongings(cx: &Context<'_>, key: &PresentityKey) -> ApiReply {
     let messages = state.documents.iter().filter(|(name, _)| Fact::of_stored(name) == Some(Fact::Message));
     let mut messages: Vec<_> = messages.collect();
     messages.sort_by_key(|(_, message)| message.changed_at);
-    ApiReply::Belongings(phones.collect(), messages.into_iter().map(|(_, message)| message.document.clone()).collect())
+    ApiReply::Belongings(
+        phones.collect(),
+        messages.into_iter().map(|(_, message)| message.document.clone()).collect(),
+    )
 }
 
 /// Returns the state that a document shows, without positions and counts.

@@ -174,7 +174,7 @@ impl Readers for ReadersService {
         }
         let mut served = api.catalogue()?.served;
         let now = api.catalogue_time();
-        if request.is_stored && served.catalogue.pass(&request.id, now).is_none() {
+        if request.is_stored && served.catalogue.credential(&request.id, now).is_none() {
             // The session may just have begun at another manager.
             served = self.link.catalogue().newest().await?;
             served.catalogue.credential(&request.id, now).ok_or_else(has_ended)?;

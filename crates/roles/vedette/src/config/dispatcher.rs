@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use dispatcher::origins::{Origins, WebOrigin};
-use dispatcher::{DispatcherConfig, Endpoint, Listener, ListenerProtocol, UpstreamConfig, directory};
+use dispatcher::{DispatcherConfig, Endpoint, Listener, ListenerProtocol, UpstreamConfig, topology};
 use proxy::upstream::locate::Destination;
 use serde::Deserialize;
 use sip::Secret;
@@ -90,8 +90,8 @@ impl Settings {
     pub async fn connect_dispatcher(&mut self) -> anyhow::Result<DispatcherConfig> {
         self.dispatcher.look_up().await?;
         let mut config = self.dispatcher_config()?;
-        let (addresses, timings) = (&self.dispatcher.directory, directory::TopologyTimings::default());
-        let followed = directory::follow_cluster(addresses, timings, self.internal_tls.clone())?;
+        let (addresses, timings) = (&self.dispatcher.directory, topology::TopologyTimings::default());
+        let followed = topology::follow_cluster(addresses, timings, self.internal_tls.clone())?;
         (config.managers, config.cluster) = (followed.managers, followed.cluster);
         let address =
             self.advertise.as_ref().map(|advertise| advertise.address("dispatcher.inner", config.inner.bind));
@@ -112,7 +112,7 @@ impl Settings {
         if own.listen.is_empty() && own.listeners.is_empty() {
             problems.add("`dispatcher.listen` and `dispatcher.listeners` are empty: set an address for phones, such as 127.0.0.1:5060");
         }
-        problems.take(directory::check(&own.directory).context("`dispatcher.directory`"), ());
+        problems.take(topology::check(&own.directory).context("`dispatcher.directory`"), ());
         let secret = problems.take(self.shared_secret(), Secret::new(""));
         let listeners = problems.take(own.phone_listeners(), Vec::new());
         if let (None, None, Some(listener)) =

@@ -1,12 +1,12 @@
 use std::sync::Arc;
 
 use placement::{GroupId, PresentityKey, Slot, SlotTable};
-use presence::position::Position;
 use presence::package;
+use presence::position::Position;
 use presence::status::Status;
-use proto::v1::roster_change::Kind::SetPerson;
 use proto::v1;
 use proto::v1::command::Kind;
+use proto::v1::roster_change::Kind::SetPerson;
 
 use crate::agent::testing::{Manager, config, now};
 use crate::api::{ApiReply, ApiRequest, ApiTicket, Cause};
@@ -161,5 +161,8 @@ fn kept_messages_are_exported_oldest_first() {
     manager.agent.handle_api(TICKET, ApiRequest::Belongings(alice), now());
     manager.perform();
 
-    assert_eq!(manager.replied, Some(ApiReply::Belongings(Vec::new(), vec!["first".into(), "second".into()])));
+    assert_eq!(
+        manager.replied,
+        Some(ApiReply::Belongings(Vec::new(), vec!["first".into(), "second".into()]))
+    );
 }

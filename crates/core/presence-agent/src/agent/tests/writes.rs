@@ -1,13 +1,15 @@
 use facts::Fact;
-use presence::position::Position;
 use placement::PresentityKey;
+use presence::position::Position;
 use presence::status::Status;
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::digest::{Algorithm, ha1};
 
 use crate::agent::testing::{Manager, agent, config, now};
-use crate::api::{ApiReply, ApiRequest, ApiTicket, Cause, ProgramCredentials, SetDocument, SetSource, SourceState, Write};
+use crate::api::{
+    ApiReply, ApiRequest, ApiTicket, Cause, ProgramCredentials, SetDocument, SetSource, SourceState, Write,
+};
 use crate::auth::{Authorisation, BillingDecision, Proof};
 use crate::context::{AgentOutput, MetricEvent};
 use crate::requests::feature_code::SOURCE;
@@ -21,7 +23,13 @@ fn a_refused_write_has_an_unknown_result_if_a_snapshot_may_contain_its_first_cop
 
     let replies = [true, false].map(|loads_snapshot| {
         let key = PresentityKey::restored("alice@lab.test");
-        let outdated = SetDocument { key, fact: Fact::Calendar, document: "{}".into(), replaces: Position(5), write: Write::internal() };
+        let outdated = SetDocument {
+            key,
+            fact: Fact::Calendar,
+            document: "{}".into(),
+            replaces: Position(5),
+            write: Write::internal(),
+        };
         let agent = &mut manager.agent;
         agent.handle_api(TICKET, ApiRequest::SetDocument(outdated), now());
         if loads_snapshot {

@@ -25,7 +25,7 @@ pub async fn add(
 ) -> Result<v1::PassAdded, Status> {
     let api = link.api()?;
     let rights = request.rights.unwrap_or_default();
-    let mut typed = request.credential.unwrap_or_default();
+    let mut typed = request.pass.unwrap_or_default();
     if typed.kind() == PassKind::Invitation
         || typed.kind() == PassKind::Token && typed.role() == v1::Role::User
     {
