@@ -32,3 +32,23 @@ fn the_log_names_doubtful_settings_and_the_addresses_but_no_token() {
     }
     assert!(!log.contains("the-operator") && !log.contains("alicepw"), "{log}");
 }
+
+#[test]
+fn the_banner_has_the_ports_that_the_system_has_chosen() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut process = Command::new(env!("CARGO_BIN_EXE_vedette"))
+        .args(["up", "--managers", "1", "--sip", "127.0.0.1:0", "--http", "127.0.0.1:0"])
+        .envs([("TMPDIR", folder.path()), ("XDG_RUNTIME_DIR", folder.path())])
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+
+    let mut banner = String::new();
+    let mut lines = BufReader::new(process.stdout.take().unwrap());
+    while !banner.contains("Stop it with Ctrl-C") && lines.read_line(&mut banner).unwrap() > 0 {}
+    let http = banner.split_once("HTTP      http://").and_then(|(_, rest)| rest.split_once(','));
+    let listens = http.is_some_and(|(address, _)| std::net::TcpStream::connect(address).is_ok());
+    process.kill().and_then(|()| process.wait()).unwrap();
+
+    assert!(listens && !banner.contains("127.0.0.1:0"), "{banner}");
+}
