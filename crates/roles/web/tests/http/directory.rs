@@ -368,6 +368,18 @@ async fn an_export_has_no_password_hash_even_if_a_manager_sends_hashes() {
     assert!(!export.to_string().contains("s3cret"), "{export}");
 }
 
+#[tokio::test]
+async fn a_token_that_ends_during_the_upload_imports_nothing() {
+    let (manager, api) = Api::with_manager().await;
+    let token = new_token(&api, "administrator").await;
+    manager.link.fail_after(1, "People/Identify", Fault::Refuse(Status::unauthenticated("")));
+
+    let (status, refusal) = import(&api, "", &token, "extension,name\n201,Anna\n".into()).await;
+
+    assert_eq!(status, 401, "{refusal}");
+    assert!(manager.link.calls("People/Import").is_empty());
+}
+
 /// Returns the audit log, newest first.
 async fn audit(api: &Api) -> Vec<Value> {
     json(api, "/v1/audit", TENANT).await["entries"].as_array().unwrap().clone()

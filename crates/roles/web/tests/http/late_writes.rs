@@ -125,6 +125,22 @@ async fn the_write_of_a_person_is_stored_although_the_erasure_of_another_person_
     assert_eq!(manager.sources("bob").await.len(), 1);
 }
 
+#[tokio::test]
+async fn a_write_is_refused_if_its_token_is_revoked_on_the_way() {
+    let (manager, api) = Api::with_manager().await;
+    api.add_person("bob", "Bob").await;
+    let own = json!({"name": "own", "role": "user", "scope": "bob@vedette.test"});
+    let own = api.operate(Method::POST, "/v1/tokens", own).await;
+    let publish = writes().find(|operation| operation.name == "Publish").unwrap();
+    let write = case(publish, "bob").await.write;
+    let (delayed, _) = hold(&manager, &api, publish, &write, own["token"].as_str().unwrap()).await;
+
+    api.operate(Method::DELETE, "/v1/tokens/own", Value::Null).await;
+
+    assert_eq!(delayed.release().await, Code::PermissionDenied);
+    assert_eq!(manager.sources("bob").await, []);
+}
+
 fn writes() -> impl Iterator<Item = &'static OperationInfo> {
     let has_case = |name| WITHOUT_CASE.iter().all(|(excepted, _)| *excepted != name);
     op::ALL.iter().filter(move |operation| operation.kind.is_write() && has_case(operation.name))

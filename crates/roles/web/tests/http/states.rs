@@ -50,9 +50,17 @@ async fn a_name_is_resolved_to_its_people_or_refused() {
     ] {
         assert_eq!(users(&get(&api, TENANT, &format!("/v1/states?of={of}")).await.1), expected, "{of}");
     }
-    for query in
-        ["of=Slaes", "of=Nobody Here", "of=department.none", "of=*", "of=bob,carol", "of=", "off=bob", ""]
-    {
+    for query in [
+        "of=Slaes",
+        "of=Nobody Here",
+        "of=department.none",
+        "of=department.none@vedette.test",
+        "of=*",
+        "of=bob,carol",
+        "of=",
+        "off=bob",
+        "",
+    ] {
         assert_eq!(get(&api, TENANT, &format!("/v1/states?{query}")).await.0, 400, "{query}");
     }
     for list in ["team", "department.sales"] {
@@ -66,6 +74,7 @@ async fn a_name_is_resolved_to_its_people_or_refused() {
     assert_eq!(api.get("/wall/events?of=team").await.status(), 401);
     assert_eq!(get(&api, ALICE, "/v1/names/Nobody Here").await.0, 404);
     assert_eq!(get(&api, ALICE, "/v1/names/park1").await.0, 200);
+    assert_eq!(get(&api, ALICE, "/v1/states?of=everybody").await.0, 403);
 }
 
 #[tokio::test(flavor = "multi_thread")]
