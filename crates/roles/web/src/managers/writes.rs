@@ -37,7 +37,7 @@ pub struct Stamp {
     pub deadline: Instant,
 }
 
-/// The log time, as a manager reported it. The time that the report travelled is missing, so
+/// The log time of the system group, as a manager reported it. The time that the report travelled is missing, so
 /// the log reaches a deadline before this clock does.
 #[derive(Clone, Copy)]
 pub struct LogClock {
@@ -92,11 +92,14 @@ impl Stamp {
 }
 
 impl LogClock {
-    /// Reads the clock from a status that has just arrived: the clock of the system group, or else of another group with a leader.
+    /// Reads the clock from a status that has just arrived. Returns `None` while no group has a leader, because the first leader after a
+    /// start moves the log time forward.
     pub fn of(status: &NodeStatus) -> Option<LogClock> {
-        let with_leader = status.groups.iter().filter(|group| group.leader != 0 && group.log_time > 0);
-        let group = with_leader.min_by_key(|group| group.group)?;
-        Some(LogClock { log_time: group.log_time, received: Instant::now() })
+        if status.groups.iter().all(|group| group.leader == 0) {
+return None;
+}
+let system = status.groups.iter().find(|group| group.group == 0 && group.log_time > 0)?;
+Some(LogClock { log_time: system.log_time, received: Instant::now() })
     }
 
     fn at(&self, moment: Instant) -> u64 {
@@ -112,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_group_with_a_leader_gives_the_log_time() {
+    fn the_log_time_is_that_of_the_system_group_once_any_group_has_a_leader() {
         let log_time = |leaders: [u64; 2]| {
             let group = |group, leader, log_time| proto::v1::GroupStatus {
                 group,
@@ -124,7 +127,7 @@ mod tests {
             LogClock::of(&NodeStatus { groups, ..Default::default() }).map(|clock| clock.log_time)
         };
 
-        assert_eq!([[1, 1], [0, 1], [0, 0]].map(log_time), [Some(100), Some(200), None]);
+        assert_eq!([[1, 1], [0, 1], [0, 0]].map(log_time), [Some(100), Some(100), None]);
     }
 
     #[tokio::test(start_paused = true)]
