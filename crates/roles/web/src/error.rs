@@ -95,7 +95,8 @@ impl ApiError {
     }
 
     pub fn timed_out() -> ApiError {
-        let hint = "a write may have been recorded; it is safe to repeat it";
+        let hint =
+            "a write may have been recorded; it is safe to repeat it, and a repeated POST may then get 409";
         ApiError::new(StatusCode::GATEWAY_TIMEOUT, "the managers did not answer in time", hint)
     }
 

@@ -16,6 +16,7 @@ use super::{csv, warning};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::conditions::{Conditional, Tagged, TaggedReply};
+use crate::features::people::CONDITIONS_OF_PEOPLE;
 use crate::features::people::MAX_PAGE;
 use crate::gate::checks::with_plus;
 
@@ -108,9 +109,19 @@ pub async fn change_person(
     let address = service.addresses.person_address(&caller, &address)?;
     let set = body(sent, PERSON_HINT)?;
     // The path may have an alias.
-    let details = service.people.get(&caller, &address).await?;
-    let address =
-        crate::features::people::record(&details).ok_or_else(|| no_person(&address))?.address.clone();
+    let address = match service.people.get(&caller, &address).await {
+        Ok(details) => {
+            crate::features::people::record(&details).ok_or_else(|| no_person(&address))?.address.clone()
+        }
+        // The details need the group of the person, but the change needs only the catalogue. From this level every manager resolves an alias.
+        Err(error)
+            if error.status() == StatusCode::SERVICE_UNAVAILABLE
+                && service.managers.has_level(CONDITIONS_OF_PEOPLE) =>
+        {
+            address.to_string()
+        }
+        Err(error) => return Err(error),
+    };
     if !set.address.is_empty() && service.addresses.person_address(&caller, &set.address)?.as_str() != address
     {
         let hint = "add a further address with `addresses`, or erase the person and add a new one";

@@ -36,7 +36,7 @@ pub struct Caller {
     pub starts_no_calls: bool,
     /// The token of a user that also reads what the user's phone sees of other people.
     pub sees_colleagues: bool,
-    /// The version of the catalogue in which a manager found `person`.
+    /// The version of the catalogue in which a manager found the person or the stored token.
     pub admitted_at: Option<u64>,
 }
 
@@ -114,7 +114,14 @@ impl Caller {
             Rights::User(user) => format!("token of {user}"),
             _ => format!("token of {}", rights.domains().first().map_or("", String::as_str)),
         };
-        Caller { rights: Some(rights.clone()), token: Some(id), person: None, who, ..*self }
+        Caller {
+            rights: Some(rights.clone()),
+            token: Some(id),
+            person: None,
+            admitted_at: None,
+            who,
+            ..*self
+        }
     }
 
     /// Returns this client with the rights of a holder; `None` if the holder has no rights that this release knows.
@@ -130,7 +137,7 @@ impl Caller {
         };
         let who = person.as_ref().map_or_else(|| format!("token {}", holder.name), ToString::to_string);
         // A manager of version 0.3.0 sends no version.
-        let admitted_at = (person.is_some() && holder.version > 0).then_some(holder.version);
+        let admitted_at = (holder.version > 0).then_some(holder.version);
         Some(Caller {
             rights: Some(rights),
             token: None,

@@ -32,7 +32,7 @@ const ERASURE_CHECK: Duration = Duration::from_millis(100);
 /// The time that a request keeps for its answer after it has waited for an erasure.
 const ANSWER_TIME: Duration = Duration::from_millis(500);
 /// Below this level a manager may be of a release that ignores the condition of a write about a person.
-const CONDITIONS_OF_PEOPLE: u32 = 4;
+pub const CONDITIONS_OF_PEOPLE: u32 = 4;
 const STILL_REGISTERED: &str = "phones with the former password get calls until their registrations expire; a block ends the registrations";
 
 /// An erasure that has begun.

@@ -96,10 +96,10 @@ impl LogClock {
     /// start moves the log time forward.
     pub fn of(status: &NodeStatus) -> Option<LogClock> {
         if status.groups.iter().all(|group| group.leader == 0) {
-return None;
-}
-let system = status.groups.iter().find(|group| group.group == 0 && group.log_time > 0)?;
-Some(LogClock { log_time: system.log_time, received: Instant::now() })
+            return None;
+        }
+        let system = status.groups.iter().find(|group| group.group == 0 && group.log_time > 0)?;
+        Some(LogClock { log_time: system.log_time, received: Instant::now() })
     }
 
     fn at(&self, moment: Instant) -> u64 {
