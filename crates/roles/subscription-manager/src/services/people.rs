@@ -120,7 +120,13 @@ impl People for PeopleService {
     }
 
     async fn add_pass(&self, request: Request<v1::AddPassRequest>) -> Answer<v1::PassAdded> {
-        credentials::add(&self.link, &write_of(&request), request.into_inner()).await.map(Response::new)
+        // A session is checked against its person or token at each use. A new token would outlast its maker.
+        let kind = request.get_ref().pass.as_ref().map(v1::Pass::kind);
+        let write = match kind {
+            Some(v1::PassKind::Session) => write_of(&request),
+            _ => checked_write(&self.link, &request)?,
+        };
+        credentials::add(&self.link, &write, request.into_inner()).await.map(Response::new)
     }
 
     async fn remove_pass(&self, request: Request<v1::RemovePassRequest>) -> Answer<v1::PassRemoved> {
