@@ -116,7 +116,9 @@ pub async fn change_person(
         // The details need the group of the person, but the change needs only the catalogue. From this level every manager resolves an alias.
         Err(error)
             if error.status() == StatusCode::SERVICE_UNAVAILABLE
-                && service.managers.has_level(CONDITIONS_OF_PEOPLE) =>
+                && service.managers.has_level(CONDITIONS_OF_PEOPLE)
+                && (set.address.is_empty()
+                    || service.addresses.person_address(&caller, &set.address)? == address) =>
         {
             address.to_string()
         }

@@ -75,6 +75,18 @@ impl PeopleSelector<'_> {
         Ok(self.interpret(texts).await?.0)
     }
 
+    /// Returns whether a selection has a list, or names an address that has become a list. Counts no request of the caller.
+    pub async fn has_lists(&self, selected: &SelectedPeople) -> bool {
+        if selected.named.is_empty() || !selected.lists.is_empty() || !selected.unread.is_empty() {
+            return true;
+        }
+        let stored = stored_lists(self.service, &selected.named).await.unwrap_or_default();
+        selected
+            .named
+            .iter()
+            .any(|address| stored.contains(address.as_str()) || people::is_list_name(&address.user()))
+    }
+
     /// Reads the lists of a selection again. A list that is gone has no people. Fails while a list cannot be read, so that a stream
     /// keeps the people of that list.
     pub async fn renew(&self, former: &SelectedPeople) -> Result<SelectedPeople, ApiError> {

@@ -144,12 +144,15 @@ impl Checks {
         if let Some(Rights::User(user)) = &caller.rights {
             service.gate.authorize(Right::ReadState, caller, user).await?;
         }
-        // Also without lists, because a named address can become a list.
         if self.selected_at.elapsed() < SELECT_AGAIN {
             return Ok(None);
         }
         self.selected_at = Instant::now();
-        let selected = PeopleSelector { service, caller, max: MAX_PEOPLE }.renew(&self.selected).await?;
+        let selector = PeopleSelector { service, caller, max: MAX_PEOPLE };
+        if !selector.has_lists(&self.selected).await {
+            return Ok(None);
+        }
+        let selected = selector.renew(&self.selected).await?;
         if selected.people == self.selected.people {
             return Ok(None);
         }
