@@ -430,7 +430,7 @@ impl Shell for Lab {
                 }
             }
             AgentOutput::Reply { reply, .. } => self.reply = Some(reply),
-            AgentOutput::Roster(catalogue) => self.catalogue = *catalogue,
+            AgentOutput::Catalogue(catalogue) => self.catalogue = *catalogue,
             AgentOutput::Unreadable(_, fact) => drop(self.unreadable.insert(fact)),
             AgentOutput::LoginRefused(_) => self.refused_logins += 1,
             AgentOutput::Diverged { .. } | AgentOutput::Stop(_) => {

@@ -205,8 +205,10 @@ impl World {
         self.catch_up(group, attempt, move |world, attempt| match world.plan(&attempt) {
             Ok(Some(change)) => {
                 world.ask(group, attempt, ApiRequest::ChangeRoster(change), move |world, attempt, reply| {
-                    let is_overtaken =
-                        matches!(reply, ApiReply::Refused(CommandRefusal::Roster(CatalogueRefusal::Changed)));
+                    let is_overtaken = matches!(
+                        reply,
+                        ApiReply::Refused(CommandRefusal::Catalogue(CatalogueRefusal::Changed))
+                    );
                     if is_overtaken && plans_left > 1 {
                         world.seen.count(Seen::PlannedAgain);
                         world.edit_catalogue(attempt, plans_left - 1);

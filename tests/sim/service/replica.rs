@@ -321,7 +321,7 @@ impl World {
             AgentOutput::Job(output) if self.shape.workload != Workload::Presence => {
                 self.perform_job(place, output, has_lease)
             }
-            AgentOutput::Roster(state) => self.managers[node].catalogue = state.served,
+            AgentOutput::Catalogue(state) => self.managers[node].catalogue = state.served,
             AgentOutput::SlotsMoved(slots) => {
                 self.with_router(node, |router, now| router.set_slots(&slots, now))
             }

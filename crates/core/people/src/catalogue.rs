@@ -49,9 +49,9 @@ pub struct Catalogue {
     /// The name of the tenant of each domain.
     domains: Arc<BTreeMap<String, String>>,
     credentials: SharedMap<Bytes, Arc<Pass>>,
-    /// The keys of the credentials by their ends, and by [`owner`].
+    /// The keys of the credentials by their ends, and by [`subject`].
     ends: SharedMap<(u64, Bytes), ()>,
-    owners: SharedMap<(Arc<str>, Bytes), ()>,
+    by_subject: SharedMap<(Arc<str>, Bytes), ()>,
 }
 
 #[derive(Clone, Debug)]
@@ -232,9 +232,11 @@ impl Catalogue {
 
     /// Returns the credentials of a person, also those that have ended.
     pub fn credentials_of(&self, address: &str) -> impl Iterator<Item = &Pass> {
-        let owner = Arc::<str>::from(address);
-        let keys =
-            self.owners.range((owner.clone(), Bytes::new())..).take_while(move |((of, _), ())| *of == owner);
+        let subject = Arc::<str>::from(address);
+        let keys = self
+            .by_subject
+            .range((subject.clone(), Bytes::new())..)
+            .take_while(move |((of, _), ())| *of == subject);
         keys.filter_map(|((_, key), ())| self.credentials.get(key).map(Arc::as_ref))
     }
 
@@ -449,7 +451,7 @@ impl Catalogue {
             PassKind::Invitation => 0,
             PassKind::Session => Catalogue::MAX_SESSIONS - 1,
         };
-        let alike = self.credentials_of(owner(&credential)).filter(|other| other.kind == credential.kind);
+        let alike = self.credentials_of(subject(&credential)).filter(|other| other.kind == credential.kind);
         let mut alike: Vec<_> = alike.map(|other| (other.began, other.key.clone())).collect();
         alike.sort_unstable();
         alike.iter().rev().skip(room).for_each(|(_, key)| _ = self.remove_credential(key));
@@ -463,14 +465,14 @@ impl Catalogue {
         if credential.ends > 0 {
             self.ends.insert_cow((credential.ends, key.clone()), ());
         }
-        self.owners.insert_cow((owner(&credential).into(), key.clone()), ());
+        self.by_subject.insert_cow((subject(&credential).into(), key.clone()), ());
         self.credentials.insert_cow(key.clone(), Arc::new(Pass { key, ..credential }));
     }
 
     pub(crate) fn remove_credential(&mut self, key: &Bytes) -> Option<()> {
         let credential = self.credentials.remove_cow(key)?;
         self.ends.remove_cow(&(credential.ends, key.clone()));
-        self.owners.remove_cow(&(Arc::<str>::from(owner(&credential)), key.clone()))
+        self.by_subject.remove_cow(&(Arc::<str>::from(subject(&credential)), key.clone()))
     }
 }
 
@@ -517,7 +519,7 @@ fn hash(text: &str) -> u64 {
 }
 
 /// Returns the address of the person of a credential; otherwise the name of the token.
-fn owner(credential: &Pass) -> &str {
+fn subject(credential: &Pass) -> &str {
     if credential.address.is_empty() { &credential.name } else { &credential.address }
 }
 

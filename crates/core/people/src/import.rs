@@ -95,13 +95,11 @@ impl ImportPlan {
         let mut warnings = Vec::new();
         for row in self.rows.iter_mut().filter(|row| RowAction::named(&row.action) == Some(RowAction::Add)) {
             let Some(owner) = owners.get(&row.address) else { continue };
-            (row.action, row.detail) = (
-                RowAction::Skipped.name().to_owned(),
-                format!("it is a further address of the account {owner}"),
-            );
+            (row.action, row.detail) =
+                (RowAction::Skipped.name().to_owned(), format!("it is an alias of the account {owner}"));
             warnings.push(why_skipped(row));
         }
-        self.warnings.extend(limited(warnings, "have further addresses of accounts"));
+        self.warnings.extend(limited(warnings, "have aliases of accounts"));
     }
 }
 
@@ -207,7 +205,7 @@ impl Editor<'_> {
             let first = by_id.entry(id_key(person)).or_insert_with(|| person.address.clone());
             if before.is_none() && *first != person.address {
                 return Some(format!(
-                    "{} is a second person with the id of {first}; a further address keeps them one",
+                    "{} is a second person with the id of {first}; an alias keeps them one",
                     person.address
                 ));
             }
@@ -236,8 +234,7 @@ impl Editor<'_> {
         }
         let lost: Vec<_> =
             before?.addresses.iter().filter(|address| !person.addresses.contains(address)).cloned().collect();
-        (!lost.is_empty())
-            .then(|| format!("{} loses the further addresses {}", person.address, lost.join(", ")))
+        (!lost.is_empty()).then(|| format!("{} loses the aliases {}", person.address, lost.join(", ")))
     }
 
     /// Reads the people only if a row has an id.
@@ -297,7 +294,7 @@ impl Planner<'_> {
         let fields = match self.owner_described_by(line, &typed) {
             // Another row describes the user.
             Some(owner) if problem.is_empty() && !self.described.insert(owner.address.clone()) => {
-                let detail = format!("a further address of {}", owner.address);
+                let detail = format!("an alias of {}", owner.address);
                 return planned(&typed.address, typed.name(), RowAction::Same, detail);
             }
             owner => owner.unwrap_or(typed),
@@ -358,7 +355,10 @@ impl Planner<'_> {
             return None;
         }
         if has_account_or_role(typed) {
-            self.doubts.push(format!("line {line}: the password, the block and the role of a further address are left out; set them for {}", owner.address));
+            self.doubts.push(format!(
+                "line {line}: the password, the block and the role of an alias are left out; set them for {}",
+                owner.address
+            ));
         }
         Some(owner)
     }
@@ -476,7 +476,7 @@ mod tests {
         plan.skip_further(&[("177@lab.test".to_owned(), "hugo@lab.test".to_owned())].into());
 
         assert_eq!((plan.changes.len(), &*plan.rows[0].action, &*plan.rows[1].action), (1, "add", "skipped"));
-        assert!(plan.warnings[0].ends_with("a further address of the account hugo@lab.test"));
+        assert!(plan.warnings[0].ends_with("an alias of the account hugo@lab.test"));
     }
 
     #[test]
@@ -599,8 +599,7 @@ mod tests {
 
         let warnings = editor(&served).plan(rows.collect(), false, || 9).warnings;
 
-        let expected =
-            ["the id of zoe@lab.test", "loses the further addresses 102@lab.test", "capitals differ"];
+        let expected = ["the id of zoe@lab.test", "loses the aliases 102@lab.test", "capitals differ"];
         assert!(
             warnings.len() == 3
                 && warnings.iter().zip(expected).all(|(warning, text)| warning.contains(text)),

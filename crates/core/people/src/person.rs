@@ -202,7 +202,7 @@ impl Editor<'_> {
                     );
                     if addresses.len() > MAX_ADDRESSES {
                         return Err(Invalid.because(
-                            format!("{main} has more than {MAX_ADDRESSES} further addresses"),
+                            format!("{main} has more than {MAX_ADDRESSES} aliases"),
                             "remove some",
                         ));
                     }

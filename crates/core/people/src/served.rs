@@ -169,7 +169,7 @@ impl Served {
                     if count == 1 { "person has" } else { "people have" },
                     domains.join(", ")
                 ),
-                "erase them first, or remove their further addresses there",
+                "erase them first, or remove their aliases there",
             )),
         }
     }

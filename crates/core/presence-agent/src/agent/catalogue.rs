@@ -46,7 +46,7 @@ impl Agent {
         let news = news.unwrap_or(CatalogueNews { concerns_all, ..CatalogueNews::default() });
         self.outbox.publish(|| FeedUpdate::Catalogue(Box::new(catalogue.clone()), news.clone()));
         self.adopt_catalogue(catalogue, &news, now);
-        self.outbox.push(AgentOutput::Roster(Box::new(CatalogueState {
+        self.outbox.push(AgentOutput::Catalogue(Box::new(CatalogueState {
             served: self.env.served.clone(),
             is_audited,
             is_supplied,

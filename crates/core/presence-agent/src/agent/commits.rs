@@ -203,7 +203,7 @@ impl Agent {
             }
             _ if !self.status.booted => {}
             Effect::PhoneMoved(phone) => moved_phones::publish(&mut self.outbox, *phone),
-            Effect::RosterChanged(news) => self.share_catalogue(Some(news), now),
+            Effect::CatalogueChanged(news) => self.share_catalogue(Some(news), now),
             effect => {
                 let cx = &mut context!(self, now);
                 self.notifier.handle_effect(cx, &effect);

@@ -217,7 +217,7 @@ pub fn started(open: bool) -> Agent {
     let mut agent = Agent::new(config(open), now());
     let Some(AgentOutput::Propose { ticket, command }) = agent.poll_output() else { panic!("no Boot") };
     agent.handle_entry(LogEntry { commands: vec![(Some(ticket), command)], ..LogEntry::new(1, 1) }, now());
-    assert!(matches!(agent.poll_output(), Some(AgentOutput::Roster(_))));
+    assert!(matches!(agent.poll_output(), Some(AgentOutput::Catalogue(_))));
     agent
 }
 

@@ -55,7 +55,7 @@ pub enum AgentOutput {
     /// The state of a presentity changed: send it to the streams of the API.
     Changed(PresentityKey),
     /// From the group that has the catalogue, at its start and after each change.
-    Roster(Box<CatalogueState>),
+    Catalogue(Box<CatalogueState>),
     /// Billing or the catalogue has changed these accounts.
     Invalidated(Invalidated),
     Job(JobOutput),

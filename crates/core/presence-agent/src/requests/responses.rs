@@ -163,7 +163,7 @@ fn refusal_status(refusal: &CommandRefusal) -> (u16, Option<&'static str>) {
         | CommandRefusal::Moved
         | CommandRefusal::Frozen
         | CommandRefusal::Erased => (503, None),
-        CommandRefusal::Malformed(_) | CommandRefusal::Roster(_) => (400, None),
+        CommandRefusal::Malformed(_) | CommandRefusal::Catalogue(_) => (400, None),
     }
 }
 

@@ -57,7 +57,7 @@ pub enum CommandRefusal {
     #[error(transparent)]
     Register(#[from] RegisterRefused),
     #[error(transparent)]
-    Roster(#[from] CatalogueRefusal),
+    Catalogue(#[from] CatalogueRefusal),
     #[error("the dialog has no live subscription; subscribe again")]
     UnknownSubscription,
     #[error("the CSeq is not higher than that of the last request")]

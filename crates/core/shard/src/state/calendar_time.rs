@@ -50,7 +50,7 @@ impl Shard {
             return None;
         }
         self.catalogue.set_back(self.calendar_time(self.stamp).0);
-        Some(Effect::RosterChanged(CatalogueNews::default()))
+        Some(Effect::CatalogueChanged(CatalogueNews::default()))
     }
 
     fn steps_gained(&self, log: Timestamp) -> i64 {

@@ -88,7 +88,7 @@ impl Shard {
             _ => Narrowed::Other,
         };
         self.note_narrowed(narrowed, moment);
-        done.with(Some(Effect::RosterChanged(CatalogueNews::default()))).with(audited(&set.audit, moment))
+        done.with(Some(Effect::CatalogueChanged(CatalogueNews::default()))).with(audited(&set.audit, moment))
     }
 
     /// Makes the present version of the catalogue one that all groups must record. The catalogue's own group needs no command for that.

@@ -120,7 +120,7 @@ impl Shard {
         // A group may have frozen an outdated copy of the rules.
         let narrowed = if self.catalogue.documents().has_rules() { Narrowed::Rules } else { Narrowed::Other };
         self.note_narrowed(narrowed, moment);
-        Applied::done().with(Some(Effect::RosterChanged(CatalogueNews::default())))
+        Applied::done().with(Some(Effect::CatalogueChanged(CatalogueNews::default())))
     }
 
     /// Removes the names of erased people from the frozen documents. The documents stay, because a backup may combine this group with

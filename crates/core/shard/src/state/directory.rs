@@ -56,7 +56,7 @@ impl Shard {
             let may_narrow = command.changes.iter().any(|change| self.catalogue.may_narrow(change));
             let mut catalogue = self.catalogue.without_ended(self.deletion_time(moment.now).0);
             match self.apply_to_catalogue(&mut catalogue, command.changes, moment.date.0) {
-                Ok(news) => effects.push(Effect::RosterChanged(news)),
+                Ok(news) => effects.push(Effect::CatalogueChanged(news)),
                 Err(refusal) => return Applied::refused(refusal),
             }
             self.catalogue = catalogue;

@@ -101,7 +101,7 @@ pub enum Effect {
     PhoneMoved(Box<v1::MovePhone>),
     /// The history of a presentity has a new entry.
     Recorded(PresentityKey, HistoryEntry),
-    RosterChanged(CatalogueNews),
+    CatalogueChanged(CatalogueNews),
     /// The group has recorded a newer version of the catalogue.
     CatalogueRecorded {
         has_new_rules: bool,

@@ -131,7 +131,7 @@ impl CatalogueLink<'_> {
                 self.reach(version).await.map_err(|_| failure(ApiReply::Unknown))?;
                 Ok(version)
             }
-            ApiReply::Refused(CommandRefusal::Roster(changed @ CatalogueRefusal::Changed)) => {
+            ApiReply::Refused(CommandRefusal::Catalogue(changed @ CatalogueRefusal::Changed)) => {
                 Err(Status::aborted(format!("{changed}; retry")))
             }
             reply => Err(failure(reply)),
@@ -242,7 +242,7 @@ impl CatalogueLink<'_> {
                     "{address} belongs to {} in the directory, and to another account in billing",
                     person.address
                 ),
-                "name the person's main address, and correct the further addresses in the directory",
+                "name the person's main address, and correct the aliases in the directory",
             )));
         }
         Ok(())

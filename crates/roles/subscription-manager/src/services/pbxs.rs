@@ -262,10 +262,9 @@ fn call_refused(refusal: CallRefusal) -> Status {
             (Code::InvalidArgument, "send the number as the phone would dial it")
         }
         CallRefusal::NotAllowed(_) => (Code::PermissionDenied, "dial it at the phone, or have it added"),
-        CallRefusal::NoExtension => (
-            Code::FailedPrecondition,
-            "give the account the extension as a further address, and check `ami.contexts`",
-        ),
+        CallRefusal::NoExtension => {
+            (Code::FailedPrecondition, "give the account the extension as an alias, and check `ami.contexts`")
+        }
         CallRefusal::TooOften(_) => {
             counter!(FULL, "bound" => "pbx_calls").increment(1);
             (Code::ResourceExhausted, "wait, then send it again")

@@ -118,7 +118,7 @@ oneof! { CommandRefusal, v1::WireRefusal, v1::wire_refusal::Kind {
     Moved = Moved(()),
 } to_wire {
     Self::Malformed(_) => Wire::Malformed(()),
-    Self::TagUnmatched(_) | Self::Register(_) | Self::Roster(_) => {
+    Self::TagUnmatched(_) | Self::Register(_) | Self::Catalogue(_) => {
         return Err(WireFault::Unsendable("the refusal of a local command"));
     }
 } from_wire {

@@ -58,7 +58,7 @@ fn a_repeated_erasure_spares_the_colleague_who_has_got_the_number() {
     for number in ["904", "904@vedette.test"] {
         let refusal = text(&ctl(&format!("people erase {number} --yes")).stderr);
 
-        assert!(refusal.contains("is a further address of 903@vedette.test"), "{refusal}");
+        assert!(refusal.contains("is an alias of 903@vedette.test"), "{refusal}");
     }
     assert!(ctl("people show 903").status.success());
 }
@@ -79,10 +79,7 @@ fn a_number_that_billing_gives_to_another_account_names_nobody_in_the_directory(
         run(&server, &["people", "import", "-"], "user,addresses,name\nanna,101,Anna Berg\n102,,Other Guy\n");
 
     let report = text(&[imported.stdout, imported.stderr].concat());
-    assert!(
-        report.contains("1 added") && report.contains("a further address of the account bob@"),
-        "{report}"
-    );
+    assert!(report.contains("1 added") && report.contains("an alias of the account bob@"), "{report}");
     for line in [
         "people invite 101@vedette.test",
         "token add phone --role user --scope 101@vedette.test",

@@ -126,7 +126,7 @@ pub async fn change_person(
     };
     if !set.address.is_empty() && service.addresses.person_address(&caller, &set.address)?.as_str() != address
     {
-        let hint = "add a further address with `addresses`, or erase the person and add a new one";
+        let hint = "add an alias with `addresses`, or erase the person and add a new one";
         return Err(ApiError::bad_request(format!("the main address {address} cannot be changed"), hint));
     }
     Ok(changed(

@@ -52,7 +52,7 @@ pub async fn export_person(
     let main =
         record(&details).map_or_else(|| address.clone(), |person| PresentityKey::restored(&person.address));
     if service.readers.resolve(RequestKind::Read, &main).await?.main != main {
-        let error = format!("{} is a further address of another account by now", main.uri());
+        let error = format!("{} is an alias of another account by now", main.uri());
         return Err(ApiError::new(
             StatusCode::CONFLICT,
             error,
@@ -78,9 +78,7 @@ pub async fn export_person(
     )?;
     let has_left = record(&details).is_some_and(|person| person.is_missing);
     if has_left && PresentityKey::of(&state.presentity).is_some_and(|owner| owner != main) {
-        let error = format!(
-            "{main} is a further address of another account by now, whose data the export would have"
-        );
+        let error = format!("{main} is an alias of another account by now, whose data the export would have");
         return Err(ApiError::new(
             axum::http::StatusCode::CONFLICT,
             error,

@@ -91,7 +91,7 @@ impl ApiGate {
         if let Some(person) = caller.person.as_ref().filter(acts_as_itself)
             && self.readers.resolve(kind, person).await?.main != *person
         {
-            let error = format!("{} is a further address of another account by now", person.uri());
+            let error = format!("{} is an alias of another account by now", person.uri());
             return Err(ApiError::forbidden(&error, "ask an administrator for another address"));
         }
         let is_covered = match rights {

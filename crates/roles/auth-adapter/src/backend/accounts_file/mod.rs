@@ -129,7 +129,7 @@ impl AccountsFile {
         let mut warnings = loaded.warnings.clone();
         if let Some(account) = loaded.accounts.with_more_addresses(MAX_ADDRESSES).next() {
             warnings.push(format!(
-                "{account} has more than {MAX_ADDRESSES} further addresses, so rules that name one of the others do not apply to it: name its main address in rules"
+                "{account} has more than {MAX_ADDRESSES} aliases, so rules that name one of the others do not apply to it: name its main address in rules"
             ));
         }
         let mut unserved = loaded.accounts.domains();

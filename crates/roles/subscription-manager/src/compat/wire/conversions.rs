@@ -119,7 +119,7 @@ variants! { CommandRefusal, frozen::CommandRefusal {
     Self::Malformed(_) => Wire::Malformed,
     // Nothing was stored, and the repeat of the write is admitted by the newer catalogue.
     Self::Frozen | Self::Erased => Wire::Late,
-    Self::TagUnmatched(_) | Self::Register(_) | Self::Roster(_) => {
+    Self::TagUnmatched(_) | Self::Register(_) | Self::Catalogue(_) => {
         return Err(WireFault::Unsendable("the refusal of a local command"));
     }
 } from_wire {

@@ -116,7 +116,7 @@ impl Shell for ManagerShell {
                 // The new group reports no changes before it has started.
                 self.boards.handle_changes_in(|slot| slots.group_of(slot) != self.group.id());
             }
-            AgentOutput::Roster(state) => {
+            AgentOutput::Catalogue(state) => {
                 self.integrations.set_catalogue(state.served.catalogue.documents());
                 self.catalogues.send_replace(Some(*state));
             }
@@ -124,7 +124,7 @@ impl Shell for ManagerShell {
             AgentOutput::Changed(key) => self.boards.handle_change(&key),
             AgentOutput::Unreadable(key, fact) => unreadable(&key, fact),
             AgentOutput::Hidden { address, main } => {
-                warn!(%address, %main, "What is stored under a further address does not apply; set it again for the main address");
+                warn!(%address, %main, "What is stored under an alias does not apply; set it again for the main address");
             }
             AgentOutput::Job(output) => {
                 self.pbxs.perform(&output, agent);

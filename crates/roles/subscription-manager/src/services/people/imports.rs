@@ -164,7 +164,7 @@ async fn skip_aliases(link: &ApiLink, limits: &LinkLimits, plan: &mut ImportPlan
     if unasked > 0 {
         metrics::counter!(crate::metrics::FULL, "bound" => "import_asking").increment(1);
         plan.warnings.push(format!(
-            "billing did not answer in time about {unasked} new addresses, so some may be further addresses of other accounts"
+            "billing did not answer in time about {unasked} new addresses, so some may be aliases of other accounts"
         ));
     }
 }

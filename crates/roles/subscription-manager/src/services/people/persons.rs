@@ -161,7 +161,7 @@ pub async fn set(
     };
     if resolved.main != address && !api.has_accounts && before.catalogue.person(address.as_str()).is_none() {
         return Err(refusal(BadChangeKind::Conflict.because(
-            format!("{address} is a further address of an account"),
+            format!("{address} is an alias of an account"),
             "use the main address of that account",
         )));
     }
@@ -206,7 +206,7 @@ pub async fn set(
             format!("billing or the accounts file has no account {address} or refuses it, so no phone can register for it")
         }
         true if has_other_addresses => {
-            "phones use only the further addresses that billing or the accounts file has".to_owned()
+            "phones use only the aliases that billing or the accounts file has".to_owned()
         }
         true if is_replaced => "billing or the accounts file supplies this person, and its name, department and mail address win; change them there".to_owned(),
         _ if person.is_missing => {
@@ -264,7 +264,7 @@ pub async fn erase(
     // The number of a person who was erased may be a colleague's by the time that the request is repeated.
     if main != typed {
         return Err(refusal(BadChangeKind::Conflict.because(
-            format!("{typed} is a further address of {main}"),
+            format!("{typed} is an alias of {main}"),
             format!("name {main} to erase that person, or else remove the address from that person first"),
         )));
     }
