@@ -297,12 +297,12 @@ fn every_dependency_of_a_crate_is_named_in_its_code() {
 
 #[test]
 fn each_external_library_is_used_in_one_place() {
-    for (library, places) in USERS {
-        for file in sources(&root()) {
-            let path = file.strip_prefix(root()).unwrap().display().to_string();
-            let text = std::fs::read_to_string(&file).unwrap();
-            let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
-            let is_used = code.into_iter().any(|line| line.contains(library));
+    for (path, text) in texts(&root()) {
+        let lines: Vec<_> = text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
+        let code = lines.join("
+");
+        for (library, places) in USERS {
+            let is_used = code.contains(library);
             assert!(
                 !is_used
                     || places.split(' ').any(|place| path.starts_with(place))
