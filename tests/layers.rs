@@ -299,8 +299,10 @@ fn every_dependency_of_a_crate_is_named_in_its_code() {
 fn each_external_library_is_used_in_one_place() {
     for (path, text) in texts(&root()) {
         let lines: Vec<_> = text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
-        let code = lines.join("
-");
+        let code = lines.join(
+            "
+",
+        );
         for (library, places) in USERS {
             let is_used = code.contains(library);
             assert!(

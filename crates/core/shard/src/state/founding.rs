@@ -67,10 +67,12 @@ impl Founding {
                 header.uploads.clear();
                 // The backup may have an older catalogue than this group has recorded, and no manager would ever serve the group.
                 header.catalogue = None;
-                // That catalogue uses its next versions again, and their erasures must not count as done.
+                // The erasures of that catalogue must not count as done.
                 header.erased = 0;
             }
-            Kind::Roster(_) | Kind::Catalogue(_) => {}
+            // The version at a person's last change is the ETag, and clients may have ETags of the lost changes.
+            Kind::Roster(part) => part.version = part.version.max(self.index),
+            Kind::Catalogue(_) => {}
             Kind::Slot(slot) => {
                 for presentity in &mut slot.presentities {
                     presentity.sources.retain(|source| !source.name.starts_with(OBSERVED_CALL));

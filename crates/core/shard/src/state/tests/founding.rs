@@ -91,6 +91,30 @@ fn an_erasure_is_performed_although_the_lost_cluster_had_used_its_version_of_the
     assert!(alice(&new).publications.is_empty());
 }
 
+#[test]
+fn a_person_gets_no_revision_that_the_lost_cluster_has_used() {
+    let rename = |shard: &mut Shard, name: &str, index| {
+        let revision = shard.catalogue().person(ALICE).map_or(0, |person| person.revision);
+        let person =
+            v1::Person { id: 1, address: ALICE.into(), name: name.into(), revision, ..v1::Person::default() };
+        let changes = vec![people::change(v1::roster_change::Kind::SetPerson(person))];
+        shard.apply(
+            Kind::ChangeRoster(v1::ChangeRoster { changes, ..v1::ChangeRoster::default() }),
+            at(index),
+            FOUNDED,
+        );
+        shard.catalogue().person(ALICE).unwrap().revision
+    };
+    let mut lost = booted(&[1]);
+    let backed_up = rename(&mut lost, "Alice", 2);
+    let mut new = founded(&lost);
+
+    let forgotten = rename(&mut lost, "Alice Lost", 3);
+    let newest = rename(&mut new, "Alice New", INDEX + 1);
+
+    assert!(backed_up < forgotten && forgotten < newest, "{backed_up} {forgotten} {newest}");
+}
+
 fn founded(lost: &Shard) -> Shard {
     let hour = Duration::from_millis(FOUNDED.0);
     let founding = Founding { founder: NodeId(9), index: INDEX, at: hour, since_backup: hour, restores: 0 };
