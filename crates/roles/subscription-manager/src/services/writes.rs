@@ -63,17 +63,20 @@ where
 {
     let at = |version| Write { admitted_at: Some(version), ..write.clone() };
     let version = write.admitted_at.unwrap_or(link.api()?.known_catalogue().catalogue.version());
-    let erased = match store(at(version)).await {
-        Err(status) if RefusalCause::Erased.is_cause_of(&status) => status,
+    match store(at(version)).await {
+        Err(status) if RefusalCause::Erased.is_cause_of(&status) => {}
         result => return result,
-    };
+    }
     let newest = link.catalogue().newest().await?.catalogue;
     check_writer(link.api()?, &write)?;
     // The door has admitted the write for the user of the address at that version, not for the next user.
     if write.admitted_at.is_some()
         && !address.is_some_and(|address| is_unchanged(&newest, address.as_str(), version))
     {
-        return Err(erased);
+        return Err(refusal(BadChangeKind::Conflict.because(
+            "the user of the address may have been erased while the request was on its way",
+            "check who has the address before you send the request again",
+        )));
     }
     debug!(version, "An erasure has overtaken a write, which is admitted again");
     store(at(newest.version())).await
