@@ -4,14 +4,15 @@
 
 use std::sync::Arc;
 
+use futures_util::StreamExt;
 use futures_util::future::try_join_all;
 use futures_util::stream::{self, BoxStream};
-use futures_util::{FutureExt, StreamExt};
 use placement::PresentityKey;
 use presence::position::Position;
 use proto::v1;
 
 use super::feed::{Feed, IfUnavailable};
+use super::recheck::Rechecks;
 use super::selection::refuse_list;
 use crate::error::ApiError;
 use crate::gate::Grant;
@@ -19,6 +20,11 @@ use crate::service::Service;
 
 /// The index of a presentity, and its state; `None` if the state is unavailable.
 type PlacedState = (usize, Option<v1::PresentityState>);
+
+struct LiveDocuments {
+    states: BoxStream<'static, PlacedState>,
+    checks: Rechecks<Result<(), ApiError>>,
+}
 
 /// Follows each presentity after its position. Returns the states, each with the index of its presentity. The stream has an error when
 /// its rights end or the process stops, and its reader must end it there.
@@ -40,16 +46,35 @@ pub async fn follow(
     let feed = Feed::open_with(service.managers.clone(), request, if_unavailable).await?;
     let states = stream::unfold((feed, permit), async |(feed, permit)| {
         let tiles = feed.next().await;
-        let states = tiles.into_iter().map(|(place, tile)| Ok((place, tile.state)));
+        let states = tiles.into_iter().map(|(place, tile)| (place, tile.state));
         Some((stream::iter(states), (feed, permit)))
     });
-    let end = end(service.clone(), grant).map(Err).into_stream();
-    Ok(stream::select(end, states.flatten()).boxed())
+    let checks = stream::unfold((service.clone(), grant), async |(service, grant)| {
+        let checked = next_check(&service, &grant).await;
+        Some((checked, (service, grant)))
+    });
+    let live = LiveDocuments { states: states.flatten().boxed(), checks: Rechecks::new(checks.boxed()) };
+    Ok(stream::unfold(live, async |mut live| Some((live.next().await, live))).boxed())
 }
 
-async fn end(service: Arc<Service>, grant: Grant) -> ApiError {
-    let revoked = service.closing.run_until_cancelled(service.gate.clone().revoked(grant)).await;
-    revoked.unwrap_or_else(|| {
-        ApiError::busy("this process stops", "call again with the last `position` as `after`")
-    })
+impl LiveDocuments {
+    async fn next(&mut self) -> Result<PlacedState, ApiError> {
+        loop {
+            tokio::select! {
+                biased;
+                Some(checked) = self.checks.next() => checked?,
+                Some(state) = self.states.next() => {
+                    self.checks.finish_due().await.transpose()?;
+                    return Ok(state);
+                }
+            }
+        }
+    }
+}
+
+async fn next_check(service: &Service, grant: &Grant) -> Result<(), ApiError> {
+    let Some(checked) = service.closing.run_until_cancelled(service.gate.recheck(grant)).await else {
+        return Err(ApiError::busy("this process stops", "call again with the last `position` as `after`"));
+    };
+    checked
 }

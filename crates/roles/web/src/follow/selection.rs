@@ -57,22 +57,30 @@ pub struct BoardSection {
     pub places: Vec<usize>,
 }
 
+/// What becomes of a well-formed word that means no person, or several people.
+#[derive(Clone, Copy, PartialEq)]
+pub enum IfUnknown {
+    Refuse,
+    /// The word counts as an address, so that an unattended screen keeps its tiles when the directory changes.
+    Show,
+}
+
 type Entries = Arc<[PresentityKey]>;
 
 impl PeopleSelector<'_> {
     /// Counts a request, and finds the people behind its texts with the newest entries of its lists. Without texts a user gets its own
-    /// lists. Refuses a text that means no person, such as a pattern, a domain or an unknown name.
-    pub async fn select(&self, texts: &[&str]) -> Result<SelectedPeople, ApiError> {
+    /// lists. Refuses a text that means no person, such as a pattern or a domain.
+    pub async fn select(&self, texts: &[&str], if_unknown: IfUnknown) -> Result<SelectedPeople, ApiError> {
         for list in texts.iter().filter_map(|text| self.service.addresses.user_for(self.caller, text).ok()) {
             self.service.streams.lists.forget(&list);
         }
-        let (selected, refusal) = self.interpret(texts).await?;
+        let (selected, refusal) = self.interpret(texts, if_unknown).await?;
         refusal.map_or(Ok(selected), Err)
     }
 
     /// The same without that refusal, which depends on billing: the stream of an open page continues while billing is down.
     pub async fn select_again(&self, texts: &[&str]) -> Result<SelectedPeople, ApiError> {
-        Ok(self.interpret(texts).await?.0)
+        Ok(self.interpret(texts, IfUnknown::Show).await?.0)
     }
 
     /// Returns whether a selection has a list, or names an address that has become a list. Counts no request of the caller.
@@ -128,7 +136,11 @@ impl PeopleSelector<'_> {
     }
 
     /// Also returns the refusal of the first text that means no person.
-    async fn interpret(&self, texts: &[&str]) -> Result<(SelectedPeople, Option<ApiError>), ApiError> {
+    async fn interpret(
+        &self,
+        texts: &[&str],
+        if_unknown: IfUnknown,
+    ) -> Result<(SelectedPeople, Option<ApiError>), ApiError> {
         self.service.gate.count(RequestKind::Read, self.caller)?;
         let names: Vec<_> =
             texts.iter().flat_map(|text| numbers_of(text, self.max + 1)).take(self.max + 1).collect();
@@ -148,12 +160,15 @@ impl PeopleSelector<'_> {
         words.sort_by_key(|index| {
             names[*index].chars().all(|letter| letter.is_lowercase() || letter.is_numeric())
         });
+        // A word that is refused without a lookup goes before all others.
+        words.sort_by_cached_key(|index| check_form(&names[*index], &addresses[*index]).is_ok());
         let unchecked = words.split_off(words.len().min(self.service.limits.name_lookups));
         ::metrics::counter!(metrics::UNCHECKED_NAMES).increment(unchecked.len() as u64);
         let mut refusal =
             unchecked.iter().find_map(|index| check_form(&names[*index], &addresses[*index]).err());
         let meanings =
-            join_all(words.iter().map(|index| self.meaning(&names[*index], &addresses[*index]))).await;
+            join_all(words.iter().map(|index| self.meaning(&names[*index], &addresses[*index], if_unknown)))
+                .await;
         for (index, meaning) in words.into_iter().zip(meanings) {
             match meaning {
                 Ok(meant) => addresses[index] = meant,
@@ -163,12 +178,23 @@ impl PeopleSelector<'_> {
         if addresses == selected.named {
             return Ok((selected, refusal));
         }
-        Ok((self.collect(addresses, &[]).await?, refusal))
+        match self.collect(addresses, &[]).await {
+            // The words mean departments with too many people.
+            Err(error) if if_unknown == IfUnknown::Show && error.status() == StatusCode::BAD_REQUEST => {
+                Ok((selected, refusal))
+            }
+            meant => Ok((meant?, refusal)),
+        }
     }
 
     /// Returns the address that a word means: an account, else the list of a department, else a person with that name, else an
     /// address without an account. `literal` has the word as its user, and is no list.
-    async fn meaning(&self, word: &str, literal: &PresentityKey) -> Result<PresentityKey, ApiError> {
+    async fn meaning(
+        &self,
+        word: &str,
+        literal: &PresentityKey,
+        if_unknown: IfUnknown,
+    ) -> Result<PresentityKey, ApiError> {
         let PeopleSelector { service, caller, .. } = self;
         let billing = timeout(LOOKUP_TIMEOUT, service.readers.resolve(RequestKind::Read, literal)).await;
         let billing = billing.ok().and_then(Result::ok);
@@ -192,7 +218,11 @@ impl PeopleSelector<'_> {
             }
             match service.people.find_name(caller, word).await {
                 Ok(person) if person != *literal => return Ok(person),
-                Err(ambiguous) if ambiguous.status() == StatusCode::BAD_REQUEST => return Err(ambiguous),
+                Err(ambiguous)
+                    if if_unknown == IfUnknown::Refuse && ambiguous.status() == StatusCode::BAD_REQUEST =>
+                {
+                    return Err(ambiguous);
+                }
                 _ => {}
             }
         }
@@ -203,7 +233,11 @@ impl PeopleSelector<'_> {
         }
         // Parking slots, queues and night switches have no accounts, but they have a digit or a state.
         let is_unknown = billing.is_some_and(|user| user.is_denied);
-        if is_unknown && !word.contains(char::is_numeric) && !self.may_have_state(literal).await {
+        if if_unknown == IfUnknown::Refuse
+            && is_unknown
+            && !word.contains(char::is_numeric)
+            && !self.may_have_state(literal).await
+        {
             return Err(unknown_name(word, literal));
         }
         Ok(literal.clone())
@@ -288,13 +322,6 @@ impl PeopleSelector<'_> {
             for (entries, address) in answers {
                 match entries {
                     Ok(None) => {}
-                    Ok(Some(_)) if self.caller.rights.is_none() => {
-                        return Err(self
-                            .service
-                            .gate
-                            .access
-                            .needs_token("the people of a list need a token or a log-in"));
-                    }
                     Ok(Some(entries)) => {
                         level.extend_from_slice(&entries);
                         lists.insert(address, entries);
@@ -308,8 +335,6 @@ impl PeopleSelector<'_> {
                     }
                     // The managers serve other domains.
                     Err(error) if error.status() == StatusCode::BAD_REQUEST && !named.contains(&address) => {}
-                    // A guest gets no list in any case.
-                    Err(_) if self.caller.rights.is_none() => {}
                     Err(error)
                         if error.status() == StatusCode::SERVICE_UNAVAILABLE
                             && self.service.managers.any_serving() =>
@@ -323,30 +348,26 @@ impl PeopleSelector<'_> {
         Ok(lists)
     }
 
-    /// Returns the addresses that may be lists for this caller. For many addresses one call asks the index of the managers, and so it
-    /// does for a guest, whose board needs no majority.
+    /// Returns the addresses that may be lists for this caller. For many addresses one call asks the index of the managers.
     async fn possible_lists(&self, mut addresses: Vec<PresentityKey>) -> Vec<PresentityKey> {
         addresses.retain(|address| self.may_look_up(address));
-        let is_guest = self.caller.rights.is_none();
-        if addresses.len() <= CONCURRENT && !is_guest {
+        if addresses.len() <= CONCURRENT {
             return addresses;
         }
-        match stored_lists(self.service, &addresses).await {
-            Some(stored) => addresses
-                .retain(|address| stored.contains(address.as_str()) || people::is_list_name(&address.user())),
-            None if is_guest => addresses.clear(),
-            None => {}
+        if let Some(stored) = stored_lists(self.service, &addresses).await {
+            addresses
+                .retain(|address| stored.contains(address.as_str()) || people::is_list_name(&address.user()));
         }
         addresses
     }
 
-    /// Users, reception and screens may read the lists of their domain, as phones do. A guest learns only that an address is a list.
+    /// Users, reception and screens may read the lists of their domain, as phones do.
     fn may_look_up(&self, list: &PresentityKey) -> bool {
         match &self.caller.rights {
             Some(Rights::User(user)) => user.domain() == list.domain() && !self.caller.sees_only_itself(),
             Some(rights @ (Rights::Reception(_) | Rights::Screen(_))) => rights.has_domain(list.domain()),
             Some(rights) => rights.cover(list),
-            None => true,
+            None => false,
         }
     }
 

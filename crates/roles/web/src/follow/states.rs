@@ -13,7 +13,8 @@ use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 use super::board::{SeenPerson, StatusBoard};
-use super::selection::{PeopleSelector, SelectedPeople};
+use super::recheck::Rechecks;
+use super::selection::{IfUnknown, PeopleSelector, SelectedPeople};
 use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
 use crate::error::ApiError;
@@ -34,7 +35,7 @@ struct States {
     omitted: BTreeSet<usize>,
 }
 
-/// What a stream checks again. The checks run beside the board, so that a slow check delays no change.
+/// What a stream checks again. The checks run beside the board, so that a slow check does not stop the changes.
 struct Checks {
     service: Arc<Service>,
     caller: Caller,
@@ -44,7 +45,7 @@ struct Checks {
 
 struct Live {
     states: States,
-    checks: BoxStream<'static, Result<Option<States>, ApiError>>,
+    checks: Rechecks<Result<Option<States>, ApiError>>,
     /// Whether the board had no manager at the last check.
     had_outage: bool,
 }
@@ -67,7 +68,7 @@ pub async fn follow(
     let first = states.all();
     let checks = Checks { service, caller, selected, selected_at: Instant::now() };
     let checks = stream::unfold(checks, async |mut checks| Some((checks.next().await, checks))).boxed();
-    let live = Live { states, checks, had_outage: false };
+    let live = Live { states, checks: Rechecks::new(checks), had_outage: false };
     let later =
         stream::unfold((live, permit), async |(mut live, permit)| Some((live.next().await, (live, permit))));
     Ok(stream::iter([Ok(first)]).chain(later).boxed())
@@ -82,26 +83,26 @@ async fn select(service: &Service, caller: &Caller, of: &[String]) -> Result<Sel
         ));
     }
     let texts: Vec<_> = of.iter().map(|text| text.trim()).collect();
-    PeopleSelector { service, caller, max: MAX_PEOPLE }.select(&texts).await
+    PeopleSelector { service, caller, max: MAX_PEOPLE }.select(&texts, IfUnknown::Refuse).await
 }
 
 impl Live {
     async fn next(&mut self) -> Result<v1::PersonStates, ApiError> {
         loop {
-            tokio::select! {
+            let (checked, changed) = tokio::select! {
                 biased;
-                Some(checked) = self.checks.next() => {
-                    if let Some(states) = checked? {
-                        self.states = states;
-                        return Ok(self.states.all());
-                    }
-                    self.check_outage()?;
+                checked = self.checks.next() => (checked, Vec::new()),
+                changed = self.states.board.changes() => (self.checks.finish_due().await, changed),
+            };
+            if let Some(checked) = checked {
+                if let Some(states) = checked? {
+                    self.states = states;
+                    return Ok(self.states.all());
                 }
-                changed = self.states.board.changes() => {
-                    if !changed.is_empty() {
-                        return Ok(self.states.changes(changed));
-                    }
-                }
+                self.check_outage()?;
+            }
+            if !changed.is_empty() {
+                return Ok(self.states.changes(changed));
             }
         }
     }

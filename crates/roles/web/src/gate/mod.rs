@@ -153,24 +153,19 @@ impl ApiGate {
         Ok(Grant { users: self.users(&caller, &addresses).await?, caller, addresses })
     }
 
-    /// Waits until a grant ends, and returns the reason. A grant lasts while managers or billing do not answer, as a
-    /// subscription does.
-    pub async fn revoked(self: Arc<Self>, grant: Grant) -> ApiError {
-        loop {
-            sleep(RECHECK).await;
-            let users =
-                async { self.users(&self.identify_again(&grant.caller).await?, &grant.addresses).await };
-            match users.await {
-                Ok(users) if users != grant.users => {
-                    return ApiError::busy("a followed address has another owner", "open the stream again");
-                }
-                Err(refusal)
-                    if matches!(refusal.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) =>
-                {
-                    return refusal;
-                }
-                _ => {}
+    /// Waits for the next check of a grant, and fails if the grant has ended. A grant lasts while managers or billing do not answer,
+    /// as a subscription does.
+    pub async fn recheck(&self, grant: &Grant) -> Result<(), ApiError> {
+        sleep(RECHECK).await;
+        let users = async { self.users(&self.identify_again(&grant.caller).await?, &grant.addresses).await };
+        match users.await {
+            Ok(users) if users != grant.users => {
+                Err(ApiError::busy("a followed address has another owner", "open the stream again"))
             }
+            Err(refusal) if matches!(refusal.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => {
+                Err(refusal)
+            }
+            _ => Ok(()),
         }
     }
 

@@ -8,7 +8,7 @@ use super::Pages;
 use super::board::Board;
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::follow::selection::{BoardSection, PeopleSelector, SelectedPeople};
+use crate::follow::selection::{BoardSection, IfUnknown, PeopleSelector, SelectedPeople};
 
 /// People of one page.
 pub const MAX_PEOPLE: usize = 500;
@@ -28,7 +28,7 @@ pub struct Selection {
 impl Selection {
     pub async fn of(pages: &Pages, caller: &Caller, texts: &[&str]) -> Result<Selection, ApiError> {
         let selector = PeopleSelector { service: &pages.service, caller, max: MAX_PEOPLE };
-        Selection::open(pages, caller, selector.select(texts).await?).await
+        Selection::open(pages, caller, selector.select(texts, IfUnknown::Show).await?).await
     }
 
     /// The same for the stream of a page that is open.

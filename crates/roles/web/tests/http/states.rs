@@ -70,8 +70,10 @@ async fn a_name_is_resolved_to_its_people_or_refused() {
     for path in ["/wall?of=Sales", "/wall/events?of=Sales&once=yes"] {
         assert!(browser.text(path).await.contains("carol@vedette.test"), "{path}");
     }
-    assert_eq!(browser.get("/wall?of=Slaes").await.status(), 400);
-    assert_eq!(api.get("/wall/events?of=team").await.status(), 401);
+    let with_leaver = browser.text("/wall?of=bob+leaver").await;
+    assert!(with_leaver.contains("data-who=\"bob@vedette.test\""), "{with_leaver}");
+    let of_guest = api.get("/wall/events?of=bob+team&once=yes").await.text().await.unwrap();
+    assert!(of_guest.contains("bob@vedette.test") && !of_guest.contains("dave"), "{of_guest}");
     assert_eq!(get(&api, ALICE, "/v1/names/Nobody Here").await.0, 404);
     assert_eq!(get(&api, ALICE, "/v1/names/park1").await.0, 200);
     assert_eq!(get(&api, ALICE, "/v1/states?of=everybody").await.0, 403);
