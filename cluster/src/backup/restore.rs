@@ -144,6 +144,7 @@ pub fn restore<E: Display>(
             begin,
             std::iter::from_fn(|| parts.next().transpose()),
             founder,
+            LEVEL,
             replaced,
             convert,
             watch,
@@ -166,16 +167,25 @@ pub fn restore_folder<E: Display>(
         let scratch = scratch.map_err(unwritten(founder.data))?;
         let Survivor { name, begin, contents } = survivor::read(folder, scratch.path())?;
         drop(scratch);
+        let level = first_level(&begin.topology, &name);
         let parts = contents.parts().map(|part| part.map_err(NotRestored::Unread));
         write_folder(
             begin,
             parts,
             Founder { name: founder.name.or(Some(&name)), ..founder },
+            level,
             replaced,
             convert,
             watch,
         )
     })
+}
+
+/// Returns the level of the cluster that is founded from the data folder of `survivor`. A promotion keeps the level, because the other
+/// standbys may run the older release. A restore begins at the highest level: below level 2 no member could join.
+fn first_level(lost: &Topology, survivor: &str) -> u32 {
+    let is_standby = lost.members.iter().any(|(id, member)| member.name == survivor && lost.standby.contains(id));
+    if is_standby { lost.level } else { LEVEL }
 }
 
 /// Calls `write` with an empty folder: the data folder, or one whose files then replace those of the data folder. `write` also gets
@@ -237,11 +247,12 @@ fn undo_replacement(data: &Path) -> io::Result<()> {
 const DATED_AHEAD: &str = "its date is in the future, so either the clocks of its cluster were ahead, or the clock of this machine is \
     behind. If this clock is wrong, set it and restore again: positions begin at the time of the restore";
 
-/// `parts` are those after `backup`, in a valid order.
+/// `parts` are those after `backup`, in a valid order. The new cluster begins at `level`.
 fn write_folder<E: Display>(
     mut backup: BackupBegin,
     parts: impl Iterator<Item = Result<BackupPart, NotRestored>>,
     founder: Founder<'_>,
+    level: u32,
     replaced: Option<ClusterId>,
     mut convert: impl FnMut(LostGroup, &GroupStart<'_>) -> Result<SnapshotChunks, E>,
     mut watch: impl FnMut(&BackupPart),
@@ -307,17 +318,16 @@ fn write_folder<E: Display>(
     let snapshots = data.join("snapshots");
     File::open(&snapshots).and_then(|folder| folder.sync_all()).map_err(unwritten(&snapshots))?;
 
-    copy::write(data, &initial(cluster, id, &name, topology))?;
+    copy::write(data, &initial(cluster, id, &name, level, topology))?;
     Identity { id, name: name.clone(), incarnation: 0, cluster: Some(cluster), set_aside: false }
         .save(data)?;
     unfinished.keep();
     Ok(Founded { cluster, name, backup, has_history: history.last.is_some(), set_aside: None })
 }
 
-/// Returns the topology with the founder only, which adds its address when it starts. Its level is the highest one:
-/// there is no member of an older release, and below level 2 no member could join.
-fn initial(cluster: ClusterId, id: NodeId, name: &str, lost: &Topology) -> Topology {
-    let founder = Member { name: name.to_owned(), level: LEVEL, ..Member::default() };
+/// Returns the topology with the founder only, which adds its address when it starts.
+fn initial(cluster: ClusterId, id: NodeId, name: &str, level: u32, lost: &Topology) -> Topology {
+    let founder = Member { name: name.to_owned(), level, ..Member::default() };
     Topology::initial(cluster, lost.slots.clone(), [(id, founder)].into())
 }
 

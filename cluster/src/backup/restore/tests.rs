@@ -35,6 +35,18 @@ fn the_new_cluster_has_all_groups_above_their_earlier_positions_and_a_single_mem
 }
 
 #[test]
+fn a_promoted_standby_keeps_the_level_and_a_restored_voter_begins_at_the_highest() {
+    let member = |id, name: &str| (NodeId(id), Member { name: name.into(), level: 3, ..Member::default() });
+    let members = [member(5, "standby"), member(6, "voter")].into();
+    let mut lost = Topology::initial(ClusterId(7), SlotTable::round_robin(2), members);
+    lost.standby.insert(NodeId(5));
+
+    let levels = ["standby", "voter"].map(|name| initial(ClusterId(8), NodeId(9), name, first_level(&lost, name), &lost).level);
+
+    assert_eq!(levels, [3, LEVEL]);
+}
+
+#[test]
 fn the_founder_has_the_first_members_name_by_default() {
     let data = tempfile::tempdir().unwrap();
 
