@@ -184,7 +184,8 @@ pub fn restore_folder<E: Display>(
 /// Returns the level of the cluster that is founded from the data folder of `survivor`. A promotion keeps the level, because the other
 /// standbys may run the older release. A restore begins at the highest level: below level 2 no member could join.
 fn first_level(lost: &Topology, survivor: &str) -> u32 {
-    let is_standby = lost.members.iter().any(|(id, member)| member.name == survivor && lost.standby.contains(id));
+    let is_standby =
+        lost.members.iter().any(|(id, member)| member.name == survivor && lost.standby.contains(id));
     if is_standby { lost.level } else { LEVEL }
 }
 

@@ -41,7 +41,8 @@ fn a_promoted_standby_keeps_the_level_and_a_restored_voter_begins_at_the_highest
     let mut lost = Topology::initial(ClusterId(7), SlotTable::round_robin(2), members);
     lost.standby.insert(NodeId(5));
 
-    let levels = ["standby", "voter"].map(|name| initial(ClusterId(8), NodeId(9), name, first_level(&lost, name), &lost).level);
+    let levels = ["standby", "voter"]
+        .map(|name| initial(ClusterId(8), NodeId(9), name, first_level(&lost, name), &lost).level);
 
     assert_eq!(levels, [3, LEVEL]);
 }

@@ -32,17 +32,30 @@ pub async fn store(link: &ApiLink, group: GroupId, change: SetDocument) -> Resul
                 debug!(%group, key = %change.key, "The change of a frozen document is passed to the catalogue");
             }
             ApiReply::Done(position) if needs_copies(api, &change) => {
-                let moved = domain_copies::spread(link, group, change).await.map_err(|_| {
-                    Status::deadline_exceeded(
-                        "the document does not apply to the whole domain yet; send it again",
-                    )
-                })?;
-                return Ok(ApiReply::Done(moved.unwrap_or(position)));
+                return match domain_copies::spread(link, group, change.clone()).await {
+                    Ok(moved) => Ok(ApiReply::Done(moved.unwrap_or(position))),
+                    Err(_) => wait_for_move(link, change, position).await,
+                };
             }
             reply => return Ok(reply),
         }
     }
     link.call(api.home(), ApiRequest::SetInCatalogue(change)).await
+}
+
+/// Answers a write that is stored at `position`, but was not copied to all groups.
+///
+/// If the end of an upgrade has frozen the copies, the original moves to the catalogue. The same document changes nothing there, and is
+/// answered when the groups have recorded the move. A refusal is not passed on, because the write is stored.
+async fn wait_for_move(link: &ApiLink, change: SetDocument, position: Position) -> Result<ApiReply, Status> {
+    if link.is_upgraded() {
+        let home = link.api()?.home();
+        let repeat = ApiRequest::SetInCatalogue(SetDocument { replaces: position, ..change });
+        if let Ok(done @ ApiReply::Done(_)) = link.call(home, repeat).await {
+            return Ok(done);
+        }
+    }
+    Err(Status::deadline_exceeded("the document does not apply to the whole domain yet; send it again"))
 }
 
 /// Waits until this manager knows all acknowledged connectors and PBXs. Without a majority the last known ones count; UNAVAILABLE if some

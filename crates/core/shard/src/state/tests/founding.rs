@@ -99,7 +99,11 @@ fn a_person_gets_no_revision_that_the_lost_cluster_has_used() {
             v1::Person { id: 1, address: ALICE.into(), name: name.into(), revision, ..v1::Person::default() };
         let changes = vec![people::change(v1::roster_change::Kind::SetPerson(person))];
         shard.apply(
-            Kind::ChangeRoster(v1::ChangeRoster { changes, repeat_key: name.as_bytes().to_vec().into(), ..v1::ChangeRoster::default() }),
+            Kind::ChangeRoster(v1::ChangeRoster {
+                changes,
+                repeat_key: name.as_bytes().to_vec().into(),
+                ..v1::ChangeRoster::default()
+            }),
             at(index),
             FOUNDED,
         );
