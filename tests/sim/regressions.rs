@@ -97,6 +97,12 @@ const CASES: &[Case] = &[
         has_shape: |shape| shape.is_placed,
         situations: &[Killed, BillingUnavailable, StreamMessage],
     },
+    Case {
+        rule: "a group answers no 503 to a request of which it has passed a copy to another group",
+        workload: Features,
+        has_shape: |shape| shape.has_faults,
+        situations: &[Forwarded, BillingUnavailable, RequestTriedElsewhere],
+    },
 ];
 
 /// Returns the cases that no run has reached. `runs`: by seed.

@@ -33,6 +33,8 @@ pub(crate) struct Pending {
     copies: BTreeSet<(IdempotencyKey, Ticket)>,
     /// When the commands of requests were lost. They may still be committed.
     lost: Cache<IdempotencyKey, Instant>,
+    /// When requests were passed to another group, which may commit them. Apart from `lost`, whose rare entries these would displace.
+    passed: Cache<IdempotencyKey, Instant>,
 }
 
 #[derive(Debug)]
@@ -164,7 +166,7 @@ pub(crate) struct EntryId {
 }
 
 impl Pending {
-    /// `max_lost`: the maximum number of lost commands that are remembered.
+    /// `max_lost`: the maximum number of lost commands that are remembered, and of passed requests.
     pub fn new(max_lost: usize) -> Pending {
         Pending {
             waiting: BTreeMap::new(),
@@ -175,6 +177,7 @@ impl Pending {
             address_checks: 0,
             copies: BTreeSet::new(),
             lost: Cache::new(max_lost),
+            passed: Cache::new(max_lost),
         }
     }
 
@@ -219,10 +222,16 @@ impl Pending {
         self.lost.insert(repeat, now);
     }
 
+    /// Notes that another group has got a copy of this request.
+    pub fn note_passed(&mut self, repeat: IdempotencyKey, now: Instant) {
+        self.passed.insert(repeat, now);
+    }
+
     /// Returns whether a copy of this request may be committed later.
     pub fn has_copy(&self, repeat: IdempotencyKey, now: Instant) -> bool {
         let is_recent = |at| now - at < Duration::from_secs(RequestId::SAME_BRANCH.0.into());
-        self.copies_of(repeat).next().is_some() || self.lost.peek(&repeat).copied().is_some_and(is_recent)
+        let noted_at = self.lost.peek(&repeat).max(self.passed.peek(&repeat));
+        self.copies_of(repeat).next().is_some() || noted_at.copied().is_some_and(is_recent)
     }
 
     fn copies_of(&self, repeat: IdempotencyKey) -> impl Iterator<Item = Ticket> {

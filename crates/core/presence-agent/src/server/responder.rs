@@ -127,11 +127,13 @@ impl Responder {
     /// Passes a request to the group of this presentity.
     pub(super) fn forward(&mut self, cx: &mut Context<'_>, client: ClientRequest, main: PresentityKey) {
         self.transactions.abandon(&client.transaction);
+        cx.outbox.pending.note_passed(client.id.key, cx.now.monotonic);
         pass_request(cx, placement::Slot::of(&main), client.link, client.request, Some(main));
     }
 
     pub fn pass_on(&mut self, cx: &mut Context<'_>, client: ClientRequest, slot: Slot) {
         self.transactions.abandon(&client.transaction);
+        cx.outbox.pending.note_passed(client.id.key, cx.now.monotonic);
         pass_request(cx, slot, client.link, client.request, client.main_address);
     }
 }
