@@ -103,6 +103,12 @@ const CASES: &[Case] = &[
         has_shape: |shape| shape.has_faults,
         situations: &[Forwarded, BillingUnavailable, RequestTriedElsewhere],
     },
+    Case {
+        rule: "a decision of billing is not lost when a split moves the subscription",
+        workload: Presence,
+        has_shape: |shape| shape.splits_groups,
+        situations: &[Split, AccountChanged, AskedAgain, BillingUnavailable],
+    },
 ];
 
 /// Returns the cases that no run has reached. `runs`: by seed.
