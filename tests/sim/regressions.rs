@@ -109,6 +109,12 @@ const CASES: &[Case] = &[
         has_shape: |shape| shape.splits_groups,
         situations: &[Split, AccountChanged, AskedAgain, BillingUnavailable],
     },
+    Case {
+        rule: "a router answers no 503 to a request that its leaving replica has proposed",
+        workload: Presence,
+        has_shape: |shape| shape.is_placed,
+        situations: &[ReplicaMoved, GroupUnreachable, CommandLost],
+    },
 ];
 
 /// Returns the cases that no run has reached. `runs`: by seed.

@@ -39,6 +39,8 @@ pub(crate) struct RemoteGroups {
     streams: BTreeMap<StreamId, Stream>,
     /// For the router to send, because a link may itself be a stream.
     responses: VecDeque<(LinkId, Bytes)>,
+    /// For the router to refuse: their group is unreachable, and no other manager has an unanswered copy from this router.
+    undeliverable: VecDeque<(GroupId, RoutedRequest)>,
 }
 
 #[derive(Debug)]
@@ -147,9 +149,9 @@ impl RemoteGroups {
         for (number, _) in remote.calls.drain(..) {
             cx.calls.fail(number, CallFailure::Unreachable);
         }
-        for RoutedRequest { link, message, .. } in remote.requests.drain(..) {
-            if message.answerable() && remote.passed.may_refuse(&message, cx.now) {
-                self.responses.push_back((link, presence_agent::unavailable(&message)));
+        for request in remote.requests.drain(..) {
+            if request.message.answerable() && remote.passed.may_refuse(&request.message, cx.now) {
+                self.undeliverable.push_back((group, request));
             } else {
                 cx.outputs.note_dropped(UnexpectedInput::UncertainRefusal);
             }
@@ -183,6 +185,10 @@ impl RemoteGroups {
 
     pub fn poll_response(&mut self) -> Option<(LinkId, Bytes)> {
         self.responses.pop_front()
+    }
+
+    pub fn poll_undeliverable(&mut self) -> Option<(GroupId, RoutedRequest)> {
+        self.undeliverable.pop_front()
     }
 
     /// Returns the piece of a feed that the message has for this manager, with its group.

@@ -398,6 +398,9 @@ impl Router {
         while let Some((link, bytes)) = self.remote.poll_response() {
             self.respond(link, bytes);
         }
+        while let Some((group, request)) = self.remote.poll_undeliverable() {
+            self.refuse(group, request);
+        }
         while let Some((caller, result)) = self.calls.poll_answer() {
             match caller {
                 Caller::Shell(number) => self.outputs.push(RouterOutput::Answer(number, result)),
@@ -408,6 +411,18 @@ impl Router {
                 Caller::Stream(stream, number) => self.send(stream, FromReplica::Answer(number, result)),
                 Caller::Acceptance(stream) => self.finish_acceptance(stream, &result),
             }
+        }
+    }
+
+    /// Answers 503 for an unreachable group. While the group moves away from this manager, the agent here gets the request instead: that
+    /// agent may have proposed an earlier copy, which did not pass the router.
+    fn refuse(&mut self, group: GroupId, request: RoutedRequest) {
+        let is_leaving =
+            self.topology.replicas_of(group).is_some_and(|replicas| replicas.former.contains(&self.node));
+        if is_leaving && self.routes.agent(group).is_some_and(|agent| agent.is_ready) {
+            self.request_here(group, request);
+        } else {
+            self.respond(request.link, presence_agent::unavailable(&request.message));
         }
     }
 }

@@ -120,6 +120,23 @@ fn an_unreachable_group_refuses_only_what_no_replica_can_have_processed() {
 }
 
 #[test]
+fn the_agent_of_a_leaving_replica_gets_the_requests_for_its_unreachable_group() {
+    let mut lab = Lab::start();
+    lab.change(|topology| _ = topology.replicas.insert(FAR, replicas(&[0, 1, 2])));
+    assert!(lab.routers[0].add_agent(FAR, lab.now));
+    lab.routers[0].set_status(FAR, READY, lab.now);
+    lab.silent = vec![1, 2];
+    let moving = GroupReplicas { former: [NodeId(0)].into(), moving_since: 1, ..replicas(&[1, 2]) };
+    lab.change(|topology| _ = topology.replicas.insert(FAR, moving));
+
+    lab.request(3);
+    lab.tick(31);
+
+    assert!(lab.responses.is_empty());
+    assert!(lab.received[0].iter().any(|input| matches!(input, FromRouter::Request(_))));
+}
+
+#[test]
 fn a_drained_replica_still_answers_its_calls_when_its_successor_serves() {
     let mut lab = Lab::start();
     lab.call(5);
