@@ -115,6 +115,12 @@ const CASES: &[Case] = &[
         has_shape: |shape| shape.is_placed,
         situations: &[ReplicaMoved, GroupUnreachable, CommandLost],
     },
+    Case {
+        rule: "a lost NOTIFY of a list is followed by a full state while another group does not answer",
+        workload: Features,
+        has_shape: |shape| shape.groups > 1,
+        situations: &[LinkBroken, Killed, NoteInList],
+    },
 ];
 
 /// Returns the cases that no run has reached. `runs`: by seed.

@@ -138,6 +138,7 @@ impl Lists {
         list.in_flight =
             Some(InFlight { is_large: !is_reliable && bytes.len() > DATAGRAM.usual, was_needed });
         list.next_version += 1;
+        list.has_version_gap = false;
         (list.full_by, list.takeover_by) = (None, None);
         let document = Composed {
             content_type: Some(content_type.into()),
@@ -226,7 +227,7 @@ impl List {
             let busy = self.fresh.iter().filter(|(_, fresh)| self.is_busy(&fresh.state));
             let busy: Vec<_> = busy.map(|(place, _)| (*place, self.size(*place, true))).collect();
             let fits = busy.iter().map(|(_, size)| size).sum::<usize>() <= rooms.max;
-            choice.is_full = self.needs_full || fits && self.is_known();
+            choice.is_full = self.needs_full || fits && (self.has_version_gap || self.is_known());
             if choice.is_full {
                 choice.add(busy, rooms.max);
                 let others = self.places().filter(|place| !choice.places.contains(place));

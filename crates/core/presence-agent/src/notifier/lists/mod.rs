@@ -88,6 +88,8 @@ struct List {
     takeover_by: Option<Instant>,
     /// Only a full state corrects what the watcher has: it has accepted none from this owner, or entries were removed.
     needs_full: bool,
+    /// The last NOTIFY was not accepted, so a partial state may skip a version (RFC 4662 section 4.6).
+    has_version_gap: bool,
     /// Entries were removed since the last [`Lists::prepare`], and may have subscriptions at peers.
     has_lost_entries: bool,
     /// The request of the watcher for which the last full state was prepared.
@@ -294,6 +296,7 @@ impl Lists {
         }
 
         list.needs_full |= lost.is_some_and(|lost| lost.was_needed);
+        list.has_version_gap |= lost.is_some();
         let is_asked = is_due && list.asked_at != list.subscription.asked_at;
         let is_first_change = list.needs_full && list.full_by.is_none() && !list.fresh.is_empty();
         if lost.is_some() || is_asked || is_first_change {
@@ -433,6 +436,7 @@ impl List {
             full_by: None,
             takeover_by: None,
             needs_full: true,
+            has_version_gap: false,
             has_lost_entries: false,
             in_flight: None,
             drops_large: false,
