@@ -272,7 +272,7 @@ async fn a_reloaded_page_has_the_people_of_a_new_list_at_any_depth_and_a_loop_en
     let (manager, api) = Api::with_manager().await;
     let mut browser = Browser::new(&api);
     browser.log_in_with(TOKEN).await;
-    assert_eq!(browser.get("/wall?of=house").await.status(), 400);
+    assert!(browser.text("/wall?of=house").await.contains("data-who=\"house@"));
     manager.store("house", "list", "floor@vedette.test alice@vedette.test".into()).await;
     manager.store("floor", "list", "team@vedette.test".into()).await;
     manager.store("team", "list", "bob@vedette.test house@vedette.test".into()).await;
