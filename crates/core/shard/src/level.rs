@@ -81,6 +81,12 @@ pub enum Capability {
     /// The documents of domains, the connectors and the PBXs are frozen in their groups and move to the catalogue, whose version each
     /// group records.
     Catalogue,
+    /// The entry of a PBX may have a kind, several domains and an event socket, and may be an upstream.
+    PbxEntries,
+    /// A binding records that its PBX vouches for the phone.
+    Vouches,
+    /// A call has a direction, a state and a start, and do not disturb may redirect it.
+    CallValues,
 }
 
 impl Level {
@@ -144,7 +150,7 @@ impl Capability {
             | SharedQuotas
             | LateRefreshes
             | MovedPhones => Level::THIRD,
-            TwoClocks | Makers | Admissions | Catalogue => Level::FOURTH,
+            TwoClocks | Makers | Admissions | Catalogue | PbxEntries | Vouches | CallValues => Level::FOURTH,
         }
     }
 }
