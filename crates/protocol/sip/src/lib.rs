@@ -22,6 +22,7 @@ mod line_ends;
 mod message;
 mod method;
 mod partial_head;
+mod pbx_kind;
 mod rate_limiter;
 pub mod remote;
 mod request_key;
@@ -46,6 +47,7 @@ pub use header::{CSeq, Contacts, Event, Name, NameAddr, Params, SubscriptionStat
 pub use leaky_bucket::LeakyBucket;
 pub use message::Message;
 pub use method::Method;
+pub use pbx_kind::PbxKind;
 pub use rate_limiter::{Rate, RateLimiter, TooOften};
 pub use request_key::{RequestKey, RequestKeys, Sampling};
 pub use secret::{Secret, SigningKey, equal_in_constant_time, hex};
