@@ -159,6 +159,10 @@ impl Answers {
     /// Checks that a request within a dialog gets 481 only if its subscription has ended in the log.
     fn check_subscription_ended(&self, name: &(String, u32), history: &History) -> Check {
         let Some(request) = self.requests.get(name) else { return Ok(()) };
+        // The 481 was true at its position. The phone's answer to the next NOTIFY ends what the later copy has refreshed.
+        if history.is_refused_before_upgrade(&request.keys) {
+            return Ok(());
+        }
         let (_, tag) = request.draft.to.split_once(";tag=").unwrap_or_default();
         let shard = history.shard();
         match shard.subscription_of(tag) {

@@ -1,7 +1,7 @@
 //! The committed commands of a group and the state that follows from them: the shard, the owners of each subscription and the newest
 //! documents over time. The other invariants compare against this.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use facts::Fact;
@@ -12,7 +12,7 @@ use presence::policy::{self, Handling, Ruleset};
 use presence::position::Position;
 use presence::repeat::IdempotencyKey;
 use presence::time::Timestamp;
-use presence_agent::shard::{CommandRefusal, Ended, Outcome, Presentity, Shard, SubscriptionId};
+use presence_agent::shard::{Capability, CommandRefusal, Ended, Outcome, Presentity, Shard, SubscriptionId};
 use proto::v1::command::Kind;
 
 use super::answers::key_of;
@@ -31,6 +31,8 @@ pub struct History {
     stamped: (u64, u64),
     /// The log indices of each request.
     requests: BTreeMap<IdempotencyKey, Vec<u64>>,
+    /// The refreshes that were refused at a level without [`Capability::LateRefreshes`].
+    late_refreshes: BTreeSet<IdempotencyKey>,
     /// The documents of each presentity, oldest first.
     documents: BTreeMap<String, Vec<Document>>,
     /// By the local tag of the dialog.
@@ -111,6 +113,11 @@ impl History {
         {
             indices.pop();
         }
+        if applied.outcome == Outcome::Refused(CommandRefusal::UnknownSubscription)
+            && !self.shard.level().has(Capability::LateRefreshes)
+        {
+            self.late_refreshes.extend(key);
+        }
         if let Some(end) = end {
             if end.stale {
                 seen.count(Seen::EndOfOldEpoch);
@@ -140,6 +147,7 @@ impl History {
             catalogues: self.catalogues.clone(),
             stamped: self.stamped,
             requests: self.requests.clone(),
+            late_refreshes: self.late_refreshes.clone(),
             documents: self.documents.clone(),
             ownerships: self.ownerships.clone(),
             boots: self.boots.clone(),
@@ -200,6 +208,14 @@ impl History {
     pub fn contains(&self, request: &[IdempotencyKey], at: u64) -> bool {
         let mut found = request.iter().filter_map(|key| self.requests.get(key));
         found.any(|indices| indices.first().is_some_and(|first| *first <= at))
+    }
+
+    /// Returns whether the log has refused one copy of a refresh, and has another one from a level that admits late refreshes.
+    pub fn is_refused_before_upgrade(&self, request: &[IdempotencyKey]) -> bool {
+        let Some(upgrade) = self.index_of_level(Capability::LateRefreshes.level().number()) else { return false };
+        let is_refused = request.iter().any(|key| self.late_refreshes.contains(key));
+        let mut indices = request.iter().filter_map(|key| self.requests.get(key)).flatten();
+        is_refused && indices.any(|index| *index >= upgrade)
     }
 
     pub fn documents(&self, presentity: &str) -> &[Document] {
