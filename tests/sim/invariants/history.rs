@@ -212,7 +212,9 @@ impl History {
 
     /// Returns whether the log has refused one copy of a refresh, and has another one from a level that admits late refreshes.
     pub fn is_refused_before_upgrade(&self, request: &[IdempotencyKey]) -> bool {
-        let Some(upgrade) = self.index_of_level(Capability::LateRefreshes.level().number()) else { return false };
+        let Some(upgrade) = self.index_of_level(Capability::LateRefreshes.level().number()) else {
+            return false;
+        };
         let is_refused = request.iter().any(|key| self.late_refreshes.contains(key));
         let mut indices = request.iter().filter_map(|key| self.requests.get(key)).flatten();
         is_refused && indices.any(|index| *index >= upgrade)

@@ -193,7 +193,8 @@ impl Board {
                 self.content != Content::States && (self.marks.take_invalidated() || authorise_at <= now);
             if is_outdated || due.iter().any(|index| is_undecided(&self.places[*index].watch)) {
                 // While billing is silent its last decisions hold, as for subscriptions.
-                let wait = if self.authorise().await.is_ok() { AUTHORISE_AGAIN } else { interval };
+                let is_complete = self.authorise().await.unwrap_or(false);
+                let wait = if is_complete { AUTHORISE_AGAIN } else { interval };
                 authorise_at = now + wait;
                 due = self.all();
             }
@@ -211,13 +212,16 @@ impl Board {
         }
     }
 
-    async fn authorise(&mut self) -> Result<(), Status> {
+    /// Returns whether billing has answered for all people. The other people keep their last decision.
+    async fn authorise(&mut self) -> Result<bool, Status> {
         let addresses = self.places.iter().map(|place| place.address.clone()).collect();
         let watches = self.views.admit_all(addresses).await?;
+        let is_complete = watches.iter().all(Option::is_some);
         self.named_at = None;
         self.indexes.clear();
         for (index, (place, watch)) in self.places.iter_mut().zip(watches).enumerate() {
-            if self.content != Content::States || is_undecided(&place.watch) {
+            let may_change = self.content != Content::States || is_undecided(&place.watch);
+            if let Some(watch) = watch.filter(|_| may_change) {
                 place.watch = watch;
             }
             self.indexes.entry(place.watch.main.clone()).or_default().push(index);
@@ -228,7 +232,7 @@ impl Board {
             people.insert(user.clone());
         }
         self.marks.set_people(people);
-        Ok(())
+        Ok(is_complete)
     }
 
     fn all(&self) -> Vec<usize> {

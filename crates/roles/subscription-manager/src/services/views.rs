@@ -1,7 +1,7 @@
 //! What a reader sees of people, in two steps: billing admits each watch once, and every read of the watch then passes the gate of
 //! the person's group.
 
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{Stream, StreamExt, stream};
 use placement::{PresentityKey, Slot};
 use presence_agent::api::{
     ApiReply, ApiRequest, BoardAdmission, BoardReader, Cause, Glance, PresentityState,
@@ -15,6 +15,8 @@ use crate::routing::boards::MAX_QUESTIONS;
 
 /// The most people of one board or request.
 pub const MAX_PLACES: usize = 2_000;
+/// So many failures are an outage of billing, about which nothing more is asked.
+const MAX_FAILURES: usize = MAX_QUESTIONS / 2;
 
 /// The views of one reader. A person in a group without a majority has the state `Unspecified`.
 pub struct ReaderViews {
@@ -44,13 +46,13 @@ impl ReaderViews {
         }
     }
 
-    /// Asks billing about the watch of each address.
-    pub async fn admit_all(&self, addresses: Vec<PresentityKey>) -> Result<Vec<BoardAdmission>, Status> {
-        stream::iter(addresses)
-            .map(|address| self.admit(address))
-            .buffered(MAX_QUESTIONS / 2)
-            .try_collect()
-            .await
+    /// Asks billing about the watch of each address. `None`: billing fails for this address, but answers for others.
+    pub async fn admit_all(
+        &self,
+        addresses: Vec<PresentityKey>,
+    ) -> Result<Vec<Option<BoardAdmission>>, Status> {
+        let answers = stream::iter(addresses).map(|address| self.admit(address));
+        collect_answers(answers.buffered(MAX_QUESTIONS / 2)).await
     }
 
     /// Returns the status of each watch, with one call to each group.
@@ -129,6 +131,28 @@ impl ReaderViews {
     }
 }
 
+/// Fails if all answers are failures, or [`MAX_FAILURES`] of them.
+async fn collect_answers<T>(
+    mut answers: impl Stream<Item = Result<T, Status>> + Unpin,
+) -> Result<Vec<Option<T>>, Status> {
+    let mut collected = Vec::new();
+    let mut failures = Vec::new();
+    while let Some(answer) = answers.next().await {
+        match answer {
+            Ok(answer) => collected.push(Some(answer)),
+            Err(status) if failures.len() + 1 == MAX_FAILURES => return Err(status),
+            Err(status) => {
+                failures.push(status);
+                collected.push(None);
+            }
+        }
+    }
+    match failures.pop() {
+        Some(status) if collected.iter().all(Option::is_none) => Err(status),
+        _ => Ok(collected),
+    }
+}
+
 /// Such a watch must not reach the gate.
 pub fn is_undecided(watch: &BoardAdmission) -> bool {
     watch.billing == WatcherStatus::Undecided
@@ -147,4 +171,24 @@ pub fn state_name(granted: WatcherStatus) -> String {
         WatcherStatus::Undecided => "unavailable",
     }
     .to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn one_failing_account_leaves_the_other_people_of_a_board() {
+        let answers = stream::iter([Ok("alice"), Err(no_majority()), Ok("bob")]);
+
+        assert_eq!(collect_answers(answers).await.unwrap(), [Some("alice"), None, Some("bob")]);
+    }
+
+    #[tokio::test]
+    async fn an_outage_of_billing_fails_a_board_without_a_question_for_each_person() {
+        let failures = || stream::repeat_with(|| Err::<(), _>(no_majority()));
+
+        assert!(collect_answers(failures().take(2)).await.is_err());
+        assert!(collect_answers(failures()).await.is_err());
+    }
 }
