@@ -1,53 +1,37 @@
 //! Checks the settings of a PBX.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::net::IpAddr;
 
-use ami::{CallSettings, LampSettings, NameTemplate, Numbers, SessionSettings};
-use connectors::ConnectorSecret;
-use connectors::guard::{Forbidden, Guard};
+use connectors::guard::Guard;
+use ipnet::IpNet;
 use placement::PresentityKey;
-use presence::status::Status;
 use proxy::upstream::locate::Destination;
+use sip::PbxKind;
 use sip::digest::ClientAccount;
 
-use crate::settings::{AmiSettings, Calls, Lamps, PbxSettings};
+use crate::control_settings::Control;
+use crate::settings::PbxSettings;
+use crate::values::{BadPbx, PbxLimits, account, guarded, invalid, is_host};
 
 /// A PBX with valid settings.
 #[derive(Debug)]
 pub struct CheckedPbx {
-    /// Its domain is in lower case.
+    /// Its domains are in lower case.
     pub settings: PbxSettings,
-    /// Where it is subscribed to.
     pub server: Option<Destination>,
-    /// The host in the URIs of its users, and the URI of the account.
-    pub host: String,
-    pub from: String,
+    /// The kind that the settings state.
+    pub kind: Option<PbxKind>,
+    pub proxies: Vec<IpNet>,
+    /// The host in the URIs of its users; `None` if that is the domain of each user.
+    host: Option<String>,
     pub account: Option<ClientAccount>,
     pub always: BTreeSet<PresentityKey>,
     /// The rules for the addresses of a tenant's PBX; `None` for an operator's.
     pub guard: Option<Guard>,
-    pub(crate) ami: Option<Ami>,
+    pub(crate) control: Option<Control>,
 }
 
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Ami {
-    pub server: Destination,
-    pub session: Arc<SessionSettings>,
-}
-
-/// Why settings are refused. Contains no password.
-#[derive(Clone, Debug, PartialEq, thiserror::Error)]
-pub enum BadPbx {
-    /// The field, the reason and the remedy.
-    #[error("{0}")]
-    Invalid(String),
-    #[error("`{0}`: the address {1} is not public")]
-    Private(&'static str, std::net::IpAddr),
-}
-
-const AMI_PORT: u16 = 5038;
-const AMI_TLS_PORT: u16 = 5039;
 /// The user in From if the PBX needs no account.
 const NO_ACCOUNT: &str = "vedette";
 
@@ -58,20 +42,26 @@ impl CheckedPbx {
         limits: &PbxLimits,
     ) -> Result<CheckedPbx, BadPbx> {
         settings.domain = connectors::normalized(settings.domain.trim());
-        if settings.server.is_none() && settings.ami.is_none() {
-            return Err(invalid("server", "is missing; set it to the host of the PBX, or set `ami`"));
+        for domain in &mut settings.domains {
+            *domain = connectors::normalized(domain.trim());
         }
+        settings.domains.retain(|domain| *domain != settings.domain);
+        if let Some(field) = settings.field_for_operators().filter(|_| guard.is_some()) {
+            return Err(BadPbx::ForOperators(field));
+        }
+        check_combination(&settings)?;
         let server =
             settings.server.as_deref().map(|server| sip_server(server, guard.as_ref())).transpose()?;
         let host = match (&settings.host, &server) {
-            (Some(host), _) if is_host(host) => host.to_ascii_lowercase(),
+            (Some(host), _) if is_host(host) => Some(host.to_ascii_lowercase()),
             (Some(_), _) => return Err(invalid("host", "is no host; write one such as pbx.example.com")),
-            (None, Some(server)) if server.domain().contains(':') => format!("[{}]", server.domain()),
-            (None, Some(server)) => server.domain(),
-            (None, None) => settings.domain.clone(),
+            // Phones register at an upstream with the served domain, and a switch tells its tenants apart by the domain.
+            (None, _) if settings.upstream || !settings.domains.is_empty() => None,
+            (None, Some(server)) if server.domain().contains(':') => Some(format!("[{}]", server.domain())),
+            (None, server) => server.as_ref().map(Destination::domain),
         };
         let user = settings.user.as_deref().unwrap_or(NO_ACCOUNT);
-        if !ami::is_name(user) || user.contains('#') {
+        if !control_link::is_name(user) || user.contains('#') {
             return Err(invalid(
                 "user",
                 "is no user part of a URI; write one such as 199, and another login as `auth_user`",
@@ -88,21 +78,17 @@ impl CheckedPbx {
             }
         };
         let always = always(&settings, limits)?;
-        let ami = settings
-            .ami
-            .as_ref()
-            .map(|ami| Ami::new(ami, &settings.domain, &always, guard.as_ref(), limits))
-            .transpose()?;
-        Ok(CheckedPbx {
-            from: format!("sip:{user}@{host}"),
-            settings,
-            server,
-            host,
-            account,
-            always,
-            guard,
-            ami,
-        })
+        let control = Control::new(
+            settings.ami.as_ref(),
+            settings.event_socket.as_ref(),
+            &settings.domain,
+            &always,
+            guard.as_ref(),
+            limits,
+        )?;
+        let kind = settings.kind.as_deref().map(kind).transpose()?;
+        let proxies = settings.proxies.iter().map(String::as_str).map(network).collect::<Result<_, _>>()?;
+        Ok(CheckedPbx { settings, server, kind, proxies, host, account, always, guard, control })
     }
 
     /// Returns the name in metrics. These need no log-in, so the PBXs of tenants share a label.
@@ -110,50 +96,87 @@ impl CheckedPbx {
         if self.guard.is_some() { "(tenants)" } else { &self.settings.domain }
     }
 
-    pub fn has_ami(&self) -> bool {
-        self.ami.is_some()
+    pub fn is_subscribed(&self) -> bool {
+        self.settings.is_subscribed()
     }
 
-    pub fn writes_lamps(&self) -> bool {
-        self.ami.as_ref().is_some_and(|ami| ami.session.lamps.is_some())
+    pub fn has_several_domains(&self) -> bool {
+        !self.settings.domains.is_empty()
     }
 
-    /// Returns whether the AMI connection of one serves the other too.
-    pub fn has_same_ami(&self, other: &CheckedPbx) -> bool {
-        self.ami == other.ami && self.label() == other.label()
+    /// Returns the host in the URIs that the users of a domain have at the PBX.
+    pub fn host_in(&self, domain: &str) -> String {
+        self.host.as_deref().unwrap_or(domain).to_owned()
+    }
+
+    /// Returns the URI of the account in a domain.
+    pub fn uri_in(&self, domain: &str) -> String {
+        let user = self.settings.user.as_deref().unwrap_or(NO_ACCOUNT);
+        format!("sip:{user}@{}", self.host_in(domain))
+    }
+
+    /// Returns the names of `always` as addresses in a domain.
+    pub fn always_in(&self, domain: &str) -> BTreeSet<PresentityKey> {
+        let users = self.always.iter().filter_map(|address| address.as_str().rsplit_once('@'));
+        users.map(|(user, _)| PresentityKey::restored(&format!("{user}@{domain}"))).collect()
     }
 }
 
-impl Ami {
-    fn new(
-        settings: &AmiSettings,
-        domain: &str,
-        always: &BTreeSet<PresentityKey>,
-        guard: Option<&Guard>,
-        limits: &PbxLimits,
-    ) -> Result<Ami, BadPbx> {
-        let session = SessionSettings {
-            domain: domain.to_owned(),
-            account: account(("ami.user", "ami.password"), &settings.user, &settings.password)?,
-            contexts: settings
-                .contexts
-                .iter()
-                .map(|context| name("ami.contexts", context))
-                .collect::<Result<_, _>>()?,
-            mailbox_context: name("ami.mailbox_context", &settings.mailbox_context)?,
-            dnd: template("ami.dnd", &settings.dnd, "Custom:DND{user}")?,
-            asked: always
-                .iter()
-                .map(|address| address.user().into_owned())
-                .filter(|name| ami::is_name(name))
-                .collect(),
-            lamps: settings.lamps.as_ref().map(lamps).transpose()?,
-            calls: settings.calls.as_ref().map(|settings| calls(settings, limits)).transpose()?,
-            max_names: limits.subscriptions,
-            max_message: limits.ami_message,
-        };
-        Ok(Ami { server: ami_server(&settings.server, guard)?, session: Arc::new(session) })
+/// Rejects fields that need or exclude other fields.
+fn check_combination(settings: &PbxSettings) -> Result<(), BadPbx> {
+    if settings.server.is_none() && settings.control_server().is_none() {
+        return Err(invalid(
+            "server",
+            "is missing; set it to the host of the PBX, or set `ami` or `event_socket`",
+        ));
     }
+    if settings.upstream && settings.server.is_none() {
+        return Err(invalid("server", "is missing; `upstream` relays to that host"));
+    }
+    if settings.vouches && !settings.upstream {
+        return Err(invalid(
+            "vouches",
+            "needs the registrations of phones to pass Vedette; set `upstream` too",
+        ));
+    }
+    if settings.ami.is_some() && settings.event_socket.is_some() {
+        return Err(invalid(
+            "event_socket",
+            "and `ami` exclude each other; keep the control link of your PBX",
+        ));
+    }
+    // With either field, all tenants would get the states of one tenant's extensions.
+    if !settings.domains.is_empty() && settings.host.is_some() {
+        return Err(invalid(
+            "host",
+            "would be the same for all `domains`; remove it, or enter each domain by itself",
+        ));
+    }
+    if !settings.domains.is_empty() && settings.ami.is_some() {
+        return Err(invalid(
+            "ami",
+            "cannot tell `domains` apart; enter each domain by itself, with its `ami.contexts`",
+        ));
+    }
+    Ok(())
+}
+
+fn kind(name: &str) -> Result<PbxKind, BadPbx> {
+    PbxKind::parse(name.trim()).ok_or_else(|| {
+        let names = PbxKind::ALL.map(PbxKind::name).join(", ");
+        BadPbx::Invalid(format!("`kind`: {name:?} is not known; use one of {names}"))
+    })
+}
+
+fn network(text: &str) -> Result<IpNet, BadPbx> {
+    if let Ok(address) = text.trim().parse::<IpAddr>() {
+        return Ok(address.to_canonical().into());
+    }
+    text.trim().parse::<IpNet>().map(|network| network.trunc()).map_err(|_| {
+        BadPbx::Invalid(format!(
+            "`proxies`: {text:?} is no address and no network; write it like 192.0.2.0/24"
+        ))
+    })
 }
 
 /// Accepts no parameter but `transport`: `maddr` would name another host than the one that is checked.
@@ -168,58 +191,6 @@ fn sip_server(text: &str, guard: Option<&Guard>) -> Result<Destination, BadPbx> 
     let server =
         Destination::parse(text).map_err(|bad| BadPbx::Invalid(format!("`server`: {bad}; {remedy}")))?;
     guarded("server", server, guard)
-}
-
-fn ami_server(text: &str, guard: Option<&Guard>) -> Result<Destination, BadPbx> {
-    let bad =
-        || invalid("ami.server", "is no server; write pbx.example.com:5038 or tls://pbx.example.com:5039");
-    let (scheme, authority) = text.trim().split_once("://").unwrap_or(("tcp", text.trim()));
-    let (transport, port) = match &*scheme.to_ascii_lowercase() {
-        "tcp" => ("tcp", AMI_PORT),
-        "tls" => ("tls", AMI_TLS_PORT),
-        _ => return Err(bad()),
-    };
-    let (host, port) = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
-        Some((host, port)) => (host, port.parse().ok().filter(|port| *port != 0).ok_or_else(bad)?),
-        None => (authority, port),
-    };
-    let server = Destination::parse(&format!("sip:{host}:{port};transport={transport}"))
-        .ok()
-        .filter(|_| is_host(host));
-    guarded("ami.server", server.ok_or_else(bad)?, guard)
-}
-
-/// Checks the host as it is entered. The resolver checks the addresses behind a name.
-fn guarded(field: &'static str, server: Destination, guard: Option<&Guard>) -> Result<Destination, BadPbx> {
-    let host = server.domain();
-    let host = if host.contains(':') { format!("[{host}]") } else { host };
-    match guard.unwrap_or(&Guard::default()).check_host(&host) {
-        Err(Forbidden::Address(address)) if guard.is_some() => Err(BadPbx::Private(field, address)),
-        Ok(()) | Err(Forbidden::Address(_)) => Ok(server),
-        Err(forbidden) => Err(BadPbx::Invalid(format!("`{field}`: {forbidden}"))),
-    }
-}
-
-fn is_host(text: &str) -> bool {
-    matches!(Guard::default().check_host(text), Ok(()) | Err(Forbidden::Address(_)))
-}
-
-fn account(
-    fields: (&str, &str),
-    user: &str,
-    password: &Option<ConnectorSecret>,
-) -> Result<ClientAccount, BadPbx> {
-    if !(1..=128).contains(&user.len()) || user.contains(|one: char| one.is_control() || "\"\\".contains(one))
-    {
-        return Err(invalid(
-            fields.0,
-            "must have 1 to 128 characters, without quotes, backslashes and line ends",
-        ));
-    }
-    let password = password.as_ref().map(ConnectorSecret::reveal).filter(|password| !password.is_empty());
-    let password = password
-        .ok_or_else(|| invalid(fields.1, &format!("is missing; set it to the password of `{}`", fields.0)))?;
-    Ok(ClientAccount { username: user.to_owned(), password: password.to_owned() })
 }
 
 fn always(settings: &PbxSettings, limits: &PbxLimits) -> Result<BTreeSet<PresentityKey>, BadPbx> {
@@ -264,113 +235,6 @@ fn always(settings: &PbxSettings, limits: &PbxLimits) -> Result<BTreeSet<Present
     settings.always.iter().map(address).collect()
 }
 
-fn lamps(settings: &Lamps) -> Result<LampSettings, BadPbx> {
-    match &settings.device {
-        None if !settings.presence => {
-            return Err(invalid("ami.lamps", "writes nothing; set `device`, or `presence` to true"));
-        }
-        Some(device) if !device.starts_with("Custom:") => {
-            return Err(invalid(
-                "ami.lamps.device",
-                "is no device that can be set; write one such as Custom:DND{user}",
-            ));
-        }
-        _ => {}
-    }
-    let status = |name: &String| {
-        Status::parse(name).filter(|status| *status != Status::Available).ok_or_else(|| {
-            let names: Vec<_> = Status::names().filter(|name| *name != Status::Available.name()).collect();
-            BadPbx::Invalid(format!(
-                "`ami.lamps.statuses`: {name:?} lights no lamp; use {}",
-                names.join(", ")
-            ))
-        })
-    };
-    Ok(LampSettings {
-        device: settings
-            .device
-            .as_ref()
-            .map(|device| template("ami.lamps.device", device, "Custom:DND{user}"))
-            .transpose()?,
-        statuses: settings.statuses.iter().map(status).collect::<Result<_, _>>()?,
-        writes_presence: settings.presence,
-    })
-}
-
-fn calls(settings: &Calls, limits: &PbxLimits) -> Result<CallSettings, BadPbx> {
-    if settings.allowed.is_empty() {
-        return Err(invalid(
-            "ami.calls.allowed",
-            "is empty; list numbers and patterns such as _1XX, or remove `calls`",
-        ));
-    }
-    if !(1..=limits.calls_per_minute).contains(&settings.per_minute) {
-        let range =
-            format!("must be between 1 and {} (`limits.pbx_calls_per_minute`)", limits.calls_per_minute);
-        return Err(invalid("ami.calls.per_minute", &range));
-    }
-    let mut allowed = Numbers::default();
-    for text in &settings.allowed {
-        allowed.add(text).map_err(|bad| BadPbx::Invalid(format!("`ami.calls.allowed`: {bad}")))?;
-    }
-    Ok(CallSettings {
-        channel: template("ami.calls.channel", &settings.channel, "PJSIP/{user}")?,
-        context: name("ami.calls.context", &settings.context)?,
-        allowed,
-        pickup: settings.pickup.as_ref().map(|prefix| name("ami.calls.pickup", prefix)).transpose()?,
-        per_minute: settings.per_minute,
-        all_per_minute: limits.calls_per_minute,
-    })
-}
-
-fn name(field: &str, text: &str) -> Result<String, BadPbx> {
-    let refusal = || {
-        BadPbx::Invalid(format!(
-            "`{field}`: {text:?} is no name in a dialplan; use letters, digits and *#+-_."
-        ))
-    };
-    ami::is_name(text).then(|| text.to_owned()).ok_or_else(refusal)
-}
-
-fn template(field: &str, text: &str, example: &str) -> Result<NameTemplate, BadPbx> {
-    NameTemplate::parse(text).ok_or_else(|| {
-        BadPbx::Invalid(format!("`{field}`: {text:?} is not one name with {{user}}; write it like {example}"))
-    })
-}
-
-pub(crate) fn invalid(field: &str, rest: &str) -> BadPbx {
-    BadPbx::Invalid(format!("`{field}` {rest}"))
-}
-
-#[derive(Clone, Copy, Debug)]
-pub struct PbxLimits {
-    /// PBXs that come through the API. Above: the API answers FAILED_PRECONDITION.
-    pub stored: usize,
-    /// Subscriptions of one group at one PBX, and the names that its AMI reports. Above: further names have no state.
-    pub subscriptions: usize,
-    /// New requests of all groups to one PBX per second. Above: they wait.
-    pub requests_per_second: u32,
-    /// Bytes of an AMI message. Above: it is skipped.
-    pub ami_message: usize,
-    /// Messages of one AMI connection per second. Above: reading pauses.
-    pub ami_messages_per_second: u32,
-    /// Calls that the users of one group start at one PBX. Above: the API answers RESOURCE_EXHAUSTED.
-    pub calls_per_minute: u32,
-}
-
-impl Default for PbxLimits {
-    fn default() -> PbxLimits {
-        PbxLimits {
-            stored: 1_000,
-            subscriptions: 5_000,
-            requests_per_second: 50,
-            ami_message: 16_384,
-            ami_messages_per_second: 5_000,
-            calls_per_minute: 60,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -387,7 +251,7 @@ mod tests {
         ] {
             let pbx = check(json!({ "server": server, "user": "199", "password": "pw", "always": ["*280", "#1", "sip:7@acme.test"] }), None).unwrap();
 
-            assert_eq!((pbx.from, pbx.always.len()), (format!("sip:199@{host}"), 3));
+            assert_eq!((pbx.uri_in("acme.test"), pbx.always.len()), (format!("sip:199@{host}"), 3));
         }
         for several in ["701..703", "701; *280", "801 802", "901-905"] {
             assert!(
@@ -398,14 +262,6 @@ mod tests {
                 .is_err(),
                 "{several}"
             );
-        }
-        for (server, uri) in [
-            ("pbx.test", "sip:pbx.test:5038;transport=tcp"),
-            ("tls://pbx.test", "sip:pbx.test:5039;transport=tls"),
-            ("[fd00::1]", "sip:[fd00::1]:5038;transport=tcp"),
-            ("tcp://10.0.0.5:7777", "sip:10.0.0.5:7777;transport=tcp"),
-        ] {
-            assert_eq!(ami_server(server, None), Ok(Destination::parse(uri).unwrap()));
         }
     }
 
@@ -422,6 +278,12 @@ mod tests {
             (json!({ "server": "a.test", "host": "a.test>;x" }), "`host`"),
             (json!({ "server": "a.test", "always": ["101@other.test"] }), "`always`"),
             (json!({ "server": "a.test", "always": ["_1XX"] }), "`always`"),
+            (json!({ "server": "a.test", "kind": "3cx" }), "`kind`"),
+            (json!({ "server": "a.test", "vouches": true }), "`vouches`"),
+            (json!({ "server": "a.test", "proxies": ["edge.test"] }), "`proxies`"),
+            (json!({ "server": "a.test", "domains": ["*"], "host": "b.test" }), "`host`"),
+            (json!({ "domains": ["*"], "ami": { "server": "a.test", "user": "u" } }), "`ami`"),
+            (json!({ "upstream": true, "event_socket": { "server": "a.test" } }), "`server`"),
             (ami("server", json!("http://a.test")), "`ami.server`"),
             (ami("password", json!("")), "`ami.password`"),
             (ami("lamps", json!({})), "`ami.lamps`"),
@@ -456,6 +318,41 @@ mod tests {
                 assert_eq!(check(settings.clone(), guard()).is_ok(), is_accepted, "{settings}");
             }
         }
+    }
+
+    #[test]
+    fn a_tenant_sets_no_field_that_concerns_other_tenants_or_the_dispatchers() {
+        for (field, value) in [
+            ("upstream", json!(true)),
+            ("vouches", json!(true)),
+            ("domains", json!(["*"])),
+            ("proxies", json!(["192.0.2.1"])),
+            ("event_socket", json!({ "server": "a.test", "password": "pw" })),
+        ] {
+            let refusal = check(json!({ "server": "a.test", field: value }), Some(Guard::for_tenants()));
+
+            assert_eq!(refusal.unwrap_err(), BadPbx::ForOperators(field));
+        }
+    }
+
+    #[test]
+    fn a_switch_has_the_same_account_and_names_in_each_domain() {
+        let settings = json!({ "server": "a.test", "domains": ["*"], "user": "199", "password": "pw", "always": ["#1"] });
+
+        let pbx = check(settings, None).unwrap();
+
+        assert!(pbx.settings.has_all_domains());
+        assert_eq!(pbx.uri_in("globex.test"), "sip:199@globex.test");
+        assert_eq!(
+            pbx.always_in("globex.test"),
+            BTreeSet::from([PresentityKey::read("#1@globex.test").unwrap()])
+        );
+    }
+
+    #[test]
+    fn an_upstream_without_an_account_gets_no_subscriptions() {
+        assert!(check(json!({ "server": "a.test" }), None).unwrap().is_subscribed());
+        assert!(!check(json!({ "server": "a.test", "upstream": true }), None).unwrap().is_subscribed());
     }
 
     fn check(settings: Value, guard: Option<Guard>) -> Result<CheckedPbx, BadPbx> {

@@ -10,10 +10,11 @@ use connectors::guard::Guard;
 use ipnet::IpNet;
 use tls::ExternalTls;
 
-use crate::checked::{BadPbx, CheckedPbx, PbxLimits, invalid};
+use crate::checked::CheckedPbx;
 use crate::resolver::Resolver;
 use crate::settings::PbxSettings;
 use crate::stored::StoredPbx;
+use crate::values::{BadPbx, PbxLimits, invalid};
 
 #[derive(Clone, Default)]
 pub struct Pbxs {
@@ -42,8 +43,12 @@ impl Pbxs {
         if let Some(ami) = &mut settings.ami {
             read_password("ami.password", &mut ami.password, &ami.password_file)?;
         }
+        if let Some(socket) = &mut settings.event_socket {
+            read_password("event_socket.password", &mut socket.password, &socket.password_file)?;
+        }
         self.networks(&settings.domain)?;
         let pbx = CheckedPbx::new(settings, None, &self.limits)?;
+        pbx.check_domains(self.in_file.values().map(|other| &other.settings))?;
         match self.in_file.insert(pbx.settings.domain.clone(), Arc::new(pbx)) {
             Some(_) => Err(invalid("domain", "has another PBX already; a domain has one")),
             None => Ok(()),

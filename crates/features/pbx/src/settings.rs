@@ -5,11 +5,13 @@ use std::path::PathBuf;
 use connectors::ConnectorSecret;
 use serde::{Deserialize, Serialize};
 
+use crate::control_settings::{AmiSettings, EventSocketSettings};
+
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct PbxSettings {
     pub domain: String,
-    /// A host, with or without a port, or a SIP URI. Without it all states come from AMI.
+    /// A host, with or without a port, or a SIP URI. Without it all states come from the control link.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub server: Option<String>,
     /// The account at the PBX.
@@ -29,76 +31,75 @@ pub struct PbxSettings {
     pub always: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ami: Option<AmiSettings>,
+
+    // Level 3 refuses an entry with any of the following fields, so each is written only if it is set.
+    /// The name of a [`sip::PbxKind`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
+    /// The other domains of a switch; `*` is every served domain without another PBX.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub domains: Vec<String>,
+    /// Dispatchers relay registrations and calls to `server`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub upstream: bool,
+    /// A registration at the PBX authenticates the phone.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub vouches: bool,
+    /// The addresses and networks from which no REGISTER vouches.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub proxies: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub event_socket: Option<EventSocketSettings>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AmiSettings {
-    /// A host, with or without a port, after `tls://` for TLS.
-    pub server: String,
-    pub user: String,
-    #[serde(default, skip_serializing)]
-    pub password: Option<ConnectorSecret>,
-    #[serde(default, skip_serializing)]
-    pub password_file: Option<PathBuf>,
-    /// The contexts whose hints are read, best first; all if empty.
-    #[serde(default)]
-    pub contexts: Vec<String>,
-    #[serde(default = "mailbox_context")]
-    pub mailbox_context: String,
-    /// The device that means do not disturb.
-    #[serde(default = "dnd")]
-    pub dnd: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lamps: Option<Lamps>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub calls: Option<Calls>,
-}
+/// In `domains`: every served domain without another PBX.
+const ALL_DOMAINS: &str = "*";
 
-/// A status in Vedette lights the lamps of the PBX.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Lamps {
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub device: Option<String>,
-    /// The statuses that light the device.
-    #[serde(default = "statuses")]
-    pub statuses: Vec<String>,
-    /// Whether the CustomPresence of the hint is written.
-    #[serde(default)]
-    pub presence: bool,
-}
+impl PbxSettings {
+    /// Returns the first field that is set and that only operators may set.
+    pub fn field_for_operators(&self) -> Option<&'static str> {
+        let fields = [
+            ("upstream", self.upstream),
+            ("domains", !self.domains.is_empty()),
+            ("vouches", self.vouches),
+            ("proxies", !self.proxies.is_empty()),
+            ("event_socket", self.event_socket.is_some()),
+        ];
+        fields.into_iter().find(|(_, is_set)| *is_set).map(|(field, _)| field)
+    }
 
-/// Users start calls through the API.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Calls {
-    pub context: String,
-    pub allowed: Vec<String>,
-    #[serde(default = "channel")]
-    pub channel: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pickup: Option<String>,
-    #[serde(default = "per_minute")]
-    pub per_minute: u32,
-}
+    pub fn needs_level_4(&self) -> bool {
+        self.kind.is_some() || self.field_for_operators().is_some()
+    }
 
-fn mailbox_context() -> String {
-    "default".into()
-}
+    /// Returns whether managers subscribe at `server`. An upstream gets no subscriptions without an account: it must not trust the
+    /// dispatchers' address, from which the requests of all phones come.
+    pub fn is_subscribed(&self) -> bool {
+        self.server.is_some() && (self.user.is_some() || !self.upstream)
+    }
 
-fn dnd() -> String {
-    "Custom:DND{user}".into()
-}
+    /// Returns the server of AMI or of the event socket.
+    pub fn control_server(&self) -> Option<&str> {
+        let of_ami = self.ami.as_ref().map(|ami| ami.server.as_str());
+        of_ami.or(self.event_socket.as_ref().map(|socket| socket.server.as_str()))
+    }
 
-fn statuses() -> Vec<String> {
-    ["donotdisturb", "on-the-phone", "in-conference", "occupied"].map(String::from).into()
-}
+    pub fn starts_calls(&self) -> bool {
+        self.ami.iter().any(|ami| ami.calls.is_some())
+            || self.event_socket.iter().any(|socket| socket.calls.is_some())
+    }
 
-fn channel() -> String {
-    "PJSIP/{user}".into()
-}
+    pub fn picks_up(&self) -> bool {
+        self.ami.iter().flat_map(|ami| &ami.calls).any(|calls| calls.pickup.is_some())
+            || self.event_socket.iter().flat_map(|socket| &socket.calls).any(|calls| calls.pickup.is_some())
+    }
 
-fn per_minute() -> u32 {
-    6
+    pub fn has_all_domains(&self) -> bool {
+        self.domains.iter().any(|domain| domain == ALL_DOMAINS)
+    }
+
+    /// Returns `domains` without `*`.
+    pub fn named_domains(&self) -> impl Iterator<Item = &String> {
+        self.domains.iter().filter(|domain| *domain != ALL_DOMAINS)
+    }
 }

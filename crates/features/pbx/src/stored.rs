@@ -3,9 +3,10 @@
 use connectors::ConnectorSecret;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use sip::PbxKind;
 
-use crate::checked::{BadPbx, invalid};
 use crate::settings::PbxSettings;
+use crate::values::{BadPbx, invalid};
 
 /// No `Debug`, because it contains passwords.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -14,6 +15,8 @@ pub struct StoredPbx {
     settings: PbxSettings,
     password: Option<String>,
     ami_password: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    event_socket_password: Option<String>,
     /// No tenant has changed it, so its addresses pass no guard.
     by_operator: bool,
 }
@@ -43,6 +46,7 @@ impl StoredPbx {
         settings.domain = domain.to_owned();
         if settings.password_file.is_some()
             || settings.ami.as_ref().is_some_and(|ami| ami.password_file.is_some())
+            || settings.event_socket.as_ref().is_some_and(|socket| socket.password_file.is_some())
         {
             return Err(invalid("password_file", "is for the settings file; send `password`"));
         }
@@ -50,6 +54,11 @@ impl StoredPbx {
         let mut stored = StoredPbx {
             password: settings.password.take().map(text),
             ami_password: settings.ami.as_mut().and_then(|ami| ami.password.take()).map(text),
+            event_socket_password: settings
+                .event_socket
+                .as_mut()
+                .and_then(|socket| socket.password.take())
+                .map(text),
             // A tenant decides by DNS where its host leads, also after an operator has changed another setting.
             by_operator: author == PbxAuthor::Operator && before.is_none_or(|before| before.by_operator),
             settings,
@@ -73,6 +82,11 @@ impl StoredPbx {
         self.by_operator
     }
 
+    /// Stores the kind, unless the settings state a kind.
+    pub fn propose_kind(&mut self, kind: PbxKind) {
+        self.settings.kind.get_or_insert_with(|| kind.name().to_owned());
+    }
+
     /// Returns the settings with their passwords.
     pub fn settings(&self) -> PbxSettings {
         let mut settings = PbxSettings {
@@ -81,6 +95,9 @@ impl StoredPbx {
         };
         if let Some(ami) = &mut settings.ami {
             ami.password = self.ami_password.clone().map(ConnectorSecret::from);
+        }
+        if let Some(socket) = &mut settings.event_socket {
+            socket.password = self.event_socket_password.clone().map(ConnectorSecret::from);
         }
         settings
     }
@@ -92,12 +109,14 @@ impl StoredPbx {
             [
                 settings.server.clone().filter(|_| settings.user.is_some()),
                 settings.ami.as_ref().map(|ami| ami.server.clone()),
+                settings.event_socket.as_ref().map(|socket| socket.server.clone()),
             ]
         };
         let servers = servers(&self.settings).into_iter().zip(servers(&before.settings));
         let passwords = [
             ("password", &mut self.password, &before.password),
             ("ami.password", &mut self.ami_password, &before.ami_password),
+            ("event_socket.password", &mut self.event_socket_password, &before.event_socket_password),
         ];
         for ((field, password, stored), (server, stored_server)) in passwords.into_iter().zip(servers) {
             if password.is_some() || stored.is_none() || server.is_none() {
@@ -190,6 +209,28 @@ mod tests {
 
             assert!(refusal.contains(expected), "{refusal}");
         }
+    }
+
+    #[test]
+    fn an_entry_without_the_fields_of_level_4_is_stored_as_at_level_3() {
+        let stored =
+            set(json!({ "server": "a.test", "upstream": false, "domains": [] }), None, Operator).unwrap();
+
+        let expected = r#"{"settings":{"domain":"acme.test","server":"a.test","always":[]},"password":null,"ami_password":null,"by_operator":true}"#;
+        assert_eq!(String::from_utf8(stored.document()).unwrap(), expected);
+    }
+
+    #[test]
+    fn the_password_of_an_event_socket_is_kept_for_its_server_and_not_shown() {
+        let sent = json!({ "event_socket": { "server": "a.test", "password": "hunter4" } });
+        let stored = StoredPbx::read(&set(sent, None, Operator).unwrap().document()).unwrap();
+        let answer = serde_json::to_value(stored.settings()).unwrap();
+        assert!(!answer.to_string().contains("hunter"));
+
+        let again = set(answer, Some(&stored), Operator).unwrap();
+
+        assert_eq!(again.settings().event_socket.unwrap().password.unwrap().reveal(), "hunter4");
+        assert!(set(json!({ "event_socket": { "server": "b.test" } }), Some(&stored), Operator).is_err());
     }
 
     fn complete() -> Value {
