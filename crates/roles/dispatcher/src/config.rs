@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dns::{Dns, DnsSettings};
 use ipnet::IpNet;
 use proxy::local_addresses::ListenerProtocol;
 use proxy::upstream::locate::Destination;
@@ -13,6 +14,7 @@ use sip::Secret;
 use tokio::sync::watch;
 
 use crate::cluster::Cluster;
+use crate::metrics::LOOKUPS;
 use crate::origins::Origins;
 
 #[derive(Clone, Debug)]
@@ -38,10 +40,18 @@ pub struct DispatcherConfig {
     pub upstream: Option<UpstreamConfig>,
     /// The upstreams that take its place for the phones of some domains, which are in lower case.
     pub domain_upstreams: Vec<(Vec<String>, UpstreamConfig)>,
+    /// Whether requests wait at the start until a manager has listed the PBXs that are upstreams.
+    pub awaits_pbxs: bool,
+    /// Opens TLS to these upstreams; `None` if no CA is trusted.
+    pub added_upstream_tls: Option<Arc<tls::ExternalTls>>,
+    /// The DNS servers for upstreams and peers; empty: those of the system.
+    pub name_servers: Vec<SocketAddr>,
     /// Opens TLS to the PBXs at which managers subscribe; `None` if no CA is trusted.
     pub pbx_tls: Option<Arc<tls::ExternalTls>>,
     /// The TLS with each other presence service, in the order of `proxy.peer_domains`.
     pub peers: Vec<tls::PeerTls>,
+    /// The server of each peer, in the same order.
+    pub peer_servers: Vec<Destination>,
     /// Gets a copy of each message of the public listeners.
     pub hep: Option<crate::hep::HepSettings>,
     /// Origins of the pages that may open a WebSocket.
@@ -86,8 +96,6 @@ pub struct UpstreamConfig {
     pub destination: Destination,
     /// The CA of its servers. Without it TLS is not used.
     pub tls: Option<Arc<tls::ExternalTls>>,
-    /// DNS servers to use; empty: those of the system.
-    pub name_servers: Vec<SocketAddr>,
 }
 
 /// The limits of the sockets; [`proxy::ProxyLimits`] has the others. Each comment says what happens at the limit.
@@ -173,8 +181,12 @@ impl DispatcherConfig {
             domains: Vec::new(),
             upstream: None,
             domain_upstreams: Vec::new(),
+            awaits_pbxs: false,
+            added_upstream_tls: None,
+            name_servers: Vec::new(),
             pbx_tls: None,
             peers: Vec::new(),
+            peer_servers: Vec::new(),
             hep: None,
             origins: Origins::default(),
             proxies: Vec::new(),
@@ -197,6 +209,19 @@ impl From<SocketAddr> for Listener {
 impl From<SocketAddr> for Endpoint {
     fn from(bind: SocketAddr) -> Endpoint {
         Endpoint { bind, advertise: None }
+    }
+}
+
+impl SocketLimits {
+    /// Returns a resolver with these limits. Without `name_servers` it uses those of the system.
+    pub fn dns(&self, name_servers: &[SocketAddr]) -> Dns {
+        Dns::new(DnsSettings {
+            name_servers: name_servers.to_vec(),
+            timeout: self.lookup,
+            parallel: self.lookups,
+            cached: self.lookups_remembered,
+            metric: LOOKUPS,
+        })
     }
 }
 

@@ -4,6 +4,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -28,14 +29,18 @@ use crate::outbox::Outbox;
 use crate::receiver::Receiver;
 use crate::status::DispatcherStatus;
 use crate::tasks::phone::PhoneListener;
-use crate::tasks::{hop_link, manager_link, outbound};
+use crate::tasks::{hop_link, manager_link, outbound, servers};
+use crate::topology::domains;
 use crate::tracer::Tracer;
 use crate::transport::connections::Connections;
 use crate::transport::descriptors::Descriptors;
 use crate::transport::outbound_connections::{ConnectRequest, OutboundConnections};
 use crate::transport::{self, DispatcherStartError};
-use crate::upstream::UpstreamLink;
+use crate::upstream::{UpstreamLink, UpstreamLinks, UpstreamOrigin};
 use crate::virtual_addresses;
+
+/// The longest time for which requests wait in the sockets at the start, until a manager has listed the PBXs.
+const MAX_START_WAIT: Duration = Duration::from_secs(1);
 
 /// A dispatcher with bound sockets; [`Dispatcher::serve_until`] runs it.
 pub struct Dispatcher {
@@ -95,7 +100,8 @@ impl Dispatcher {
             config.upstream.as_ref().is_some_and(|upstream| upstream.tls.is_some());
         let probe_key = RandomState::new().hash_one(0);
         let mut proxy = Proxy::new(config.proxy.clone(), local.clone(), &config.secret, probe_key);
-        for (position, upstream) in upstreams.iter().enumerate() {
+        proxy.set_awaits_upstreams(config.awaits_pbxs);
+        for (position, upstream) in upstreams.all() {
             proxy.set_servers_of(position, upstream.known());
         }
         let (hop_links, wanted_hops) = HopLinks::new(config.limits);
@@ -175,30 +181,35 @@ impl Dispatcher {
         tasks.spawn(closing.clone().run_until_cancelled_owned(outbound_connections));
         let hops = open_hops(self.wanted_hops, receiver.clone(), tasks.clone(), closing.clone());
         tasks.spawn(closing.clone().run_until_cancelled_owned(hops));
-        for (position, upstream) in receiver.upstreams.iter().enumerate() {
-            upstream.metrics.set_live(true);
-            tasks.spawn(closing.clone().run_until_cancelled_owned(keep_upstream(position, receiver.clone())));
-        }
+        let (listed, lists) = watch::channel(None);
+        let waiting = shutdown.child_token();
+        let domains =
+            domains::follow(receiver.config.cluster.clone(), receiver.config.internal_tls.clone(), listed);
+        let servers = servers::run(receiver.clone(), lists, waiting.clone());
+        tasks.spawn(closing.clone().run_until_cancelled_owned(domains));
+        tasks.spawn(closing.clone().run_until_cancelled_owned(servers));
         // Already the first ping must not offer a listener whose address is at another host.
         virtual_addresses::check(&self.listeners, &receiver);
         let addresses = virtual_addresses::watch(self.listeners.clone(), receiver.clone());
         tasks.spawn(closing.clone().run_until_cancelled_owned(addresses));
         let members = keep_members(receiver.clone(), tasks.clone(), closing.clone());
         tasks.spawn(closing.clone().run_until_cancelled_owned(members));
-        tasks.spawn(closing.clone().run_until_cancelled_owned(keep_domains(receiver.clone())));
         tasks.spawn(closing.clone().run_until_cancelled_owned(keep_placement(receiver.clone())));
         let inner = serve_managers(self.inner, receiver.clone(), tasks.clone(), closing.clone());
         tasks.spawn(closing.clone().run_until_cancelled_owned(inner));
         if let Some(phone_tls) = receiver.config.phone_tls.clone() {
             tasks.spawn(closing.clone().run_until_cancelled_owned(phone_tls.keep_fresh()));
         }
-        if let Some(pbx_tls) = receiver.config.pbx_tls.clone() {
-            tasks.spawn(closing.clone().run_until_cancelled_owned(pbx_tls.keep_fresh()));
+        for tls in client_tls(&receiver.config) {
+            tasks.spawn(closing.clone().run_until_cancelled_owned(tls.keep_fresh()));
         }
         for peer in receiver.config.peers.clone() {
             tasks.spawn(closing.clone().run_until_cancelled_owned(peer.keep_fresh()));
         }
         tasks.spawn(closing.clone().run_until_cancelled_owned(send_copies(receiver.clone())));
+        if receiver.config.awaits_pbxs {
+            let _ = timeout(MAX_START_WAIT, waiting.cancelled()).await;
+        }
         for phone_listener in self.phone_listeners {
             let datagrams = receive_datagrams(phone_listener.position, receiver.clone());
             tasks.spawn(closing.clone().run_until_cancelled_owned(datagrams));
@@ -261,21 +272,29 @@ fn known_as(endpoint: &Endpoint, bound: SocketAddr) -> SocketAddr {
 fn upstreams(
     config: &DispatcherConfig,
     local: &LocalAddresses,
-) -> Result<Vec<UpstreamLink>, DispatcherStartError> {
-    let others =
-        config.domain_upstreams.iter().zip(1..).map(|((_, upstream), number)| (upstream, Some(number)));
-    let wanted = config.upstream.iter().map(|upstream| (upstream, None)).chain(others);
-    let upstreams = wanted.map(|(wanted, number)| {
-        if wanted.destination.over_tls() && wanted.tls.is_none() {
+) -> Result<UpstreamLinks, DispatcherStartError> {
+    let default = config.upstream.iter().map(|upstream| (upstream, UpstreamOrigin::Default));
+    let others = config.domain_upstreams.iter().zip(1..);
+    let others = others.map(|((_, upstream), number)| (upstream, UpstreamOrigin::Listed(number)));
+    let links = UpstreamLinks::default();
+    for (position, (upstream, origin)) in default.chain(others).enumerate() {
+        if upstream.destination.over_tls() && upstream.tls.is_none() {
             return Err(DispatcherStartError::UpstreamTrust);
         }
-        let upstream = UpstreamLink::new(wanted, number, &config.limits)?;
-        match upstream.unfaced(local) {
-            Some(address) => Err(DispatcherStartError::UpstreamFamily(address)),
-            None => Ok(upstream),
+        let link = UpstreamLink::new(upstream.clone(), origin);
+        if let Some(address) = proxy::upstream::unfaced(&link.known(), local) {
+            return Err(DispatcherStartError::UpstreamFamily(address));
         }
-    });
-    upstreams.collect()
+        links.set(position, Arc::new(link));
+    }
+    Ok(links)
+}
+
+/// Returns the TLS of all connections to upstreams and PBXs.
+fn client_tls(config: &DispatcherConfig) -> Vec<Arc<tls::ExternalTls>> {
+    let others = config.domain_upstreams.iter().map(|(_, upstream)| upstream);
+    let of_upstreams = config.upstream.iter().chain(others).map(|upstream| &upstream.tls);
+    of_upstreams.chain([&config.added_upstream_tls, &config.pbx_tls]).flatten().cloned().collect()
 }
 
 /// Receives at the UDP port of a public listener, if it has one.
@@ -309,15 +328,6 @@ async fn keep_placement(receiver: Arc<Receiver>) {
         let placement = placement.borrow_and_update().clone();
         receiver.proxy.lock().set_placement(placement);
     }
-}
-
-async fn keep_domains(receiver: Arc<Receiver>) {
-    crate::topology::domains::follow(
-        &receiver.config.cluster,
-        &receiver.proxy,
-        &receiver.config.internal_tls,
-    )
-    .await;
 }
 
 /// Accepts connections from other dispatchers, and from managers to which this dispatcher is not connected, for instance after they started.
@@ -384,12 +394,6 @@ async fn open_hops(
     while let Some(link) = wanted.recv().await {
         tasks.spawn(closing.clone().run_until_cancelled_owned(hop_link::run(link, receiver.clone())));
     }
-}
-
-/// Updates the addresses and the CA of an upstream.
-async fn keep_upstream(position: usize, receiver: Arc<Receiver>) {
-    let upstream = &receiver.upstreams[position];
-    tokio::join!(upstream.keep_located(position, &receiver.proxy), upstream.keep_fresh());
 }
 
 /// Runs the timers of the proxy. A new deadline is at least `SocketTimings::pause` ahead, so it is rarely before the time that `tick`

@@ -40,7 +40,8 @@ pub struct ManagerConfig {
 #[derive(Clone, Debug)]
 pub struct PeerServer {
     pub peer: presence_agent::config::Peer,
-    pub port: u16,
+    pub destination: pbx::Destination,
+    pub resolver: pbx::Resolver,
     /// The most new requests per second of each group at each manager.
     pub per_second: u32,
 }

@@ -2,24 +2,20 @@
 //!
 //! The certificate must be valid for the host of the URL and signed by the configured CA or one that the system trusts. A
 //! client certificate is sent if configured and requested. All files are reloaded when they change, except the system's CAs.
-//! For SIP a wildcard in the certificate is not accepted (RFC 5922 section 7.2).
+//! All SIP servers and their control links are verified by the rule of `pbx_verifier`.
 
-use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fmt, io};
 
-use rustls::pki_types::CertificateDer;
 use rustls::{ClientConfig, RootCertStore};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
-use webpki::EndEntityCert;
 
 use crate::dial;
 use crate::identity::{Identity, provider, trust};
 use crate::pbx_verifier::PbxVerifier;
-use crate::reason::{Reason, report_failure};
-use crate::watched::{BadFiles, Built, File, Watched};
+use crate::watched::{BadFiles, Built, File, Watched, read_one};
 use crate::{Protocol, Stream, pem};
 
 /// PEM files.
@@ -34,7 +30,7 @@ pub struct ExternalTlsFiles {
 /// Opens TLS connections to servers of other operators.
 pub struct ExternalTls {
     what: &'static str,
-    is_for_pbx: bool,
+    has_ca_file: bool,
     watched: Arc<Watched<ClientConfig>>,
 }
 
@@ -63,11 +59,11 @@ impl ExternalTls {
             }
             build(&[], Some(&Arc::new(roots)), false)
         })?;
-        Ok(Arc::new(ExternalTls { what, is_for_pbx: false, watched }))
+        Ok(Arc::new(ExternalTls { what, has_ca_file: true, watched }))
     }
 
-    /// As [`Self::new`], for a PBX that the operator runs. It also accepts a certificate that is itself in the CA file, one of version 1,
-    /// and one with its name only in the subject or in a SIP URI.
+    /// As [`Self::new`], for an upstream, a PBX, its control link or a peer. It also accepts a certificate that is itself in the CA
+    /// file, one of version 1, and one with its name only in the subject or in a SIP URI. It accepts no wildcard.
     pub fn for_pbx(what: &'static str, files: ExternalTlsFiles) -> Result<Arc<ExternalTls>, BadFiles> {
         ExternalTls::with(what, files, true)
     }
@@ -77,11 +73,22 @@ impl ExternalTls {
         files: ExternalTlsFiles,
         is_for_pbx: bool,
     ) -> Result<Arc<ExternalTls>, BadFiles> {
+        let has_ca_file = files.ca.is_some();
         let system = files.ca.is_none().then(system_roots).transpose()?;
         let own = files.own.into_iter().flat_map(|(cert, key)| [cert, key]);
         let paths = files.ca.into_iter().chain(own).collect();
         let watched = Watched::new(what, paths, move |files| build(files, system.as_ref(), is_for_pbx))?;
-        Ok(Arc::new(ExternalTls { what, is_for_pbx, watched }))
+        Ok(Arc::new(ExternalTls { what, has_ca_file, watched }))
+    }
+
+    /// Checks that a client certificate can be read, and that the key belongs to it.
+    pub fn check_client_certificate(cert: &Path, key: &Path) -> Result<(), BadFiles> {
+        Identity::read(&read_one(cert)?, &read_one(key)?).map(drop)
+    }
+
+    /// Returns whether the operator has named the trusted CA.
+    pub fn has_ca_file(&self) -> bool {
+        self.has_ca_file
     }
 
     /// Reloads the files when they change. Never returns.
@@ -100,24 +107,8 @@ impl ExternalTls {
         let mut config = ClientConfig::clone(&self.watched.current());
         config.alpn_protocols = protocol.alpn();
         let connector = TlsConnector::from(Arc::new(config));
-        let stream = dial::handshake(&connector, socket, dial::name_of(host)?).await?;
-        if protocol == Protocol::Sip && !self.is_for_pbx && !is_named_in_full(&stream, host) {
-            let text =
-                format!("the certificate is for {host} by a wildcard only, which proves no SIP server");
-            let reason = Reason::new("name", text);
-            report_failure(host, &reason);
-            return Err(reason.into());
-        }
-        Ok(stream)
+        dial::handshake(&connector, socket, dial::name_of(host)?).await
     }
-}
-
-/// Returns whether a certificate that is valid for `host` names it without a wildcard. Addresses have no wildcards.
-fn is_named_in_full(stream: &Stream, host: &str) -> bool {
-    let shown = stream.peer_certificate().map(CertificateDer::from);
-    let shown = shown.as_ref().and_then(|der| EndEntityCert::try_from(der).ok());
-    let mut names = shown.iter().flat_map(|certificate| certificate.valid_dns_names());
-    host.parse::<IpAddr>().is_ok() || names.any(|name| name.eq_ignore_ascii_case(host))
 }
 
 /// `files`: the CA unless there are the CAs of the `system`, then the client certificate and its key if configured.

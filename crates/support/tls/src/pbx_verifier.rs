@@ -1,4 +1,5 @@
-//! Verifies the certificate of a PBX, which its own tools often make in a form that web clients refuse.
+//! Verifies the certificate of an upstream, a PBX, its control link or a peer. The tools of SIP servers often make certificates in a
+//! form that web clients refuse.
 //!
 //! | certificate | trusted if |
 //! |---|---|
@@ -18,6 +19,7 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_
 use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme};
+use webpki::{EndEntityCert, KeyUsage};
 use x509_parser::asn1_rs::{Any, FromDer, Oid};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
@@ -41,6 +43,39 @@ const MIN_MODULUS: usize = 256;
 impl PbxVerifier {
     pub fn new(roots: Arc<RootCertStore>, named: Vec<CertificateDer<'static>>) -> PbxVerifier {
         PbxVerifier { roots, named, algorithms: provider().signature_verification_algorithms }
+    }
+
+    /// Returns whether the certificates of a client are those of the server `host`. `Err`: they name the host, but are not trusted.
+    pub fn verify_client(
+        &self,
+        chain: &[CertificateDer<'_>],
+        host: &ServerName<'_>,
+        now: UnixTime,
+    ) -> Result<bool, Error> {
+        let Some((der, intermediates)) = chain.split_first() else { return Ok(false) };
+        // The handshake has proved the client's key only for a certificate that webpki reads.
+        let Ok(readable) = EndEntityCert::try_from(der) else { return Ok(false) };
+        // Several peers may share a file, so even a certificate in the file must name its host.
+        let names = parse(der).and_then(|certificate| names(&certificate)).unwrap_or_default();
+        if !names.iter().any(|name| name.eq_ignore_ascii_case(&host.to_str())) {
+            return Ok(false);
+        }
+        let Err(error) = self.verify_server_cert(der, intermediates, host, &[], now) else { return Ok(true) };
+        // Public CAs check the host only in certificates for servers.
+        if self.named.is_empty() {
+            return Err(error);
+        }
+        let usage = KeyUsage::client_auth();
+        let path = readable.verify_for_usage(
+            self.algorithms.all,
+            &self.roots.roots,
+            intermediates,
+            now,
+            usage,
+            None,
+            None,
+        );
+        if path.is_ok() { Ok(true) } else { Err(error) }
     }
 
     /// Checks that a certificate in the operator's file has signed `certificate`.
@@ -77,19 +112,23 @@ impl ServerCertVerifier for PbxVerifier {
         if self.named.contains(der) {
             return Ok(ServerCertVerified::assertion());
         }
-        let is_version_1 = certificate.version == X509Version::V1;
-        if is_version_1 || certificate.issuer.as_raw() == certificate.subject.as_raw() {
+        if certificate.version == X509Version::V1 {
             self.check_issuer(&certificate)?;
-        }
-        if !is_version_1 {
-            let parsed = ParsedCertificate::try_from(der)?;
-            verify_server_cert_signed_by_trust_anchor(
-                &parsed,
-                &self.roots,
-                intermediates,
-                now,
-                self.algorithms.all,
-            )?;
+        } else {
+            let verified = ParsedCertificate::try_from(der).and_then(|parsed| {
+                verify_server_cert_signed_by_trust_anchor(
+                    &parsed,
+                    &self.roots,
+                    intermediates,
+                    now,
+                    self.algorithms.all,
+                )
+            });
+            // rustls reports the form of a self-signed certificate, although the remedy is to put it into the file.
+            if verified.is_err() && certificate.issuer.as_raw() == certificate.subject.as_raw() {
+                self.check_issuer(&certificate)?;
+            }
+            verified?;
         }
         let names = names(&certificate)?;
         let host = host.to_str();

@@ -1,22 +1,21 @@
 //! Mutual TLS with the presence service of another operator (RFC 5922).
 //!
-//! A peer shows the same certificate as server and as client, so both are verified as that of a server with the peer's host. Public
-//! CAs issue no certificates for clients.
+//! A peer may show its server certificate as a client too, because public CAs issue no certificates for clients.
 
 use std::sync::Arc;
 
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
+use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use webpki::EndEntityCert;
 
 use crate::dial::name_of;
 use crate::external::{ExternalTls, ExternalTlsFiles, system_roots};
 use crate::identity::{provider, trust};
+use crate::pbx_verifier::PbxVerifier;
+use crate::pem;
 use crate::watched::{BadFiles, Watched};
 
 /// Opens connections to one peer, and recognises its connections.
@@ -24,7 +23,7 @@ use crate::watched::{BadFiles, Watched};
 pub struct PeerTls {
     pub host: String,
     pub client: Arc<ExternalTls>,
-    roots: Arc<Watched<RootCertStore>>,
+    verifier: Arc<Watched<PbxVerifier>>,
 }
 
 /// Requests a certificate, and accepts any client. A client with a certificate has proved that it has the key; [`PeerTls::is_shown`]
@@ -34,44 +33,23 @@ pub(crate) struct AnyClient;
 
 impl PeerTls {
     pub fn new(host: String, files: ExternalTlsFiles) -> Result<PeerTls, BadFiles> {
-        let roots = Watched::new("peers", files.ca.iter().cloned().collect(), |files| {
+        let verifier = Watched::new("peers", files.ca.iter().cloned().collect(), |files| {
             let roots = files.first().map_or_else(system_roots, trust)?;
-            Ok((Arc::unwrap_or_clone(roots), None))
+            let named = files.first().map(pem::certificates).transpose()?;
+            Ok((PbxVerifier::new(roots, named.unwrap_or_default()), None))
         })?;
-        Ok(PeerTls { host, client: ExternalTls::new("peers", files)?, roots })
+        Ok(PeerTls { host, client: ExternalTls::for_pbx("peers", files)?, verifier })
     }
 
     /// Reloads the files when they change. Never returns.
     pub async fn keep_fresh(self) {
-        tokio::join!(self.client.keep_fresh(), self.roots.keep_fresh());
+        tokio::join!(self.client.keep_fresh(), self.verifier.keep_fresh());
     }
 
     /// Returns whether the certificates of a client are this peer's. `Err`: they name the peer, but are not valid.
     pub fn is_shown(&self, chain: &[CertificateDer<'_>]) -> Result<bool, Error> {
-        let Some(((own, above), name)) = chain.split_first().zip(name_of(&self.host).ok()) else {
-            return Ok(false);
-        };
-        let Ok((parsed, names)) = ParsedCertificate::try_from(own)
-            .map_err(drop)
-            .and_then(|parsed| Ok((parsed, EndEntityCert::try_from(own).map_err(drop)?)))
-        else {
-            return Ok(false);
-        };
-        // A wildcard proves no SIP server (RFC 5922 section 7.2).
-        let is_in_full = self.host.parse::<std::net::IpAddr>().is_ok()
-            || names.valid_dns_names().any(|name| name.eq_ignore_ascii_case(&self.host));
-        if !is_in_full || verify_server_name(&parsed, &name).is_err() {
-            return Ok(false);
-        }
-        let algorithms = provider().signature_verification_algorithms.all;
-        verify_server_cert_signed_by_trust_anchor(
-            &parsed,
-            &self.roots.current(),
-            above,
-            UnixTime::now(),
-            algorithms,
-        )
-        .map(|()| true)
+        let Ok(host) = name_of(&self.host) else { return Ok(false) };
+        self.verifier.current().verify_client(chain, &host, UnixTime::now())
     }
 }
 

@@ -371,8 +371,12 @@ async fn silent_peers_do_not_block_others_and_the_oldest_are_disconnected() {
 async fn a_wildcard_certificate_is_refused_for_sip_only() {
     let ca = Authority::new();
     let folder = tempfile::tempdir().unwrap();
-    let client = external_client(&folder, &ca, None);
-    let asked = async |names: &[&str], protocol| {
+    let files = ExternalTlsFiles { ca: Some(folder.path().join("ca.crt")), own: None };
+    std::fs::write(folder.path().join("ca.crt"), &ca.pem).unwrap();
+    let for_sip = ExternalTls::for_pbx("test", files.clone()).unwrap();
+    let for_http = ExternalTls::new("test", files).unwrap();
+    let asked = async |names: &[&str], protocol: Protocol| {
+        let client = if protocol == Protocol::Sip { &for_sip } else { &for_http };
         let (_folder, front) = ca.phone_tls(names);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
@@ -382,7 +386,7 @@ async fn a_wildcard_certificate_is_refused_for_sip_only() {
     };
 
     let refused = asked(&["*.lab.test", "lab.test"], Protocol::Sip).await.unwrap_err();
-    assert!(refused.contains("by a wildcard only"), "{refused}");
+    assert!(refused.contains("a wildcard proves no SIP server"), "{refused}");
     assert_eq!(asked(&["*.lab.test"], Protocol::Http).await, Ok(()));
     assert_eq!(asked(&["*.lab.test", "PBX.lab.test"], Protocol::Sip).await, Ok(()));
 }

@@ -145,7 +145,7 @@ fn read(paths: &[PathBuf]) -> Result<Vec<File>, BadFiles> {
     paths.iter().map(|path| read_one(path)).collect()
 }
 
-fn read_one(path: &Path) -> Result<File, BadFiles> {
+pub(crate) fn read_one(path: &Path) -> Result<File, BadFiles> {
     let mut text = Vec::new();
     let read = fs::File::open(path).and_then(|file| file.take(LARGEST).read_to_end(&mut text));
     match read {

@@ -1,6 +1,6 @@
 //! The subscriptions of managers at other servers; see [`sip::remote`].
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
 use sip::remote::{CONNECTION, RemoteServer};
@@ -15,6 +15,15 @@ use crate::refusal::ProxyRefusal;
 const CONTACT_USER: &str = "vedette";
 
 impl Proxy {
+    /// Returns the positions of the upstreams that have a server with this address and port.
+    pub fn upstreams_with(&self, server: SocketAddr) -> Vec<usize> {
+        self.upstreams
+            .at(server)
+            .into_iter()
+            .filter(|position| self.upstreams[*position].is(server))
+            .collect()
+    }
+
     /// Sends a manager's request to the server in its first Route. The response returns like that of a phone.
     pub(super) fn request_remote(
         &self,

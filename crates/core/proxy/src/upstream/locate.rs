@@ -58,7 +58,7 @@ pub enum DnsRecords {
     Addresses(Vec<IpAddr>),
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Naptr {
     pub order: u16,
     pub preference: u16,
@@ -67,7 +67,7 @@ pub struct Naptr {
     pub replacement: String,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Srv {
     pub priority: u16,
     pub weight: u16,
@@ -84,6 +84,8 @@ pub struct Search<'a> {
     /// The supported transports, best first.
     transports: &'a [Transport],
     known: BTreeMap<DnsQuestion, DnsRecords>,
+    /// The answers before the last [`Search::restart`].
+    earlier: BTreeMap<DnsQuestion, DnsRecords>,
 }
 
 /// Records used of one answer, so that a zone cannot cause any number of further queries.
@@ -152,9 +154,34 @@ impl Host {
     }
 }
 
+impl DnsQuestion {
+    /// Returns the empty answer to this question.
+    pub fn no_records(&self) -> DnsRecords {
+        match self {
+            DnsQuestion::Naptr(_) => DnsRecords::Naptr(Vec::new()),
+            DnsQuestion::Srv(_) => DnsRecords::Srv(Vec::new()),
+            DnsQuestion::Addresses(_) => DnsRecords::Addresses(Vec::new()),
+        }
+    }
+}
+
+impl DnsRecords {
+    fn is_same_set(&self, other: &DnsRecords) -> bool {
+        fn set<T: Ord>(records: &[T]) -> BTreeSet<&T> {
+            records.iter().collect()
+        }
+        match (self, other) {
+            (DnsRecords::Naptr(own), DnsRecords::Naptr(other)) => set(own) == set(other),
+            (DnsRecords::Srv(own), DnsRecords::Srv(other)) => set(own) == set(other),
+            (DnsRecords::Addresses(own), DnsRecords::Addresses(other)) => set(own) == set(other),
+            _ => false,
+        }
+    }
+}
+
 impl<'a> Search<'a> {
     pub fn new(destination: &'a Destination, transports: &'a [Transport]) -> Search<'a> {
-        Search { destination, transports, known: BTreeMap::new() }
+        Search { destination, transports, known: BTreeMap::new(), earlier: BTreeMap::new() }
     }
 
     /// Returns the questions to ask next; none when the search has ended.
@@ -162,8 +189,22 @@ impl<'a> Search<'a> {
         self.look().1
     }
 
+    /// Records an answer. Name servers rotate their records, so the same records as before keep their order.
     pub fn answer(&mut self, question: DnsQuestion, records: DnsRecords) {
+        let unchanged = self.earlier.remove(&question).filter(|earlier| earlier.is_same_set(&records));
+        self.known.insert(question, unchanged.unwrap_or(records));
+    }
+
+    /// Records that a query has failed. The query keeps its earlier answer, or else counts as having no records: some name servers
+    /// fail every NAPTR query, and a short failure must not move requests from TLS to UDP.
+    pub fn fail(&mut self, question: DnsQuestion) {
+        let records = self.earlier.remove(&question).unwrap_or_else(|| question.no_records());
         self.known.insert(question, records);
+    }
+
+    /// Begins to ask all questions again.
+    pub fn restart(&mut self) {
+        self.earlier = std::mem::take(&mut self.known);
     }
 
     /// Returns the servers found so far.

@@ -1,14 +1,11 @@
 //! Finds the servers of other presence services in the DNS, and shows operators whether they answer.
 
-use std::time::Duration;
-
 use metrics::gauge;
+use pbx::Resolved;
 use placement::GroupId;
 use presence_agent::driver;
 use presence_agent::jobs::{RemoteHealth, RemoteService};
-use sip::Transport;
-use sip::remote::RemoteServer;
-use tokio::net::lookup_host;
+use tokio::sync::watch;
 use tracing::{info, warn};
 
 use crate::config::PeerServer;
@@ -16,34 +13,35 @@ use crate::metrics::{PEER_SUBSCRIPTIONS, PEER_UP};
 use crate::routing::demux::Demux;
 use crate::routing::input::Input;
 
-const LOOK_UP_EVERY: Duration = Duration::from_secs(30);
-const LOOK_UP_AGAIN: Duration = Duration::from_secs(3);
-const MAX_ADDRESSES: usize = 16;
-
-/// Passes the addresses of a peer to the drivers whenever the addresses or the groups change. The last addresses stay while the DNS fails. Never returns.
+/// Passes the servers of a peer to the drivers whenever the servers or the groups change. The last servers stay while the DNS names
+/// no server.
 pub async fn keep_located(server: PeerServer, own_domain: String, demux: Demux) {
-    let PeerServer { peer, port, per_second } = server;
-    let mut remote =
-        RemoteService { from: format!("sip:vedette@{own_domain}"), per_second, ..RemoteService::default() };
-    let mut is_sent = false;
-    let mut routes = demux.routes();
-    loop {
-        let mut found: Vec<_> = lookup_host((&*peer.host, port)).await.into_iter().flatten().collect();
-        found.sort_unstable();
-        let server = |address| RemoteServer { transport: Transport::Tls, address, host: peer.host.clone() };
-        let servers: Vec<_> = found.into_iter().take(MAX_ADDRESSES).map(server).collect();
-        if !servers.is_empty() && servers != remote.servers {
-            (remote.servers, is_sent) = (servers, false);
-        }
-        if !std::mem::replace(&mut is_sent, true) {
+    let PeerServer { peer, destination, resolver, per_second } = server;
+    let from = format!("sip:vedette@{own_domain}");
+    let (located, mut service) =
+        watch::channel(RemoteService { from, per_second, ..RemoteService::default() });
+    let store = |resolved: Resolved| match resolved.problem {
+        Some(reason) => warn!(peer = peer.name, reason, "No server of a peer is found"),
+        None => located.send_modify(|service| service.servers = resolved.servers),
+    };
+    let pass_on = async {
+        let mut routes = demux.routes();
+        loop {
+            let remote = service.borrow_and_update().clone();
             for driver in demux.drivers() {
                 let input = driver::Input::Peer(peer.name.clone(), remote.clone());
                 let _ = driver.inputs.send(Input::Agent(input)).await;
             }
+            let changed = tokio::select! {
+                changed = service.changed() => changed,
+                changed = routes.changed() => changed,
+            };
+            if changed.is_err() {
+                return;
+            }
         }
-        let pause = if remote.servers.is_empty() { LOOK_UP_AGAIN } else { LOOK_UP_EVERY };
-        is_sent = tokio::time::timeout(pause, routes.changed()).await.is_err();
-    }
+    };
+    tokio::join!(resolver.follow(&destination, None, store), pass_on);
 }
 
 /// Sets the metrics of a peer, and logs that it is lost or answers.

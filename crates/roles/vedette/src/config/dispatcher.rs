@@ -2,6 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -33,6 +34,11 @@ pub struct Dispatcher {
     pub cert: Option<PathBuf>,
     #[serde(deserialize_with = "home::setting")]
     pub key: Option<PathBuf>,
+    /// The certificate for upstreams and peers that ask for one; the default is `cert`.
+    #[serde(deserialize_with = "home::setting")]
+    pub client_cert: Option<PathBuf>,
+    #[serde(deserialize_with = "home::setting")]
+    pub client_key: Option<PathBuf>,
     /// The address for managers.
     pub inner: Option<SocketAddr>,
     /// gRPC addresses of managers, `host:port`; each of them knows all managers.
@@ -45,7 +51,7 @@ pub struct Dispatcher {
     pub upstream_ca: Option<PathBuf>,
     /// The upstreams that take the place of `upstream` for the phones of some domains.
     pub upstreams: Vec<UpstreamOfDomains>,
-    /// The DNS servers for `upstream`; the default is those of the system.
+    /// The DNS servers for upstreams, PBXs and peers; the default is those of the system.
     pub dns: Vec<SocketAddr>,
     /// Addresses and networks whose P-Asserted-Identity is trusted.
     pub trusted_peers: Vec<String>,
@@ -93,6 +99,7 @@ impl Settings {
         let (addresses, timings) = (&self.dispatcher.directory, topology::TopologyTimings::default());
         let followed = topology::follow_cluster(addresses, timings, self.internal_tls.clone())?;
         (config.managers, config.cluster) = (followed.managers, followed.cluster);
+        config.awaits_pbxs = true;
         let address =
             self.advertise.as_ref().map(|advertise| advertise.address("dispatcher.inner", config.inner.bind));
         config.inner.advertise = address.transpose()?;
@@ -130,6 +137,15 @@ impl Settings {
             public_name: own.public_name.clone().map(|name| name.0),
             phone_tls: problems.take(own.phone_tls(), None),
             peers: problems.take(self.peer_tls(), Vec::new()),
+            // `peer_tls` reports the problems of `peer_servers`.
+            peer_servers: self
+                .peer_servers()
+                .into_iter()
+                .flatten()
+                .map(|server| server.destination)
+                .collect(),
+            name_servers: own.dns.clone(),
+            added_upstream_tls: problems.take(own.added_upstream_tls(), None),
             hep: problems.take(own.hep.clone().map(checked_hep).transpose(), None),
             upstream: problems.take(
                 own.upstream
@@ -140,7 +156,7 @@ impl Settings {
             ),
             domain_upstreams: problems.take(own.domain_upstreams(&self.domains), Vec::new()),
             // Tenants name PBXs, so these get no client certificate.
-            pbx_tls: tls::ExternalTls::new(
+            pbx_tls: tls::ExternalTls::for_pbx(
                 "pbx",
                 tls::ExternalTlsFiles { ca: own.upstream_ca.clone(), own: None },
             )
@@ -210,6 +226,26 @@ impl Dispatcher {
         }
     }
 
+    /// Returns the files of the certificate and the key for upstreams and peers.
+    pub(super) fn client_certificate(&self) -> Option<(PathBuf, PathBuf)> {
+        let own = self.client_cert.clone().zip(self.client_key.clone());
+        own.or_else(|| self.cert.clone().zip(self.key.clone()))
+    }
+
+    /// Returns `None` if no CA is trusted, which matters only when a PBX with TLS is added.
+    fn added_upstream_tls(&self) -> anyhow::Result<Option<Arc<tls::ExternalTls>>> {
+        match (&self.client_cert, &self.client_key) {
+            (None, None) => {}
+            (Some(cert), Some(key)) => tls::ExternalTls::check_client_certificate(cert, key)
+                .context("`dispatcher.client_cert` and `dispatcher.client_key`")?,
+            _ => bail!(
+                "one of `dispatcher.client_cert` and `dispatcher.client_key` is missing: set both or none"
+            ),
+        }
+        let files = tls::ExternalTlsFiles { ca: self.upstream_ca.clone(), own: self.client_certificate() };
+        Ok(tls::ExternalTls::for_pbx("upstream", files).ok())
+    }
+
     /// Returns how long to drain. If phones connect to this machine itself, no other dispatcher can take over, and draining is useless.
     fn drain(&self, listeners: &[Listener]) -> Duration {
         let is_own = |listener: &Listener| {
@@ -271,18 +307,18 @@ impl Dispatcher {
         Ok(upstreams)
     }
 
-    /// Parses a SIP URI, or a host with or without a port. The certificate for phones is also the client certificate.
+    /// Parses a SIP URI, or a host with or without a port.
     fn upstream_at(&self, uri: &str, ca: Option<PathBuf>, key: &str) -> anyhow::Result<UpstreamConfig> {
         let destination = Destination::parse(uri).with_context(|| format!("`{key}`: {uri:?}"))?;
         let key = if ca.is_some() { key } else { "dispatcher.upstream_ca" };
         let files = tls::ExternalTlsFiles {
             ca: ca.or_else(|| self.upstream_ca.clone()),
-            own: self.cert.clone().zip(self.key.clone()),
+            own: self.client_certificate(),
         };
         let tls = (files.ca.is_some() || destination.over_tls())
             .then(|| tls::ExternalTls::for_pbx("upstream", files));
         let tls = tls.transpose().with_context(|| format!("`{key}`"))?;
-        Ok(UpstreamConfig { destination, tls, name_servers: self.dns.clone() })
+        Ok(UpstreamConfig { destination, tls })
     }
 }
 
@@ -318,6 +354,20 @@ mod tests {
             [read("sip:127.0.0.1:9060"), read("tcp:homer.test"), read("homer.test:x")],
             [None, None, None]
         );
+    }
+
+    #[test]
+    fn the_client_certificate_replaces_that_for_phones_and_needs_its_key() {
+        let mut dispatcher =
+            Dispatcher { cert: Some("a.crt".into()), key: Some("a.key".into()), ..Dispatcher::default() };
+        assert_eq!(dispatcher.client_certificate(), Some(("a.crt".into(), "a.key".into())));
+
+        dispatcher.client_cert = Some("b.crt".into());
+        assert!(dispatcher.added_upstream_tls().unwrap_err().to_string().contains("set both or none"));
+
+        dispatcher.client_key = Some("b.key".into());
+        assert_eq!(dispatcher.client_certificate(), Some(("b.crt".into(), "b.key".into())));
+        assert!(format!("{:#}", dispatcher.added_upstream_tls().unwrap_err()).contains("b.crt"));
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use anyhow::{Context, bail};
+use proxy::upstream::locate::Destination;
 use serde::Deserialize;
 use subscription_manager::PeerServer;
 
@@ -26,20 +27,20 @@ pub struct Peer {
     pub requests_per_second: u32,
 }
 
-const SIPS_PORT: u16 = 5_061;
-
 impl Settings {
     pub fn peer_servers(&self) -> anyhow::Result<Vec<PeerServer>> {
         let mut names: BTreeSet<_> = self.tenants.iter().map(|tenant| &tenant.name).collect();
         let (mut domains, mut hosts): (BTreeSet<_>, _) = (self.domains.iter().collect(), BTreeSet::new());
+        let resolver = pbx::Resolver::new(self.limits.dispatcher.dns(&self.dispatcher.dns));
         let mut servers = Vec::new();
         for Peer { name, domains: own, server, max_subscriptions, requests_per_second, .. } in &self.peers {
             if name.is_empty() || own.is_empty() || server.is_empty() {
                 bail!("the peer {name:?} in `peers` lacks `name`, `domains` or `server`: set all three");
             }
-            let (host, port) = host_and_port(server).with_context(|| {
+            let destination = destination_of(server).with_context(|| {
                 format!("`server` of the peer {name:?} is {server:?}, which is no server for TLS: write a host, host:port or a sips URI")
             })?;
+            let host = destination.domain();
             if !names.insert(name) || !hosts.insert(host.clone()) {
                 bail!(
                     "the peer {name:?} has the name of a tenant or of another peer, or the host of another peer: give it its own"
@@ -56,15 +57,20 @@ impl Settings {
                 host,
                 max_subscriptions: *max_subscriptions,
             };
-            servers.push(PeerServer { peer, port, per_second: *requests_per_second });
+            servers.push(PeerServer {
+                peer,
+                destination,
+                resolver: resolver.clone(),
+                per_second: *requests_per_second,
+            });
         }
         Ok(servers)
     }
 
     /// Returns the TLS with each peer, in the order of `peers`.
     pub fn peer_tls(&self) -> anyhow::Result<Vec<tls::PeerTls>> {
-        let own = self.dispatcher.cert.clone().zip(self.dispatcher.key.clone());
-        if own.is_none() && !self.peers.is_empty() {
+        let own = self.dispatcher.client_certificate();
+        if self.dispatcher.cert.is_none() && !self.peers.is_empty() {
             bail!(
                 "`peers` needs `dispatcher.cert` and `dispatcher.key`: set them to the certificate that names this service"
             );
@@ -85,7 +91,8 @@ impl Default for Peer {
     }
 }
 
-fn host_and_port(server: &str) -> Option<(String, u16)> {
+/// Returns a destination that is reached only over TLS. A host without a port may have SRV records.
+fn destination_of(server: &str) -> Option<Destination> {
     let server = server.trim().to_ascii_lowercase();
     let uri = if server.starts_with("sip:") || server.starts_with("sips:") {
         server
@@ -97,7 +104,13 @@ fn host_and_port(server: &str) -> Option<(String, u16)> {
     let is_tls = transport == Some("tls")
         || transport.is_none()
         || transport == Some("tcp") && uri.scheme == sip::Scheme::Sips;
-    is_tls.then(|| (uri.host.trim_matches(['[', ']', '.']).to_owned(), uri.port.unwrap_or(SIPS_PORT)))
+    if !is_tls {
+        return None;
+    }
+    let host = uri.host.trim_matches(['[', ']']);
+    let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+    let port = uri.port.map(|port| format!(":{port}")).unwrap_or_default();
+    Destination::parse(&format!("sips:{host}{port}")).ok()
 }
 
 #[cfg(test)]
@@ -106,17 +119,17 @@ mod tests {
 
     #[test]
     fn a_server_is_read_as_people_write_it() {
-        for server in [
-            "Presence.Globex.test",
-            " presence.globex.test:5061",
-            "sips:presence.globex.test",
-            "sip:presence.globex.test;transport=TLS",
+        for (server, uri) in [
+            ("Presence.Globex.test", "sips:presence.globex.test"),
+            (" presence.globex.test:5061", "sips:presence.globex.test:5061"),
+            ("sips:presence.globex.test", "sips:presence.globex.test"),
+            ("sip:presence.globex.test;transport=TLS", "sips:presence.globex.test"),
+            ("[2001:db8::1]:6061", "sips:[2001:db8::1]:6061"),
         ] {
-            assert_eq!(host_and_port(server), Some(("presence.globex.test".into(), 5_061)), "{server}");
+            assert_eq!(destination_of(server), Some(Destination::parse(uri).unwrap()), "{server}");
         }
-        assert_eq!(host_and_port("[2001:db8::1]:6061"), Some(("2001:db8::1".into(), 6_061)));
         for server in ["sip:globex.test;transport=udp", "https://globex.test", "bob@globex.test"] {
-            assert_eq!(host_and_port(server), None, "{server}");
+            assert_eq!(destination_of(server), None, "{server}");
         }
     }
 

@@ -71,13 +71,49 @@ fn the_common_name_does_not_count_in_place_of_malformed_names() {
     assert_eq!(names(&parse(shown.der()).unwrap()), Err(CertificateError::BadEncoding));
 }
 
+#[test]
+fn a_client_is_a_peer_by_the_rule_for_servers_but_always_needs_the_name() {
+    let (own, key) = self_signed("peer.test", 2_100);
+    let verifier = trusting(&own);
+    let is_peer = |shown: &CertificateDer<'static>, host: &str| {
+        verifier.verify_client(std::slice::from_ref(shown), &host.try_into().unwrap(), UnixTime::now()).ok()
+    };
+
+    assert_eq!(is_peer(&own, "peer.test"), Some(true));
+    assert_eq!(is_peer(&own, "other.test"), Some(false));
+    assert_eq!(is_peer(&self_signed("peer.test", 2_100).0, "peer.test"), None);
+    assert_eq!(
+        is_peer(&version_1(&own, &key, "peer.test"), "peer.test"),
+        Some(false),
+        "its key is not proved"
+    );
+}
+
+#[test]
+fn a_certificate_for_clients_only_needs_a_ca_that_the_operator_has_named() {
+    let (ca, key) = self_signed("CA", 2_100);
+    let issuer = rcgen::Issuer::new(parameters("CA"), key);
+    let mut client = parameters("peer.test");
+    client.extended_key_usages.push(rcgen::ExtendedKeyUsagePurpose::ClientAuth);
+    let chain = [client.signed_by(&KeyPair::generate().unwrap(), &issuer).unwrap().der().clone()];
+    let host = "peer.test".try_into().unwrap();
+    let of_system = PbxVerifier { named: Vec::new(), ..trusting(&ca) };
+
+    assert_eq!(trusting(&ca).verify_client(&chain, &host, UnixTime::now()), Ok(true));
+    assert!(of_system.verify_client(&chain, &host, UnixTime::now()).is_err());
+}
+
 /// Returns the cause for which `shown` is refused if the file has `named`; empty if it is trusted.
 fn cause(named: &CertificateDer<'static>, shown: &CertificateDer<'_>, host: &str) -> &'static str {
-    let mut roots = RootCertStore::empty();
-    roots.add(named.clone()).unwrap();
-    let verifier = PbxVerifier::new(Arc::new(roots), vec![named.clone()]);
+    let verifier = trusting(named);
     let verified = verifier.verify_server_cert(shown, &[], &host.try_into().unwrap(), &[], UnixTime::now());
     verified.err().map_or("", |error| Reason::of_tls(&error).cause)
+}
+
+fn trusting(named: &CertificateDer<'static>) -> PbxVerifier {
+    let mut roots = RootCertStore::empty();
+    roots.add(named.clone()).unwrap();
+    PbxVerifier::new(Arc::new(roots), vec![named.clone()])
 }
 
 fn parameters(name: &str) -> CertificateParams {

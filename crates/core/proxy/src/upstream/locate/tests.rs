@@ -6,6 +6,36 @@ use crate::network::ServerAddress;
 const ALL: [Transport; 3] = [Transport::Udp, Transport::Tcp, Transport::Tls];
 
 #[test]
+fn a_repeated_search_follows_changes_but_neither_rotations_nor_failed_queries() {
+    let destination = Destination::parse("pbx.test").unwrap();
+    let mut search = Search::new(&destination, &[Transport::Udp]);
+    // Takes the priority and port of each SRV record; `None` fails that query. Every NAPTR query fails.
+    let mut ports = |listed: Option<[(u16, u16); 2]>| {
+        search.restart();
+        while let Some(question) = search.wanted().pop_first() {
+            let srv = |(priority, port)| Srv { priority, weight: 1, port, target: "one.test".into() };
+            match (&question, listed) {
+                (DnsQuestion::Srv(_), Some(listed)) => {
+                    search.answer(question, DnsRecords::Srv(listed.map(srv).into()))
+                }
+                (DnsQuestion::Addresses(_), _) => {
+                    search.answer(question, DnsRecords::Addresses(vec![[192, 0, 2, 1].into()]))
+                }
+                _ => search.fail(question),
+            }
+        }
+        search.found().targets(0).iter().map(|target| target.address.port()).collect::<Vec<_>>()
+    };
+
+    let first = ports(Some([(10, 1), (10, 2)]));
+
+    assert_eq!(ports(Some([(10, 2), (10, 1)])), first);
+    assert_eq!(ports(Some([(10, 3), (20, 1)])), [3, 1]);
+    assert_eq!(ports(Some([(20, 3), (10, 1)])), [1, 3]);
+    assert_eq!([ports(None), ports(None)], [[1, 3], [1, 3]]);
+}
+
+#[test]
 fn an_address_needs_no_dns_and_has_default_port_and_transport() {
     assert_eq!(led("sip:192.0.2.1", &[]), ["UDP 192.0.2.1:5060"]);
     assert_eq!(led("sip:192.0.2.1:5070;transport=tcp", &[]), ["TCP 192.0.2.1:5070"]);

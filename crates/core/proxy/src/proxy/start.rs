@@ -1,0 +1,37 @@
+//! The time after the start in which a dispatcher does not yet know the upstreams that the managers add.
+//!
+//! The managers would accept a REGISTER that belongs to such an upstream, and the phone would get no calls until it registers again.
+
+use sip::{Message, Method};
+
+use super::Proxy;
+use crate::local_addresses::Flow;
+use crate::network::{DropReason, Network, ProxyEvent};
+
+impl Proxy {
+    /// Sets whether the added upstreams are still unknown. A new proxy does not wait for them.
+    pub fn set_awaits_upstreams(&mut self, awaits_upstreams: bool) {
+        self.awaits_upstreams = awaits_upstreams;
+    }
+
+    pub fn awaits_upstreams(&self) -> bool {
+        self.awaits_upstreams
+    }
+
+    /// Answers 503 to a request that may belong to an unknown upstream. Returns whether the request is such a request.
+    pub(super) fn is_too_early(&self, request: &Message, from: &Flow, network: &mut dyn Network) -> bool {
+        if !self.awaits_upstreams || request.method() == Method::Publish {
+            return false;
+        }
+        let is_of_upstream = self.upstream_at(from.remote).is_some();
+        if is_of_upstream || self.upstreams.of_request(request, &self.local).is_some() {
+            return false;
+        }
+        if request.method() == Method::Ack {
+            network.note(ProxyEvent::Dropped(DropReason::NoUpstream));
+        } else {
+            self.refuse(request, from, self.unavailable(), network);
+        }
+        true
+    }
+}

@@ -1,0 +1,124 @@
+//! Finds the servers of upstreams, PBXs, control links and peers in the DNS, and follows their changes.
+//!
+//! [`Search`] has the rules of RFC 3263, and `client` sends its queries.
+
+mod client;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use client::Client;
+pub use client::DnsSettings;
+use futures_util::{StreamExt, stream};
+use proxy::upstream::locate::{Destination, Search};
+use proxy::upstream::servers::ServerList;
+use sip::Transport;
+use sip::remote::RemoteServer;
+
+/// Clones share their cache. The default has no name server, and finds only destinations that are addresses.
+#[derive(Clone, Default)]
+pub struct Dns(Option<Arc<Client>>);
+
+/// The servers of a destination.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FoundServers {
+    pub servers: ServerList,
+    /// Whether every query was answered, possibly without records.
+    pub is_complete: bool,
+}
+
+/// The transports to servers, best first.
+pub const TRANSPORTS: &[Transport] = &[Transport::Udp, Transport::Tcp, Transport::Tls];
+pub const PLAIN_TRANSPORTS: &[Transport] = &[Transport::Udp, Transport::Tcp];
+
+/// The time between two searches is the shortest TTL of the records, within these limits.
+const MIN_PAUSE: Duration = Duration::from_secs(5);
+const MAX_PAUSE: Duration = Duration::from_secs(300);
+/// The pause after the first search that fails or finds no server. It doubles up to [`MIN_PAUSE`].
+const FIRST_RETRY: Duration = Duration::from_secs(1);
+
+impl Dns {
+    pub fn new(settings: DnsSettings) -> Dns {
+        Dns(Some(Arc::new(Client::new(settings))))
+    }
+
+    /// Looks a destination up once.
+    pub async fn locate(&self, destination: &Destination, transports: &[Transport]) -> FoundServers {
+        self.run(&mut Search::new(destination, transports)).await.0
+    }
+
+    /// Passes the first result and each different result to `changed`. Returns only if the destination is an address.
+    pub async fn follow(
+        &self,
+        destination: &Destination,
+        transports: &[Transport],
+        mut changed: impl FnMut(&FoundServers),
+    ) {
+        let mut search = Search::new(destination, transports);
+        let mut known = None;
+        let mut retry = FIRST_RETRY;
+        loop {
+            let (found, valid_until) = self.run(&mut search).await;
+            let is_usable = found.is_complete && !found.servers.is_empty();
+            if known.as_ref() != Some(&found) {
+                changed(&found);
+                known = Some(found);
+            }
+            if destination.is_literal() {
+                return;
+            }
+            if let Some(valid_until) = valid_until.filter(|_| is_usable) {
+                let ttl = valid_until.saturating_duration_since(Instant::now());
+                tokio::time::sleep(ttl.clamp(MIN_PAUSE, MAX_PAUSE)).await;
+                retry = FIRST_RETRY;
+            } else {
+                tokio::time::sleep(retry).await;
+                retry = MIN_PAUSE.min(retry * 2);
+            }
+            search.restart();
+        }
+    }
+
+    /// Performs all queries of a search. Returns also when the first of its records expires.
+    async fn run(&self, search: &mut Search<'_>) -> (FoundServers, Option<Instant>) {
+        let Some(client) = &self.0 else {
+            return (FoundServers { servers: search.found(), is_complete: search.wanted().is_empty() }, None);
+        };
+        let mut is_complete = true;
+        let mut valid_until = None;
+        loop {
+            let wanted = search.wanted();
+            if wanted.is_empty() {
+                return (FoundServers { servers: search.found(), is_complete }, valid_until);
+            }
+            let queries = stream::iter(wanted).map(|question| async move {
+                let answer = client.ask(&question).await;
+                (question, answer)
+            });
+            let answers: Vec<_> = queries.buffer_unordered(client.parallel()).collect().await;
+            for (question, answer) in answers {
+                if let Some((records, until)) = answer {
+                    valid_until = [valid_until, until].into_iter().flatten().min();
+                    search.answer(question, records);
+                } else {
+                    is_complete = false;
+                    search.fail(question);
+                }
+            }
+        }
+    }
+}
+
+impl FoundServers {
+    /// Returns the servers best first, each with the host that its certificate must name (RFC 5922 section 4).
+    pub fn remote_servers(&self, destination: &Destination) -> Vec<RemoteServer> {
+        let targets = self.servers.targets(0).into_iter();
+        targets
+            .map(|target| RemoteServer {
+                transport: target.transport,
+                address: target.address,
+                host: destination.domain(),
+            })
+            .collect()
+    }
+}

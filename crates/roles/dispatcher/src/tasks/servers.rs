@@ -1,0 +1,210 @@
+//! Keeps the proxy's upstreams and peers up to date: follows their servers in the DNS, and adds and removes the upstreams that the
+//! managers list.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use dns::{Dns, FoundServers};
+use futures_util::StreamExt;
+use futures_util::future::{AbortHandle, Abortable, BoxFuture, abortable};
+use futures_util::stream::FuturesUnordered;
+use proto::v1::{AddedDomains, UpstreamPbx};
+use proxy::AddedUpstream;
+use proxy::upstream::locate::Destination;
+use sip::PbxKind;
+use tls::ExternalTls;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use crate::config::UpstreamConfig;
+use crate::receiver::Receiver;
+use crate::upstream::{UpstreamLink, UpstreamOrigin};
+
+struct Servers {
+    receiver: Arc<Receiver>,
+    dns: Dns,
+    /// All searches run in one task, so an aborted search cannot set the servers of the next upstream at its position.
+    searches: FuturesUnordered<Abortable<BoxFuture<'static, ()>>>,
+    /// The upstreams that the managers list, by position.
+    added: BTreeMap<usize, Added>,
+}
+
+struct Added {
+    server: String,
+    link: Arc<UpstreamLink>,
+    search: AbortHandle,
+}
+
+/// Applies each change of `listed`, and cancels `waiting` after the first change.
+pub async fn run(
+    receiver: Arc<Receiver>,
+    mut listed: watch::Receiver<Option<AddedDomains>>,
+    waiting: CancellationToken,
+) {
+    let dns = receiver.config.limits.dns(&receiver.config.name_servers);
+    let mut servers = Servers {
+        receiver: receiver.clone(),
+        dns,
+        searches: FuturesUnordered::new(),
+        added: BTreeMap::new(),
+    };
+    for (position, link) in receiver.upstreams.all() {
+        servers.start(follow_upstream(position, link, servers.dns.clone(), receiver.clone()));
+    }
+    for (position, destination) in receiver.config.peer_servers.iter().enumerate() {
+        servers.start(follow_peer(position, destination.clone(), servers.dns.clone(), receiver.clone()));
+    }
+    loop {
+        tokio::select! {
+            Ok(()) = listed.changed() => {
+                let added = listed.borrow_and_update().clone();
+                servers.apply(&added.unwrap_or_default());
+                waiting.cancel();
+            }
+            Some(_) = servers.searches.next() => {}
+            else => return,
+        }
+    }
+}
+
+impl Servers {
+    fn start(&self, search: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
+        let search: BoxFuture<'static, ()> = Box::pin(search);
+        let (search, handle) = abortable(search);
+        self.searches.push(search);
+        handle
+    }
+
+    /// Changes domains and upstreams under one lock, so that no request finds a new domain without its upstream.
+    fn apply(&mut self, listed: &AddedDomains) {
+        let receiver = self.receiver.clone();
+        let tls = receiver.config.added_upstream_tls.as_ref();
+        let (upstreams, configs): (Vec<_>, Vec<_>) =
+            listed.pbxs.iter().filter_map(|pbx| read(pbx, tls)).unzip();
+
+        let mut proxy = receiver.proxy.lock();
+        proxy.set_added_domains(&listed.domains);
+        let positions = proxy.set_added_upstreams(&upstreams, receiver.now());
+        proxy.set_awaits_upstreams(false);
+
+        self.remove_unlisted(&upstreams);
+        for ((upstream, config), position) in upstreams.into_iter().zip(configs).zip(positions) {
+            let AddedUpstream { server, domains, .. } = upstream;
+            let Some(position) = position else {
+                warn!(
+                    upstream = server,
+                    "A PBX gets no requests, because there are too many upstreams: remove unused PBXs"
+                );
+                continue;
+            };
+            if self.added.contains_key(&position) {
+                continue;
+            }
+            info!(upstream = server, "A PBX is added as an upstream");
+            let origin = UpstreamOrigin::Pbx(domains.into_iter().next().unwrap_or_default());
+            let link = Arc::new(UpstreamLink::new(config, origin));
+            proxy.set_servers_of(position, link.known());
+            receiver.upstreams.set(position, link.clone());
+            let search =
+                self.start(follow_upstream(position, link.clone(), self.dns.clone(), receiver.clone()));
+            self.added.insert(position, Added { server, link, search });
+        }
+    }
+
+    fn remove_unlisted(&mut self, upstreams: &[AddedUpstream]) {
+        let listed: BTreeSet<_> = upstreams.iter().map(|upstream| upstream.server.as_str()).collect();
+        for (_, removed) in self.added.extract_if(.., |_, added| !listed.contains(added.server.as_str())) {
+            info!(upstream = removed.server, "A PBX is removed as an upstream");
+            removed.search.abort();
+            // A gauge cannot be removed, and a 0 would keep its alert firing.
+            removed.link.metrics.set_live(true);
+        }
+    }
+}
+
+/// Returns the upstream of a PBX for the proxy and for the shell. The managers have checked the entry, so only a later release can
+/// send a value that is not valid here.
+fn read(pbx: &UpstreamPbx, tls: Option<&Arc<ExternalTls>>) -> Option<(AddedUpstream, UpstreamConfig)> {
+    let destination = Destination::parse(&pbx.server)
+        .inspect_err(
+            |error| warn!(upstream = pbx.server, %error, "A PBX gets no requests: upgrade this dispatcher"),
+        )
+        .ok()?;
+    // As for `dispatcher.upstream`, the DNS selects TLS only if the operator has named a CA.
+    let tls = tls.filter(|tls| destination.over_tls() || tls.has_ca_file()).cloned();
+    let proxies: Result<Vec<_>, _> =
+        pbx.proxies.iter().map(|network| network.parse::<ipnet::IpNet>()).collect();
+    let upstream = AddedUpstream {
+        server: pbx.server.clone(),
+        domains: pbx.domains.clone(),
+        has_tls: tls.is_some(),
+        kind: PbxKind::parse(&pbx.kind),
+        // Without its exceptions the PBX would vouch for every phone behind a proxy.
+        vouches: pbx.vouches && proxies.is_ok(),
+        proxies: proxies.unwrap_or_default(),
+    };
+    Some((upstream, UpstreamConfig { destination, tls }))
+}
+
+async fn follow_upstream(position: usize, link: Arc<UpstreamLink>, dns: Dns, receiver: Arc<Receiver>) {
+    let upstream = link.name();
+    let mut known = link.known();
+    let store = |found: &FoundServers| {
+        if found.servers.is_empty() {
+            warn!(
+                upstream,
+                answered = found.is_complete,
+                "The DNS has no server of the upstream: requests for it go to its last servers, or are answered 503"
+            );
+            return;
+        }
+        if let Some(address) = proxy::upstream::unfaced(&found.servers, &receiver.local) {
+            warn!(upstream, %address, "No listener can send to the upstream: add an address of its family to `dispatcher.listen`");
+        }
+        // The upstreams of the settings are checked at the start.
+        if matches!(link.origin, UpstreamOrigin::Pbx(_))
+            && let Some(address) =
+                found.servers.addresses().find(|address| receiver.local.listener(*address).is_some())
+        {
+            warn!(upstream, %address, "The `server` of a PBX is this dispatcher's own address: write the address and the port of the PBX");
+        }
+        if known != found.servers {
+            info!(upstream, servers = ?found.servers.targets(0), "Found the servers of the upstream");
+            known = found.servers.clone();
+            receiver.proxy.lock().set_servers_of(position, known.clone());
+        }
+    };
+    dns.follow(&link.config.destination, link.transports(), store).await;
+}
+
+/// The last servers stay while the DNS names no server. The managers log that.
+async fn follow_peer(position: usize, destination: Destination, dns: Dns, receiver: Arc<Receiver>) {
+    let store = |found: &FoundServers| {
+        if !found.servers.is_empty() {
+            receiver.proxy.lock().set_peer_servers(position, found.remote_servers(&destination));
+        }
+    };
+    dns.follow(&destination, dns::TRANSPORTS, store).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pbx_with_an_unreadable_exception_does_not_vouch() {
+        let vouches = |network: &str| {
+            let pbx = UpstreamPbx {
+                server: "192.0.2.20".into(),
+                vouches: true,
+                proxies: vec![network.into()],
+                ..UpstreamPbx::default()
+            };
+            read(&pbx, None).unwrap().0.vouches
+        };
+
+        assert!(vouches("192.0.2.0/24"));
+        assert!(!vouches("edge.test"));
+    }
+}
