@@ -70,6 +70,11 @@ pub struct Document {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct DoNotDisturb {
+    /// Whether calls follow `forward.donotdisturb.always`, for example to voicemail, instead of being refused. A write that has such a
+    /// forward and lacks this field sets it to true.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub redirects: Option<bool>,
     /// Refuses calls in the hours whatever the status is, so that the status need not be set each night.
     #[serde(skip_serializing_if = "json::is_default")]
     pub in_every_status: bool,
@@ -162,6 +167,11 @@ impl Document {
 
     pub fn forwards(&self) -> impl Iterator<Item = &Forward> {
         self.forward.all().flat_map(|one| one.always.iter().chain(&one.busy).chain(&one.no_answer))
+    }
+
+    /// Returns the forwards that can take the place of a refusal. The default forwards never do.
+    pub fn redirections(&self) -> &[Forward] {
+        self.forward.by_status.get(&Status::DoNotDisturb).map_or(&[][..], |forwarding| &forwarding.always)
     }
 
     /// Returns a forward with a delay that does not wait for an answer.

@@ -39,11 +39,31 @@ impl CallRules {
     pub fn idle_parts(&self, now: Timestamp) -> Vec<String> {
         let mut parts = self.idle_statuses();
         parts.extend(
-            [self.shadowed(), self.fixed_zone(), self.country_code(), self.idle_hours(now)]
-                .into_iter()
-                .flatten(),
+            [
+                self.idle_redirection(),
+                self.shadowed(),
+                self.fixed_zone(),
+                self.country_code(),
+                self.idle_hours(now),
+            ]
+            .into_iter()
+            .flatten(),
         );
         parts
+    }
+
+    /// Describes a forward of do not disturb that does not replace the refusal.
+    pub fn idle_redirection(&self) -> Option<String> {
+        let Forward { to, .. } = self.document.redirections().first()?;
+        let do_not_disturb = &self.document.do_not_disturb;
+        let remedy = match do_not_disturb.redirects {
+            None => "save the forwards again; during an upgrade, after `vedette ctl upgrade finish`",
+            Some(false) if is_always(do_not_disturb.condition()) => {
+                "save the forwards on the page, or set `do_not_disturb.redirects`"
+            }
+            Some(_) => return None,
+        };
+        Some(format!("do not disturb refuses calls and does not send them to {to}; {remedy}"))
     }
 
     fn idle_statuses(&self) -> Vec<String> {
@@ -53,10 +73,14 @@ impl CallRules {
             available.always.is_empty()
                 && forward.default.always.iter().any(|one| !is_always(one.condition()))
         });
+        let waits_for_phone = forward
+            .by_status
+            .get(&Status::DoNotDisturb)
+            .is_some_and(|forwarding| !forwarding.busy.is_empty() || !forwarding.no_answer.is_empty());
         let parts = [
             (
-                always_refuses && forward.by_status.contains_key(&Status::DoNotDisturb),
-                "do not disturb refuses calls, so its forwards apply only outside `do_not_disturb.hours`",
+                always_refuses && waits_for_phone,
+                "no phone rings in the status dnd, so of its forwards only `always` applies",
             ),
             (
                 always_refuses && do_not_disturb.in_every_status,
@@ -145,6 +169,7 @@ mod tests {
 
         for (forward, reason) in [
             (r#"{"dnd": {"always": "300"}}"#, "refuses calls"),
+            (r#"{"dnd": {"busy": "300"}}"#, "no phone rings"),
             (r#"{"busy": {"always": "300"}}"#, "a busy phone"),
             (r#"{"default": {"busy": ["1", {"to": "2", "hours": "Mon"}]}}"#, "to 2 follows"),
             (r#"{"default": {"busy": {"to": "2", "hours": "2020-12-24"}}}"#, "are over"),

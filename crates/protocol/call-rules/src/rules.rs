@@ -90,7 +90,8 @@ impl CallRules {
         serde_json::to_string(&self.document).expect("the document has only text as keys")
     }
 
-    /// Decides in this order: do not disturb, callers that ring through, forwards. To a message `Ring` means delivery.
+    /// Decides in this order: do not disturb, callers that ring through, forwards. A message is decided by the rules
+    /// [without forwards](Self::without_forwards), and `Ring` then means delivery.
     ///
     /// `comment`: what the person wrote about the status.
     pub fn decide(&self, call: &Call<'_>, comment: Option<&str>) -> Decision {
@@ -103,26 +104,52 @@ impl CallRules {
         };
         let ring = Decision::Ring { if_busy: None, if_unanswered: None };
 
-        let is_status = call.status == Status::DoNotDisturb;
-        if (is_status || do_not_disturb.in_every_status) && do_not_disturb.condition().holds(at) {
-            return match is_on(&do_not_disturb.ring_through) {
-                true => ring,
-                // The comment belongs to the status.
-                false => Decision::Refuse { reason: reason(comment.filter(|_| is_status)) },
-            };
-        }
-        if is_on(ring_through) {
-            return ring;
-        }
-        let forwarding = forward.of(call.status);
+        let may_disturb = is_on(&do_not_disturb.ring_through);
+        let rings_through = is_on(ring_through);
         let mut avoided = addresses;
         avoided.extend(call.visited.iter().map(|address| Identity::parse(address)));
         let first = |forwards| first(forwards, at, &avoided);
+
+        let is_status = call.status == Status::DoNotDisturb;
+        if (is_status || do_not_disturb.in_every_status) && do_not_disturb.condition().holds(at) {
+            return match first(self.document.redirections()) {
+                _ if may_disturb => ring,
+                Some(forward) if do_not_disturb.redirects == Some(true) => {
+                    Decision::Forward(forward.to.clone())
+                }
+                // The comment belongs to the status.
+                _ => Decision::Refuse { reason: reason(comment.filter(|_| is_status)) },
+            };
+        }
+        if rings_through {
+            return ring;
+        }
+        let forwarding = forward.of(call.status);
         if let Some(target) = first(&forwarding.always).map(|forward| forward.to.clone()) {
             return Decision::Forward(target);
         }
         let if_unanswered = first(&forwarding.no_answer).map(|one| (one.to.clone(), one.delay()));
         Decision::Ring { if_busy: first(&forwarding.busy).map(|forward| forward.to.clone()), if_unanswered }
+    }
+
+    /// Returns the rules to store for a user's write at level 4: the forwards of do not disturb redirect, unless the write declines that.
+    /// Earlier levels stored such forwards without that effect, and their targets may be long forgotten.
+    pub fn saved(mut self) -> CallRules {
+        let has_target = !self.document.redirections().is_empty();
+        let redirects = &mut self.document.do_not_disturb.redirects;
+        *redirects = has_target.then_some(redirects.unwrap_or(true));
+        self
+    }
+
+    /// Returns the rules to store below level 4, where a forward never redirects, so that declining needs no field.
+    pub fn saved_at_level_3(mut self) -> CallRules {
+        self.document.do_not_disturb.redirects.take_if(|redirects| !*redirects);
+        self
+    }
+
+    /// Returns whether the rules have `do_not_disturb.redirects`, which managers of level 3 cannot read.
+    pub fn has_redirects(&self) -> bool {
+        self.document.do_not_disturb.redirects.is_some()
     }
 
     /// Returns whether a user who is in a call counts as busy, so that the forward for a busy phone applies at once.

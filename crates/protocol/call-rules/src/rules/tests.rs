@@ -43,6 +43,31 @@ fn a_call_is_not_forwarded_to_its_caller_nor_to_an_address_that_it_has_visited()
 }
 
 #[test]
+fn do_not_disturb_redirects_only_by_its_own_forward_and_only_after_a_new_write() {
+    let decide = |rules: &CallRules, caller| {
+        let call =
+            Call { caller, aliases: &[], visited: &[], status: Status::DoNotDisturb, now: Timestamp(0) };
+        rules.decide(&call, None)
+    };
+    let refused = Decision::Refuse { reason: DO_NOT_DISTURB.into() };
+    let old = parse(r#"{"do_not_disturb": {"ring_through": "100"}, "forward": {"dnd": {"always": "600"}}}"#);
+    let declined =
+        parse(r#"{"do_not_disturb": {"redirects": false}, "forward": {"dnd": {"always": "600"}}}"#);
+    let by_default = parse(r#"{"forward": {"default": {"always": "600"}}}"#);
+
+    let saved = parse(&old.clone().saved().to_json());
+
+    assert_eq!(decide(&saved, "101"), Decision::Forward("600".parse().unwrap()));
+    assert_eq!(decide(&saved, "100"), Decision::Ring { if_busy: None, if_unanswered: None });
+    assert_eq!(decide(&saved, "600"), refused, "a call does not go back to its caller");
+    assert!(saved.idle_redirection().is_none() && old.idle_redirection().is_some());
+    assert!(!declined.clone().saved_at_level_3().has_redirects());
+    for rules in [old, declined.saved(), by_default.saved(), saved.without_forwards()] {
+        assert_eq!(decide(&rules, "101"), refused, "{rules:?}");
+    }
+}
+
+#[test]
 fn without_settings_only_do_not_disturb_refuses() {
     for document in ["{}", "null", "[]", r#"{"forward": {"away": null}, "ring_through": []}"#] {
         let rules = CallRules::parse(document.as_bytes()).unwrap();

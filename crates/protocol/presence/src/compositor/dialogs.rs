@@ -5,20 +5,17 @@
 //! terminated one.
 //!
 //! Calls are reported in two ways: as dialogs, and as a status such as "on the phone". The lamp shows either.
-//!
-//! While a PBX reports dialogs, its state counts. The calls that dispatchers observe then only add what the PBX leaves out: the
-//! PBX changes Call-IDs, so the two cannot be compared.
-
-use std::cmp::Reverse;
-use std::collections::BTreeSet;
 
 use sip::Uri;
 
+use super::joining::CallReports;
 use super::sources::{self, Sources};
-use super::{Composed, Contribution, SourceOrigin, View};
-use crate::format::dialog_info::{self, CallDialog, DialogInfo, DialogState, Direction, RemoteParty};
+use super::{Composed, Contribution, View};
+use crate::call::{CallPhase, LiveCall};
+use crate::format::dialog_info::{self, CallDialog, DialogState, Direction, RemoteParty};
 use crate::format::pidf::DocumentLimits;
 use crate::status::Status;
+use crate::time::Timestamp;
 
 /// The id of the dialog that watchers receive.
 const ID: &str = "call";
@@ -32,7 +29,7 @@ pub fn compose(
     statuses: &[Contribution],
     is_lit: bool,
 ) -> Composed {
-    let parsed = parse(dialogs);
+    let reports = CallReports::parse(dialogs);
     let statuses = sources::read(statuses, &DocumentLimits::COMPOSED);
     let statuses = Sources::of(&statuses);
     let idle = CallDialog {
@@ -41,10 +38,14 @@ pub fn compose(
         direction: None,
         state: DialogState::Terminated,
         is_held: false,
+        is_parked: false,
         remote: RemoteParty::default(),
     };
-    let mut shown = match (foremost(&parsed), statuses.lamp()) {
-        (Some((origin, dialog)), _) => completed(origin, dialog, &parsed),
+    let mut shown = match (
+        reports.joined().into_iter().next(),
+        statuses.for_lamp().and_then(|(status, _)| status.dialog()),
+    ) {
+        (Some(call), _) => CallDialog { is_parked: false, ..call.dialog },
         (None, Some(state)) => {
             let direction = (state == DialogState::Early).then_some(Direction::Recipient);
             CallDialog { direction, state, ..idle }
@@ -70,75 +71,34 @@ pub fn compose(
 
 /// Returns the status that dialogs cause.
 pub fn status(dialogs: &[Contribution]) -> Option<Status> {
-    let parsed = parse(dialogs);
-    let (_, CallDialog { state, direction, .. }) = foremost(&parsed)?;
+    let reports = CallReports::parse(dialogs);
+    let CallDialog { state, direction, .. } = reports.joined().first()?.dialog;
     // A phone that dials is busy, too.
     let rings = state == DialogState::Early && direction != Some(Direction::Initiator);
     Some(if rings { Status::Ringing } else { Status::OnThePhone })
 }
 
-/// Parses the documents, the newest first.
-fn parse<'a>(dialogs: &[Contribution<'a>]) -> Vec<(SourceOrigin, DialogInfo<'a>)> {
-    let mut order: Vec<_> = dialogs.iter().collect();
-    order.sort_by_key(|one| (Reverse(one.newest), one.scope, one.document));
-    let parse = |one: &Contribution<'a>| DialogInfo::parse(one.document, &DocumentLimits::COMPOSED).ok();
-    order.into_iter().filter_map(|one| Some((one.origin, parse(one)?))).collect()
-}
-
-fn all<'a>(
-    documents: &'a [(SourceOrigin, DialogInfo<'_>)],
-) -> impl Iterator<Item = (SourceOrigin, CallDialog<'a>)> {
-    documents.iter().flat_map(|(origin, info)| info.dialogs().map(|dialog| (*origin, dialog)))
-}
-
-/// Returns the live dialog that lamps show: one that rings, else the newest.
-fn foremost<'a>(documents: &'a [(SourceOrigin, DialogInfo<'_>)]) -> Option<(SourceOrigin, CallDialog<'a>)> {
-    let is_published = documents.iter().any(|(origin, _)| *origin != SourceOrigin::Observed);
-    let counted = all(documents).filter(|(origin, _)| !is_published || *origin != SourceOrigin::Observed);
-    let mut seen = BTreeSet::new();
-    // Of several reports about a dialog the newest counts, also if it says that the dialog has ended.
-    // The ids of two phones may be equal.
-    let newest = counted.filter(|(_, dialog)| {
-        let call_id = dialog.identifiers.as_ref().map(|of| of.call_id.to_string());
-        seen.insert((dialog.id.clone(), call_id))
-    });
-    newest
-        .filter(|(_, dialog)| dialog.state != DialogState::Terminated)
-        .min_by_key(|(_, dialog)| dialog.state)
-}
-
-/// Completes the dialog of a PBX from the other reports of a call in the same state.
-fn completed<'a>(
-    origin: SourceOrigin,
-    mut shown: CallDialog<'a>,
-    documents: &'a [(SourceOrigin, DialogInfo<'_>)],
-) -> CallDialog<'a> {
-    if origin != SourceOrigin::Pbx && shown.identifiers.is_some() {
-        return shown;
+/// Returns the calls, the call of the lamp first. `time_of` returns when the source of a status was changed.
+pub fn calls(
+    dialogs: &[Contribution],
+    statuses: &[Contribution],
+    time_of: impl Fn(&Contribution) -> Option<Timestamp>,
+) -> Vec<LiveCall> {
+    let reports = CallReports::parse(dialogs);
+    let joined = reports.joined();
+    if !joined.is_empty() {
+        return joined.iter().map(|call| LiveCall::of(&call.dialog, call.since)).collect();
     }
-    let (state, direction) = (shown.state, shown.direction);
-    let alike = |wanted| {
-        let alike = all(documents).filter(move |(origin, other)| {
-            (*origin, other.state) == (wanted, state)
-                && direction.zip(other.direction).is_none_or(|(a, b)| a == b)
-        });
-        alike.map(|(_, other)| other)
+    // A person who chooses "on the phone" has no call.
+    let reported = statuses.iter().filter(|source| !source.origin.ends_with_available());
+    let documents = sources::read(&Vec::from_iter(reported.copied()), &DocumentLimits::COMPOSED);
+    let sources = Sources::of(&documents);
+    let (phase, direction, source) = match sources.for_lamp() {
+        Some((Status::Ringing, source)) => (CallPhase::Ringing, Some(Direction::Recipient), source),
+        Some((Status::OnThePhone, source)) => (CallPhase::Talking, None, source),
+        _ => return Vec::new(),
     };
-    let call_id = |dialog: &CallDialog<'a>| dialog.identifiers.as_ref().map(|of| of.call_id.clone());
-    if let Some(observed) =
-        alike(SourceOrigin::Observed).min_by_key(|other| call_id(other) != call_id(&shown))
-    {
-        shown.identifiers = observed.identifiers;
-        shown.direction = direction.or(observed.direction);
-    }
-    if shown.remote.identity.is_none()
-        && let Some(other) = alike(SourceOrigin::Pbx)
-            .chain(alike(SourceOrigin::Observed))
-            .find(|other| other.remote.identity.is_some())
-    {
-        shown.remote = RemoteParty { target: shown.remote.target.or(other.remote.target), ..other.remote };
-    }
-    shown
+    vec![LiveCall { direction, phase, since: time_of(&sources.get(source).contribution), other_party: None }]
 }
 
 /// Returns a target that is a feature code and the presentity's own number, such as `sip:**102@pbx`. Other targets may name the caller.
@@ -152,6 +112,7 @@ fn pickup_code(target: &str, entity: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::compositor::SourceOrigin;
 
     const ALICE: &str = "sip:alice@lab.test";
     const COLLEAGUE: View = View::Colleague { sees_remote: false };

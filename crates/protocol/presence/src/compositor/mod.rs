@@ -14,13 +14,12 @@
 //! binding; else offline. So `Unreachable` from a device does not hide other open phones and other numbers. Another number
 //! is listed beside the presentity's own phones if it has a binding.
 //!
-//! Many lamps evaluate the first tuple only, and their key places a call. So the first tuple always has a basic status,
-//! which tells whether a call makes sense:
+//! Many phones read the first tuple only, and show a closed tuple as offline. So the first tuple always has a basic status:
 //!
 //! | status | first tuple | the others |
 //! |---|---|---|
 //! | `DoNotDisturb` | closed | closed |
-//! | `Chat` | closed | closed if they take calls; one for text is open if any was |
+//! | `Chat` | for text, and open if any was | closed if they take calls |
 //! | `Available` | open | as published, open ones first |
 //! | `Unreachable` | closed | none is open |
 //! | any other | open if any is | as published, open ones first |
@@ -35,6 +34,7 @@
 //! watcher are deliberately absent.
 
 pub mod dialogs;
+mod joining;
 pub mod other_forms;
 mod person;
 pub mod rlmi;
@@ -83,6 +83,9 @@ pub enum SourceOrigin {
     Pbx,
 }
 
+/// The kind of the sources of both control links. Release 0.3.0 knows only this name.
+const CONTROL_LINK: &str = "vedette-ami";
+
 impl SourceOrigin {
     /// Returns whether an API source is a person's choice, a calendar or another program's report, by the part of its name before the
     /// colon: `portal:web`.
@@ -91,7 +94,7 @@ impl SourceOrigin {
         match kind.to_ascii_lowercase().as_str() {
             "ctl" | "portal" | "feature-code" => SourceOrigin::Person,
             "icalendar" => SourceOrigin::Calendar,
-            "vedette-pbx" | "vedette-ami" => SourceOrigin::Pbx,
+            "vedette-pbx" | CONTROL_LINK => SourceOrigin::Pbx,
             _ => SourceOrigin::Program,
         }
     }

@@ -11,13 +11,10 @@ use crate::status::Status;
 /// XPIDF, a draft that preceded PIDF: one of three states.
 pub fn xpidf(entity: &str, composed: &Composed) -> Bytes {
     let in_call = composed.status.dialog().is_some_and(|state| state != DialogState::Terminated);
-    let (status, substatus) = match composed.basic {
-        _ if in_call => ("inuse", "onthephone"),
-        Basic::Open if composed.status == Status::Occupied => ("inuse", "busy"),
-        Basic::Open if composed.status == Status::Away => ("open", "away"),
-        Basic::Open => ("open", "online"),
-        Basic::Closed => ("closed", "offline"),
-    };
+    // Do not disturb closes every service, but the user is not offline.
+    let is_online = composed.basic == Basic::Open || in_call || composed.status == Status::DoNotDisturb;
+    let shown = if is_online { composed.status } else { Status::Unreachable };
+    let (status, substatus) = shown.xpidf();
     let mut uri = String::new();
     escape_attribute(entity, &mut uri);
     format!(

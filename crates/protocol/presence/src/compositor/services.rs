@@ -84,7 +84,7 @@ impl<'s> Services<'s> {
         if status == Some(Status::Chat) && (stated == Some(Basic::Open) || (bindings_count && reachable)) {
             services.make_chat(page);
         }
-        services.in_order.sort_by_key(|shown| (rank(status, shown.basic), Reverse(shown.precedence)));
+        services.in_order.sort_by_key(|shown| (rank(shown.basic), Reverse(shown.precedence)));
         services
     }
 
@@ -157,13 +157,12 @@ fn under(status: Option<Status>, basic: Basic, is_for_text: impl Fn() -> bool) -
     }
 }
 
-/// Ranks tuples by how well they show whether a call makes sense, the best first.
-fn rank(status: Option<Status>, basic: Option<Basic>) -> u8 {
-    match (status, basic) {
-        (Some(Status::Chat), Some(Basic::Closed)) => 0,
-        (_, Some(Basic::Open)) => 1,
-        (_, Some(Basic::Closed)) => 2,
-        (_, None) => 3,
+/// Ranks tuples for phones that read only the first tuple.
+fn rank(basic: Option<Basic>) -> u8 {
+    match basic {
+        Some(Basic::Open) => 0,
+        Some(Basic::Closed) => 1,
+        None => 2,
     }
 }
 

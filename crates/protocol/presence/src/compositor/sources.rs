@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 
 use super::{Contribution, SourceOrigin};
 use crate::document_summary::{Statement, chosen};
-use crate::format::dialog_info::DialogState;
 use crate::format::markup::Namespace;
 use crate::format::page::Page;
 use crate::format::pidf::{Document, DocumentLimits, Note, Part};
@@ -95,9 +94,9 @@ impl<'s> Sources<'s> {
         self.decisive
     }
 
-    /// Returns the state of the lamp. A lamp cannot show do not disturb, so that status does not hide a call.
-    pub fn lamp(&self) -> Option<DialogState> {
-        self.decide(|(status, _)| *status != Status::DoNotDisturb)?.0.dialog()
+    /// Returns the status of the lamp, with its source. A lamp cannot show do not disturb, so that status does not hide a call.
+    pub fn for_lamp(&self) -> Option<(Status, usize)> {
+        self.decide(|(status, _)| *status != Status::DoNotDisturb)
     }
 
     /// Returns the status whose forwards apply. A call or a meeting does not suspend the forwards of "away".

@@ -52,7 +52,11 @@ impl Summary {
         let by_basic = if self.open { Status::Available } else { Status::Unreachable };
         let status = sources.decisive().map_or(by_basic, |(status, _)| status);
         let status_for_calls = sources.for_calls().unwrap_or(by_basic);
-        let Summary { notes, activities, .. } = self;
+        let Summary { mut notes, activities, .. } = self;
+        // The word of an idle source would contradict the status.
+        if status != Status::Available && status != Status::Custom {
+            notes.retain(|note| !Status::Available.is_own_note(note));
+        }
         Composed {
             status,
             status_for_calls,

@@ -1,10 +1,13 @@
 //! dialog-info documents (RFC 4235): reads what PBXs and phones publish, and writes what watchers receive.
 
+mod times;
 mod updates;
 
 use std::borrow::Cow;
 
 use bytes::Bytes;
+pub(crate) use times::time_of;
+pub use times::{MAX_CALLS, with_times, without_times};
 pub use updates::{Previous, merge, published};
 
 use super::lexis::{escape_attribute, escape_text};
@@ -28,6 +31,8 @@ pub struct CallDialog<'d> {
     pub state: DialogState,
     /// The presentity has put the other party on hold.
     pub is_held: bool,
+    /// The call waits in a parking slot.
+    pub is_parked: bool,
     pub remote: RemoteParty<'d>,
 }
 
@@ -58,6 +63,8 @@ pub enum Direction {
 
 /// The RFC's schema has `pval`, its examples `pvalue`.
 const HELD: &str = "<param pname=\"+sip.rendering\" pval=\"no\"/>";
+/// RFC 4235 has no state for a parked call. FreeSWITCH ends the local target with this parameter.
+const PARKED: &str = ";proto=park";
 const NAMESPACE: &str = "urn:ietf:params:xml:ns:dialog-info";
 
 /// Names the dialogs that a subscription is about (RFC 4235 section 3.2).
@@ -86,6 +93,18 @@ impl Direction {
             Direction::Initiator => "initiator",
             Direction::Recipient => "recipient",
         }
+    }
+
+    /// Returns the name in the API.
+    pub fn name(self) -> &'static str {
+        match self {
+            Direction::Initiator => "outgoing",
+            Direction::Recipient => "incoming",
+        }
+    }
+
+    pub fn of_name(name: &str) -> Option<Direction> {
+        Direction::ALL.into_iter().find(|direction| direction.name() == name)
     }
 }
 
@@ -148,7 +167,10 @@ fn dialog(node: Node<'_>) -> Option<CallDialog<'_>> {
         name: name.filter(is_given),
         target: target.and_then(|node| node.attribute("uri")).filter(is_given),
     };
-    let is_held = child(node, "local").and_then(|local| child(local, "target")).is_some_and(is_held);
+    let own_target = child(node, "local").and_then(|local| child(local, "target"));
+    let is_held = own_target.is_some_and(is_held);
+    let is_parked =
+        own_target.and_then(|node| node.attribute("uri")).is_some_and(|uri| uri.ends_with(PARKED));
     // FreeSWITCH reports a held call as early, so that lamps blink.
     let state = state(node)
         .map(|state| if is_held && state == DialogState::Early { DialogState::Confirmed } else { state })?;
@@ -158,6 +180,7 @@ fn dialog(node: Node<'_>) -> Option<CallDialog<'_>> {
         direction,
         state,
         is_held,
+        is_parked,
         remote,
     })
 }
@@ -236,6 +259,7 @@ pub fn select<'r>(
         direction,
         state,
         is_held,
+        is_parked: false,
         remote: RemoteParty::default(),
     };
     Some(write(&lamp.markup.root().attribute("entity")?, &[dialog]))
@@ -292,7 +316,7 @@ fn with_version((document, version_at): (Bytes, usize), version: u64) -> Bytes {
 }
 
 fn write_dialog(page: &mut String, entity: &str, dialog: &CallDialog<'_>) {
-    let CallDialog { id, identifiers, direction, state, is_held, remote } = dialog;
+    let CallDialog { id, identifiers, direction, state, is_held, is_parked, remote } = dialog;
     page.push_str("<dialog");
     attribute(page, "id", id);
     if let Some(Identifiers { call_id, local_tag, remote_tag }) = identifiers {
@@ -305,7 +329,9 @@ fn write_dialog(page: &mut String, entity: &str, dialog: &CallDialog<'_>) {
     page.push_str(state.as_str());
     page.push_str("</state>");
     if *state != DialogState::Terminated {
-        party(page, "local", Some((entity, None)), entity, if *is_held { HELD } else { "" });
+        let own_target =
+            if *is_parked { Cow::Owned([entity, PARKED].concat()) } else { Cow::Borrowed(entity) };
+        party(page, "local", Some((entity, None)), &own_target, if *is_held { HELD } else { "" });
         let identity = remote.identity.as_deref().map(|uri| (uri, remote.name.as_deref()));
         if let Some(target) = remote.target.as_deref().or(remote.identity.as_deref()) {
             party(page, "remote", identity, target, "");
@@ -390,6 +416,7 @@ mod tests {
             direction: Some(Direction::Recipient),
             state: DialogState::Confirmed,
             is_held: true,
+            is_parked: true,
             remote: RemoteParty {
                 identity: Some("sip:bob@lab.test;x=<1>".into()),
                 name: Some("\"Bob\" & <Co>".into()),

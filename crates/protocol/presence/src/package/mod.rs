@@ -181,7 +181,7 @@ pub fn accept() -> &'static str {
 
 impl<'a> Facts<'a> {
     /// Returns the documents for a package.
-    fn of(&self, package: &str) -> Vec<Contribution<'a>> {
+    pub fn of(&self, package: &str) -> Vec<Contribution<'a>> {
         let of_package = self.contributions.iter().filter(|(event, _)| *event == package);
         of_package.map(|(_, contribution)| *contribution).collect()
     }

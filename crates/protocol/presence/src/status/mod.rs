@@ -7,10 +7,12 @@
 mod contact;
 mod document;
 mod names;
+mod pbx_words;
 mod source;
 mod table;
 
 pub use contact::{AltContact, BadContact};
+pub use pbx_words::without_pbx_words;
 pub use source::{MAX_EXPIRES, MAX_NOTE, MAX_SOURCE, PHONE, is_listed_name, is_source_name};
 
 use crate::format::dialog_info::DialogState;
@@ -70,6 +72,16 @@ impl Status {
     /// Returns availability and activity for Microsoft Graph.
     pub fn graph(self) -> (&'static str, &'static str) {
         self.row().graph
+    }
+
+    /// Returns the status and the substatus of XPIDF.
+    pub(crate) fn xpidf(self) -> (&'static str, &'static str) {
+        self.row().xpidf
+    }
+
+    /// Returns whether a note is only the name that [`Self::document`] writes for the status.
+    pub(crate) fn is_own_note(self, note: &str) -> bool {
+        self.row().note == Some(note)
     }
 
     /// Returns whether a document must contain the status. Available and offline follow from the basic status.

@@ -28,12 +28,14 @@ impl Status {
         find(|row| row.asterisk.contains(&state))
     }
 
-    /// Returns the status of a note that a phone has generated: one of snom's or Asterisk's, or one of ours with or without a comment.
+    /// Returns the status of a note that a phone has generated: one of snom's, Zoiper's or Asterisk's, or one of ours with or without a comment.
     pub(crate) fn from_note(note: &str) -> Option<Status> {
         let note = note.trim();
         let ours = note.split_once(": ").map_or(note, |(ours, _)| ours);
         find(|row| {
-            row.notes.iter().any(|known| same(known, note)) || row.note.is_some_and(|known| same(known, ours))
+            row.exact_note == Some(note)
+                || row.notes.iter().any(|known| same(known, note))
+                || row.note.is_some_and(|known| same(known, ours))
         })
     }
 
@@ -165,6 +167,8 @@ mod tests {
             (" Ringing\n", Status::Ringing),
             ("Do not disturb: till 3", Status::DoNotDisturb),
             ("dnd_all", Status::DoNotDisturb),
+            ("Away", Status::Away),
+            ("Busy", Status::Occupied),
             ("On The Phone", Status::OnThePhone),
             ("Do Not Disturb", Status::DoNotDisturb),
         ] {

@@ -13,6 +13,10 @@ pub(super) struct Row {
     pub asterisk: &'static [&'static str],
     /// The notes that snom's phones and Asterisk write.
     pub notes: &'static [&'static str],
+    /// The note that Zoiper publishes in place of an activity. People type the word too, so only this spelling counts.
+    pub exact_note: Option<&'static str>,
+    /// The notes that Asterisk and FreeSWITCH generate for their subscribers; see `pbx_words`.
+    pub pbx_words: &'static [&'static str],
     /// Availabilities and activities of Microsoft Graph with this meaning.
     pub graph_names: &'static [&'static str],
     /// The RPID activities with this meaning in a document with the basic status of this row. With the other basic
@@ -27,6 +31,8 @@ pub(super) struct Row {
     pub digit: Option<char>,
     /// Availability and activity.
     pub graph: (&'static str, &'static str),
+    /// Status and substatus for Polycom's buddy keys.
+    pub xpidf: (&'static str, &'static str),
 }
 
 /// How `<rpid:activities>` represents the status.
@@ -48,6 +54,8 @@ pub(super) const TABLE: [Row; 10] = [
         aliases: &["dnd"],
         asterisk: &["dnd"],
         notes: &["Dnd_All"],
+        exact_note: None,
+        pbx_words: &[],
         graph_names: &["DoNotDisturb", "Presenting", "UrgentInterruptionsOnly", "Focusing"],
         activities: &["busy"],
         basic: Basic::Closed,
@@ -57,6 +65,7 @@ pub(super) const TABLE: [Row; 10] = [
         led: Led::Red,
         digit: Some('5'),
         graph: ("DoNotDisturb", "DoNotDisturb"),
+        xpidf: ("inuse", "busy"),
     },
     Row {
         status: Status::Ringing,
@@ -64,6 +73,8 @@ pub(super) const TABLE: [Row; 10] = [
         aliases: &["early", "alerting"],
         asterisk: &[],
         notes: &[],
+        exact_note: None,
+        pbx_words: &["Ring"],
         graph_names: &[],
         activities: &[],
         basic: Basic::Open,
@@ -73,6 +84,7 @@ pub(super) const TABLE: [Row; 10] = [
         led: Led::BlinkingRed,
         digit: None,
         graph: ("Busy", "InACall"),
+        xpidf: ("inuse", "onthephone"),
     },
     Row {
         status: Status::OnThePhone,
@@ -80,6 +92,8 @@ pub(super) const TABLE: [Row; 10] = [
         aliases: &["busy", "on_a_call", "phone"],
         asterisk: &[],
         notes: &["In_A_Call", "On hold"],
+        exact_note: None,
+        pbx_words: &["Call", "Talk", "Hold", "Holding"],
         graph_names: &["InACall", "Busy", "BusyIdle"],
         activities: &["on-the-phone"],
         basic: Basic::Open,
@@ -89,6 +103,7 @@ pub(super) const TABLE: [Row; 10] = [
         led: Led::Red,
         digit: None,
         graph: ("Busy", "InACall"),
+        xpidf: ("inuse", "onthephone"),
     },
     Row {
         status: Status::InConference,
@@ -96,6 +111,8 @@ pub(super) const TABLE: [Row; 10] = [
         aliases: &["conference", "in_a_conference"],
         asterisk: &[],
         notes: &[],
+        exact_note: None,
+        pbx_words: &[],
         graph_names: &["InAConferenceCall", "InAMeeting"],
         activities: &["meeting", "appointment", "presentation"],
         basic: Basic::Open,
@@ -105,6 +122,7 @@ pub(super) const TABLE: [Row; 10] = [
         led: Led::Red,
         digit: None,
         graph: ("Busy", "InAConferenceCall"),
+        xpidf: ("inuse", "onthephone"),
     },
     Row {
         status: Status::Occupied,
@@ -112,6 +130,8 @@ pub(super) const TABLE: [Row; 10] = [
         aliases: &[],
         asterisk: &[],
         notes: &[],
+        exact_note: Some("Busy"),
+        pbx_words: &[],
         graph_names: &[],
         activities: &["busy"],
         basic: Basic::Open,
@@ -121,6 +141,7 @@ pub(super) const TABLE: [Row; 10] = [
         led: Led::Red,
         digit: None,
         graph: ("Busy", "Busy"),
+        xpidf: ("inuse", "busy"),
     },
     Row {
         status: Status::Custom,
@@ -128,6 +149,8 @@ pub(super) const TABLE: [Row; 10] = [
         aliases: &["other"],
         asterisk: &[],
         notes: &[],
+        exact_note: None,
+        pbx_words: &[],
         graph_names: &[],
         activities: &["other"],
         basic: Basic::Open,
@@ -137,6 +160,7 @@ pub(super) const TABLE: [Row; 10] = [
         led: Led::Green,
         digit: Some('6'),
         graph: ("Available", "Available"),
+        xpidf: ("open", "online"),
     },
     Row {
         status: Status::Chat,
@@ -144,6 +168,8 @@ pub(super) const TABLE: [Row; 10] = [
         aliases: &["im", "chat_only"],
         asterisk: &["chat"],
         notes: &[],
+        exact_note: None,
+        pbx_words: &[],
         graph_names: &[],
         activities: &[],
         basic: Basic::Open,
@@ -153,6 +179,7 @@ pub(super) const TABLE: [Row; 10] = [
         led: Led::Red,
         digit: Some('4'),
         graph: ("Busy", "Busy"),
+        xpidf: ("open", "online"),
     },
     Row {
         status: Status::Away,
@@ -160,6 +187,8 @@ pub(super) const TABLE: [Row; 10] = [
         aliases: &["extended_away", "idle", "lunch", "brb"],
         asterisk: &["away", "xa"],
         notes: &["Forwarded"],
+        exact_note: Some("Away"),
+        pbx_words: &[],
         graph_names: &["Away", "AvailableIdle", "BeRightBack", "Inactive", "OutOfOffice"],
         activities: &[
             "away",
@@ -186,6 +215,7 @@ pub(super) const TABLE: [Row; 10] = [
         led: Led::Green,
         digit: Some('3'),
         graph: ("Away", "Away"),
+        xpidf: ("open", "away"),
     },
     Row {
         status: Status::Available,
@@ -193,6 +223,8 @@ pub(super) const TABLE: [Row; 10] = [
         aliases: &["open", "online", "free", "ready"],
         asterisk: &["available"],
         notes: &["Available"],
+        exact_note: None,
+        pbx_words: &["Ready", "Available", "Empty"],
         graph_names: &["Available"],
         activities: &["working", "looking-for-work"],
         basic: Basic::Open,
@@ -202,6 +234,7 @@ pub(super) const TABLE: [Row; 10] = [
         led: Led::Green,
         digit: Some('2'),
         graph: ("Available", "Available"),
+        xpidf: ("open", "online"),
     },
     Row {
         status: Status::Unreachable,
@@ -209,6 +242,8 @@ pub(super) const TABLE: [Row; 10] = [
         aliases: &["unavailable", "closed", "invisible"],
         asterisk: &["unavailable"],
         notes: &["Offline"],
+        exact_note: None,
+        pbx_words: &["Unavailable", "Not online", "Unregistered"],
         graph_names: &["Offline", "OffWork"],
         activities: &["permanent-absence"],
         basic: Basic::Closed,
@@ -218,6 +253,7 @@ pub(super) const TABLE: [Row; 10] = [
         led: Led::Off,
         digit: Some('1'),
         graph: ("Offline", "OffWork"),
+        xpidf: ("closed", "offline"),
     },
 ];
 

@@ -1,5 +1,6 @@
 //! Tests of the documents: from received bytes to the composed document.
 
+mod calls;
 mod captured;
 mod hostile;
 mod location;

@@ -185,7 +185,7 @@ proptest! {
     }
 
     #[test]
-    fn no_tuple_is_lost_and_the_first_says_whether_a_call_makes_sense(sources in sources()) {
+    fn no_tuple_is_lost_and_open_tuples_come_first(sources in sources()) {
         let composed = compose_all(&sources, |_| {});
 
         let published: usize = sources.iter().map(|(_, document)| tuples(document.as_bytes()).len()).sum();
@@ -194,7 +194,6 @@ proptest! {
         let made = shown.len() - published;
         prop_assert!(made <= if chats { 2 } else { 1 }, "{made} generated tuples");
         let in_order = shown.is_sorted_by_key(|basic| match basic {
-            Some(Basic::Closed) if chats => 0,
             Some(Basic::Open) => 1,
             Some(Basic::Closed) => 2,
             None => 3,

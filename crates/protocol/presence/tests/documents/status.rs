@@ -1,10 +1,12 @@
 //! Presence, lamps and calls follow one decision about the status.
 
+use presence::compositor::other_forms::xpidf;
 use presence::compositor::{Composed, Contribution, SourceOrigin, View};
+use presence::document_summary::summarize;
 use presence::format::dialog_info::DialogState;
 use presence::format::pidf::Basic;
 use presence::package::{self, Facts};
-use presence::status::Status;
+use presence::status::{Status, without_pbx_words};
 
 use crate::support::ENTITY;
 
@@ -130,6 +132,48 @@ fn a_user_who_is_registered_only_at_a_pbx_can_choose_available() {
     let shown = composed("presence", &sources, false);
 
     assert_eq!((shown.status_for_calls, &*shown.notes[0]), (Status::Available, "Available"));
+}
+
+#[test]
+fn the_notes_of_freeswitch_give_the_status_and_never_the_other_party() {
+    let in_call = "<rpid:activities><rpid:on-the-phone/></rpid:activities>";
+    for (note, basic, activities, status, kept) in [
+        ("Ring", "open", in_call, Status::Ringing, Some("Ringing")),
+        ("Ring 0301234", "open", in_call, Status::Ringing, Some("Ringing")),
+        ("Call 0301234", "open", in_call, Status::OnThePhone, Some("On the phone")),
+        ("Talk 0301234", "open", in_call, Status::OnThePhone, Some("On the phone")),
+        ("Hold 0301234", "open", in_call, Status::OnThePhone, Some("On the phone")),
+        ("Call me later", "open", "", Status::Available, Some("Call me later")),
+        ("Empty", "open", "", Status::Available, None),
+        ("Unregistered", "closed", "", Status::Unreachable, None),
+    ] {
+        let sent = format!(
+            "<presence xmlns='urn:ietf:params:xml:ns:pidf' xmlns:dm='urn:ietf:params:xml:ns:pidf:data-model' \
+             xmlns:rpid='urn:ietf:params:xml:ns:pidf:rpid' entity='{ENTITY}'><tuple id='t'><status><basic>{basic}</basic>\
+             </status></tuple><dm:person id='p'>{activities}<dm:note>{note}</dm:note></dm:person></presence>"
+        );
+
+        let stored = summarize(&without_pbx_words(sent.into()));
+
+        assert_eq!((stored.status, stored.note.as_deref()), (Some(status), kept), "{note}");
+    }
+}
+
+#[test]
+fn only_an_unreachable_user_is_offline_on_a_buddy_key() {
+    for status in Status::names().filter_map(Status::parse) {
+        let shown = xpidf(ENTITY, &composed("presence", &[stated(SourceOrigin::Person, status)], true));
+
+        let is_offline = String::from_utf8_lossy(&shown).contains("offline");
+        assert_eq!(is_offline, status == Status::Unreachable, "{status:?}");
+    }
+}
+
+#[test]
+fn a_user_in_a_call_has_no_note_available() {
+    let shown = composed("presence", &[stated(SourceOrigin::Program, Status::Available), call()], true);
+
+    assert_eq!(shown.notes, ["On the phone"]);
 }
 
 /// Returns the document that Asterisk sends to its subscriber 199.

@@ -186,11 +186,10 @@ proptest! {
     }
 
     #[test]
-    fn the_first_tuple_is_open_if_a_call_can_be_taken(sources in sources()) {
+    fn the_first_tuple_is_open_if_any_tuple_is(sources in sources()) {
         let composed = sources.compose();
 
-        let can_be_called = composed.basic == Basic::Open && composed.status != Status::Chat;
-        prop_assert_eq!(tuples(&composed)[0], Some(if can_be_called { Basic::Open } else { Basic::Closed }));
+        prop_assert_eq!(tuples(&composed)[0], Some(composed.basic));
     }
 
     #[test]

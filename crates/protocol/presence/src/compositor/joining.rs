@@ -1,0 +1,140 @@
+//! Joins the reports about the calls of a presentity, so that each call shows once. Lamp, status and call values all use the result.
+//!
+//! A call may be reported in four ways at once. A PBX changes Call-IDs, so the reports cannot be matched by their identifiers. Instead
+//! the best way that has a call decides which calls there are, and the other ways add what it leaves out: the other party, the
+//! direction, and what a phone needs for a pickup. Observed calls decide only while there is no other document, not even an idle one.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use sip::Uri;
+
+use super::{CONTROL_LINK, Contribution, SourceOrigin};
+use crate::format::dialog_info::{self, CallDialog, DialogInfo, DialogState, MAX_CALLS};
+use crate::format::pidf::DocumentLimits;
+use crate::time::Timestamp;
+
+/// The parsed dialog-info documents of a presentity, the newest first.
+pub(super) struct CallReports<'a>(Vec<(Contribution<'a>, DialogInfo<'a>)>);
+
+/// A live dialog of one document.
+pub(super) struct ReportedDialog<'a> {
+    pub dialog: CallDialog<'a>,
+    pub since: Option<Timestamp>,
+    way: Way,
+}
+
+/// How a report arrives, the best way first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Way {
+    ControlLink,
+    Subscription,
+    Publication,
+    Observation,
+}
+
+impl<'a> CallReports<'a> {
+    pub fn parse(documents: &[Contribution<'a>]) -> CallReports<'a> {
+        let mut order: Vec<_> = documents.iter().collect();
+        order.sort_by_key(|one| (Reverse(one.newest), one.scope, one.document));
+        let parse = |one: &Contribution<'a>| DialogInfo::parse(one.document, &DocumentLimits::COMPOSED).ok();
+        CallReports(order.into_iter().filter_map(|one| Some((*one, parse(one)?))).collect())
+    }
+
+    /// Returns the calls: those that ring first, and otherwise the newest first.
+    pub fn joined(&self) -> Vec<ReportedDialog<'_>> {
+        let mut calls = self.live();
+        let Some(best) = calls.iter().map(|call| call.way).min() else { return calls };
+        if best == Way::Observation && self.0.iter().any(|(source, _)| Way::of(source) != best) {
+            return Vec::new();
+        }
+        let mut others: Vec<_> = calls.extract_if(.., |call| call.way != best).collect();
+        calls.sort_by_key(|call| call.dialog.state);
+        calls.truncate(MAX_CALLS);
+        for call in &mut calls {
+            // A publisher that knows the identifiers is a party of the dialog, or a proxy in its path.
+            if best == Way::Publication && call.dialog.identifiers.is_some() {
+                continue;
+            }
+            for way in [Way::Subscription, Way::Publication, Way::Observation] {
+                if let Some(index) = call.find_in(&others, way) {
+                    call.complete(others.remove(index));
+                }
+            }
+        }
+        calls
+    }
+
+    fn live(&self) -> Vec<ReportedDialog<'_>> {
+        let mut seen = BTreeSet::new();
+        let mut live = Vec::new();
+        for (source, info) in &self.0 {
+            let way = Way::of(source);
+            for dialog in info.dialogs() {
+                // Of several reports about a dialog the newest counts, also if it says that the dialog has ended.
+                // The ids of two phones may be equal.
+                let call_id = dialog.identifiers.as_ref().map(|identifiers| identifiers.call_id.clone());
+                if seen.insert((way, dialog.id.clone(), call_id)) && dialog.state != DialogState::Terminated {
+                    let since = dialog_info::time_of(source.document, &dialog);
+                    live.push(ReportedDialog { dialog, since, way });
+                }
+            }
+        }
+        live
+    }
+}
+
+impl<'a> ReportedDialog<'a> {
+    /// Returns the index of the report of this way that is most likely about the same call.
+    fn find_in(&self, others: &[ReportedDialog<'_>], way: Way) -> Option<usize> {
+        let own = &self.dialog;
+        let candidates = others.iter().enumerate().filter(|(_, other)| {
+            let is_opposite = own.direction.zip(other.dialog.direction).is_some_and(|(a, b)| a != b);
+            other.way == way && other.dialog.state == own.state && !is_opposite
+        });
+        let best = candidates.min_by_key(|(_, other)| {
+            let other = &other.dialog;
+            (call_id(other) != call_id(own), party(other) != party(own), other.is_held != own.is_held)
+        });
+        best.map(|(index, _)| index)
+    }
+
+    fn complete(&mut self, other: ReportedDialog<'a>) {
+        let own = &mut self.dialog;
+        let CallDialog { identifiers, direction, remote, .. } = other.dialog;
+        own.direction = own.direction.or(direction);
+        // The dispatcher knows the dialog of the phone. A PBX may name another leg of the call.
+        if other.way == Way::Observation || own.identifiers.is_none() {
+            own.identifiers = identifiers;
+        }
+        // Only a NOTIFY of the PBX has the target for a pickup.
+        let lacks_party = own.remote.identity.is_none();
+        if other.way == Way::Subscription || lacks_party && own.remote.target.is_none() {
+            own.remote.target = remote.target.or(own.remote.target.take());
+        }
+        if lacks_party {
+            own.remote.identity = remote.identity;
+            own.remote.name = remote.name;
+        }
+    }
+}
+
+impl Way {
+    fn of(source: &Contribution<'_>) -> Way {
+        match source.origin {
+            SourceOrigin::Pbx if source.scope.starts_with(CONTROL_LINK) => Way::ControlLink,
+            SourceOrigin::Pbx => Way::Subscription,
+            SourceOrigin::Observed => Way::Observation,
+            _ => Way::Publication,
+        }
+    }
+}
+
+fn call_id<'d>(dialog: &'d CallDialog<'_>) -> Option<&'d str> {
+    dialog.identifiers.as_ref().map(|identifiers| &*identifiers.call_id)
+}
+
+/// Returns the other party without its host, which differs between the ways.
+fn party<'d>(dialog: &'d CallDialog<'_>) -> Option<&'d str> {
+    Uri::parse(dialog.remote.identity.as_deref()?.trim()).ok()?.user
+}

@@ -1,0 +1,39 @@
+//! Translates the notes that a PBX generates for its subscribers. They describe a phone, and are no notes of the person.
+//!
+//! This happens before the document is stored, because the history keeps the note, and FreeSWITCH writes the other party of a call
+//! into the note unless `presence-privacy` is set: "Talk 0301234".
+
+use bytes::Bytes;
+
+use super::Status;
+use crate::format::markup::{Namespace, Node};
+use crate::format::pidf::{Document, DocumentLimits, Part};
+
+/// Returns the PIDF document of a PBX without the words for an idle or unregistered phone, and with our words for a call.
+pub fn without_pbx_words(document: Bytes) -> Bytes {
+    if let Some(call) = translated_call(&document) {
+        return call.into();
+    }
+    let Ok(text) = str::from_utf8(&document) else { return document };
+    let mut text = text.to_owned();
+    for word in [Status::Available, Status::Unreachable].into_iter().flat_map(|idle| idle.row().pbx_words) {
+        for name in ["note", "dm:note"] {
+            text = text.replace(&format!("<{name}>{word}</{name}>"), "");
+        }
+    }
+    text.into()
+}
+
+/// FreeSWITCH writes the activity `on-the-phone` also for a phone that rings. The first word of the note has the state.
+fn translated_call(document: &[u8]) -> Option<Vec<u8>> {
+    let document = Document::parse(document, &DocumentLimits::COMPOSED).ok()?;
+    let mut activities = document.persons().flat_map(Part::extensions).flat_map(Node::children);
+    if !activities.any(|activity| activity.is(Namespace::Rpid, "on-the-phone")) {
+        return None;
+    }
+    let note = document.persons().flat_map(Part::notes).next()?;
+    let word = note.text.split_whitespace().next()?;
+    let mut calls = [Status::Ringing, Status::OnThePhone].into_iter();
+    let status = calls.find(|status| status.row().pbx_words.contains(&word))?;
+    Some(Status::document(Some(status), &document.entity().unwrap_or_default(), None, &[]))
+}

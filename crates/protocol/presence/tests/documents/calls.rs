@@ -1,0 +1,120 @@
+//! The calls of a presentity as values, from all ways in which calls are reported.
+
+use presence::call::{CallPhase, LiveCall};
+use presence::compositor::{Contribution, SourceOrigin, View, dialogs};
+use presence::format::dialog_info::{Direction, MAX_CALLS, merge, with_times, without_times};
+use presence::status::Status;
+use presence::time::Timestamp;
+
+use crate::support::ENTITY;
+
+const HELD: &str = "<local><target uri='sip:a'><param pname='+sip.rendering' pval='no'/></target></local>";
+const BOB: &str =
+    "<remote><identity display='Bob'>sip:102@pbx</identity><target uri='sip:**alice@pbx'/></remote>";
+
+#[test]
+fn a_call_that_is_reported_in_three_ways_shows_once_with_all_that_is_known() {
+    let by_link = with_times(&info(&dialog("ami", "early", "")), &[], Timestamp(7)).unwrap();
+    let by_sip = info(&dialog("101", "early", BOB));
+    let seen =
+        info("<dialog id='o' call-id='c' local-tag='l' direction='recipient'><state>early</state></dialog>");
+    let reports = [source("vedette-ami:a", &by_link), source("vedette-pbx:a", &by_sip), observed(&seen)];
+
+    let [call]: [LiveCall; 1] = calls(&reports).try_into().unwrap();
+    let lamp = dialogs::compose(View::Colleague { sees_remote: false }, ENTITY, &reports, &[], false);
+
+    assert_eq!((call.phase, call.direction), (CallPhase::Ringing, Some(Direction::Recipient)));
+    assert_eq!(call.since, Some(Timestamp(7)));
+    assert!(!format!("{call:?}").contains("Bob"));
+    let party = call.other_party.unwrap();
+    assert_eq!((party.number(), &*party.name), ("102", "Bob"));
+    let lamp = String::from_utf8_lossy(&lamp.document);
+    assert!(lamp.contains("call-id=\"c\"") && lamp.contains("**alice") && !lamp.contains("since"), "{lamp}");
+}
+
+#[test]
+fn an_observed_party_is_added_to_one_call_only() {
+    let by_sip = info(&[dialog("a", "confirmed", ""), dialog("b", "confirmed", HELD)].concat());
+    let seen = info(&dialog("o", "confirmed", BOB));
+
+    let calls = calls(&[source("vedette-pbx:a", &by_sip), observed(&seen)]);
+
+    let shown: Vec<_> = calls.iter().map(|call| (call.phase, call.other_party.is_some())).collect();
+    assert_eq!(shown, [(CallPhase::Talking, true), (CallPhase::Held, false)]);
+}
+
+#[test]
+fn a_call_keeps_its_time_until_its_own_state_changes() {
+    let talking = dialog("a", "confirmed", "");
+    let mut stored = Vec::<u8>::new();
+    for (now, dialogs, expected) in [
+        (1, dialog("a", "early", ""), vec![1]),
+        (2, talking.clone(), vec![2]),
+        (3, talking.clone() + &dialog("b", "early", ""), vec![3, 2]),
+        (4, talking, vec![2]),
+        (5, dialog("a", "confirmed", HELD), vec![5]),
+    ] {
+        stored = with_times(&info(&dialogs), &[&stored[..]], Timestamp(now)).unwrap().to_vec();
+
+        let times: Vec<_> = calls(&[observed(&stored)]).iter().map(|call| call.since.unwrap().0).collect();
+        assert_eq!(times, expected);
+        assert_eq!(without_times(&stored), info(&dialogs));
+    }
+}
+
+#[test]
+fn text_of_a_sender_is_not_taken_for_times() {
+    let sent = [&info("<![CDATA[<!--since]]>")[..], &b"<!-- -->"[..]].concat();
+
+    assert_eq!(without_times(&sent), sent);
+}
+
+#[test]
+fn a_parking_slot_of_freeswitch_has_a_parked_call() {
+    let slot = HELD.replace("sip:a", "sip:*5901@pbx;proto=park")
+        + "<remote><identity display='park'>sip:*5901</identity></remote>";
+    let stored = merge(None, &info(&dialog("*5901", "confirmed", &slot))).unwrap();
+
+    let [call]: [LiveCall; 1] = calls(&[source("vedette-pbx:a", &stored)]).try_into().unwrap();
+
+    assert_eq!((call.phase, call.other_party), (CallPhase::Parked, None));
+}
+
+#[test]
+fn a_reported_status_is_a_call_and_a_chosen_status_is_not() {
+    let busy = Status::document(Some(Status::OnThePhone), ENTITY, None, &[]);
+    let since = Some(Timestamp(7));
+    let calls = |name| dialogs::calls(&[], &[source(name, &busy)], |_| since);
+
+    let talking = LiveCall { direction: None, phase: CallPhase::Talking, since, other_party: None };
+    assert_eq!(calls("vedette-ami:a"), [talking]);
+    assert!(calls("portal").is_empty());
+}
+
+#[test]
+fn the_number_of_calls_is_limited() {
+    let many: Vec<_> = (0..50).map(|id: u32| dialog(&id.to_string(), "confirmed", "")).collect();
+
+    assert_eq!(calls(&[observed(&info(&many.concat()))]).len(), MAX_CALLS);
+}
+
+fn calls(reports: &[Contribution]) -> Vec<LiveCall> {
+    dialogs::calls(reports, &[], |_| None)
+}
+
+fn source<'a>(scope: &'a str, document: &'a [u8]) -> Contribution<'a> {
+    Contribution { scope, newest: 0, document, origin: SourceOrigin::of_source(scope) }
+}
+
+fn observed(document: &[u8]) -> Contribution<'_> {
+    Contribution { origin: SourceOrigin::Observed, ..source("call:1", document) }
+}
+
+fn dialog(id: &str, state: &str, parties: &str) -> String {
+    format!("<dialog id='{id}'><state>{state}</state>{parties}</dialog>")
+}
+
+fn info(dialogs: &str) -> Vec<u8> {
+    let attributes = "xmlns='urn:ietf:params:xml:ns:dialog-info' version='0' state='full'";
+    format!("<dialog-info {attributes} entity='{ENTITY}'>{dialogs}</dialog-info>").into()
+}
