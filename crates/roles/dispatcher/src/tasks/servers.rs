@@ -28,6 +28,8 @@ struct Servers {
     searches: FuturesUnordered<Abortable<BoxFuture<'static, ()>>>,
     /// The upstreams that the managers list, by position.
     added: BTreeMap<usize, Added>,
+    /// The last known kind of each listed server.
+    kinds: BTreeMap<String, PbxKind>,
 }
 
 struct Added {
@@ -48,6 +50,7 @@ pub async fn run(
         dns,
         searches: FuturesUnordered::new(),
         added: BTreeMap::new(),
+        kinds: BTreeMap::new(),
     };
     for (position, link) in receiver.upstreams.all() {
         servers.start(follow_upstream(position, link, servers.dns.clone(), receiver.clone()));
@@ -80,8 +83,9 @@ impl Servers {
     fn apply(&mut self, listed: &AddedDomains) {
         let receiver = self.receiver.clone();
         let tls = receiver.config.added_upstream_tls.as_ref();
-        let (upstreams, configs): (Vec<_>, Vec<_>) =
+        let (mut upstreams, configs): (Vec<_>, Vec<_>) =
             listed.pbxs.iter().filter_map(|pbx| read(pbx, tls)).unzip();
+        keep_kinds(&mut self.kinds, &mut upstreams);
 
         let mut proxy = receiver.proxy.lock();
         proxy.set_added_domains(&listed.domains);
@@ -119,6 +123,17 @@ impl Servers {
             removed.search.abort();
             // A gauge cannot be removed, and a 0 would keep its alert firing.
             removed.link.metrics.set_live(true);
+        }
+    }
+}
+
+/// Fills in the kinds that a restarted manager has not detected yet. Without its kind a PBX would get another Path and Contact.
+fn keep_kinds(kinds: &mut BTreeMap<String, PbxKind>, upstreams: &mut [AddedUpstream]) {
+    let earlier = std::mem::take(kinds);
+    for upstream in upstreams {
+        upstream.kind = upstream.kind.or_else(|| earlier.get(&upstream.server).copied());
+        if let Some(kind) = upstream.kind {
+            kinds.insert(upstream.server.clone(), kind);
         }
     }
 }
@@ -191,6 +206,22 @@ async fn follow_peer(position: usize, destination: Destination, dns: Dns, receiv
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_server_keeps_its_kind_while_it_is_listed() {
+        let mut kinds = BTreeMap::new();
+        let mut list = |server: &str, kind| {
+            let mut upstreams = [AddedUpstream { server: server.into(), kind, ..AddedUpstream::default() }];
+            keep_kinds(&mut kinds, &mut upstreams);
+            upstreams[0].kind
+        };
+
+        list("a.test", Some(PbxKind::FreeSwitch));
+
+        assert_eq!(list("a.test", None), Some(PbxKind::FreeSwitch));
+        assert_eq!(list("a.test", Some(PbxKind::Asterisk)), Some(PbxKind::Asterisk));
+        assert_eq!([list("b.test", None), list("a.test", None)], [None, None]);
+    }
 
     #[test]
     fn a_pbx_with_an_unreadable_exception_does_not_vouch() {
