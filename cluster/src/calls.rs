@@ -196,7 +196,9 @@ impl<C: Call> StreamTask<C> {
                 let status = self.receive(replies, caller_wait).await;
                 // A manager that does not take part refuses a stream each time. One that was dropped here needs no message.
                 if self.stream.upgrade().is_some_and(|stream| stream.open_calls.lock().has_answered) {
-                    let (node, calls, reason) = (self.name(), C::NAME, proto::reason(&status));
+                    let node = self.name();
+                    let calls = C::NAME;
+                    let reason = proto::reason(&status);
                     info!(
                         node,
                         calls, reason, "A stream to another manager ended; the next call opens another"

@@ -124,7 +124,8 @@ const MAX_NAME: usize = 255;
 impl NodeConfig {
     /// Checks names and addresses.
     pub fn check(&self) -> Result<(), BadNodeConfig> {
-        let (mut names, mut addresses) = (BTreeSet::new(), BTreeSet::new());
+        let mut names = BTreeSet::new();
+        let mut addresses = BTreeSet::new();
         let own =
             DeclaredMember { name: self.name.clone(), grpc: self.grpc.clone(), site: self.site.clone() };
         let is_declared = self.declared.members.iter().any(|member| member.name == self.name);

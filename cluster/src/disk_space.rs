@@ -50,7 +50,8 @@ impl DiskSpace {
     pub fn of(data: &Path) -> io::Result<DiskSpace> {
         let disk = statvfs(data)?;
         let unit = disk.fragment_size() as u64;
-        let (size, free) = (disk.blocks() as u64 * unit, disk.blocks_available() as u64 * unit);
+        let size = disk.blocks() as u64 * unit;
+        let free = disk.blocks_available() as u64 * unit;
         Ok(DiskSpace { size, free, promised: Files::of(data).missing(size) })
     }
 
@@ -94,7 +95,8 @@ impl Files {
 
 /// Creates the reserve file. Does nothing if there is one, or if too little would be left.
 pub fn keep_reserve(data: &Path) -> io::Result<()> {
-    let (path, space) = (path(data), DiskSpace::of(data)?);
+    let path = path(data);
+    let space = DiskSpace::of(data)?;
     let files = Files::of(data);
     let size = files.wanted_reserve(space.size);
     // It need not grow with every snapshot.

@@ -127,7 +127,8 @@ impl Group {
 
     /// Returns whether this node leads in `term` and has the lease, so that no other node leads the slots that the consumer has.
     pub fn leads_with_lease(&self, term: u64) -> bool {
-        let (state, progress) = (self.raft.leader_state(), self.raft.progress());
+        let state = self.raft.leader_state();
+        let progress = self.raft.progress();
         // An earlier leader may have written a split.
         state.lease_until(progress.applied()).is_some()
             && state.has_performed(progress.announced_child())

@@ -94,8 +94,11 @@ impl Node {
         made: mpsc::UnboundedReceiver<NewChild>,
         (system, events): (Group, GroupEvents),
     ) -> Node {
-        let (config, local, groups) = (&startup.config, startup.local.clone(), starter.groups.clone());
-        let (peers, ended) = (starter.peers.clone(), watch::Sender::new(None));
+        let config = &startup.config;
+        let local = startup.local.clone();
+        let groups = starter.groups.clone();
+        let peers = starter.peers.clone();
+        let ended = watch::Sender::new(None);
         let backups = Backups::new(peers.clone(), groups.clone(), starter.snapshots_folder().to_owned());
         let tasks = starter.tasks_of(GroupId::SYSTEM);
         let (keeper, requests) =

@@ -111,7 +111,8 @@ fn is_arriving(topology: &Topology, folder: &Path, group: GroupId) -> bool {
 fn open_snapshot(folder: &Path, group: GroupId) -> Result<Option<Snapshot>, SnapshotError> {
     let path = path_of(&folder.join("snapshots"), group);
     let Some(file) = existing(File::open(&path)).map_err(io_error(&path))? else { return Ok(None) };
-    let (bytes, file) = (file.metadata().map_err(io_error(&path))?.len(), Arc::new(file));
+    let bytes = file.metadata().map_err(io_error(&path))?.len();
+    let file = Arc::new(file);
     let header = SnapshotReader::open(file.clone(), &path, group)?.into_header();
     Ok(Some(Snapshot { header, file, bytes }))
 }

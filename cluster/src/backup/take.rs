@@ -83,7 +83,8 @@ impl Backups {
             BackupInProgress
         })?;
         let (pieces, receiver) = mpsc::channel(PIECES);
-        let (backups, started) = (self.clone(), Instant::now());
+        let backups = self.clone();
+        let started = Instant::now();
         tokio::spawn(async move {
             let _until_it_ends = place;
             let mut output = Output { encoder: BackupEncoder::default(), pieces, bytes: 0 };

@@ -90,7 +90,8 @@ impl LeaderState {
 
     /// Updates the members and the leader.
     pub fn set_role(&self, mut role: RaftRole) {
-        let (now, mut known) = (Instant::now(), self.known.lock());
+        let now = Instant::now();
+        let mut known = self.known.lock();
         let Known { role: before, accepted, last_heard, election_timer, .. } = &mut *known;
         if role.leader_id < *accepted {
             role.leading_since = None;
@@ -259,7 +260,8 @@ impl LeaderState {
 
     /// Returns whether this node receives messages of a leader, or of a candidate that may become one.
     pub fn has_leader(&self) -> bool {
-        let (known, now) = (self.known.lock(), Instant::now());
+        let known = self.known.lock();
+        let now = Instant::now();
         let Known { role, lease, election_timer, .. } = &*known;
         let quorum_at = role.leader_id.and_then(|leader_id| lease.quorum_at(leader_id, role, now));
         election_timer.has_leader(role, quorum_at, now)

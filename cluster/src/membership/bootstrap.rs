@@ -218,7 +218,9 @@ fn found_cluster(me: &NodeInfo, declared: &Declared, answers: &[Answer]) -> Boot
     let is_founder =
         me.site == declared.first_site() && declared.members.iter().any(|member| member.name == me.name);
     let mut founders = BTreeMap::new();
-    let (mut silent, mut set_aside, mut answered) = (Vec::new(), Vec::new(), 0);
+    let mut silent = Vec::new();
+    let mut set_aside = Vec::new();
+    let mut answered = 0;
     for member in &declared.members {
         let info = if member.name == me.name { Some(me) } else { info_of(answers, &member.name) };
         // A member of the other site with a digest would found a cluster of its own.
@@ -230,7 +232,8 @@ fn found_cluster(me: &NodeInfo, declared: &Declared, answers: &[Answer]) -> Boot
             Some(info) => {
                 set_aside.extend(info.set_aside.then(|| info.name.clone()));
                 // Each member adds its advertised address and its secrets later, when its start is committed.
-                let (advertise, secrets) = (String::new(), Vec::new());
+                let advertise = String::new();
+                let secrets = Vec::new();
                 let record = Member { advertise, secrets, ..info.member(&member.grpc) };
                 founders.extend((member.site == declared.first_site()).then_some((info.id, record)));
                 answered += 1;

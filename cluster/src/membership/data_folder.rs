@@ -68,7 +68,8 @@ pub fn open(folder: &Path, name: &str, fresh: NodeId) -> Result<Identity, Identi
         }
     };
     if before.name != name {
-        let (folder, configured) = (folder.to_owned(), name.to_owned());
+        let folder = folder.to_owned();
+        let configured = name.to_owned();
         return Err(IdentityError::AnotherName { folder, found: before.name, configured });
     }
     let set_aside = holds_a_member(folder).map_err(FileError::io(folder))?;

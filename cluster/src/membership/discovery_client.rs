@@ -217,7 +217,8 @@ pub async fn ask_anonymously(address: &str, internal_tls: &tls::InternalTls) -> 
 /// Returns the names and addresses to ask, without this node's own. The size limit of answers bounds what unknown
 /// nodes can add.
 fn places(local: &LocalNode, declared: &Declared, answers: &[Answer]) -> Vec<(String, String)> {
-    let (me, own) = (local.identity().name, local.member().grpc);
+    let me = local.identity().name;
+    let own = local.member().grpc;
     let mut places: Vec<_> = declared
         .members
         .iter()

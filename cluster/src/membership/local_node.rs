@@ -123,7 +123,9 @@ impl LocalNode {
     pub fn info(&self) -> NodeInfo {
         let Identity { id, name, incarnation, cluster, set_aside } = self.identity();
         let topology = cluster.map(|_| Topology::clone(&self.topology()));
-        let (declared, supports, sip) = (self.0.declared, self.0.supports, self.0.sip.clone());
+        let declared = self.0.declared;
+        let supports = self.0.supports;
+        let sip = self.0.sip.clone();
         let level = topology.as_ref().map_or(supports, |topology| topology.level);
         let moved = self.0.moved.read().clone();
         NodeInfo {

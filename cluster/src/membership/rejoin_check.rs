@@ -178,7 +178,9 @@ fn stands_alone(own: &Topology, answers: &[Answer]) -> bool {
 }
 
 fn founder_action(me: &NodeInfo, initial: &Topology, answers: &[Answer], phase: Phase) -> RejoinAction {
-    let (mut present, mut lost, mut silent) = (0, 0, Vec::new());
+    let mut present = 0;
+    let mut lost = 0;
+    let mut silent = Vec::new();
     for (id, member) in &initial.members {
         match info_of(answers, &member.name) {
             _ if *id == me.id => present += 1,

@@ -251,7 +251,8 @@ impl Applier {
 
     /// The new group has the members and the time of this one, and its log continues above the entry.
     async fn split(&mut self, entry: CommittedEntry, split: Split) -> Result<(), StorageError> {
-        let (id, index) = (split.child, entry.index);
+        let id = split.child;
+        let index = entry.index;
         // Term 0 is before the first election, so every leader's entries come after it.
         let last = Some(LogId { index, ..LogId::default() });
         let members = StoredMembership::new(last, self.position.members.membership().clone());
@@ -269,7 +270,8 @@ impl Applier {
 
     /// Forwards an entry without commands, so that the consumer knows its position.
     async fn forward_blank(&self, log_id: LogId) -> Result<(), StorageError> {
-        let (index, term) = (log_id.index, log_id.leader_id.term);
+        let index = log_id.index;
+        let term = log_id.leader_id.term;
         let entry = CommittedEntry { index, term, stamp: self.position.stamp, commands: Vec::new() };
         self.send(GroupEvent::Committed(entry)).await
     }
@@ -381,7 +383,8 @@ impl RaftStateMachine<TypeConfig> for Applier {
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<RaftSnapshot<TypeConfig>, StorageError> {
         let proposals = self.proposals.clone();
-        let (group, metrics) = (proposals.group, &proposals.metrics);
+        let group = proposals.group;
+        let metrics = &proposals.metrics;
         let started = Instant::now();
         let failure = match self.build().await {
             Ok(snapshot) => {
@@ -418,7 +421,8 @@ impl SnapshotBuilder {
         if child.0 > 0 {
             self.topology.wait_for(has_ended).await.map_err(|_| NotBuilt::NoSnapshot)?;
         }
-        let (snapshots, header) = (self.snapshots.clone(), self.position.header(self.proposals.group.0));
+        let snapshots = self.snapshots.clone();
+        let header = self.position.header(self.proposals.group.0);
         let (done, written) = oneshot::channel();
         // If the receiver is gone, the node is being stopped.
         machine::in_background("snapshot", move || drop(done.send(snapshots.write(header, chunks))))?;

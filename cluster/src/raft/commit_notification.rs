@@ -81,7 +81,8 @@ pub fn committed_when_stored(
     members: &Membership,
     follower: u64,
 ) -> Option<LogId> {
-    let (leader, last) = (append.vote.leader_id, append.entries.last()?.log_id);
+    let leader = append.vote.leader_id;
+    let last = append.entries.last()?.log_id;
     let [voters] = &members.get_joint_config()[..] else { return None };
     let is_small = voters.len() <= 3 || Planted::CommitsWithoutMajority.is_on();
     let are_majority = is_small && voters.contains(&leader.node_id) && voters.contains(&follower);

@@ -115,7 +115,9 @@ impl Elections {
             if voter == self.network.header.node {
                 continue;
             }
-            let (link, wait, sender) = (self.network.link(voter), self.answer_wait, self.sender.clone());
+            let link = self.network.link(voter);
+            let wait = self.answer_wait;
+            let sender = self.sender.clone();
             tokio::spawn(async move {
                 if link.request_pre_vote(last, wait).await {
                     let _ = sender.try_send((round, voter));
@@ -157,7 +159,8 @@ impl RaftGroup {
     /// Starts the first election of a new group as soon as every member has performed the split: then no lease of the parent is left to
     /// wait for. After `lease` the election timers take over.
     pub async fn elect_after_split(self, lease: Duration) {
-        let (state, me) = (self.leader_state(), self.node());
+        let state = self.leader_state();
+        let me = self.node();
         let all_have_split = async {
             // The members are known when `Elections` has run.
             while !state.role().voters.contains(me) {

@@ -107,7 +107,8 @@ impl RaftGroup {
         // openraft 0.9 uses this only as the time-out of appends, once its own heartbeats are off, but validates it against the lease.
         // `GroupLink` applies the shorter time-out of voters.
         let config = openraft::Config { heartbeat_interval: millis(2 * FAR_WAIT), ..config };
-        let (node, clock) = (network.header.node, network.clock.clone());
+        let node = network.header.node;
+        let clock = network.clock.clone();
         let log = network.log.clone();
         let raft = Raft::new(node.0, Arc::new(config), network.clone(), log.clone(), applier).await;
         let raft = raft.map_err(|error| error.to_string())?;
@@ -225,7 +226,8 @@ impl RaftGroup {
 
     /// Updates the metrics of the group.
     pub fn show(&self) {
-        let (status, members) = (self.status(), self.members());
+        let status = self.status();
+        let members = self.members();
         let voters: BTreeSet<_> = members.voters.iter().flatten().collect();
         self.0.elections.show(status.role == Role::Leader, status.term, voters.len());
         self.0.elections.show_lag(|| match self.0.clock.complete_until().calendar_time() {
@@ -284,7 +286,8 @@ impl RaftGroup {
 
     pub async fn vote(&self, request: VoteRequest<u64>) -> Result<VoteResponse<u64>, Stopped> {
         if !self.0.log.covers_forgotten(request.last_log_id) {
-            let (vote, last_log_id) = (self.0.log.vote().unwrap_or_default(), self.last_log());
+            let vote = self.0.log.vote().unwrap_or_default();
+            let last_log_id = self.last_log();
             return Ok(VoteResponse { vote, vote_granted: false, last_log_id });
         }
         self.note_append_in_progress();

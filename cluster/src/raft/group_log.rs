@@ -56,8 +56,10 @@ impl GroupLog {
         mark: Mark,
     ) -> Result<GroupLog, BadLog> {
         let view = recovery::recover(&*disk, group, &clock, mark)?;
-        let (committed, view) = (AtomicU64::new(0), Mutex::new(view));
-        let (snapshots, forgotten) = (OnceLock::new(), recovery::forgotten(&*disk, group)?);
+        let committed = AtomicU64::new(0);
+        let view = Mutex::new(view);
+        let snapshots = OnceLock::new();
+        let forgotten = recovery::forgotten(&*disk, group)?;
         Ok(GroupLog(Arc::new(Shared { group, disk, writer, clock, committed, view, forgotten, snapshots })))
     }
 
@@ -160,7 +162,8 @@ impl GroupLog {
     async fn read(&self, start: u64, end: u64, max_bytes: usize) -> Result<Vec<RaftEntry>, StorageError> {
         let (start, end) = {
             let view = self.0.view.lock();
-            let (start, end) = (start.max(next(view.purged)), end.min(next(view.last)));
+            let start = start.max(next(view.purged));
+            let end = end.min(next(view.last));
             if let Some(entries) = view.tail_since(start, end, max_bytes) {
                 return Ok(entries);
             }
@@ -237,7 +240,8 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
         I: IntoIterator<Item = RaftEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let (group, mut writes) = (self.0.group, Vec::new());
+        let group = self.0.group;
+        let mut writes = Vec::new();
         let mark = {
             let mut view = self.0.view.lock();
             view.trim();

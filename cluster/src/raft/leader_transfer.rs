@@ -119,8 +119,9 @@ impl RaftGroup {
         while self.successors().is_empty() && !self.live_voters().is_empty() {
             tokio::time::sleep(LOOK).await;
         }
-        let (network, successors, voters) =
-            (&self.0.network, self.successors(), self.leader_state().role().voters);
+        let network = &self.0.network;
+        let successors = self.successors();
+        let voters = self.leader_state().role().voters;
         let wanted = wanted.or_else(|| {
             preferred_leader(network.group, &voters.all(), |voter| {
                 successors.contains(&voter) && self.may_lead(voter)
@@ -206,7 +207,8 @@ impl RaftGroup {
     }
 
     async fn wait_for_new_leader(&self) {
-        let (mut watch, me) = (self.server_metrics(), self.0.network.header.node.0);
+        let mut watch = self.server_metrics();
+        let me = self.0.network.header.node.0;
         // It fails only if openraft has ended; then there is nothing to wait for.
         let _ = watch.wait_for(|now| now.current_leader.is_some_and(|leader| leader != me)).await;
     }
@@ -229,7 +231,8 @@ pub async fn balance_leaders(me: NodeId, open_groups: impl Fn() -> Vec<RaftGroup
             };
             let started = Instant::now();
             let succeeded = group.transfer_leadership_to(successor).await;
-            let (to, took) = (network.peers.name_of(successor), started.elapsed());
+            let to = network.peers.name_of(successor);
+            let took = started.elapsed();
             info!(group = %network.group, to, succeeded, ?took, "Transferred a group to the manager that should lead it");
             group.0.elections.leads_spread.increment(1);
             balancer.transferred(succeeded, Instant::now());

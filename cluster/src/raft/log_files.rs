@@ -73,7 +73,8 @@ impl LogFiles {
         })?;
         // The entries of the folder must survive a power cut as well.
         File::open(folder)?.sync_all()?;
-        let (open, sync_seconds) = (RwLock::new(Some(files)), metrics::histogram!(SYNC_SECONDS));
+        let open = RwLock::new(Some(files));
+        let sync_seconds = metrics::histogram!(SYNC_SECONDS);
         Ok(LogFiles { open, sync_seconds })
     }
 
@@ -174,7 +175,8 @@ impl Marks {
         }
         fs::create_dir(&unfinished)?;
         let entries = Segments::open(&unfinished)?;
-        let (mut batch, mut size) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut size = 0;
         for pair in self.tree.scan_prefix(Key::ENTRY) {
             let Some((key, value)) = decoded(pair.map_err(failed)?) else { continue };
             size += value.len();
@@ -258,7 +260,8 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in existing(fs::read_dir(from))?.into_iter().flatten() {
         let entry = entry?;
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        let from = entry.path();
+        let to = to.join(entry.file_name());
         match from.is_dir() {
             true => copy_folder(&from, &to)?,
             false => drop(io::copy(&mut File::open(from)?, &mut File::create(to)?)?),

@@ -233,7 +233,8 @@ impl Round {
 
 impl SyncTime {
     fn note(&self, took: Duration) {
-        let (took, before) = (took.as_micros() as u64, self.0.load(Ordering::Relaxed));
+        let took = took.as_micros() as u64;
+        let before = self.0.load(Ordering::Relaxed);
         // Only the writer thread calls this.
         self.0.store(took.max(before - before / 8), Ordering::Relaxed);
     }

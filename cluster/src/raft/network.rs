@@ -118,9 +118,11 @@ impl RaftNetwork<TypeConfig> for GroupLink {
         if self.feed.has_stored(&rpc) {
             return Ok(AppendEntriesResponse::Success);
         }
-        let (previous, asked) = (rpc.prev_log_id, last_of(&rpc));
+        let previous = rpc.prev_log_id;
+        let asked = last_of(&rpc);
         self.feed.advance(&mut rpc, &self.network.log).await;
-        let (has_skipped, last) = (rpc.prev_log_id != previous, last_of(&rpc));
+        let has_skipped = rpc.prev_log_id != previous;
+        let last = last_of(&rpc);
         match self.send_append(rpc).await? {
             AppendEntriesResponse::Success => Ok(self.feed.acknowledge(last, asked)),
             AppendEntriesResponse::PartialSuccess(stored) => Ok(self.feed.acknowledge(stored, asked)),
@@ -238,7 +240,8 @@ impl GroupLink {
         &mut self,
         mut rpc: AppendEntriesRequest<TypeConfig>,
     ) -> Result<AppendEntriesResponse<u64>, RpcError> {
-        let (leader_id, sent) = (wire::leader_id(&rpc.vote), Instant::now());
+        let leader_id = wire::leader_id(&rpc.vote);
+        let sent = Instant::now();
         let wanted = rpc.entries.len();
         rpc.entries.truncate(self.size.send(wanted));
         let is_part = rpc.entries.len() < wanted;
@@ -246,7 +249,8 @@ impl GroupLink {
         if sending == Sending::Skipped {
             return Ok(AppendEntriesResponse::Success);
         }
-        let (target, committed) = (NodeId(self.to.target), self.commit_index(&rpc));
+        let target = NodeId(self.to.target);
+        let committed = self.commit_index(&rpc);
         let now = self.network.clock.synced().unwrap_or_default();
         let message = v1::AppendRequest {
             to: Some(self.to),

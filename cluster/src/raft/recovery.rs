@@ -78,7 +78,8 @@ fn check(
     previous: Option<LogId>,
     mark: Mark,
 ) -> Result<RaftEntry, BadLog> {
-    let (index, wanted) = (key.index(), next(previous));
+    let index = key.index();
+    let wanted = next(previous);
     if index != wanted {
         return Err(BadLog::Gap { group, wanted, index });
     }
@@ -121,7 +122,8 @@ pub fn read_entries(
     end: u64,
     max_bytes: usize,
 ) -> io::Result<Vec<RaftEntry>> {
-    let (mut entries, mut bytes) = (Vec::new(), 0);
+    let mut entries = Vec::new();
+    let mut bytes = 0;
     while start < end
         && let Some((key, value)) = disk.first(Key::entry(group, start)..=Key::entry(group, end - 1))?
     {

@@ -37,7 +37,8 @@ pub async fn remove(
     group: GroupId,
     mark: Mark,
 ) -> io::Result<()> {
-    let (emptied, key) = (Mark { last: None, ..mark }, Key::forgotten(group));
+    let emptied = Mark { last: None, ..mark };
+    let key = Key::forgotten(group);
     let disk = disk.clone();
     let read_end = move || {
         // After a power cut the mark may be a second behind the log.

@@ -76,7 +76,8 @@ impl Segments {
             let path = path(folder, number);
             let file = Arc::new(File::open(&path)?);
             index.segments.insert(number, Segment::new(file));
-            let (bytes, mut last) = (fs::read(&path)?, 0..0);
+            let bytes = fs::read(&path)?;
+            let mut last = 0..0;
             for batch in batch::decode_all(&bytes, Some(number)) {
                 last = last.end..last.end + batch::encoded_size(&batch);
                 index.apply(&batch, number, last.start as u64);
@@ -238,7 +239,8 @@ impl End {
     /// Returns the offset of the batch when it is on the disk.
     fn append(&mut self, batch: &[Write]) -> io::Result<u64> {
         batch::encode(batch, self.segment, &mut self.record);
-        let (at, ends) = (self.at, self.at + self.record.len() as u64);
+        let at = self.at;
+        let ends = self.at + self.record.len() as u64;
         let allocated = ends.next_multiple_of(STEP);
         if allocated > at.next_multiple_of(STEP) {
             self.file.write_all_at(&vec![0; (allocated - ends) as usize], ends)?;

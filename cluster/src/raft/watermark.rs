@@ -182,7 +182,8 @@ fn read(bytes: &[u8]) -> io::Result<BTreeMap<GroupId, Mark>> {
     }
     let marks = v1::LogMarks::decode(content).map_err(|_| damaged())?.marks;
     let mark = |mark: v1::LogMark| {
-        let (last, vote) = (mark.last.map(wire::read_log_id), mark.vote.map(wire::read_vote));
+        let last = mark.last.map(wire::read_log_id);
+        let vote = mark.vote.map(wire::read_vote);
         (GroupId(mark.group), Mark { last, vote })
     };
     Ok(marks.into_iter().map(mark).collect())

@@ -186,7 +186,8 @@ struct PartReader {
 
 impl PartReader {
     fn next(&mut self, limit: u64) -> Result<Bytes, SnapshotError> {
-        let (mut len, mut checksum) = ([0; 4], [0; 4]);
+        let mut len = [0; 4];
+        let mut checksum = [0; 4];
         self.fill(&mut len)?;
         self.fill(&mut checksum)?;
         let len = u32::from_le_bytes(len);

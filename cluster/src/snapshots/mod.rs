@@ -127,7 +127,8 @@ impl Snapshots {
         let file = OpenOptions::new().read(true).write(true).open(path).map_err(io_error(path))?;
         let (snapshot, chunks) = format::check(file, path, self.group)?;
         snapshot.file.sync_all().map_err(io_error(path))?;
-        let (file, bytes) = (Some(snapshot.file.clone()), snapshot.bytes);
+        let file = Some(snapshot.file.clone());
+        let bytes = snapshot.bytes;
         let received = Arc::new(Received { snapshot, unplaced: Mutex::new(Some(temporary)) });
         let mut known = self.received.lock();
         known.retain(|received| received.strong_count() > 0);

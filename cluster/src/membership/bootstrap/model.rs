@@ -97,7 +97,8 @@ impl World {
                 BootstrapAction::Found(members) => {
                     self.clusters += 1;
                     let members = members.iter().map(|(id, member)| (id.0, member.name.clone())).collect();
-                    let (cluster, gone) = (self.clusters, Vec::new());
+                    let cluster = self.clusters;
+                    let gone = Vec::new();
                     self.nodes[at].decided = Some(Record { cluster, version: 0, members, gone });
                 }
                 BootstrapAction::Adopt(topology) => self.nodes[at].record = Some(Record::of(&topology)),
@@ -157,11 +158,13 @@ impl World {
         if !self.is_healthy() {
             return;
         }
-        let (name, id) = (self.nodes[at].name, self.nodes[at].id);
+        let name = self.nodes[at].name;
+        let id = self.nodes[at].id;
         let mut topology = bootstrapped.topology();
         let old = topology.id_of(name).expect("every name is a member's");
         let member = super::tests::node(name, id).member("x:1");
-        let (new, seen) = (NodeId(id), MembersVersion(topology.members_version));
+        let new = NodeId(id);
+        let seen = MembersVersion(topology.members_version);
         let position = topology.version + 1;
         topology.apply(position, TopologyChange::MemberReplaced { seen, old, new, member }).unwrap();
         self.bootstrapped = Some(Record::of(&topology));

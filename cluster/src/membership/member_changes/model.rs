@@ -193,7 +193,8 @@ impl World {
         let all_run = self.topology().members.keys().all(|node| self.runs(*node));
         self.stop(at);
         if all_run && !self.processes[at].runs {
-            let (id, name) = (self.fresh_id(), self.processes[at].name.clone());
+            let id = self.fresh_id();
+            let name = self.processes[at].name.clone();
             self.processes.remove(at);
             self.begin(id, name);
         }
@@ -208,9 +209,10 @@ impl World {
             MemberAction::Drain,
             MemberAction::Add,
         ];
-        let (action, whom) =
-            (actions[self.draw(5) as usize], self.draw(self.processes.len() as u64) as usize);
-        let (name, missed) = (self.processes[whom].name.clone(), NodeId(self.draw(30)));
+        let action = actions[self.draw(5) as usize];
+        let whom = self.draw(self.processes.len() as u64) as usize;
+        let name = self.processes[whom].name.clone();
+        let missed = NodeId(self.draw(30));
         let known = self.known_by(at);
         let silent =
             known.members.keys().copied().filter(|node| *node == missed || !self.runs(*node)).collect();
@@ -222,8 +224,9 @@ impl World {
 
     /// A process that is no member asks some member for admission; a removed one uses a new id.
     fn join(&mut self, at: usize) {
-        let (id, name, runs) =
-            (self.processes[at].id, self.processes[at].name.clone(), self.processes[at].runs);
+        let id = self.processes[at].id;
+        let name = self.processes[at].name.clone();
+        let runs = self.processes[at].runs;
         let (is_member, is_gone) = {
             let topology = self.topology();
             (topology.members.contains_key(&id), topology.gone.contains_key(&id))
@@ -241,8 +244,8 @@ impl World {
         if !known.members.contains_key(&self.processes[asked].id) || !self.processes[asked].runs {
             return;
         }
-        let (seen, member) =
-            (MembersVersion(known.members_version), Member { name: name.clone(), ..Member::default() });
+        let seen = MembersVersion(known.members_version);
+        let member = Member { name: name.clone(), ..Member::default() };
         let change = match member_to_replace(known, &groups, id, &name) {
             Ok(Some(old)) if self.runs(old) => return,
             Ok(Some(old)) => TopologyChange::MemberReplaced { seen, old, new: id, member },
@@ -282,7 +285,8 @@ impl World {
         if self.draw(8) == 0 {
             return;
         }
-        let (position, mut topology) = (self.topologies.len() as u64 + 1, Topology::clone(self.topology()));
+        let position = self.topologies.len() as u64 + 1;
+        let mut topology = Topology::clone(self.topology());
         if let Ok(()) = topology.apply(position, change.clone()) {
             self.trace.push(format!("{:?} {change:?}", self.now));
             if let TopologyChange::MemberRemoved { node, .. } = change {
@@ -306,7 +310,8 @@ impl World {
         if !self.processes[at].runs {
             return;
         }
-        let (me, now) = (self.processes[at].id, self.start + self.now);
+        let me = self.processes[at].id;
+        let now = self.start + self.now;
         let topology = self.known_by(at).clone();
         // It has read all that was committed longer than a lease ago.
         let is_current =
@@ -380,7 +385,8 @@ impl World {
 
     /// Returns what is not complete although all processes run and no operator acts.
     fn unfinished(&self) -> Option<String> {
-        let (topology, members) = (self.topology(), self.topology().staying());
+        let topology = self.topology();
+        let members = self.topology().staying();
         let joins =
             |process: &Process| members.contains(&process.id) || topology.barred.contains_key(&process.name);
         let is_done = topology.members.len() == members.len()
