@@ -169,7 +169,8 @@ impl Settings {
                 keeps_messages: self.messages.keep_days > 0,
                 wrong_passwords: self.limits.agent.wrong_passwords,
                 // The API server reports a mistake in this setting.
-                reverse_proxies: networks("http.trusted_proxies", &self.http.trusted_proxies).unwrap_or_default(),
+                reverse_proxies: networks("http.trusted_proxies", &self.http.trusted_proxies)
+                    .unwrap_or_default(),
                 limits: self.limits.proxy,
                 ..own.proxy.clone()
             },
