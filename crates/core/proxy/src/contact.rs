@@ -83,10 +83,12 @@ impl ShortToken {
 }
 
 /// Adds the token to each Contact of a REGISTER. `own` is the listener and the transport towards the upstream.
+/// `is_only_way`: calls depend on the token, and the upstream stores long Contacts.
 pub fn with_tokens<'a>(
     register: &Message,
     form: ContactForm,
     own: (SocketAddr, Transport),
+    is_only_way: bool,
     edit: Edit<'a>,
 ) -> Edit<'a> {
     let user = register.to().ok().and_then(|to| PresentityKey::of(to.uri));
@@ -111,7 +113,7 @@ pub fn with_tokens<'a>(
             return Some(marked);
         }
         let marked = with(&ShortToken::text(&user, &uri));
-        if text.len() <= MAX_REGISTERED_URI && marked.len() + REWRITING > MAX_REGISTERED_URI {
+        if !is_only_way && text.len() <= MAX_REGISTERED_URI && marked.len() + REWRITING > MAX_REGISTERED_URI {
             // Writing the URI removes a token that the phone has forged.
             return Some(write(text, &uri, &address, transport, None));
         }
@@ -317,7 +319,7 @@ mod tests {
                 .into(),
         );
         let own = ("192.0.2.1:5060".parse().unwrap(), Transport::Udp);
-        message(with_tokens(&register, form, own, Edit::new(&register)).finish())
+        message(with_tokens(&register, form, own, false, Edit::new(&register)).finish())
     }
 
     fn contacts(message: &Message) -> &str {

@@ -3,11 +3,12 @@
 //! Stateless. This proxy's branch and the phone's Via contain all that is needed to return a response, whether or not the request
 //! is still pending.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
 use ipnet::IpNet;
-use sip::control::Offer;
+use sip::control::{Offer, ReportedSource};
 use sip::{
     CheckedHeaders, Edit, FlowToken, Message, MessageLimits, Method, Name, NameAddr, Scheme, Secret,
     Transport, Uri, Via,
@@ -37,11 +38,13 @@ pub struct ReturnPath {
 pub struct Forwarder {
     flow_key: Secret,
     trusted_peers: Vec<IpNet>,
+    /// The phone that a reverse proxy has named for each of its WebSockets.
+    clients: BTreeMap<u64, SocketAddr>,
 }
 
 impl Forwarder {
     pub fn new(secret: &Secret, trusted_peers: &[IpNet]) -> Forwarder {
-        Forwarder { flow_key: secret.derive("flow"), trusted_peers: trusted_peers.to_vec() }
+        Forwarder { flow_key: secret.derive("flow"), trusted_peers: trusted_peers.to_vec(), clients: BTreeMap::new() }
     }
 
     pub fn request(
@@ -62,7 +65,8 @@ impl Forwarder {
     ) -> Result<Forwarded, ProxyRefusal> {
         let (checked, hops) = check(request)?;
         let branch = InnerBranch::of(request, &checked, from);
-        let via = [local.inner_via(), &branch.text(), offer.map_or("", Offer::parameter)];
+        let source = self.reported_source(request, from).map(ReportedSource::parameter).unwrap_or_default();
+        let via = [local.inner_via(), &branch.text(), &source, offer.map_or("", Offer::parameter)];
         let edit = Edit::new(request).note_source(from.remote).max_forwards(hops).push_via(&via);
         let edit = self.pop_own_routes(request, false, local, edit);
         let edit = self.strip_claims(request, from, edit);
@@ -146,6 +150,33 @@ impl Forwarder {
             Some(_) if !self.is_trusted(from.remote.ip()) => edit.strip(Name::PAssertedIdentity),
             _ => edit,
         }
+    }
+
+    pub(crate) fn set_client(&mut self, connection: u64, client: Option<SocketAddr>) {
+        match client {
+            Some(client) => self.clients.insert(connection, client),
+            None => self.clients.remove(&connection),
+        };
+    }
+
+    /// Returns the address from which a trusted peer or a reverse proxy has received a request.
+    pub(crate) fn reported_source(&self, request: &Message, from: &Flow) -> Option<ReportedSource> {
+        // A reverse proxy writes no Via, so all Vias are the phone's own.
+        if matches!(from.transport, Transport::Ws | Transport::Wss) {
+            return self.clients.get(&from.connection).copied().map(ReportedSource);
+        }
+        if !self.is_trusted(from.remote.ip()) {
+            return None;
+        }
+        // Each proxy writes its source into the Via below its own (RFC 3261 18.2.1). The first sender that is not trusted wrote the rest.
+        let mut sources = request.vias().skip(1).map_while(|via| sender(&via.ok()?));
+        let mut source = sources.next()?;
+        while self.is_trusted(source.ip())
+            && let Some(next) = sources.next()
+        {
+            source = next;
+        }
+        Some(ReportedSource(source))
     }
 
     pub fn is_trusted(&self, source: IpAddr) -> bool {

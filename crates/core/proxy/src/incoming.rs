@@ -303,6 +303,12 @@ impl Request {
         caller.map_or("", |caller| caller.uri)
     }
 
+    /// Returns a hash of the caller, the called user and the Contact of the phone. A call to a user with several phones is one request for each.
+    pub fn parties(&self) -> u64 {
+        let user = self.user.as_ref().map_or("", PresentityKey::as_str);
+        placement::hash([self.caller_uri(), user, self.message.request_uri()].join("\n").as_bytes())
+    }
+
     /// Returns whether no rule applies to a call: it replaces a call of the phone (RFC 3891 section 3), or the upstream says that an
     /// emergency service calls back (RFC 7090 section 4), or that the user has asked for the call.
     fn is_exempt(&self) -> bool {

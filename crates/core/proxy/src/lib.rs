@@ -30,4 +30,4 @@ pub mod upstream;
 
 pub use network::{DropReason, Network, ProxyEvent, Queue, ServerAddress, Unsent};
 pub use proxy::Proxy;
-pub use settings::{DomainUpstream, Path, ProxyLimits, ProxySettings, ProxyTimings};
+pub use settings::{AddedUpstream, DomainUpstream, Path, ProxyLimits, ProxySettings, ProxyTimings};

@@ -4,11 +4,12 @@
 //! once, because formatting them for each message is slow.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use placement::PresentityKey;
 use serde::Deserialize;
 use sip::control::UdpListeners;
 use sip::{FlowToken, NameAddr, Scheme, Transport, Uri, Via};
@@ -53,6 +54,8 @@ pub struct LocalAddresses {
     domains: Vec<String>,
     /// The domains of the tenants in the directory of people, in lower case. Only the clone in the proxy has these domains.
     added_domains: BTreeSet<String>,
+    /// The addresses of the upstreams with one served domain, each with that domain. Only the clone in the proxy has these addresses.
+    pbx_addresses: BTreeMap<IpAddr, String>,
     /// The host in the routes of phones, in place of the address of a listener.
     public_name: Option<String>,
 }
@@ -116,6 +119,7 @@ impl LocalAddresses {
             listeners,
             domains: domains.to_vec(),
             added_domains: BTreeSet::new(),
+pbx_addresses: BTreeMap::new(),
             public_name: None,
         }
     }
@@ -154,8 +158,47 @@ impl LocalAddresses {
     }
 
     pub fn serves(&self, domain: &str) -> bool {
-        self.domains.iter().any(|served| served.eq_ignore_ascii_case(domain))
+        self.is_configured(domain)
             || !self.added_domains.is_empty() && self.added_domains.contains(&domain.to_ascii_lowercase())
+    }
+
+    /// Returns whether the settings name a domain.
+    pub(crate) fn is_configured(&self, domain: &str) -> bool {
+        self.domains.iter().any(|served| served.eq_ignore_ascii_case(domain))
+    }
+
+    /// Iterates over the served domains. The domains of the settings come first.
+    pub(crate) fn domains(&self) -> impl Iterator<Item = &str> {
+        self.domains.iter().chain(&self.added_domains).map(String::as_str)
+    }
+
+    /// Returns the domain for which a host stands: the only domain of the PBX with this address, or else the host itself.
+    pub fn domain_named<'a>(&'a self, host: &'a str) -> &'a str {
+        let domain = literal(host).and_then(|address| self.pbx_addresses.get(&address));
+        domain.filter(|_| !self.serves(host)).map_or(host, String::as_str)
+    }
+
+    /// Returns a user as the managers know it; see [`Self::domain_named`].
+    pub fn canonical(&self, user: PresentityKey) -> PresentityKey {
+        let domain = self.domain_named(user.domain());
+        if domain == user.domain() {
+            return user;
+        }
+        let name = user.as_str().strip_suffix(user.domain()).unwrap_or_default();
+        PresentityKey::restored(&[name, domain].concat())
+    }
+
+    /// Returns the user of a URI as the managers know it.
+    pub fn user_of(&self, uri: &str) -> Option<PresentityKey> {
+        PresentityKey::of(uri).map(|user| self.canonical(user))
+    }
+
+    pub(crate) fn has_pbx_addresses(&self) -> bool {
+        !self.pbx_addresses.is_empty()
+    }
+
+    pub(crate) fn set_pbx_addresses(&mut self, addresses: BTreeMap<IpAddr, String>) {
+        self.pbx_addresses = addresses;
     }
 
     pub(crate) fn set_added_domains(&mut self, domains: &[String]) {
@@ -164,7 +207,7 @@ impl LocalAddresses {
 
     /// Returns the first result for a served domain. The domains of the settings come first.
     pub fn find_in_domains<T>(&self, find: impl FnMut(&str) -> Option<T>) -> Option<T> {
-        self.domains.iter().chain(&self.added_domains).map(String::as_str).find_map(find)
+        self.domains().find_map(find)
     }
 
     /// Returns the flow of a token, to observe its messages. A listener of another dispatcher counts as the first one.

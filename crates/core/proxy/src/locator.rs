@@ -102,6 +102,15 @@ impl Locator {
 
     pub fn wait(&mut self, lookup: Lookup, now: Instant) {
         let due = now + if lookup.fallback.is_some() { LOOKUP_TIMEOUT } else { LONG_LOOKUP_TIMEOUT };
+        self.wait_until(lookup, due);
+    }
+
+    /// Keeps a request until a REGISTER of its user has a response.
+    pub fn wait_for_register(&mut self, lookup: Lookup, now: Instant) {
+        self.wait_until(lookup, now + LONG_LOOKUP_TIMEOUT);
+    }
+
+    fn wait_until(&mut self, lookup: Lookup, due: Instant) {
         let question = Locator::question_key(lookup.key);
         self.timers.insert((due, question));
         self.waiting.insert(question, (due, lookup));

@@ -113,6 +113,8 @@ pub enum ProxyEvent<'a> {
     UpstreamUnchecked(usize),
     /// The upstream reaches phones without Path, over the connection that this dispatcher has opened.
     ContactsOnConnection(usize),
+    /// An upstream has registered a phone in this domain, which is not served, so the phone counts for no user.
+    UnservedDomain(&'a str),
     /// The upstream answers again.
     UpstreamAnswers {
         upstream: usize,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use passed::PassedSubscriptions;
+use registering::Registering;
 use restart::Restart;
 use sip::remote::SubscriberTag;
 use sip::{Edit, Instant, Message, Method, Name, OwnRequests, Secret, Transport};
@@ -18,7 +19,7 @@ use crate::branch;
 use crate::deliver::{Deliverer, PhoneDelivery};
 use crate::forward::{self, Forwarder};
 use crate::incoming::Incoming;
-use crate::incoming::diversion::RecentForwards;
+use crate::incoming::diversion::{RecentForwards, RepeatedForwards};
 use crate::keep_alive::{KeptFlows, UdpFlow};
 use crate::local_addresses::{Flow, LocalAddresses};
 use crate::locator::Locator;
@@ -31,6 +32,7 @@ use crate::refusal::{self, ProxyRefusal};
 use crate::registrations::Registrations;
 use crate::settings::ProxySettings;
 use crate::throttle::{Admission, Excess, HasCredentials, Throttle, ThrottledSource};
+use crate::upstream::passwords::PasswordAttempts;
 use crate::upstream::relay::Relay;
 use crate::upstream::routing_policy::RoutingPolicy;
 use crate::upstream::set::Upstreams;
@@ -40,8 +42,10 @@ mod contacts;
 mod manager_side;
 mod offers;
 mod passed;
+mod pbx_addresses;
 mod peers;
 mod phone_side;
+mod registering;
 mod registers;
 mod remote_side;
 mod reports;
@@ -79,13 +83,18 @@ pub struct Proxy {
     policy: RoutingPolicy,
     relay: Relay,
     registrations: Registrations,
+    registering: Registering,
+    passwords: PasswordAttempts,
     locator: Locator,
     passed: PassedSubscriptions,
     tryings: Tryings,
     /// The dispatcher that last received a response at an address which this host lacks.
     stand_in: Option<SocketAddr>,
     recent_forwards: RecentForwards,
+    repeated_forwards: RepeatedForwards,
+    /// `None` while there are no calls to observe.
     observer: Option<Observer>,
+    observer_seed: u64,
     /// `None` if calls do not go by the rules of the called user.
     incoming: Option<Incoming>,
     /// `None` if managers keep no messages.
@@ -95,6 +104,8 @@ pub struct Proxy {
     peer_connections: BTreeMap<u64, usize>,
     /// The command level of the cluster.
     level: u32,
+    /// Whether the cluster was founded at level 4 or later.
+    is_founded_at_4: bool,
     is_draining: bool,
 }
 
@@ -107,7 +118,7 @@ impl Proxy {
         probe_key: u64,
     ) -> Proxy {
         let ProxySettings { limits, timings, .. } = &settings;
-        let upstreams = Upstreams::new(&settings, probe_key);
+        let upstreams = Upstreams::new(&settings, &local, probe_key);
         let has_upstream = !upstreams.is_empty();
         let has_calls = has_upstream || settings.direct_calls != Some(false);
         let seed = probe_key ^ placement::hash(local.inner_via().as_bytes());
@@ -124,18 +135,23 @@ impl Proxy {
             policy: RoutingPolicy::new(&settings),
             relay: Relay::new(secret, &settings, local.inner()),
             registrations: Registrations::new(limits.observed_phones),
+registering: Registering::new(),
+passwords: PasswordAttempts::new(settings.wrong_passwords, limits.observed_phones.max(limits.relayed)),
             locator: Locator::new(limits.relayed, limits.relayed_ways),
             passed: PassedSubscriptions::new(),
             tryings: Tryings::new(),
             stand_in: None,
             recent_forwards: RecentForwards::new(),
+repeated_forwards: RepeatedForwards::new(),
+observer_seed: seed,
             observer: (has_calls && settings.observe_calls).then(|| Observer::new(&settings, seed)),
             incoming: (settings.call_rules && limits.observed_calls > 0)
                 .then(|| Incoming::new(limits.observed_calls)),
-            undelivered: (has_upstream && settings.keeps_messages).then(Undelivered::new),
+            undelivered: settings.keeps_messages.then(Undelivered::new),
             own_requests: OwnRequests::new(secret),
             peer_connections: BTreeMap::new(),
             level: 0,
+is_founded_at_4: false,
             is_draining: false,
             local,
             settings,
@@ -151,9 +167,21 @@ impl Proxy {
         self.level = level;
     }
 
+    /// Records that the cluster was founded at level 4 or later, which changes defaults.
+    pub fn set_founded_at_4(&mut self) {
+        self.is_founded_at_4 = true;
+    }
+
+    /// Records the phone that a reverse proxy has named for a WebSocket; `None` when the connection has ended.
+    pub fn set_client(&mut self, connection: u64, client: Option<SocketAddr>) {
+        self.forwarder.set_client(connection, client);
+    }
+
     /// Replaces the domains that are served besides those of the settings. `domains` are in lower case.
     pub fn set_added_domains(&mut self, domains: &[String]) {
         Arc::make_mut(&mut self.local).set_added_domains(domains);
+self.upstreams.index_domains(&self.local);
+self.update_pbx_addresses();
     }
 
     /// Returns the number of requests that wait for a response of a manager or the upstream.
@@ -233,7 +261,7 @@ impl Proxy {
         self.offer_pending(now, network);
         self.with_pending(now, network, |pending, managers, now| pending.handle_timeout(managers, now));
         full(network, Queue::Answered, self.pending.take_crowded_out());
-        full(network, Queue::RefusedSources, self.throttle.take_evictions());
+        full(network, Queue::RefusedSources, self.throttle.take_evictions() + self.passwords.take_evictions());
         self.upstream_timeout(now, network);
         self.observer_timeout(now, network);
         self.incoming_timeout(now, network);
@@ -282,6 +310,7 @@ impl Proxy {
             Ok(forwarded) => forwarded,
             Err(refusal) => return self.refuse(request, from, refusal, network),
         };
+        forwarded.bytes = self.with_domain(request, from, forwarded.bytes);
         if let Some(vouched) = self.vouched(&forwarded.bytes, &sender) {
             forwarded.bytes = vouched;
         }
@@ -418,7 +447,7 @@ impl Proxy {
             return;
         }
         match self.forwarder.request(ack, from, &self.local) {
-            Ok(forwarded) => self.send_to_first_live(ack, forwarded.bytes, now, network),
+            Ok(forwarded) => self.send_to_first_live(ack, self.with_domain(ack, from, forwarded.bytes), now, network),
             Err(_) => network.note(ProxyEvent::Dropped(DropReason::Malformed)),
         }
     }

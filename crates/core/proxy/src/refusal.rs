@@ -49,6 +49,9 @@ pub enum ProxyRefusal {
     /// An upstream sent a request for a user of a domain that has another upstream.
     #[error("the user belongs to another upstream")]
     OtherUpstream,
+    /// After the 481 the phone subscribes anew (RFC 6665 section 4.1.2.2), and so reaches the present upstream.
+    #[error("the upstream of the subscription was removed")]
+    UpstreamRemoved,
     /// The caller cancelled the call before it was sent to a phone.
     #[error("the call was cancelled")]
     Cancelled,
@@ -72,7 +75,7 @@ impl ProxyRefusal {
             ProxyRefusal::TooManyHops => 483,
             ProxyRefusal::Loop => 482,
             ProxyRefusal::ProxyRequire => 420,
-            ProxyRefusal::NothingToCancel => 481,
+            ProxyRefusal::NothingToCancel | ProxyRefusal::UpstreamRemoved => 481,
             ProxyRefusal::Unavailable(_) => 503,
             ProxyRefusal::UpstreamSilent => 504,
             ProxyRefusal::Throttled(..)

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use serde::{Deserialize, Deserializer};
-use sip::Rate;
+use sip::{PbxKind, Rate};
 
 use crate::contact::ContactForm;
 use crate::oversize::OversizePolicy;
@@ -40,6 +40,14 @@ pub struct ProxySettings {
     /// A phone on UDP with a registration or subscriptions gets an empty datagram after this time without any; 0: never.
     #[serde(rename = "keepalive_seconds", deserialize_with = "seconds")]
     pub keep_alive: Duration,
+    /// Whether `wrong_passwords` applies to the requests for an upstream. `None`: only in a cluster that was founded at level 4 or later.
+    pub limit_wrong_passwords: Option<bool>,
+    /// The wrong passwords for one account from one source.
+    #[serde(skip)]
+    pub wrong_passwords: Rate,
+    /// Networks besides `trusted_peers` whose X-Forwarded-For names the phone of a WebSocket.
+    #[serde(skip)]
+    pub reverse_proxies: Vec<IpNet>,
     /// Networks whose P-Asserted-Identity is trusted (RFC 3325) and whose requests are not throttled. The source of a datagram can
     /// be forged, so other hosts must not be able to send from these networks.
     #[serde(skip)]
@@ -76,6 +84,22 @@ pub struct DomainUpstream {
     pub domains: Vec<String>,
     /// Whether any of its servers can be reached over TLS.
     pub has_tls: bool,
+}
+
+/// The entry of a PBX that is an upstream. Such entries come and go while the proxy runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AddedUpstream {
+    /// Entries with the same text have the same server.
+    pub server: String,
+    /// In lower case.
+    pub domains: Vec<String>,
+    /// Whether any of its servers can be reached over TLS.
+    pub has_tls: bool,
+    pub kind: Option<PbxKind>,
+    /// Whether a registration at the PBX authenticates a phone.
+    pub vouches: bool,
+    /// The networks from which no REGISTER vouches.
+    pub proxies: Vec<IpNet>,
 }
 
 /// The limits of all that a proxy stores. Each comment says what happens at the limit.
@@ -167,6 +191,9 @@ impl Default for ProxySettings {
             oversize_udp: OversizePolicy::default(),
             reconnects: true,
             keep_alive: Duration::from_secs(25),
+            limit_wrong_passwords: None,
+            wrong_passwords: Rate { per_second: 10.0 / 60.0, burst: 10 },
+            reverse_proxies: Vec::new(),
             trusted_peers: Vec::new(),
             peer_domains: Vec::new(),
             has_upstream: false,

@@ -59,6 +59,8 @@ pub enum HasCredentials {
 pub enum Excess {
     Refusals,
     Requests,
+    /// For one account at an upstream.
+    WrongPasswords,
 }
 
 /// How to handle a request.
@@ -93,6 +95,7 @@ impl Excess {
         match self {
             Excess::Refusals => "refusals",
             Excess::Requests => "requests",
+Excess::WrongPasswords => "wrong_passwords",
         }
     }
 
@@ -101,6 +104,7 @@ impl Excess {
         match self {
             Excess::Refusals => "Too Many Refused Requests",
             Excess::Requests => "Too Many Requests",
+Excess::WrongPasswords => "Too Many Wrong Passwords",
         }
     }
 }

@@ -28,6 +28,7 @@ pub mod branch;
 pub mod failover;
 pub mod health;
 pub mod locate;
+pub(crate) mod passwords;
 pub mod relay;
 pub mod routing_policy;
 pub mod servers;
@@ -41,18 +42,37 @@ pub struct Upstream {
     pub(crate) has_tls: bool,
     /// Empty for the default upstream.
     domains: Vec<String>,
+    /// The served domains whose phones use this upstream.
+    served: Vec<String>,
+    standing: Standing,
+    /// Names an added upstream in routes; empty for an upstream of the settings.
+    server_id: String,
     servers: ServerList,
     /// A random number in the branches of the OPTIONS of this proxy, so that third parties cannot forge a response.
     probe_key: u64,
     probes: u32,
     /// Whether the upstream has sent a request for a Contact to this dispatcher.
     uses_contacts: bool,
+    /// Whether the upstream is known to use Path, which its responses need not show.
+    uses_path: bool,
     /// The way of the last registration.
     way: Option<Way>,
     /// When to report the registrations with an unconfirmed way, and their number.
     unconfirmed: Option<(Instant, u64)>,
     /// Whether such registrations were reported.
     is_bypassed: bool,
+}
+
+/// Why an upstream has its position.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Standing {
+    /// The settings name the upstream.
+    Configured,
+    Added,
+    /// Only the transactions and dialogs that have begun go on.
+    Removed { until: Instant },
+    /// Another upstream may take the position.
+    Vacant,
 }
 
 /// Begins the branches of the OPTIONS of dispatchers.
@@ -68,20 +88,38 @@ impl Upstream {
             health: UpstreamHealth::new(settings.timings, Instant(0)),
             has_tls,
             domains,
+served: Vec::new(),
+standing: Standing::Configured,
+server_id: String::new(),
             servers: ServerList::default(),
             probe_key,
             probes: 0,
             uses_contacts: false,
+uses_path: false,
             way: None,
             unconfirmed: None,
             is_bypassed: false,
         }
     }
 
+    pub(crate) fn is_added(&self) -> bool {
+        self.standing == Standing::Added
+    }
+
+    pub(crate) fn is_removed(&self) -> bool {
+        matches!(self.standing, Standing::Removed { .. } | Standing::Vacant)
+    }
+
+    /// Records that the upstream sends its requests by Path.
+    pub(crate) fn used_path(&mut self) {
+        self.unconfirmed = None;
+        self.uses_path = true;
+    }
+
     /// Records the way that the response to a registration shows.
     pub(crate) fn registered(&mut self, way: Way, now: Instant) {
         self.way = Some(way);
-        if way == Way::Unconfirmed && !self.uses_contacts {
+        if way == Way::Unconfirmed && !self.uses_contacts && !self.uses_path {
             self.unconfirmed.get_or_insert((now + FIRST_REQUEST, 0)).1 += 1;
         }
     }
@@ -108,7 +146,11 @@ impl Upstream {
     pub(crate) fn way(&self, shown: Option<Way>) -> Option<Way> {
         shown
             .or(self.way)
-            .map(|way| if way == Way::Unconfirmed && self.uses_contacts { Way::Contact } else { way })
+            .map(|way| match way {
+Way::Unconfirmed if self.uses_path => Way::Path,
+Way::Unconfirmed if self.uses_contacts => Way::Contact,
+way => way,
+})
     }
 
     /// Returns whether all servers need datagrams from an address that is at another host.

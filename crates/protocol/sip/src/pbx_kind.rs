@@ -50,6 +50,11 @@ impl PbxKind {
         matches!(self, Self::Asterisk | Self::FreeSwitch)
     }
 
+    /// Returns whether the PBX sends neither MESSAGE nor OPTIONS to a Contact with a Path.
+    pub const fn uses_path_only_for_calls(self) -> bool {
+        matches!(self, Self::FreeSwitch)
+    }
+
     /// Returns what the products of this kind call themselves, in lower case.
     const fn products(self) -> &'static [&'static str] {
         match self {

@@ -17,7 +17,7 @@ metric_list! {
     counter ANSWERED = "vedette_dispatcher_answers_total"
         "Requests that the dispatcher answered itself, by SIP `status`.";
     counter THROTTLED = "vedette_dispatcher_throttled_total"
-        "Requests of sources that exceed a `bound` (refusals or requests), by what was `done`: refused or dropped.";
+        "Requests of sources that exceed a `bound` (refusals, requests or wrong_passwords), by what was `done`: refused or dropped.";
     counter RETRIED = "vedette_dispatcher_retries_total"
         "Requests sent again, to another manager or to another server of the upstream.";
     counter GAVE_UP = "vedette_dispatcher_requests_given_up_total"

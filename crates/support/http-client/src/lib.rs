@@ -8,6 +8,7 @@
 //! No type here is generic and the futures are boxed, so that hyper's client is compiled once for all callers.
 
 mod coding;
+pub mod forwarded;
 mod proxy;
 mod validators;
 

@@ -1,7 +1,8 @@
 //! Who has forwarded a call, and why: Diversion (RFC 5806) and History-Info (RFC 7044), read from an INVITE and written into a 302.
 //!
 //! Many phones, and some servers, follow a 302 without copying these headers. So the dispatcher also remembers for a moment who has
-//! forwarded the last call of each caller.
+//! forwarded the last call of each caller. If the chain passes several dispatchers, none of them knows all of it. A loop then shows as the same
+//! forward again and again.
 
 use std::time::Duration;
 
@@ -10,6 +11,8 @@ use limits::Cache;
 use placement::PresentityKey;
 use sip::control::DiversionReason;
 use sip::{Instant, Message, Name, NameAddr, ResponseWriter, Uri};
+
+use crate::branch::Key;
 
 /// Where a call has been.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -23,6 +26,23 @@ pub struct CallHistory {
 /// The addresses that have just forwarded a call, by the hash of its caller.
 pub struct RecentForwards(Cache<u64, (Instant, Vec<String>)>);
 
+/// The last forward of the calls from one caller to one phone, by [`super::Request::parties`].
+pub struct RepeatedForwards(Cache<u64, RepeatedForward>);
+
+struct RepeatedForward {
+    /// The 302 to one INVITE may be sent several times.
+    invite: Key,
+    target: String,
+    /// How often the same forward may follow before it counts as a loop.
+    repeats_left: u8,
+    until: Instant,
+}
+
+/// How often a forward may repeat at once. A caller who dials again looks like a call that has returned, and must be forwarded.
+const MAX_REPEATS: u8 = 2;
+/// The same for an unanswered call, which returns only after other phones have rung, within `ROUND_OF_RINGING`.
+const MAX_UNANSWERED_REPEATS: u8 = 4;
+const ROUND_OF_RINGING: Duration = Duration::from_secs(120);
 /// A call is forwarded this often at most.
 const MAX_FORWARDS: usize = 5;
 /// Entries of each header that are read or copied.
@@ -71,6 +91,32 @@ impl RecentForwards {
                 history.visited.push(address.clone());
             }
         }
+    }
+}
+
+impl RepeatedForwards {
+    pub fn new() -> RepeatedForwards {
+        RepeatedForwards(Cache::new(MAX_CALLERS))
+    }
+
+    /// Records that an INVITE between these parties was forwarded.
+    pub fn record(&mut self, parties: u64, invite: Key, target: &str, reason: DiversionReason, now: Instant) {
+        let (max_repeats, round) = match reason {
+            DiversionReason::NoAnswer => (MAX_UNANSWERED_REPEATS, ROUND_OF_RINGING),
+            _ => (MAX_REPEATS, FOLLOWS),
+        };
+        let repeats_left = match self.0.peek(&parties) {
+            Some(last) if last.invite == invite => return,
+            Some(last) if last.target == target && now < last.until => last.repeats_left.saturating_sub(1),
+            _ => max_repeats,
+        };
+        self.0.insert(parties, RepeatedForward { invite, target: target.to_owned(), repeats_left, until: now + round });
+    }
+
+    /// Returns the target from which a call between these parties keeps returning. The next call is forwarded again.
+    pub fn looping_target(&mut self, parties: u64, invite: Key, now: Instant) -> Option<String> {
+        self.0.peek(&parties).filter(|last| last.repeats_left == 0 && last.invite != invite && now < last.until)?;
+        Some(self.0.remove(&parties)?.target)
     }
 }
 

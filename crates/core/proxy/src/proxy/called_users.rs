@@ -22,6 +22,7 @@ impl Proxy {
         now: Instant,
         network: &mut dyn Network,
     ) {
+        request.user = request.user.map(|user| self.local.canonical(user));
         if let (Method::Invite, Some(user)) = (request.message.method(), &request.user) {
             // A phone could keep its call from being forwarded.
             let mut history = if request.caller == Caller::Phone {
@@ -30,6 +31,7 @@ impl Proxy {
                 CallHistory::of(&request.message, user)
             };
             self.recent_forwards.complete(request.caller_uri(), &mut history, now);
+            history.visited.extend(self.repeated_forwards.looping_target(request.parties(), request.key, now));
             request.history = history;
         }
         match &mut self.incoming {
@@ -121,7 +123,11 @@ impl Proxy {
             _ => answer.response(message, &inner::to_tag(message)),
         };
         self.reply(&request.message, &request.from, answer.status(), network, |noted| Some(write(noted)));
-        if let (Answer::Elsewhere { .. }, Some(user)) = (answer, &request.user) {
+        if let (Answer::Elsewhere { target, reason }, Some(user)) = (answer, &request.user) {
+            // All calls of a phone pass one dispatcher, which so knows the whole chain.
+            if request.caller != Caller::Phone {
+                self.repeated_forwards.record(request.parties(), request.key, target, *reason, now);
+            }
             self.recent_forwards.record(request.caller_uri(), &request.history, user, now);
         }
         if request.caller == Caller::Phone

@@ -43,7 +43,8 @@ impl Proxy {
             let served = self.local.find_in_domains(|domain| token.user_in(domain));
             let registered =
                 || self.registrations.users_of(&contact).find_map(|user| token.user_in(user.domain()));
-            let user = served.or_else(registered);
+            let at_pbx_address = || token.user_in(&from.remote.ip().to_canonical().to_string());
+let user = served.or_else(registered).or_else(at_pbx_address);
             return Some(Wanted { contact, user, known_by: KnownBy::ShortToken(token) });
         }
         let may_be_for_phone =
@@ -111,8 +112,14 @@ impl Proxy {
         let (fallback, registered_at) = self.known_phone(request, from, &wanted, now).unzip();
         let is_fresh = registered_at.is_some_and(|at| now < at + FRESH)
             && fallback.as_ref().map(|known| &known.user) == wanted.user.as_ref();
-        let user = wanted.user.clone().filter(|user| !is_fresh && self.local.serves(user.domain()));
+        let is_delayed = !self.locator.is_full()
+            && wanted.user.as_ref().is_some_and(|user| self.registering.delays(key, request, user, now));
+        let user = wanted.user.clone().map(|user| self.local.canonical(user));
+        let user = user.filter(|user| !is_fresh && self.local.serves(user.domain()));
         let lookup = Lookup { key, messages: vec![request.clone()], from: *from, wanted, fallback };
+        if is_delayed {
+return self.locator.wait_for_register(lookup, now);
+}
         full(network, Queue::Observed, self.locator.is_full().into());
         let Some(user) = user.filter(|_| !self.locator.is_full()) else {
             return self.located(lookup, None, now, network);
@@ -257,12 +264,12 @@ impl Proxy {
     pub(super) fn speaks_for(&self, from: &Flow, domain: &str) -> bool {
         let senders = self.upstreams.at(from.remote);
         senders.is_empty()
-            || self.upstreams.of_domain(domain).is_some_and(|upstream| senders.contains(&upstream))
+            || self.upstreams.of_domain(self.local.domain_named(domain)).is_some_and(|upstream| senders.contains(&upstream))
     }
 
     /// Returns the upstream that gets the phone's requests in a dialog that begins with a request from this flow.
     pub(super) fn upstream_caller(&self, from: &Flow, user: Option<&PresentityKey>) -> Caller {
-        let of_user = user.and_then(|user| self.upstreams.of_domain(user.domain()));
+        let of_user = user.and_then(|user| self.upstreams.of_domain(self.local.domain_named(user.domain())));
         Caller::Upstream(of_user.or_else(|| self.upstreams.at(from.remote).first().copied()).unwrap_or(0))
     }
 }

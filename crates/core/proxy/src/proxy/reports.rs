@@ -63,6 +63,7 @@ impl Proxy {
             if response.method() == Method::Options {
                 match self.locator.take(key) {
                     Some(lookup) => self.located(lookup, Onward::of(response), now, network),
+None if self.awaits_recipient(key) => self.finish_message(key, Some(response), now, network),
                     None => self.call_decided(key, CallDecision::of(response), now, network),
                 }
                 return true;
@@ -89,6 +90,7 @@ impl Proxy {
         if request.method() == Method::Options {
             match self.locator.take(key) {
                 Some(lookup) => self.located(lookup, None, now, network),
+None if self.awaits_recipient(key) => self.finish_message(key, None, now, network),
                 None => self.call_decided(key, CallDecision::RING, now, network),
             }
             return true;
@@ -110,6 +112,7 @@ impl Proxy {
         now: Instant,
         network: &mut dyn Network,
     ) {
+        let user = &self.local.canonical(user.clone());
         let (origin, uri) = (self.origin(*key), user.uri());
         let report = match change {
             ObservedChange::Call { source, document, expires } => {

@@ -26,6 +26,11 @@ impl Tryings {
     pub fn new() -> Tryings {
         Tryings(Cache::new(MAX_TRYINGS))
     }
+
+    /// Returns whether this INVITE was relayed lately.
+    pub fn has(&self, key: Key) -> bool {
+        self.0.peek(&key).is_some()
+    }
 }
 
 impl Proxy {

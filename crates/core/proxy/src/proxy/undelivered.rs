@@ -1,15 +1,22 @@
 //! Messages that the upstream does not deliver. They go to the managers, which keep them until a phone of the user registers.
+//!
+//! Some kinds of PBX answer 202 before they look for a phone. The sender gets that 202 unless a manager knows that the user is off.
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use limits::Cache;
-use sip::{Instant, Message, Method, Uri};
+use sip::control::USER_IS_OFF;
+use sip::{Instant, Message, Method, PbxKind, Uri};
 
 use super::Proxy;
 use crate::branch::Key;
+use crate::forward;
+use crate::local_addresses::Flow;
 use crate::network::Network;
 use crate::observer::phones;
 use crate::pending_requests::Relayed;
+use crate::upstream::branch::RelayBranch;
 
 /// Messages that wait for the upstream at most. The response to any further one is final.
 const WAITING: usize = 2_048;
@@ -23,6 +30,8 @@ pub(super) struct Undelivered {
     sent: Cache<Key, Arc<Relayed>>,
     /// The messages whose credentials the upstream has demanded, by [`challenge_key`].
     challenged: Cache<String, ()>,
+    /// Each 202 with its flow, while a manager is asked about the recipient. The question has the key of the message.
+    accepted: Cache<Key, (Flow, Bytes)>,
 }
 
 /// Whether the sender of a request is authenticated.
@@ -40,7 +49,7 @@ pub(super) enum Sender {
 
 impl Undelivered {
     pub fn new() -> Undelivered {
-        Undelivered { sent: Cache::new(WAITING), challenged: Cache::new(WAITING) }
+        Undelivered { sent: Cache::new(WAITING), challenged: Cache::new(WAITING), accepted: Cache::new(WAITING) }
     }
 }
 
@@ -51,7 +60,8 @@ impl Proxy {
         let is_first = || request.to().is_ok_and(|to| to.tag().is_none());
         let is_served = || {
             let target = Uri::parse(request.request_uri());
-            target.is_ok_and(|target| target.user.is_some() && self.local.is_local(&target))
+            let has_entry = |host| self.upstreams.entry_of(self.local.domain_named(host)).is_some();
+            target.is_ok_and(|target| target.user.is_some() && (self.local.is_local(&target) || has_entry(target.host)))
         };
         let is_keepable = request.method() == Method::Message
             && request.bytes().len() <= LONGEST
@@ -59,6 +69,46 @@ impl Proxy {
             && is_served();
         if let Some(undelivered) = self.undelivered.as_mut().filter(|_| is_keepable) {
             undelivered.sent.insert(key, relayed.clone());
+        }
+    }
+
+    /// Asks a manager about the recipient of a message that the upstream may have dropped. Returns whether the response waits for that.
+    pub(super) fn checks_delivery(
+        &mut self,
+        upstream: usize,
+        branch: &RelayBranch,
+        response: &Message,
+        now: Instant,
+        network: &mut dyn Network,
+    ) -> bool {
+        let may_be_dropped = response.status() == Some(202)
+            && response.method() == Method::Message
+            && self.kind_of(upstream, response).is_some_and(PbxKind::drops_accepted_messages);
+        let Some(undelivered) = self.undelivered.as_mut().filter(|_| may_be_dropped) else { return false };
+        let key = branch.key;
+        let recipient = undelivered.sent.peek(&key).and_then(|sent| self.local.user_of(sent.request.request_uri()));
+        let Some(recipient) = recipient else { return false };
+        undelivered.accepted.insert(key, (branch.back, forward::without_via(response)));
+        let question = self.origin(key).phones_question(&recipient.uri(), response.call_id());
+        if !self.send_own_request(key, question, now, network) {
+            self.finish_message(key, None, now, network);
+        }
+        true
+    }
+
+    /// Returns whether this is the key of a question about the recipient of a message.
+    pub(super) fn awaits_recipient(&self, key: Key) -> bool {
+        self.undelivered.as_ref().is_some_and(|undelivered| undelivered.accepted.peek(&key).is_some())
+    }
+
+    /// Continues with the answer of a manager about the recipient, or without an answer.
+    pub(super) fn finish_message(&mut self, key: Key, answer: Option<&Message>, now: Instant, network: &mut dyn Network) {
+        let accepted = self.undelivered.as_mut().and_then(|undelivered| undelivered.accepted.remove(&key));
+        let Some((sender, response)) = accepted else { return };
+        let is_off = answer.is_some_and(|answer| answer.extension(USER_IS_OFF).is_some());
+        // The message takes the way of a message that the upstream has refused.
+        if !is_off || !self.is_for_managers(key, 480, now, network) {
+            self.respond(&sender, response, network);
         }
     }
 

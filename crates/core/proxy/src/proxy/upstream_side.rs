@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use placement::PresentityKey;
-use sip::{FlowToken, Instant, Message, Method, Name, Scheme, Transport};
+use sip::{FlowToken, Instant, Message, Method, Name, PbxKind, Scheme, Transport};
 use smallvec::SmallVec;
 
 use super::{Proxy, full};
@@ -15,16 +15,17 @@ use crate::hop::PhoneFlow;
 use crate::incoming::Request;
 use crate::local_addresses::Flow;
 use crate::network::{DropReason, Network, ProxyEvent, Queue, ServerAddress, Unsent};
-use crate::observer::is_of_call;
+use crate::observer::{Observer, is_of_call};
 use crate::pending_requests::Relayed;
 use crate::refusal::ProxyRefusal;
-use crate::throttle::ThrottledSource;
+use crate::settings::{AddedUpstream, Path};
+use crate::throttle::{Excess, ThrottledSource};
 use crate::upstream::PROBE;
 use crate::upstream::acknowledge::acknowledgement;
 use crate::upstream::branch::{self, RelayBranch, Towards};
 use crate::upstream::failover::{Cost, FailoverOutput, NextHop, Response, ResponseAction};
 use crate::upstream::health::UpstreamMessage;
-use crate::upstream::relay;
+use crate::upstream::relay::{self, UpstreamProfile};
 use crate::upstream::routing_policy::{Route, Side};
 use crate::upstream::servers::ServerList;
 use crate::upstream::shares::NoRoom;
@@ -38,6 +39,18 @@ impl Proxy {
     /// Sets the servers of the upstream with this position; see [`crate::ProxySettings::domain_upstreams`].
     pub fn set_servers_of(&mut self, upstream: usize, servers: ServerList) {
         self.upstreams.set_servers(upstream, servers);
+        self.update_pbx_addresses();
+    }
+
+    /// Replaces the upstreams besides those of the settings. Returns the position of each for [`Proxy::set_servers_of`]; `None` if there
+    /// are too many. A server keeps its position, and after its removal the calls that have begun there go on.
+    pub fn set_added_upstreams(&mut self, added: &[AddedUpstream], now: Instant) -> Vec<Option<usize>> {
+        let positions = self.upstreams.set_added(added, &self.settings, &self.local, now);
+        self.update_pbx_addresses();
+        if self.observer.is_none() && self.settings.observe_calls && !added.is_empty() {
+            self.observer = Some(Observer::new(&self.settings, self.observer_seed));
+        }
+        positions
     }
 
     /// Returns the position of an upstream with a server at this address.
@@ -105,7 +118,7 @@ impl Proxy {
         for upstream in senders.into_iter().filter(|_| is_server) {
             self.upstream_received(upstream, UpstreamMessage::Message, now, network);
         }
-        let route = self.policy.route(request, side, &self.local, self.relay.flow_key());
+        let route = self.route_of(request, from, side);
         if let Route::Phone(token) = route {
             self.follow_route(request, from, token, now, network);
         } else if side == Side::Upstream
@@ -117,9 +130,11 @@ impl Proxy {
         } else if is_server {
             self.refuse(request, from, ProxyRefusal::SentBack, network);
         } else {
-            let Some(upstream) = self.upstreams.of_request(request, &self.local) else { return false };
-            self.request_upstream(upstream, request, from, now, network);
             let key = branch::key(request, from);
+            // A registration is of use only at the present upstream.
+            let begun = self.upstreams.of_transaction(key).filter(|_| request.method() != Method::Register);
+            let Some(upstream) = begun.or_else(|| self.upstreams.of_request(request, &self.local)) else { return false };
+            self.request_upstream(upstream, request, from, now, network);
             match request.method() {
                 Method::Register => self.register(key, request, from, now, network),
                 _ => self.observe(now, network, |observer| observer.request(key, request, from, true, now)),
@@ -141,9 +156,24 @@ impl Proxy {
             Some(observer) => observer.called_user(message, &self.local.observed_flow(&token)),
             None => relay::user_of(message),
         };
+        let key = branch::key(message, from);
+        let senders = self.upstreams.at(from.remote);
+        // Only a Path names a user.
+        let named = relay::user_of(message);
         // A phone may have accounts at several upstreams, so only the user that the upstream names is a reason to refuse.
-        if relay::user_of(message).is_some_and(|user| !self.speaks_for(from, user.domain())) {
+        let is_allowed = match &named {
+            Some(user) => self.speaks_for(from, user.domain()),
+            None if message.to().is_ok_and(|to| to.tag().is_some()) => true,
+            None => senders.first().is_none_or(|at| !self.upstreams[*at].is_removed()),
+        };
+        // The user's domain may have got another upstream while the phone rings.
+        if !is_allowed && !self.tryings.has(key) {
             return self.refuse(message, from, ProxyRefusal::OtherUpstream, network);
+        }
+        if named.is_some() {
+            for at in senders {
+                self.upstreams[at].used_path();
+            }
         }
         let user = user.filter(|user| self.speaks_for(from, user.domain()));
         let route = message.values(Name::Route).next().and_then(route_uri);
@@ -151,7 +181,7 @@ impl Proxy {
             token,
             dispatcher: route.and_then(|route| self.relay.hops.other(route.params)),
         });
-        let (key, caller) = (branch::key(message, from), self.upstream_caller(from, user.as_ref()));
+        let caller = self.upstream_caller(from, user.as_ref());
         let request = Request {
             key,
             message: message.clone(),
@@ -178,6 +208,9 @@ impl Proxy {
         }
         let key = branch::key(request, from);
         let next_hop = upstream.failover.next_hop(key);
+        if next_hop.is_none() && upstream.is_removed() && request.method() == Method::Subscribe {
+            return self.refuse(request, from, ProxyRefusal::UpstreamRemoved, network);
+        }
         // Retransmissions, CANCEL and ACK of an admitted request are admitted.
         if next_hop.is_none() && !self.check_source(request, from, now, network) {
             return;
@@ -209,6 +242,17 @@ impl Proxy {
             let refusal = if is_sips { ProxyRefusal::NoTls } else { self.unavailable() };
             return self.refuse(request, from, refusal, network);
         }
+        if next_hop.is_none() && self.settings.limit_wrong_passwords.unwrap_or(self.is_founded_at_4) {
+            let phone = self.forwarder.reported_source(request, from).map_or(from.remote, |reported| reported.0);
+            let admission = self.passwords.admit(key, request, at, phone, now);
+            if !self.enforce(request, from, admission, Excess::WrongPasswords, network) {
+                return;
+            }
+        }
+        if request.method() == Method::Register {
+            self.registering.begin(key, request, now);
+        }
+        let upstream = &mut self.upstreams[at];
         let cost =
             Cost { bytes: request.bytes().len(), source: (!is_trusted).then(|| ThrottledSource::of(from)) };
         let admitted = upstream.failover.admit(key, relayed, cost, targets, now);
@@ -295,7 +339,7 @@ impl Proxy {
             .or(senders.first().copied())?;
         // Managers record the registration for the user in To.
         let registered = (response.method() == Method::Register)
-            .then(|| response.to().ok().and_then(|to| PresentityKey::of(to.uri)))
+            .then(|| response.to().ok().and_then(|to| self.local.user_of(to.uri)))
             .flatten();
         let is_of_another = |user: PresentityKey| {
             self.local.serves(user.domain())
@@ -332,12 +376,14 @@ impl Proxy {
                     return self.acknowledge_refusal(at, branch.key, next_hop, &request, response, network);
                 }
             }
+            self.passwords.record_response(branch.key, response, now);
             // Busy or unanswered calls (408, 480, 486, 487) do not count as refusals.
             if !matches!(status, 408 | 480 | 486 | 487) {
                 self.throttle.record_response(ThrottledSource::of(&branch.back), status, method, now);
             }
         }
         if method == Method::Message && self.is_for_managers(branch.key, status, now, network)
+            || self.checks_delivery(at, branch, response, now, network)
             || self.answers_passed(response, &branch.back, now, network)
         {
             return;
@@ -347,7 +393,12 @@ impl Proxy {
             return;
         }
         if method == Method::Register && status != 503 {
-            return self.registered(branch.key, response, &branch.back, Some(at), now, network);
+            if status == 200 {
+                self.note_silent_path(at, response);
+                self.check_registered_domain(response, at, network);
+            }
+            self.registered(branch.key, response, &branch.back, Some(at), now, network);
+            return self.resume_after_register(branch.key, response, now, network);
         }
         // A 503 concerns one server; the phone would avoid this whole service after it (RFC 3261 16.7 step 6).
         let status = Some(500).filter(|_| status == 503);
@@ -357,6 +408,20 @@ impl Proxy {
                 observer.response(branch.key, response, &branch.back, false, now);
             });
         }
+    }
+
+    /// FreeSWITCH uses a Path without repeating it in its 200 (RFC 3327 5.3), and may send nothing by that Path until the first call.
+    fn note_silent_path(&mut self, at: usize, accepted: &Message) {
+        let product = accepted.text(Name::UserAgent).map(PbxKind::guess);
+        if product == Some(PbxKind::FreeSwitch) && self.settings.upstream_path == Path::Always {
+            self.upstreams[at].used_path();
+        }
+    }
+
+    /// Returns the kind of the upstream with this position, from the entry for the user in To.
+    pub(super) fn kind_of(&self, at: usize, message: &Message) -> Option<PbxKind> {
+        let user = self.local.user_of(message.to().ok()?.uri)?;
+        self.upstreams.entry(at, user.domain())?.kind
     }
 
     /// Acknowledges the refusal of a call while another server is tried.
@@ -380,9 +445,13 @@ impl Proxy {
     }
 
     pub(super) fn upstream_timeout(&mut self, now: Instant, network: &mut dyn Network) {
+        self.upstreams.expire(now);
         for upstream in 0..self.upstreams.len() {
             self.upstreams[upstream].failover.handle_timeout(now);
             self.perform_failover(upstream, now, network);
+            if self.upstreams[upstream].is_removed() {
+continue;
+}
             self.watch_upstream(upstream, now, network);
             if let Some(registrations) = self.upstreams[upstream].take_bypassing(now) {
                 network.note(ProxyEvent::CallsBypass { upstream, registrations });
@@ -480,11 +549,14 @@ impl Proxy {
 
     /// Returns a request as a server of the upstream gets it, and the listener to send it from.
     fn edited(&self, at: usize, key: Key, next_hop: NextHop, relayed: &Relayed) -> Option<(usize, Bytes)> {
+        let request = &relayed.request;
+        let kind = if request.method() == Method::Register { self.kind_of(at, request) } else { None };
+        let profile = UpstreamProfile { parameter: self.upstreams.parameter(at), kind };
         self.relay.to_upstream(
             relayed,
             key,
             next_hop,
-            &self.upstreams.parameter(at),
+            &profile,
             &self.local,
             &self.forwarder,
         )

@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use placement::PresentityKey;
-use sip::{Contacts, Edit, Message, Method, Name, Scheme, Secret};
+use sip::{Contacts, Edit, Message, Method, Name, PbxKind, Scheme, Secret};
 
 use super::branch::{RelayBranch, Towards};
 use super::failover::NextHop;
@@ -33,6 +33,14 @@ pub struct Relay {
     branch_key: Secret,
     path: Path,
     contact: ContactForm,
+}
+
+/// What distinguishes the requests for one upstream.
+#[derive(Default)]
+pub struct UpstreamProfile {
+    /// Names the upstream in a Record-Route.
+    pub parameter: String,
+    pub kind: Option<PbxKind>,
 }
 
 impl Relay {
@@ -76,14 +84,13 @@ impl Relay {
         }
     }
 
-    /// Returns the request for a server, and the listener to send it from; `None` if no listener can send to it. `upstream` is the
-    /// parameter that names the upstream.
+    /// Returns the request for a server, and the listener to send it from; `None` if no listener can send to it.
     pub fn to_upstream(
         &self,
         relayed: &Relayed,
         key: Key,
         next_hop: NextHop,
-        upstream: &str,
+        upstream: &UpstreamProfile,
         local: &LocalAddresses,
         forwarder: &Forwarder,
     ) -> Option<(usize, Bytes)> {
@@ -108,17 +115,22 @@ impl Relay {
                 } else {
                     local.stream(listener)
                 };
+                // Behind a proxy that has added a Path, requests would bypass this proxy unless it adds a Path too.
+                let is_by_contact =
+                    upstream.kind.is_some_and(PbxKind::uses_path_only_for_calls) && request.header(Name::Path).is_none();
+                let form = if is_by_contact { ContactForm::Address } else { self.contact };
                 let edit = contact::with_tokens(
                     request,
-                    self.contact,
+                    form,
                     (local.listener_address(listener), transport),
+                    is_by_contact,
                     edit,
                 );
-                if self.adds_path(request) { with_path(request, &route, edit) } else { edit }
+                if !is_by_contact && self.adds_path(request) { with_path(request, &route, edit) } else { edit }
             }
             method if records(method) => edit
                 .push_record_route(local.public_record_route(from.listener, from.transport, scheme))
-                .push_record_route(&with_parameters(&route, &[upstream])),
+                .push_record_route(&with_parameters(&route, &[&upstream.parameter])),
             _ => edit,
         };
         Some((listener, edit.finish()))

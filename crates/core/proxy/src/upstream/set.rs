@@ -1,26 +1,42 @@
-//! The upstreams of a dispatcher: a default one, and others with domains of their own.
+//! The upstreams of a dispatcher: those of its settings, and the PBXs that are added and removed while it runs.
 //!
 //! A phone has its account at the upstream of its own domain, so that upstream gets all its requests, whomever they are for. An
 //! upstream speaks only for its own domains; the default one for all that have no other.
+//!
+//! A dialog stays at the server where it began, because no other server knows it. So its Record-Route names that server, and a removed
+//! server keeps its position until its calls have ended.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::{Index, IndexMut};
+use std::time::Duration;
 
-use sip::{Message, Method, Name, Uri};
+use sip::{Instant, Message, Method, Name, Uri};
 use smallvec::SmallVec;
 
-use super::Upstream;
 use super::servers::ServerList;
+use super::{Standing, Upstream};
+use crate::branch::Key;
 use crate::forward::route_uri;
+use crate::hop::Hops;
 use crate::local_addresses::LocalAddresses;
-use crate::settings::ProxySettings;
+use crate::settings::{AddedUpstream, ProxySettings};
 
-/// Indexed by position; see [`ProxySettings::domain_upstreams`].
+/// Indexed by position; see [`ProxySettings::domain_upstreams`]. Added upstreams follow those of the settings.
 pub struct Upstreams {
     upstreams: Vec<Upstream>,
+    probe_key: u64,
+    /// The default upstream of the settings.
     default: Option<usize>,
+    /// An added upstream that has all served domains. It gets the requests that name no served domain, such as an anonymous emergency call.
+    sole: Option<usize>,
+    /// Each with the position of its server.
+    entries: Vec<(usize, AddedUpstream)>,
+    /// The index in `entries` for each domain.
+    entry_by_domain: BTreeMap<String, usize>,
     by_domain: BTreeMap<String, usize>,
+    /// By [`server_id`].
+    by_server: BTreeMap<String, usize>,
     by_address: BTreeMap<IpAddr, Positions>,
 }
 
@@ -29,39 +45,111 @@ pub type Positions = SmallVec<[usize; 2]>;
 
 /// The parameter of a Record-Route with a domain of the dialog's upstream. Within a dialog From may have any host.
 const DOMAIN: &str = "domain";
+/// The parameter of a Record-Route with the [`server_id`] of an added upstream.
+const SERVER: &str = "pbx";
+/// Includes removed upstreams. A further server is not used.
+const MAX_UPSTREAMS: usize = 4_096;
+/// How long the calls at a removed server can go on.
+const LAST_CALLS: Duration = Duration::from_secs(24 * 3_600);
 
 impl Upstreams {
     /// `probe_key` is random.
-    pub fn new(settings: &ProxySettings, probe_key: u64) -> Upstreams {
+    pub fn new(settings: &ProxySettings, local: &LocalAddresses, probe_key: u64) -> Upstreams {
         let default = settings.has_upstream.then(|| (Vec::new(), settings.has_upstream_tls));
         let others = settings.domain_upstreams.iter().map(|other| (other.domains.clone(), other.has_tls));
-        let upstreams: Vec<_> = default
+        let upstreams = default
             .into_iter()
             .chain(others)
             .zip(0..)
             .map(|((domains, has_tls), at)| Upstream::new(settings, domains, has_tls, probe_key ^ at))
             .collect();
-        let domains = upstreams
-            .iter()
-            .enumerate()
-            .flat_map(|(at, upstream)| upstream.domains.iter().map(move |domain| (domain.clone(), at)));
-        Upstreams {
-            by_domain: domains.collect(),
+        let mut set = Upstreams {
             upstreams,
+            probe_key,
             default: settings.has_upstream.then_some(0),
+            sole: None,
+            entries: Vec::new(),
+            entry_by_domain: BTreeMap::new(),
+            by_domain: BTreeMap::new(),
+            by_server: BTreeMap::new(),
             by_address: BTreeMap::new(),
+        };
+        set.index_domains(local);
+        set
+    }
+
+    /// Replaces the added upstreams. Returns the position of each.
+    pub fn set_added(
+        &mut self,
+        added: &[AddedUpstream],
+        settings: &ProxySettings,
+        local: &LocalAddresses,
+        now: Instant,
+    ) -> Vec<Option<usize>> {
+        let listed: BTreeSet<_> = added.iter().map(|entry| server_id(&entry.server)).collect();
+        for upstream in &mut self.upstreams {
+            if listed.contains(&upstream.server_id) {
+                upstream.standing = Standing::Added;
+                upstream.domains.clear();
+            } else if upstream.standing == Standing::Added {
+                upstream.standing = Standing::Removed { until: now + LAST_CALLS };
+                upstream.health.suspend();
+            }
         }
+        self.entries.clear();
+        let positions = added.iter().map(|entry| self.add(entry, settings)).collect();
+        self.index_domains(local);
+        self.index_addresses();
+        positions
     }
 
     pub fn set_servers(&mut self, position: usize, servers: ServerList) {
         let Some(upstream) = self.upstreams.get_mut(position) else { return };
         upstream.servers = servers;
-        self.by_address.clear();
-        for (position, upstream) in self.upstreams.iter().enumerate() {
-            for address in upstream.servers.addresses() {
-                let positions = self.by_address.entry(address.ip()).or_default();
-                positions.extend((!positions.contains(&position)).then_some(position));
+        self.index_addresses();
+    }
+
+    /// Assigns the domains to the upstreams. The settings win: the default upstream keeps the domains that the settings name.
+    pub fn index_domains(&mut self, local: &LocalAddresses) {
+        self.by_domain.clear();
+        self.entry_by_domain.clear();
+        for (index, (position, entry)) in self.entries.iter().enumerate() {
+            for domain in &entry.domains {
+                self.entry_by_domain.insert(domain.clone(), index);
+                if self.default.is_none() || !local.is_configured(domain) {
+                    self.by_domain.insert(domain.clone(), *position);
+                }
             }
+        }
+        for (position, upstream) in self.upstreams.iter_mut().enumerate() {
+            upstream.served.clear();
+            if upstream.standing == Standing::Configured {
+                self.by_domain.extend(upstream.domains.iter().map(|domain| (domain.clone(), position)));
+            }
+        }
+        self.sole = None;
+        let domains: BTreeSet<_> = local.domains().map(str::to_ascii_lowercase).collect();
+        let count = domains.len();
+        for domain in domains {
+            if let Some(position) = self.of_domain(&domain) {
+                self.upstreams[position].served.push(domain);
+            }
+        }
+        let has_all = |upstream: &Upstream| upstream.is_added() && upstream.served.len() == count;
+        self.sole = self.upstreams.iter().position(has_all);
+    }
+
+    /// Ends the dialogs of the upstreams that were removed long enough ago.
+    pub fn expire(&mut self, now: Instant) {
+        let mut has_expired = false;
+        for upstream in &mut self.upstreams {
+            if matches!(upstream.standing, Standing::Removed { until } if until <= now) {
+                upstream.standing = Standing::Vacant;
+                has_expired = true;
+            }
+        }
+        if has_expired {
+            self.index_addresses();
         }
     }
 
@@ -77,7 +165,7 @@ impl Upstreams {
         self.upstreams.iter()
     }
 
-    /// Returns the upstreams with a server at this address and port, or else at this address.
+    /// Returns the upstreams with a server at this address and port, or else at this address. Removed upstreams come last.
     pub fn at(&self, source: SocketAddr) -> Positions {
         let mut positions = self.by_address.get(&source.ip().to_canonical()).cloned().unwrap_or_default();
         if positions.iter().any(|at| self[*at].is(source)) {
@@ -90,40 +178,133 @@ impl Upstreams {
         self.at(source).iter().any(|at| self[*at].is(source))
     }
 
+    /// Returns the addresses whose servers have one served domain, each with that domain.
+    pub fn domains_of_addresses(&self) -> BTreeMap<IpAddr, String> {
+        let only_domain = |(address, positions): (&IpAddr, &Positions)| {
+            let mut domains = positions.iter().flat_map(|at| &self[*at].served);
+            let first = domains.next()?;
+            domains.next().is_none().then(|| (*address, first.clone()))
+        };
+        self.by_address.iter().filter_map(only_domain).collect()
+    }
+
     pub fn of_domain(&self, domain: &str) -> Option<usize> {
         if self.by_domain.is_empty() {
             return self.default;
         }
-        self.by_domain.get(&domain.trim_end_matches('.').to_ascii_lowercase()).copied().or(self.default)
+        self.by_domain.get(&normalised(domain)).copied().or(self.default).or(self.sole)
     }
 
     /// Returns the upstream for a request of a phone.
     pub fn of_request(&self, request: &Message, local: &LocalAddresses) -> Option<usize> {
-        if self.by_domain.is_empty() {
+        if self.by_domain.is_empty() && self.by_server.is_empty() {
             return self.default;
         }
-        let in_dialog =
-            request.to().is_ok_and(|to| to.tag().is_some()) && request.method() != Method::Register;
-        let routes = request.values(Name::Route).filter(|_| in_dialog).filter_map(route_uri);
-        let recorded = routes.filter_map(|uri| uri.params.get(DOMAIN).flatten()).next();
+        if let Some(position) = self.of_dialog(request) {
+            return Some(position);
+        }
         let sender = if request.method() == Method::Register { request.to() } else { request.from() };
         let sender = sender
             .ok()
             .and_then(|sender| Uri::parse(sender.uri).ok())
-            .map(|uri| uri.host.trim_end_matches('.'));
+            .map(|uri| local.domain_named(uri.host.trim_end_matches('.')));
         let is_known =
             |domain: &&str| local.serves(domain) || self.by_domain.contains_key(&domain.to_ascii_lowercase());
         // An anonymous caller dials in the own domain.
-        let dialled = || Uri::parse(request.request_uri()).ok().map(|uri| uri.host);
-        self.of_domain(recorded.or(sender.filter(is_known)).or_else(dialled).unwrap_or_default())
+        let dialled = || Uri::parse(request.request_uri()).ok().map(|uri| local.domain_named(uri.host));
+        self.of_domain(sender.filter(is_known).or_else(dialled).unwrap_or_default())
     }
 
-    /// Returns the parameter for the Record-Route of a dialog at this upstream.
+    /// Returns the upstream that has a transaction. The sender's domain may have got another upstream since the transaction began.
+    pub fn of_transaction(&self, key: Key) -> Option<usize> {
+        self.upstreams.iter().position(|upstream| upstream.failover.next_hop(key).is_some())
+    }
+
+    /// Returns the entry of a domain if its server is the upstream at this position. The settings may name the same server.
+    pub fn entry(&self, position: usize, domain: &str) -> Option<&AddedUpstream> {
+        let (own, entry) = &self.entries[*self.entry_by_domain.get(&normalised(domain))?];
+        let upstream = self.upstreams.get(position)?;
+        let is_same = *own == position || self[*own].servers.addresses().any(|address| upstream.is(address));
+        is_same.then_some(entry)
+    }
+
+    /// Returns the entry of a domain if its server is the upstream of that domain.
+    pub fn entry_of(&self, domain: &str) -> Option<&AddedUpstream> {
+        if self.entries.is_empty() {
+            return None;
+        }
+        self.entry(self.of_domain(domain)?, domain)
+    }
+
+    /// Returns the parameters for the Record-Route of a dialog at this upstream.
     pub fn parameter(&self, position: usize) -> String {
-        match self[position].domains.first() {
-            Some(domain) => format!(";{DOMAIN}={domain}"),
+        let Upstream { domains, server_id, .. } = &self[position];
+        match domains.first() {
+            Some(domain) if server_id.is_empty() => format!(";{DOMAIN}={domain}"),
+            // The domain serves a dispatcher that has started after the server was renamed.
+            Some(domain) => format!(";{DOMAIN}={domain};{SERVER}={server_id}"),
             None if self.by_domain.is_empty() => String::new(),
             None => format!(";{DOMAIN}=default"),
+        }
+    }
+
+    /// Returns the upstream that the Route of a request within a dialog names.
+    fn of_dialog(&self, request: &Message) -> Option<usize> {
+        request.to().ok()?.tag().filter(|_| request.method() != Method::Register)?;
+        let mut routes = request.values(Name::Route).filter_map(route_uri).map(|uri| uri.params);
+        let recorded = routes.find(|params| params.get(DOMAIN).is_some() || Hops::is_named(*params))?;
+        // A dialog without a domain began while the default upstream was the only upstream.
+        let Some(domain) = recorded.get(DOMAIN).flatten() else { return self.default };
+        let server = recorded.get(SERVER).flatten().and_then(|id| self.by_server.get(id)).copied();
+        server.filter(|at| self[*at].standing != Standing::Vacant).or_else(|| self.of_domain(domain))
+    }
+
+    /// Adds an entry. Returns the position of its server.
+    fn add(&mut self, entry: &AddedUpstream, settings: &ProxySettings) -> Option<usize> {
+        let id = server_id(&entry.server);
+        let position = match self.by_server.get(&id) {
+            Some(position) => *position,
+            None => self.add_server(id, settings)?,
+        };
+        let upstream = &mut self.upstreams[position];
+        upstream.has_tls = entry.has_tls;
+        upstream.domains.extend(entry.domains.iter().cloned());
+        self.entries.push((position, entry.clone()));
+        Some(position)
+    }
+
+    fn add_server(&mut self, id: String, settings: &ProxySettings) -> Option<usize> {
+        let vacant = self.upstreams.iter().position(|upstream| upstream.standing == Standing::Vacant);
+        let position = vacant.unwrap_or(self.upstreams.len());
+        if position >= MAX_UPSTREAMS {
+            return None;
+        }
+        let mut upstream = Upstream::new(settings, Vec::new(), false, self.probe_key ^ position as u64);
+        upstream.standing = Standing::Added;
+        upstream.server_id.clone_from(&id);
+        match self.upstreams.get_mut(position) {
+            Some(former) => {
+                self.by_server.remove(&former.server_id);
+                *former = upstream;
+            }
+            None => self.upstreams.push(upstream),
+        }
+        self.by_server.insert(id, position);
+        Some(position)
+    }
+
+    fn index_addresses(&mut self) {
+        self.by_address.clear();
+        let mut upstreams: Vec<_> = self.upstreams.iter().enumerate().collect();
+        upstreams.retain(|(_, upstream)| upstream.standing != Standing::Vacant);
+        upstreams.sort_by_key(|(_, upstream)| upstream.is_removed());
+        for (position, upstream) in upstreams {
+            for address in upstream.servers.addresses() {
+                let positions = self.by_address.entry(address.ip()).or_default();
+                if !positions.contains(&position) {
+                    positions.push(position);
+                }
+            }
         }
     }
 }
@@ -140,4 +321,13 @@ impl IndexMut<usize> for Upstreams {
     fn index_mut(&mut self, position: usize) -> &mut Upstream {
         &mut self.upstreams[position]
     }
+}
+
+/// Returns a short name of a server that is the same at every dispatcher.
+fn server_id(server: &str) -> String {
+    format!("{:x}", placement::hash(server.as_bytes()) >> 16)
+}
+
+fn normalised(domain: &str) -> String {
+    domain.trim_end_matches('.').to_ascii_lowercase()
 }

@@ -128,6 +128,17 @@ impl Network for Sender<'_> {
             ProxyEvent::Throttled { excess, is_answered } => metrics.throttled(excess, is_answered),
             ProxyEvent::Dropped(reason) => metrics.dropped(reason),
             ProxyEvent::Full { queue, times } => metrics.full_often(queue, times),
+            ProxyEvent::UnservedDomain(domain) => {
+                static LOGGED: LogLimit<u64> = LogLimit::new();
+                if LOGGED.admits(placement::hash(domain.as_bytes())) {
+                    warn!(
+                        domain,
+                        "A phone has registered at the upstream in a domain that is not served, so its user stays offline. The IP \
+                         address of a PBX stands for a domain only if the PBX has exactly one. Set the user's domain as the SIP server \
+                         of the phone"
+                    );
+                }
+            }
             ProxyEvent::Retried => metrics.retried.increment(1),
             ProxyEvent::TimedOut => metrics.gave_up.increment(1),
             ProxyEvent::Oversize(how) => metrics.oversize(how),

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use proxy::branch;
 use proxy::managers::Pong;
-use sip::control::RequestOrigin;
+use sip::control::{FOUNDED_AT_4, RequestOrigin};
 use sip::{Message, Method};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -114,6 +114,9 @@ fn handle_pong(link: &Link, answer: &Message, receiver: &Receiver) {
     if let (Pong::Declines, Some(status)) = (pong, answer.status()) {
         link.record_failure(format_args!("a ping was answered {status} {}", answer.reason()));
     }
+    if answer.extension(FOUNDED_AT_4).is_some() {
+receiver.proxy.lock().set_founded_at_4();
+}
     receiver.manager_answered(link.id, pong);
 }
 

@@ -10,6 +10,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use http_client::{HeaderMap, forwarded};
 use proxy::local_addresses::Flow;
 use sip::{Frame, Transport};
 use tls::LogLimit;
@@ -154,6 +155,22 @@ impl Phone {
         Some((socket, self))
     }
 
+    /// Records the phone that a trusted reverse proxy names in the handshake of a WebSocket, to count its wrong passwords.
+    pub fn note_client(&self, headers: &HeaderMap) {
+        let settings = &self.receiver.config.proxy;
+        let is_proxy = |address: IpAddr| {
+            let mut networks = settings.reverse_proxies.iter().chain(&settings.trusted_peers);
+            networks.any(|network| network.contains(&address.to_canonical()))
+        };
+        let peer = self.flow.remote;
+        let client = forwarded::client_address(peer, headers, &is_proxy);
+        if client != peer {
+            // The header seldom has a port. The port of the connection distinguishes the phones at one address.
+            let client = SocketAddr::new(client.ip(), peer.port());
+            self.receiver.proxy.lock().set_client(self.connection.number, Some(client));
+        }
+    }
+
     pub fn read_timeouts(&self) -> ReadTimeouts {
         let DispatcherConfig { limits, timings, .. } = &self.receiver.config;
         ReadTimeouts::new(timings.idle, limits.message_wait, self.receiver.connections.partial_messages())
@@ -242,6 +259,9 @@ impl Drop for Phone {
         self.receiver.connections.close(self.connection.number);
         if !self.receiver.config.peers.is_empty() {
             self.receiver.proxy.lock().set_peer(self.connection.number, None);
+        }
+        if matches!(self.flow.transport, Transport::Ws | Transport::Wss) {
+            self.receiver.proxy.lock().set_client(self.connection.number, None);
         }
         self.receiver.metrics.connections(self.flow.transport).decrement(1);
     }

@@ -2,10 +2,13 @@
 //!
 //! Each WebSocket message is one SIP message, so it needs no Content-Length. tungstenite answers pings. Line ends are answered as
 //! on other streams, because some clients expect it.
+//!
+//! An idle connection gets pings: browsers cannot send any, and reverse proxies close a WebSocket that is silent for a minute.
 
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{SplitSink, SplitStream};
@@ -39,8 +42,9 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     phone: Phone,
 ) {
     let shake = async {
-        let Upgraded { stream, early } =
+        let Upgraded { stream, early, headers } =
             handshake::upgrade(open.await?, &phone.receiver.config.origins).await?;
+        phone.note_client(&headers);
         let (stream, partial_bytes) = counted(stream, &early);
         let config = config(&phone.receiver.config);
         let websocket =
@@ -50,7 +54,8 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     let Some((websocket, partial_bytes)) = phone.handshake(shake).await else { return };
     let (mut sink, source) = websocket.split();
     let read = read(source, &partial_bytes, phone.read_timeouts(), |frame| phone.handle_frame(frame));
-    let reason = phone.exchange(read, write(&phone.connection.outbox, &mut sink)).await;
+    let keep_alive = phone.receiver.config.proxy.keep_alive;
+    let reason = phone.exchange(read, write(&phone.connection.outbox, keep_alive, &mut sink)).await;
     let goodbye = sink.send(Message::Close(Some(goodbye(reason))));
     let _ = timeout(CLOSE_TIMEOUT, goodbye).await;
 }
@@ -121,13 +126,18 @@ fn frame(bytes: Bytes) -> Frame {
     }
 }
 
-/// Writes each message as a WebSocket message until the stream fails.
+/// Writes each message as a WebSocket message until the stream fails, and a ping after `keep_alive` without a message, unless that is 0.
 async fn write<S: AsyncRead + AsyncWrite + Unpin>(
     outbox: &Outbox,
+    keep_alive: Duration,
     sink: &mut SplitSink<WebSocketStream<S>, Message>,
 ) -> Result<(), Error> {
     loop {
-        let (messages, cost) = outbox.take().await;
+        let taken = if keep_alive.is_zero() { Ok(outbox.take().await) } else { timeout(keep_alive, outbox.take()).await };
+        let Ok((messages, cost)) = taken else {
+            sink.send(Message::Ping(Bytes::new())).await?;
+            continue;
+        };
         for message in messages {
             sink.feed(spoken(message)).await?;
         }

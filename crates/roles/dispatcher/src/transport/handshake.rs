@@ -35,6 +35,8 @@ const HEAD: usize = 16 << 10;
 pub struct Upgraded<S> {
     pub stream: S,
     pub early: Bytes,
+    /// The headers of the request.
+    pub headers: HeaderMap,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -88,10 +90,10 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let outcome = OnceLock::new();
-    let service = service_fn(|request| {
+    let service = service_fn(|request: Request<hyper::body::Incoming>| {
         let upgraded = validate(&request, origins);
         let answer = upgraded.as_ref().map_or_else(|refusal| refuse(*refusal), accept);
-        let _ = outcome.set(upgraded.map(drop));
+        let _ = outcome.set(upgraded.map(|_| request.into_parts().0.headers));
         ready(Ok::<_, Infallible>(answer))
     });
     let connection = http1::Builder::new()
@@ -101,7 +103,7 @@ where
     let http1::Parts { io, read_buf: early, .. } = connection.without_shutdown().await?;
     let mut stream = io.into_inner();
     match outcome.into_inner() {
-        Some(Ok(())) => Ok(Upgraded { stream, early }),
+        Some(Ok(headers)) => Ok(Upgraded { stream, early, headers }),
         Some(Err(refusal)) => {
             // Sends the close_notify of TLS, so that the response does not look truncated.
             stream.shutdown().await?;

@@ -1,0 +1,142 @@
+//! Limits the wrong passwords that reach an upstream, by account and source. The upstream cannot do that, because it receives all requests
+//! from the dispatchers.
+//!
+//! An attempt counts when its request is relayed, and is refunded when the upstream accepts the password. If only responses counted, any
+//! number of attempts could pass within one round trip.
+//!
+//! A phone that has registered is exempt: another phone behind its router may have an old password.
+
+use std::net::SocketAddr;
+
+use limits::Cache;
+use sip::digest::Credentials;
+use sip::{Instant, Message, Method, Name, Rate, RateLimiter, SourceNetwork};
+use smallvec::SmallVec;
+
+use crate::branch::Key;
+use crate::throttle::Admission;
+
+pub(crate) struct PasswordAttempts {
+    burst: u32,
+    counts: RateLimiter<(AccountHash, SourceNetwork)>,
+    /// The sources whose last password for an account was wrong.
+    refused: Cache<(AccountHash, SourceNetwork), ()>,
+    /// The phones that have registered, each with the number of its REGISTERs that were refused since.
+    registered: Cache<(AccountHash, SocketAddr), u32>,
+    /// The requests without a response.
+    open: Cache<Key, Attempt>,
+}
+
+/// The hash of the upstream's position, the user name and the realm.
+type AccountHash = u64;
+
+struct Attempt {
+    /// A request may have several digests, and the upstream may check any of them.
+    accounts: SmallVec<[AccountHash; 1]>,
+    /// The accounts for which the phone is not exempt.
+    counted: SmallVec<[AccountHash; 1]>,
+    phone: SocketAddr,
+}
+
+impl PasswordAttempts {
+    /// Each table has `max_entries` at most.
+    pub fn new(rate: Rate, max_entries: usize) -> PasswordAttempts {
+        PasswordAttempts {
+            burst: rate.burst,
+            counts: RateLimiter::new(rate, max_entries),
+            refused: Cache::new(max_entries),
+            registered: Cache::new(max_entries),
+            open: Cache::new(max_entries),
+        }
+    }
+
+    /// Counts a new request for the upstream with this position, and returns whether it is admitted.
+    pub fn admit(&mut self, key: Key, request: &Message, upstream: usize, phone: SocketAddr, now: Instant) -> Admission {
+        // A call can always be ended.
+        if matches!(request.method(), Method::Ack | Method::Cancel | Method::Bye) {
+            return Admission::Pass;
+        }
+        let accounts = accounts_of(request, upstream);
+        if accounts.is_empty() {
+            return Admission::Pass;
+        }
+        let source = SourceNetwork::of(phone.ip());
+        let mut counted = accounts.clone();
+        counted.retain(|account| self.registered.peek(&(*account, phone)).is_none());
+        for (index, account) in counted.iter().enumerate() {
+            if self.counts.admit((*account, source), now).is_ok() {
+                continue;
+            }
+            for earlier in &counted[..index] {
+                self.counts.refund((*earlier, source), now);
+            }
+            // Without a refusal so far this may be a phone that subscribes to many keys at once. Its retransmission finds room.
+            let was_refused = self.refused.peek(&(*account, source)).is_some();
+            return if was_refused { Admission::Refuse } else { Admission::Drop };
+        }
+        self.open.insert(key, Attempt { accounts, counted, phone });
+        Admission::Pass
+    }
+
+    /// Handles a response of the upstream.
+    pub fn record_response(&mut self, key: Key, response: &Message, now: Instant) {
+        let Some(status @ 101..) = response.status() else { return };
+        let Some(Attempt { accounts, counted, phone }) = self.open.remove(&key) else { return };
+        let source = SourceNetwork::of(phone.ip());
+        let is_wrong = status == 403 || matches!(status, 401 | 407) && !is_stale(response);
+        for account in counted {
+            if is_wrong {
+                self.refused.insert((account, source), ());
+            } else {
+                self.refused.remove(&(account, source));
+                self.counts.refund((account, source), now);
+            }
+        }
+        if response.method() != Method::Register {
+            return;
+        }
+        if let (200, [account]) = (status, accounts.as_slice()) {
+            self.registered.insert((*account, phone), 0);
+        } else if is_wrong {
+            for account in accounts {
+                self.count_refused_registration((account, phone));
+            }
+        }
+    }
+
+    /// Returns how often counts were dropped for lack of room since the last call.
+    pub fn take_evictions(&mut self) -> u64 {
+        self.counts.take_evictions()
+    }
+
+    /// Ends the exemption of a phone whose password has stopped working.
+    fn count_refused_registration(&mut self, phone: (AccountHash, SocketAddr)) {
+        let Some(refusals) = self.registered.get(&phone) else { return };
+        *refusals += 1;
+        if *refusals >= self.burst {
+            self.registered.remove(&phone);
+        }
+    }
+}
+
+/// Returns the accounts in the digests of a request. All digests that cannot be parsed count as one account.
+fn accounts_of(request: &Message, upstream: usize) -> SmallVec<[AccountHash; 1]> {
+    let mut accounts = SmallVec::<[AccountHash; 1]>::new();
+    for line in request.headers(Name::Authorization).chain(request.headers(Name::ProxyAuthorization)) {
+        let name = Credentials::parse(line).map(|digest| format!("{upstream} {} {}", digest.username, digest.realm));
+        let account = placement::hash(name.unwrap_or_default().to_ascii_lowercase().as_bytes());
+        if !accounts.contains(&account) {
+            accounts.push(account);
+        }
+    }
+    accounts
+}
+
+/// Returns whether a challenge refuses only the nonce (RFC 7616 section 3.3).
+fn is_stale(response: &Message) -> bool {
+    let mut challenges = response.headers(Name::WwwAuthenticate).chain(response.headers(Name::ProxyAuthenticate));
+    challenges.any(|challenge| {
+        let challenge = String::from_utf8_lossy(challenge).replace([' ', '"'], "");
+        challenge.split(',').any(|parameter| parameter.eq_ignore_ascii_case("stale=true"))
+    })
+}
