@@ -44,7 +44,11 @@ pub struct Forwarder {
 
 impl Forwarder {
     pub fn new(secret: &Secret, trusted_peers: &[IpNet]) -> Forwarder {
-        Forwarder { flow_key: secret.derive("flow"), trusted_peers: trusted_peers.to_vec(), clients: BTreeMap::new() }
+        Forwarder {
+            flow_key: secret.derive("flow"),
+            trusted_peers: trusted_peers.to_vec(),
+            clients: BTreeMap::new(),
+        }
     }
 
     pub fn request(

@@ -119,7 +119,7 @@ impl LocalAddresses {
             listeners,
             domains: domains.to_vec(),
             added_domains: BTreeSet::new(),
-pbx_addresses: BTreeMap::new(),
+            pbx_addresses: BTreeMap::new(),
             public_name: None,
         }
     }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use passed::PassedSubscriptions;
 use registering::Registering;
 use restart::Restart;
-use sip::remote::SubscriberTag;
+use sip::remote::{RemoteServer, SubscriberTag};
 use sip::{Edit, Instant, Message, Method, Name, OwnRequests, Secret, Transport};
 use smallvec::SmallVec;
 use trying::Tryings;
@@ -50,6 +50,7 @@ mod registers;
 mod remote_side;
 mod reports;
 mod restart;
+mod start;
 mod trying;
 mod undelivered;
 mod upstream_side;
@@ -102,6 +103,10 @@ pub struct Proxy {
     own_requests: OwnRequests,
     /// The peer at each connection that has shown the certificate of one.
     peer_connections: BTreeMap<u64, usize>,
+    /// The servers of each peer, by its position.
+    peer_servers: BTreeMap<usize, Vec<RemoteServer>>,
+    /// Whether the upstreams that the managers add are still unknown.
+    awaits_upstreams: bool,
     /// The command level of the cluster.
     level: u32,
     /// Whether the cluster was founded at level 4 or later.
@@ -135,23 +140,28 @@ impl Proxy {
             policy: RoutingPolicy::new(&settings),
             relay: Relay::new(secret, &settings, local.inner()),
             registrations: Registrations::new(limits.observed_phones),
-registering: Registering::new(),
-passwords: PasswordAttempts::new(settings.wrong_passwords, limits.observed_phones.max(limits.relayed)),
+            registering: Registering::new(),
+            passwords: PasswordAttempts::new(
+                settings.wrong_passwords,
+                limits.observed_phones.max(limits.relayed),
+            ),
             locator: Locator::new(limits.relayed, limits.relayed_ways),
             passed: PassedSubscriptions::new(),
             tryings: Tryings::new(),
             stand_in: None,
             recent_forwards: RecentForwards::new(),
-repeated_forwards: RepeatedForwards::new(),
-observer_seed: seed,
+            repeated_forwards: RepeatedForwards::new(),
+            observer_seed: seed,
             observer: (has_calls && settings.observe_calls).then(|| Observer::new(&settings, seed)),
             incoming: (settings.call_rules && limits.observed_calls > 0)
                 .then(|| Incoming::new(limits.observed_calls)),
             undelivered: settings.keeps_messages.then(Undelivered::new),
             own_requests: OwnRequests::new(secret),
             peer_connections: BTreeMap::new(),
+            peer_servers: BTreeMap::new(),
+            awaits_upstreams: false,
             level: 0,
-is_founded_at_4: false,
+            is_founded_at_4: false,
             is_draining: false,
             local,
             settings,
@@ -180,8 +190,8 @@ is_founded_at_4: false,
     /// Replaces the domains that are served besides those of the settings. `domains` are in lower case.
     pub fn set_added_domains(&mut self, domains: &[String]) {
         Arc::make_mut(&mut self.local).set_added_domains(domains);
-self.upstreams.index_domains(&self.local);
-self.update_pbx_addresses();
+        self.upstreams.index_domains(&self.local);
+        self.update_pbx_addresses();
     }
 
     /// Returns the number of requests that wait for a response of a manager or the upstream.
@@ -261,7 +271,11 @@ self.update_pbx_addresses();
         self.offer_pending(now, network);
         self.with_pending(now, network, |pending, managers, now| pending.handle_timeout(managers, now));
         full(network, Queue::Answered, self.pending.take_crowded_out());
-        full(network, Queue::RefusedSources, self.throttle.take_evictions() + self.passwords.take_evictions());
+        full(
+            network,
+            Queue::RefusedSources,
+            self.throttle.take_evictions() + self.passwords.take_evictions(),
+        );
         self.upstream_timeout(now, network);
         self.observer_timeout(now, network);
         self.incoming_timeout(now, network);
@@ -280,6 +294,7 @@ self.update_pbx_addresses();
         }
         if self.subscribes_as_peer(request, from, now, network)
             || self.continues_call(request, from, now, network)
+            || self.is_too_early(request, from, network)
             || self.relays(request, from, now, network)
         {
             return;
@@ -447,7 +462,9 @@ self.update_pbx_addresses();
             return;
         }
         match self.forwarder.request(ack, from, &self.local) {
-            Ok(forwarded) => self.send_to_first_live(ack, self.with_domain(ack, from, forwarded.bytes), now, network),
+            Ok(forwarded) => {
+                self.send_to_first_live(ack, self.with_domain(ack, from, forwarded.bytes), now, network)
+            }
             Err(_) => network.note(ProxyEvent::Dropped(DropReason::Malformed)),
         }
     }
@@ -530,6 +547,9 @@ self.update_pbx_addresses();
             Ok(()) => Ok(()),
             Err(Unsent::Gone) if to.transport == Transport::Tcp && self.settings.reconnects => {
                 self.reconnect(request, &to, bytes, now, network)
+            }
+            Err(Unsent::Gone) if to.transport == Transport::Tls => {
+                self.notify_peer(request, &to, bytes, now, network)
             }
             Err(_) => Err(ProxyRefusal::FlowFailed),
         }

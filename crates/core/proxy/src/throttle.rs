@@ -95,7 +95,7 @@ impl Excess {
         match self {
             Excess::Refusals => "refusals",
             Excess::Requests => "requests",
-Excess::WrongPasswords => "wrong_passwords",
+            Excess::WrongPasswords => "wrong_passwords",
         }
     }
 
@@ -104,7 +104,7 @@ Excess::WrongPasswords => "wrong_passwords",
         match self {
             Excess::Refusals => "Too Many Refused Requests",
             Excess::Requests => "Too Many Requests",
-Excess::WrongPasswords => "Too Many Wrong Passwords",
+            Excess::WrongPasswords => "Too Many Wrong Passwords",
         }
     }
 }

@@ -70,7 +70,9 @@ enum Standing {
     Configured,
     Added,
     /// Only the transactions and dialogs that have begun go on.
-    Removed { until: Instant },
+    Removed {
+        until: Instant,
+    },
     /// Another upstream may take the position.
     Vacant,
 }
@@ -88,14 +90,14 @@ impl Upstream {
             health: UpstreamHealth::new(settings.timings, Instant(0)),
             has_tls,
             domains,
-served: Vec::new(),
-standing: Standing::Configured,
-server_id: String::new(),
+            served: Vec::new(),
+            standing: Standing::Configured,
+            server_id: String::new(),
             servers: ServerList::default(),
             probe_key,
             probes: 0,
             uses_contacts: false,
-uses_path: false,
+            uses_path: false,
             way: None,
             unconfirmed: None,
             is_bypassed: false,
@@ -144,13 +146,11 @@ uses_path: false,
 
     /// Returns how calls come after a registration with the way `shown`, or else after the last one.
     pub(crate) fn way(&self, shown: Option<Way>) -> Option<Way> {
-        shown
-            .or(self.way)
-            .map(|way| match way {
-Way::Unconfirmed if self.uses_path => Way::Path,
-Way::Unconfirmed if self.uses_contacts => Way::Contact,
-way => way,
-})
+        shown.or(self.way).map(|way| match way {
+            Way::Unconfirmed if self.uses_path => Way::Path,
+            Way::Unconfirmed if self.uses_contacts => Way::Contact,
+            way => way,
+        })
     }
 
     /// Returns whether all servers need datagrams from an address that is at another host.

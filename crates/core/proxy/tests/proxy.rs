@@ -53,6 +53,55 @@ fn a_flow_gets_a_keep_alive_only_after_25_s_without_any_datagram() {
 }
 
 #[test]
+fn the_managers_get_no_register_before_the_added_upstreams_are_known() {
+    let mut proxy = proxy();
+    let mut sent = Sent::default();
+    let register = parse(SUBSCRIBE.replace("SUBSCRIBE", "REGISTER"));
+    proxy.manager_answered(ManagerId(1), Pong::Serves, at(0), &mut sent);
+
+    proxy.set_awaits_upstreams(true);
+    proxy.handle_phone_message(&register, &phone(), at(0), &mut sent);
+    assert_eq!((parse(&sent.responses[0]).status(), sent.to_managers.len()), (Some(503), 0));
+
+    proxy.set_awaits_upstreams(false);
+    proxy.handle_phone_message(&register, &phone(), at(0), &mut sent);
+    assert_eq!(sent.to_managers.len(), 1);
+}
+
+#[test]
+fn a_notify_for_a_user_of_a_peer_goes_to_its_server_after_the_connection_has_ended() {
+    let local =
+        LocalAddresses::new(address("10.0.0.1:7060"), &[(address(PUBLIC), ListenerProtocol::Tls)], &[]);
+    let settings =
+        ProxySettings { peer_domains: vec![vec!["globex.test".into()]], ..ProxySettings::default() };
+    let mut proxy = Proxy::new(settings, Arc::new(local), &secret(), 0);
+    let transport = Transport::Tls;
+    let servers = ["203.0.113.1:5061", "203.0.113.2:5061"].map(address);
+    let remote = |address| sip::remote::RemoteServer { transport, address, host: "globex.test".into() };
+    proxy.set_peer_servers(0, servers.map(remote).into());
+    let reaches_peer = |proxy: &mut Proxy, watcher: &str, now| {
+        let mut sent = Sent { is_closed: true, ..Sent::default() };
+        let notify = parse(notify_over(transport, 7).replace("alice@lab.test", watcher));
+        let result = proxy.handle_manager_request(&notify, address(MANAGER).ip(), now, &mut sent);
+        assert_eq!(sent.to_servers.len(), usize::from(result.is_ok()));
+        result.is_ok()
+    };
+
+    assert!(!reaches_peer(&mut proxy, "alice@lab.test", at(0)));
+    for address in servers {
+        assert!(reaches_peer(&mut proxy, "101@globex.test", at(0)));
+        proxy.handle_connection_ended(
+            ServerAddress { transport, address },
+            Some(Vec::new()),
+            at(0),
+            &mut Sent::default(),
+        );
+    }
+    assert!(!reaches_peer(&mut proxy, "101@globex.test", at(1)), "no server accepts a connection");
+    assert!(reaches_peer(&mut proxy, "101@globex.test", at(10)));
+}
+
+#[test]
 fn a_refused_request_is_retried_when_a_manager_with_an_overdue_ping_answers() {
     let (mut proxy, mut sent) = (proxy(), Sent::default());
     proxy.manager_answered(ManagerId(1), Pong::Serves, Instant(0), &mut sent);

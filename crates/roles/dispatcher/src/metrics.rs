@@ -51,7 +51,7 @@ metric_list! {
     gauge UPSTREAM_LIVE = "vedette_dispatcher_upstream_live"
         "1 while the upstream answers, 0 while it does not and its requests are answered with 504.";
     gauge UPSTREAMS_LIVE = "vedette_dispatcher_upstreams_live"
-        "The same for each `upstream`: default, or its number in dispatcher.upstreams, from 1.";
+        "The same for each `upstream`: default, its number in dispatcher.upstreams from 1, or a domain of its PBX.";
     counter UPSTREAM_REQUESTS = "vedette_dispatcher_upstream_requests_total"
         "New requests of phones, by the `upstream` they went to.";
     counter BYPASSING = "vedette_dispatcher_registrations_bypassing_total"
@@ -104,10 +104,10 @@ pub struct UpstreamMetrics {
 }
 
 impl UpstreamMetrics {
-    /// `number` is that in `dispatcher.upstreams`; `None` for the default upstream.
-    pub fn registered(number: Option<usize>) -> UpstreamMetrics {
-        let label = [("upstream", number.map_or_else(|| "default".to_owned(), |number| number.to_string()))];
-        let of_default = number.is_none().then(|| gauge!(UPSTREAM_LIVE));
+    /// `name` is `None` for the default upstream.
+    pub fn registered(name: Option<String>) -> UpstreamMetrics {
+        let of_default = name.is_none().then(|| gauge!(UPSTREAM_LIVE));
+        let label = [("upstream", name.unwrap_or_else(|| "default".to_owned()))];
         UpstreamMetrics {
             requests: counter!(UPSTREAM_REQUESTS, &label),
             bypassing: counter!(BYPASSING, &label),

@@ -34,7 +34,7 @@ use crate::transport::descriptors::Descriptors;
 use crate::transport::outbound_connections::OutboundConnections;
 use crate::transport::udp::UdpPort;
 use crate::transport::{stream, stun};
-use crate::upstream::UpstreamLink;
+use crate::upstream::UpstreamLinks;
 use crate::upstream::port_check::PortCheck;
 
 pub struct Receiver {
@@ -53,8 +53,7 @@ pub struct Receiver {
     pub members: ArcSwap<Members>,
     pub inbound_links: InboundLinks,
     pub hop_links: HopLinks,
-    /// In the order of their positions in the proxy.
-    pub upstreams: Vec<UpstreamLink>,
+    pub upstreams: UpstreamLinks,
     pub port_checks: Mutex<BTreeMap<SocketAddr, PortCheck>>,
     pub(crate) hep: Option<crate::hep::Hep>,
     /// Set when the dispatcher drains; it still serves.

@@ -20,10 +20,13 @@ impl DispatcherStatus {
 
     /// Returns why no manager serves, if none does.
     pub fn serves(&self) -> Result<(), String> {
-        match *self.0.health.live().borrow() {
-            true => Ok(()),
-            false => Err(format!("no manager serves: {}", self.0.members.load().failures())),
+        if !*self.0.health.live().borrow() {
+            return Err(format!("no manager serves: {}", self.0.members.load().failures()));
         }
+        if self.0.proxy.lock().awaits_upstreams() {
+            return Err("no manager has listed the PBXs yet".to_owned());
+        }
+        Ok(())
     }
 
     /// Returns what does not work although the dispatcher is ready.
@@ -45,7 +48,8 @@ impl DispatcherStatus {
     fn upstreams(&self) -> impl Iterator<Item = String> {
         let silent = self.0.proxy.lock().silent_upstreams();
         silent.into_iter().map(|(upstream, since)| {
-            let (name, silence) = (self.0.upstreams[upstream].public_name(), (self.0.now() - since).as_secs());
+            let name = self.0.upstreams.get(upstream).map(|link| link.public_name()).unwrap_or_default();
+            let silence = (self.0.now() - since).as_secs();
             format!("the upstream {name} has not answered for {silence} s: calls and other requests for it are answered 504")
         })
     }

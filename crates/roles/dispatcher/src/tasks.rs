@@ -4,5 +4,6 @@ pub mod hop_link;
 pub mod manager_link;
 pub mod outbound;
 pub mod phone;
+pub mod servers;
 pub mod tcp;
 pub mod websocket;

@@ -10,7 +10,11 @@ pub const FORWARDED: &str = "forwarded";
 pub const FORWARDED_FOR: &str = "x-forwarded-for";
 
 /// Returns the last address on the way of a request that is no trusted proxy. `peer` is the other end of the connection.
-pub fn client_address(peer: SocketAddr, headers: &HeaderMap, is_proxy: &dyn Fn(IpAddr) -> bool) -> SocketAddr {
+pub fn client_address(
+    peer: SocketAddr,
+    headers: &HeaderMap,
+    is_proxy: &dyn Fn(IpAddr) -> bool,
+) -> SocketAddr {
     if !is_proxy(peer.ip()) {
         return peer;
     }

@@ -110,12 +110,17 @@ impl RepeatedForwards {
             Some(last) if last.target == target && now < last.until => last.repeats_left.saturating_sub(1),
             _ => max_repeats,
         };
-        self.0.insert(parties, RepeatedForward { invite, target: target.to_owned(), repeats_left, until: now + round });
+        self.0.insert(
+            parties,
+            RepeatedForward { invite, target: target.to_owned(), repeats_left, until: now + round },
+        );
     }
 
     /// Returns the target from which a call between these parties keeps returning. The next call is forwarded again.
     pub fn looping_target(&mut self, parties: u64, invite: Key, now: Instant) -> Option<String> {
-        self.0.peek(&parties).filter(|last| last.repeats_left == 0 && last.invite != invite && now < last.until)?;
+        self.0
+            .peek(&parties)
+            .filter(|last| last.repeats_left == 0 && last.invite != invite && now < last.until)?;
         Some(self.0.remove(&parties)?.target)
     }
 }

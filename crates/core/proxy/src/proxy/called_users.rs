@@ -31,7 +31,11 @@ impl Proxy {
                 CallHistory::of(&request.message, user)
             };
             self.recent_forwards.complete(request.caller_uri(), &mut history, now);
-            history.visited.extend(self.repeated_forwards.looping_target(request.parties(), request.key, now));
+            history.visited.extend(self.repeated_forwards.looping_target(
+                request.parties(),
+                request.key,
+                now,
+            ));
             request.history = history;
         }
         match &mut self.incoming {

@@ -44,7 +44,7 @@ impl Proxy {
             let registered =
                 || self.registrations.users_of(&contact).find_map(|user| token.user_in(user.domain()));
             let at_pbx_address = || token.user_in(&from.remote.ip().to_canonical().to_string());
-let user = served.or_else(registered).or_else(at_pbx_address);
+            let user = served.or_else(registered).or_else(at_pbx_address);
             return Some(Wanted { contact, user, known_by: KnownBy::ShortToken(token) });
         }
         let may_be_for_phone =
@@ -118,8 +118,8 @@ let user = served.or_else(registered).or_else(at_pbx_address);
         let user = user.filter(|user| !is_fresh && self.local.serves(user.domain()));
         let lookup = Lookup { key, messages: vec![request.clone()], from: *from, wanted, fallback };
         if is_delayed {
-return self.locator.wait_for_register(lookup, now);
-}
+            return self.locator.wait_for_register(lookup, now);
+        }
         full(network, Queue::Observed, self.locator.is_full().into());
         let Some(user) = user.filter(|_| !self.locator.is_full()) else {
             return self.located(lookup, None, now, network);
@@ -264,7 +264,10 @@ return self.locator.wait_for_register(lookup, now);
     pub(super) fn speaks_for(&self, from: &Flow, domain: &str) -> bool {
         let senders = self.upstreams.at(from.remote);
         senders.is_empty()
-            || self.upstreams.of_domain(self.local.domain_named(domain)).is_some_and(|upstream| senders.contains(&upstream))
+            || self
+                .upstreams
+                .of_domain(self.local.domain_named(domain))
+                .is_some_and(|upstream| senders.contains(&upstream))
     }
 
     /// Returns the upstream that gets the phone's requests in a dialog that begins with a request from this flow.

@@ -52,7 +52,12 @@ impl Proxy {
 
     /// Reports an accepted registration that is meant for a user here but counts for none. An upstream of the settings may have further
     /// domains.
-    pub(super) fn check_registered_domain(&self, response: &Message, upstream: usize, network: &mut dyn Network) {
+    pub(super) fn check_registered_domain(
+        &self,
+        response: &Message,
+        upstream: usize,
+        network: &mut dyn Network,
+    ) {
         let Some(user) = response.to().ok().and_then(|to| self.local.user_of(to.uri)) else { return };
         let domain = user.domain();
         let is_meant = self.upstreams[upstream].is_added() || local_addresses::literal(domain).is_some();
@@ -63,10 +68,12 @@ impl Proxy {
 
     /// Excludes most requests without parsing them.
     fn may_name_pbx(&self, request: &Message, from: &Flow) -> bool {
-        let has_address = |text: &[u8]| text.windows(2).any(|pair| matches!(pair, [b'@', b'0'..=b'9' | b'[']));
+        let has_address =
+            |text: &[u8]| text.windows(2).any(|pair| matches!(pair, [b'@', b'0'..=b'9' | b'[']));
         self.local.has_pbx_addresses()
             && !matches!(request.method(), Method::Notify | Method::Options | Method::Register)
-            && (has_address(request.request_uri().as_bytes()) || request.header(Name::From).is_some_and(has_address))
+            && (has_address(request.request_uri().as_bytes())
+                || request.header(Name::From).is_some_and(has_address))
             && !self.upstreams.is_server(from.remote)
     }
 

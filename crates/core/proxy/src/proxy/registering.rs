@@ -63,9 +63,16 @@ impl Registering {
 
 impl Proxy {
     /// Looks up the requests that have waited for this response to a REGISTER, which is recorded.
-    pub(super) fn resume_after_register(&mut self, key: Key, response: &Message, now: Instant, network: &mut dyn Network) {
+    pub(super) fn resume_after_register(
+        &mut self,
+        key: Key,
+        response: &Message,
+        now: Instant,
+        network: &mut dyn Network,
+    ) {
         for request in self.registering.end(key, response).unwrap_or_default() {
-            if let Some(Lookup { messages, from, wanted, .. }) = self.locator.take(Locator::question_key(request))
+            if let Some(Lookup { messages, from, wanted, .. }) =
+                self.locator.take(Locator::question_key(request))
                 && let Some(message) = messages.first()
             {
                 self.look_up(message, &from, wanted, now, network);

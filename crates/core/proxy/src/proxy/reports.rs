@@ -63,7 +63,9 @@ impl Proxy {
             if response.method() == Method::Options {
                 match self.locator.take(key) {
                     Some(lookup) => self.located(lookup, Onward::of(response), now, network),
-None if self.awaits_recipient(key) => self.finish_message(key, Some(response), now, network),
+                    None if self.awaits_recipient(key) => {
+                        self.finish_message(key, Some(response), now, network)
+                    }
                     None => self.call_decided(key, CallDecision::of(response), now, network),
                 }
                 return true;
@@ -90,7 +92,7 @@ None if self.awaits_recipient(key) => self.finish_message(key, Some(response), n
         if request.method() == Method::Options {
             match self.locator.take(key) {
                 Some(lookup) => self.located(lookup, None, now, network),
-None if self.awaits_recipient(key) => self.finish_message(key, None, now, network),
+                None if self.awaits_recipient(key) => self.finish_message(key, None, now, network),
                 None => self.call_decided(key, CallDecision::RING, now, network),
             }
             return true;

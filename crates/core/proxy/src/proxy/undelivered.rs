@@ -49,7 +49,11 @@ pub(super) enum Sender {
 
 impl Undelivered {
     pub fn new() -> Undelivered {
-        Undelivered { sent: Cache::new(WAITING), challenged: Cache::new(WAITING), accepted: Cache::new(WAITING) }
+        Undelivered {
+            sent: Cache::new(WAITING),
+            challenged: Cache::new(WAITING),
+            accepted: Cache::new(WAITING),
+        }
     }
 }
 
@@ -61,7 +65,9 @@ impl Proxy {
         let is_served = || {
             let target = Uri::parse(request.request_uri());
             let has_entry = |host| self.upstreams.entry_of(self.local.domain_named(host)).is_some();
-            target.is_ok_and(|target| target.user.is_some() && (self.local.is_local(&target) || has_entry(target.host)))
+            target.is_ok_and(|target| {
+                target.user.is_some() && (self.local.is_local(&target) || has_entry(target.host))
+            })
         };
         let is_keepable = request.method() == Method::Message
             && request.bytes().len() <= LONGEST
@@ -86,7 +92,8 @@ impl Proxy {
             && self.kind_of(upstream, response).is_some_and(PbxKind::drops_accepted_messages);
         let Some(undelivered) = self.undelivered.as_mut().filter(|_| may_be_dropped) else { return false };
         let key = branch.key;
-        let recipient = undelivered.sent.peek(&key).and_then(|sent| self.local.user_of(sent.request.request_uri()));
+        let recipient =
+            undelivered.sent.peek(&key).and_then(|sent| self.local.user_of(sent.request.request_uri()));
         let Some(recipient) = recipient else { return false };
         undelivered.accepted.insert(key, (branch.back, forward::without_via(response)));
         let question = self.origin(key).phones_question(&recipient.uri(), response.call_id());
@@ -102,7 +109,13 @@ impl Proxy {
     }
 
     /// Continues with the answer of a manager about the recipient, or without an answer.
-    pub(super) fn finish_message(&mut self, key: Key, answer: Option<&Message>, now: Instant, network: &mut dyn Network) {
+    pub(super) fn finish_message(
+        &mut self,
+        key: Key,
+        answer: Option<&Message>,
+        now: Instant,
+        network: &mut dyn Network,
+    ) {
         let accepted = self.undelivered.as_mut().and_then(|undelivered| undelivered.accepted.remove(&key));
         let Some((sender, response)) = accepted else { return };
         let is_off = answer.is_some_and(|answer| answer.extension(USER_IS_OFF).is_some());

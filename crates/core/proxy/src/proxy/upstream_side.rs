@@ -133,7 +133,9 @@ impl Proxy {
             let key = branch::key(request, from);
             // A registration is of use only at the present upstream.
             let begun = self.upstreams.of_transaction(key).filter(|_| request.method() != Method::Register);
-            let Some(upstream) = begun.or_else(|| self.upstreams.of_request(request, &self.local)) else { return false };
+            let Some(upstream) = begun.or_else(|| self.upstreams.of_request(request, &self.local)) else {
+                return false;
+            };
             self.request_upstream(upstream, request, from, now, network);
             match request.method() {
                 Method::Register => self.register(key, request, from, now, network),
@@ -243,7 +245,8 @@ impl Proxy {
             return self.refuse(request, from, refusal, network);
         }
         if next_hop.is_none() && self.settings.limit_wrong_passwords.unwrap_or(self.is_founded_at_4) {
-            let phone = self.forwarder.reported_source(request, from).map_or(from.remote, |reported| reported.0);
+            let phone =
+                self.forwarder.reported_source(request, from).map_or(from.remote, |reported| reported.0);
             let admission = self.passwords.admit(key, request, at, phone, now);
             if !self.enforce(request, from, admission, Excess::WrongPasswords, network) {
                 return;
@@ -450,8 +453,8 @@ impl Proxy {
             self.upstreams[upstream].failover.handle_timeout(now);
             self.perform_failover(upstream, now, network);
             if self.upstreams[upstream].is_removed() {
-continue;
-}
+                continue;
+            }
             self.watch_upstream(upstream, now, network);
             if let Some(registrations) = self.upstreams[upstream].take_bypassing(now) {
                 network.note(ProxyEvent::CallsBypass { upstream, registrations });
@@ -552,13 +555,6 @@ continue;
         let request = &relayed.request;
         let kind = if request.method() == Method::Register { self.kind_of(at, request) } else { None };
         let profile = UpstreamProfile { parameter: self.upstreams.parameter(at), kind };
-        self.relay.to_upstream(
-            relayed,
-            key,
-            next_hop,
-            &profile,
-            &self.local,
-            &self.forwarder,
-        )
+        self.relay.to_upstream(relayed, key, next_hop, &profile, &self.local, &self.forwarder)
     }
 }

@@ -51,7 +51,14 @@ impl PasswordAttempts {
     }
 
     /// Counts a new request for the upstream with this position, and returns whether it is admitted.
-    pub fn admit(&mut self, key: Key, request: &Message, upstream: usize, phone: SocketAddr, now: Instant) -> Admission {
+    pub fn admit(
+        &mut self,
+        key: Key,
+        request: &Message,
+        upstream: usize,
+        phone: SocketAddr,
+        now: Instant,
+    ) -> Admission {
         // A call can always be ended.
         if matches!(request.method(), Method::Ack | Method::Cancel | Method::Bye) {
             return Admission::Pass;
@@ -123,7 +130,8 @@ impl PasswordAttempts {
 fn accounts_of(request: &Message, upstream: usize) -> SmallVec<[AccountHash; 1]> {
     let mut accounts = SmallVec::<[AccountHash; 1]>::new();
     for line in request.headers(Name::Authorization).chain(request.headers(Name::ProxyAuthorization)) {
-        let name = Credentials::parse(line).map(|digest| format!("{upstream} {} {}", digest.username, digest.realm));
+        let name =
+            Credentials::parse(line).map(|digest| format!("{upstream} {} {}", digest.username, digest.realm));
         let account = placement::hash(name.unwrap_or_default().to_ascii_lowercase().as_bytes());
         if !accounts.contains(&account) {
             accounts.push(account);
@@ -134,7 +142,8 @@ fn accounts_of(request: &Message, upstream: usize) -> SmallVec<[AccountHash; 1]>
 
 /// Returns whether a challenge refuses only the nonce (RFC 7616 section 3.3).
 fn is_stale(response: &Message) -> bool {
-    let mut challenges = response.headers(Name::WwwAuthenticate).chain(response.headers(Name::ProxyAuthenticate));
+    let mut challenges =
+        response.headers(Name::WwwAuthenticate).chain(response.headers(Name::ProxyAuthenticate));
     challenges.any(|challenge| {
         let challenge = String::from_utf8_lossy(challenge).replace([' ', '"'], "");
         challenge.split(',').any(|parameter| parameter.eq_ignore_ascii_case("stale=true"))

@@ -116,8 +116,8 @@ impl Relay {
                     local.stream(listener)
                 };
                 // Behind a proxy that has added a Path, requests would bypass this proxy unless it adds a Path too.
-                let is_by_contact =
-                    upstream.kind.is_some_and(PbxKind::uses_path_only_for_calls) && request.header(Name::Path).is_none();
+                let is_by_contact = upstream.kind.is_some_and(PbxKind::uses_path_only_for_calls)
+                    && request.header(Name::Path).is_none();
                 let form = if is_by_contact { ContactForm::Address } else { self.contact };
                 let edit = contact::with_tokens(
                     request,
@@ -126,7 +126,11 @@ impl Relay {
                     is_by_contact,
                     edit,
                 );
-                if !is_by_contact && self.adds_path(request) { with_path(request, &route, edit) } else { edit }
+                if !is_by_contact && self.adds_path(request) {
+                    with_path(request, &route, edit)
+                } else {
+                    edit
+                }
             }
             method if records(method) => edit
                 .push_record_route(local.public_record_route(from.listener, from.transport, scheme))

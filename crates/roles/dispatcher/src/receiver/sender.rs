@@ -142,40 +142,39 @@ impl Network for Sender<'_> {
             ProxyEvent::Retried => metrics.retried.increment(1),
             ProxyEvent::TimedOut => metrics.gave_up.increment(1),
             ProxyEvent::Oversize(how) => metrics.oversize(how),
-            ProxyEvent::UpstreamAsked(upstream) => receiver.upstreams[upstream].metrics.requests.increment(1),
+            ProxyEvent::UpstreamAsked(upstream) => {
+                receiver.upstreams.record(upstream, |metrics| metrics.requests.increment(1))
+            }
             ProxyEvent::UpstreamSilent(upstream) => {
-                let upstream = &receiver.upstreams[upstream];
-                upstream.metrics.set_live(false);
+                receiver.upstreams.record(upstream, |metrics| metrics.set_live(false));
                 warn!(
-                    upstream = upstream.name(),
+                    upstream = receiver.upstreams.name(upstream),
                     "The upstream does not answer: calls and other requests for it are answered 504 until it does"
                 );
             }
             ProxyEvent::UpstreamUnchecked(upstream) => {
-                let upstream = &receiver.upstreams[upstream];
-                upstream.metrics.set_live(true);
+                receiver.upstreams.record(upstream, |metrics| metrics.set_live(true));
                 info!(
-                    upstream = upstream.name(),
+                    upstream = receiver.upstreams.name(upstream),
                     "The upstream is not checked while this host lacks the address of its listener"
                 );
             }
             ProxyEvent::ContactsOnConnection(upstream) => warn!(
-                upstream = receiver.upstreams[upstream].name(),
+                upstream = receiver.upstreams.name(upstream),
                 "The upstream reaches phones over the connection of this dispatcher and ignores Path. When this dispatcher stops or \
                  fails, its phones get no calls until they register again. Reach the upstream over UDP, or turn Path on there \
                  (Asterisk: support_path = yes, rewrite_contact = no)"
             ),
             ProxyEvent::UpstreamAnswers { upstream, after } => {
-                let upstream = &receiver.upstreams[upstream];
-                upstream.metrics.set_live(true);
-                info!(upstream = upstream.name(), silence = ?after, "The upstream answers again");
+                receiver.upstreams.record(upstream, |metrics| metrics.set_live(true));
+                info!(upstream = receiver.upstreams.name(upstream), silence = ?after, "The upstream answers again");
             }
             ProxyEvent::CallsBypass { upstream, registrations } => {
                 static LOGGED: LogLimit<usize> = LogLimit::new();
-                receiver.upstreams[upstream].metrics.bypassing.increment(registrations);
+                receiver.upstreams.record(upstream, |metrics| metrics.bypassing.increment(registrations));
                 if LOGGED.admits(upstream) {
                     warn!(
-                        upstream = receiver.upstreams[upstream].name(),
+                        upstream = receiver.upstreams.name(upstream),
                         registrations,
                         "Calls to phones seem to bypass the dispatcher, so call rules and lamps miss them: the upstream has confirmed \
                          no Path, and has sent no request for a phone here. Turn Path on there (Asterisk: support_path, Kamailio: \

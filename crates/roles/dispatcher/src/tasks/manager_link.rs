@@ -115,8 +115,8 @@ fn handle_pong(link: &Link, answer: &Message, receiver: &Receiver) {
         link.record_failure(format_args!("a ping was answered {status} {}", answer.reason()));
     }
     if answer.extension(FOUNDED_AT_4).is_some() {
-receiver.proxy.lock().set_founded_at_4();
-}
+        receiver.proxy.lock().set_founded_at_4();
+    }
     receiver.manager_answered(link.id, pong);
 }
 

@@ -36,6 +36,7 @@ pub async fn serve(request: ConnectRequest, receiver: Arc<Receiver>, closing: Ca
             Transport::Tls => {
                 match phone.handshake(logged(target, secure(remote, host.as_deref(), &receiver))).await {
                     Some(stream) => {
+                        warn_of_plain_requests(&flow, &receiver);
                         // A peer may send its own SUBSCRIBEs over this connection.
                         let peer =
                             receiver.config.peers.iter().position(|peer| Some(&peer.host) == host.as_ref());
@@ -72,18 +73,34 @@ async fn logged<T>(target: ServerAddress, opening: impl Future<Output = io::Resu
     })
 }
 
+/// Warns if a server that is reached over TLS is given the address of a listener without TLS.
+fn warn_of_plain_requests(flow: &Flow, receiver: &Receiver) {
+    static LOGGED: LogLimit<SocketAddr> = LogLimit::new();
+    if !receiver.local.speaks(flow.listener, Transport::Tls) && LOGGED.admits(flow.remote) {
+        warn!(
+            server = %flow.remote,
+            "A server is reached over TLS, but may send its NOTIFYs and calls, which name callers, over plain TCP: add a listener with \
+             transport = \"tls\" to `dispatcher.listeners`"
+        );
+    }
+}
+
+/// `host` is the name of a PBX or a peer; `None` for an upstream.
 async fn secure(remote: SocketAddr, host: Option<&str>, receiver: &Receiver) -> io::Result<tls::Stream> {
     let socket = TcpStream::connect(remote).await?;
     let _ = keep_alive(&SockRef::from(&socket));
-    let upstream = receiver.proxy.lock().upstream_at(remote);
-    let peer = receiver.config.peers.iter().find(|peer| Some(&*peer.host) == host);
-    match (
-        host,
-        upstream.map(|position| &receiver.upstreams[position]),
-        peer.map(|peer| &peer.client).or(receiver.config.pbx_tls.as_ref()),
-    ) {
-        (Some(host), _, Some(tls)) => tls.open(socket, host, tls::Protocol::Sip).await,
-        (None, Some(upstream), _) => upstream.secure(socket).await,
-        _ => Err(io::Error::other("no CA is trusted; set `dispatcher.upstream_ca`")),
+    if let Some(peer) = receiver.config.peers.iter().find(|peer| Some(&*peer.host) == host) {
+        return peer.client.open(socket, &peer.host, tls::Protocol::Sip).await;
+    }
+    // A PBX that is also an upstream has one CA and gets one client certificate, for calls and for subscriptions.
+    let positions = receiver.proxy.lock().upstreams_with(remote);
+    let upstream = positions
+        .into_iter()
+        .filter_map(|position| receiver.upstreams.get(position))
+        .find(|upstream| upstream.config.tls.is_some() && host.is_none_or(|host| host == upstream.name()));
+    match (upstream, host.zip(receiver.config.pbx_tls.as_ref())) {
+        (Some(upstream), _) => upstream.secure(socket).await,
+        (None, Some((host, tls))) => tls.open(socket, host, tls::Protocol::Sip).await,
+        (None, None) => Err(io::Error::other("no CA is trusted; set `dispatcher.upstream_ca`")),
     }
 }

@@ -133,7 +133,11 @@ async fn write<S: AsyncRead + AsyncWrite + Unpin>(
     sink: &mut SplitSink<WebSocketStream<S>, Message>,
 ) -> Result<(), Error> {
     loop {
-        let taken = if keep_alive.is_zero() { Ok(outbox.take().await) } else { timeout(keep_alive, outbox.take()).await };
+        let taken = if keep_alive.is_zero() {
+            Ok(outbox.take().await)
+        } else {
+            timeout(keep_alive, outbox.take()).await
+        };
         let Ok((messages, cost)) = taken else {
             sink.send(Message::Ping(Bytes::new())).await?;
             continue;

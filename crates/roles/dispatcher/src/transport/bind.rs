@@ -10,7 +10,6 @@ use tokio::net::{TcpListener, UdpSocket};
 use super::datagrams;
 use super::udp::UdpPort;
 use crate::config::SocketLimits;
-use crate::upstream::dns::NoDns;
 
 /// Connections that the kernel queues until they are accepted.
 const BACKLOG: i32 = 1024;
@@ -40,8 +39,6 @@ pub enum DispatcherStartError {
         "the upstream has the address {0}: configure a listener for UDP and TCP with the same address family"
     )]
     UpstreamFamily(SocketAddr),
-    #[error(transparent)]
-    NoDns(#[from] NoDns),
 }
 
 /// Binds a public listener to one port for TCP and UDP. Port 0 selects one that is free for both.

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use dispatcher::SocketLimits;
-use dispatcher::upstream::dns::Dns;
 use proxy::upstream::locate::Destination;
 use sip::Transport;
 
@@ -22,11 +21,11 @@ async fn a_server_is_found_by_naptr_srv_and_a_in_their_order() {
     server.srv("_sip._udp.pbx.test", 10, "one.pbx.test", 5060);
     server.a("one.pbx.test", [127, 0, 0, 1]);
     server.a("two.pbx.test", [127, 0, 0, 2]);
-    let dns = Dns::new(&[server.address], &limits()).unwrap();
+    let dns = limits().dns(&[server.address]);
 
     let located = soon(dns.locate(&Destination::parse("sip:pbx.test").unwrap(), &SPEAKS)).await;
 
-    let targets = located.found.targets(0);
+    let targets = located.servers.targets(0);
     let targets: Vec<_> =
         targets.iter().map(|target| (target.transport, target.address.to_string())).collect();
     assert_eq!(
@@ -37,7 +36,7 @@ async fn a_server_is_found_by_naptr_srv_and_a_in_their_order() {
             (Transport::Udp, "127.0.0.1:5060".into()),
         ]
     );
-    assert!(located.complete && located.good_for.is_some());
+    assert!(located.is_complete);
     assert_eq!(server.asked()[0], "NAPTR pbx.test.");
 }
 
@@ -46,7 +45,7 @@ async fn a_failed_query_differs_from_an_answer_without_records() {
     let server = NameServer::start().await;
     server.a("pbx.test", [127, 0, 0, 1]);
     let quick = SocketLimits { lookup: Duration::from_millis(100), ..limits() };
-    let dns = Dns::new(&[server.address], &limits()).unwrap();
+    let dns = limits().dns(&[server.address]);
     let destination = Destination::parse("sip:pbx.test:5070").unwrap();
     let unknown = Destination::parse("sip:unknown.test:5070").unwrap();
 
@@ -54,11 +53,11 @@ async fn a_failed_query_differs_from_an_answer_without_records() {
     let missing = soon(dns.locate(&unknown, &SPEAKS)).await;
     let address = server.address;
     server.stop().await;
-    let gone = soon(Dns::new(&[address], &quick).unwrap().locate(&destination, &SPEAKS)).await;
+    let gone = soon(quick.dns(&[address]).locate(&destination, &SPEAKS)).await;
 
-    assert_eq!(known.found.addresses().collect::<Vec<_>>(), ["127.0.0.1:5070".parse().unwrap()]);
-    assert!(known.complete && missing.complete && missing.found.is_empty());
-    assert!(!gone.complete && gone.found.is_empty());
+    assert_eq!(known.servers.addresses().collect::<Vec<_>>(), ["127.0.0.1:5070".parse().unwrap()]);
+    assert!(known.is_complete && missing.is_complete && missing.servers.is_empty());
+    assert!(!gone.is_complete && gone.servers.is_empty());
 }
 
 fn limits() -> SocketLimits {

@@ -199,7 +199,7 @@ async fn the_next_server_is_used_when_one_refuses_or_is_unreachable() {
     dns.srv("_sip._udp.pbx.test", 2, "host.pbx.test", good.address().port());
     dns.a("host.pbx.test", [127, 0, 0, 1]);
     let mut config = before(&manager, "sip:pbx.test");
-    config.upstream.as_mut().unwrap().name_servers = vec![dns.address];
+    config.name_servers = vec![dns.address];
     let server = Running::start(config).await;
 
     let received = send_until_received(&phone, &busy, &server).await;
@@ -225,7 +225,7 @@ async fn a_server_that_refuses_a_call_while_the_next_accepts_it_gets_an_ack() {
     dns.srv("_sip._udp.pbx.test", 2, "host.pbx.test", good.address().port());
     dns.a("host.pbx.test", [127, 0, 0, 1]);
     let mut config = before(&manager, "sip:pbx.test;transport=udp");
-    config.upstream.as_mut().unwrap().name_servers = vec![dns.address];
+    config.name_servers = vec![dns.address];
     let server = Running::start(config).await;
     let probe = send_until_received(&phone, &busy, &server).await;
     busy.send(ok(&probe), server.public).await;
@@ -309,7 +309,7 @@ fn before(manager: &FakeManager, upstream: &str) -> DispatcherConfig {
     let mut config = config(&[manager]);
     config.domains = vec!["lab.test".to_owned()];
     let destination = Destination::parse(upstream).unwrap();
-    config.upstream = Some(UpstreamConfig { destination, tls: None, name_servers: Vec::new() });
+    config.upstream = Some(UpstreamConfig { destination, tls: None });
     config
 }
 

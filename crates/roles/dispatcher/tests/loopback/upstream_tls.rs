@@ -159,7 +159,7 @@ impl Lab {
     fn before(&self, uri: &str) -> DispatcherConfig {
         let ca = self.folder.path().join("upstream-ca.crt");
         std::fs::write(&ca, &self.authority.pem).unwrap();
-        let outside = ExternalTls::new("upstream", ExternalTlsFiles { ca: Some(ca), own: None }).unwrap();
+        let outside = ExternalTls::for_pbx("upstream", ExternalTlsFiles { ca: Some(ca), own: None }).unwrap();
         let mut config = config(&[&self.manager]);
         let (folder, front) = self.authority.phone_tls(&["127.0.0.1"]);
         config.phone_tls = Some(front);
@@ -167,8 +167,8 @@ impl Lab {
         config.listeners.push(Listener { endpoint: loopback().into(), protocol: ListenerProtocol::Tls });
         config.domains = vec!["lab.test".to_owned()];
         let destination = Destination::parse(uri).unwrap();
-        config.upstream =
-            Some(UpstreamConfig { tls: Some(outside), name_servers: vec![self.dns.address], destination });
+        config.upstream = Some(UpstreamConfig { tls: Some(outside), destination });
+        config.name_servers = vec![self.dns.address];
         config
     }
 }

@@ -13,7 +13,9 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, Uri, header};
 use axum::middleware::Next;
 use axum::response::Response;
-use http_client::forwarded::{FORWARDED, FORWARDED_FOR, client_address, forwarded_for, forwarded_values, x_forwarded_for};
+use http_client::forwarded::{
+    FORWARDED, FORWARDED_FOR, client_address, forwarded_for, forwarded_values, x_forwarded_for,
+};
 use ipnet::IpNet;
 
 use crate::server::ClientAddress;

@@ -206,8 +206,14 @@ fn relayed_with(path: Path, text: &str) -> Message {
     let relayed = Relayed { request: parse(text.to_owned().into()), from: phone() };
     let target = ServerAddress { transport: Transport::Tcp, address: "203.0.113.1:5060".parse().unwrap() };
     let key = branch::key(&relayed.request, &relayed.from);
-    let edited =
-        relay(path).to_upstream(&relayed, key, NextHop { target, attempt: 0 }, &UpstreamProfile::default(), &local(), &forwarder());
+    let edited = relay(path).to_upstream(
+        &relayed,
+        key,
+        NextHop { target, attempt: 0 },
+        &UpstreamProfile::default(),
+        &local(),
+        &forwarder(),
+    );
     parse(edited.unwrap().1)
 }
 
