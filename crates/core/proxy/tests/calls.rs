@@ -12,6 +12,9 @@ use proxy::{DomainUpstream, Network, Proxy, ProxyEvent, ProxySettings, ServerAdd
 use sip::control::{Location, Offer, Onward};
 use sip::{Edit, Instant, Message, MessageLimits, Method, Name, ResponseWriter, Secret, Transport};
 
+#[path = "calls/pbxs.rs"]
+mod pbxs;
+
 const PBX: &str = "203.0.113.1:5060";
 const OTHER_PBX: &str = "203.0.113.2:5060";
 /// The number of a connection that is not open.
@@ -513,6 +516,7 @@ struct Sent {
     to_phones: Vec<(Flow, Message)>,
     responses: Vec<(Flow, Message)>,
     bypassing: u64,
+    unserved_domains: Vec<String>,
     contacts_on_connection: u64,
     is_upstream_silent: bool,
 }
@@ -565,6 +569,7 @@ impl Network for Sent {
     fn note(&mut self, note: ProxyEvent<'_>) {
         match note {
             ProxyEvent::CallsBypass { registrations, .. } => self.bypassing += registrations,
+            ProxyEvent::UnservedDomain(domain) => self.unserved_domains.push(domain.into()),
             ProxyEvent::UpstreamSilent(_) => self.is_upstream_silent = true,
             ProxyEvent::ContactsOnConnection(_) => self.contacts_on_connection += 1,
             ProxyEvent::UpstreamAnswers { .. } | ProxyEvent::UpstreamUnchecked(_) => {

@@ -260,6 +260,7 @@ impl Drop for Phone {
         if !self.receiver.config.peers.is_empty() {
             self.receiver.proxy.lock().set_peer(self.connection.number, None);
         }
+        self.receiver.proxy.lock().handle_flow_closed(&self.flow, self.receiver.now());
         if matches!(self.flow.transport, Transport::Ws | Transport::Wss) {
             self.receiver.proxy.lock().set_client(self.connection.number, None);
         }

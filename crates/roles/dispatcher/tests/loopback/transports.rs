@@ -233,6 +233,41 @@ async fn a_websocket_without_the_subprotocol_is_refused_with_400() {
 }
 
 #[tokio::test]
+async fn an_idle_websocket_gets_pings() {
+    let manager = FakeManager::start().await;
+    let lab = Lab::of(&manager, &[(ListenerProtocol::Ws, V4)], |config| {
+        config.proxy.keep_alive = Duration::from_millis(200)
+    })
+    .await;
+
+    let mut websocket = lab.websocket(0).await;
+
+    assert!(next(&mut websocket).await.unwrap().is_ping());
+    assert!(next(&mut websocket).await.unwrap().is_ping());
+}
+
+#[tokio::test]
+async fn only_a_trusted_reverse_proxy_names_the_phone_of_a_websocket() {
+    for (proxies, expected) in [("127.0.0.0/8", Some("198.51.100.7")), ("192.0.2.0/24", None)] {
+        let mut manager = FakeManager::start().await;
+        let lab = Lab::of(&manager, &[(ListenerProtocol::Ws, V4)], |config| {
+            config.proxy.reverse_proxies = vec![proxies.parse().unwrap()];
+        })
+        .await;
+        let mut request = upgrade(Some("sip"));
+        request
+            .headers_mut()
+            .insert("x-forwarded-for", HeaderValue::from_static("203.0.113.9, 198.51.100.7"));
+        let (mut websocket, _) = client_async(request, lab.socket(0).await).await.unwrap();
+
+        websocket.send(Message::text(subscribe("WS", "1"))).await.unwrap();
+
+        let source = sip::control::ReportedSource::of(&manager.receive().await);
+        assert_eq!(source.map(|source| source.0.ip().to_string()).as_deref(), expected);
+    }
+}
+
+#[tokio::test]
 async fn a_page_that_is_not_listed_is_refused_with_403() {
     let manager = FakeManager::start().await;
     let lab = Lab::of(&manager, &[(ListenerProtocol::Ws, V4)], |config| {

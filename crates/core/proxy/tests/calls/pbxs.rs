@@ -1,0 +1,379 @@
+//! In front of PBXs: entries that come and go, the habits of each kind, and what the dispatcher keeps from a PBX.
+
+use proxy::AddedUpstream;
+use sip::PbxKind;
+use sip::control::{Answer, DiversionReason, ReportedSource, VISITED};
+
+use super::*;
+
+const PHONE: &str = "198.51.100.7:40000";
+const EDGE: &str = "198.51.100.1:5060";
+const OWN_CALL: &str = "Vedette-Own-Call: yes\r\n";
+
+#[test]
+fn one_entry_serves_300_domains() {
+    let domains: Vec<_> = (0..300).map(|number| format!("t{number}.test")).collect();
+    let mut lab = Lab::new(1, ProxySettings::default());
+    lab.proxy.set_added_domains(&domains);
+    lab.set_entries(&[AddedUpstream { domains: domains.clone(), ..entry(PBX) }, entry(OTHER_PBX)]);
+
+    for domain in &domains {
+        assert_eq!(lab.server_for(&call_of(&format!("101@{domain}"))), server(PBX));
+    }
+    assert_eq!(lab.server_for(&call_of("101@lab.test")), server(OTHER_PBX));
+}
+
+#[test]
+fn the_default_upstream_keeps_the_domains_of_the_settings() {
+    let mut lab = Lab::with_upstream(1);
+    lab.proxy.set_added_domains(&["tenant.test".into()]);
+
+    lab.set_entries(&[AddedUpstream {
+        domains: vec!["lab.test".into(), "tenant.test".into()],
+        ..entry(OTHER_PBX)
+    }]);
+
+    assert_eq!(lab.server_for(&call_of("101@lab.test")), server(PBX));
+    assert_eq!(lab.server_for(&call_of("101@tenant.test")), server(OTHER_PBX));
+}
+
+#[test]
+fn the_pbx_of_all_domains_gets_an_anonymous_emergency_call() {
+    let mut lab = Lab::with_entry(
+        1,
+        AddedUpstream { domains: vec!["lab.test".into(), "other.test".into()], ..entry(PBX) },
+    );
+
+    let call = request("INVITE", "urn:service:sos", "anonymous@anonymous.invalid", "");
+
+    assert_eq!(lab.server_for(&call), server(PBX));
+}
+
+#[test]
+fn a_call_stays_at_its_server_when_the_entry_is_changed_or_removed() {
+    for (entries, next) in [(vec![entry(OTHER_PBX)], server(OTHER_PBX)), (vec![], None)] {
+        let mut lab = Lab::with_entry(1, entry(PBX));
+        lab.receive(&call_of("alice@lab.test"), udp(PHONE));
+        let (_, invite) = lab.sent.to_servers.pop().unwrap();
+        let routes: Vec<_> =
+            invite.values(Name::RecordRoute).map(|route| str::from_utf8(route).unwrap()).collect();
+
+        lab.set_entries(&entries);
+
+        assert_eq!(lab.server_for(&request("CANCEL", "sip:100@lab.test", "alice@lab.test", "")), server(PBX));
+        lab.receive(&parse(ResponseWriter::new(&invite, 200).to_tag("b").finish()), udp(PBX));
+        assert_eq!(lab.statuses(), [200]);
+        assert_eq!(lab.server_for(&in_dialog("BYE", [routes[1], routes[0]])), server(PBX));
+        lab.receive(&in_dialog("BYE", [routes[0], routes[1]]), udp(PBX));
+        assert_eq!(lab.sent.to_phones.pop().unwrap().0, udp(PHONE));
+        assert_eq!(lab.server_for(&call_of("bob@lab.test")), next);
+        assert_eq!(lab.server_for(&in_dialog("SUBSCRIBE", [routes[1], routes[0]])), None);
+        assert_eq!(lab.statuses(), [200, 481], "the phone subscribes anew");
+    }
+}
+
+#[test]
+fn a_removed_pbx_cancels_its_call_but_starts_none_and_gets_no_probes() {
+    let mut lab = Lab::with_entry(1, entry(PBX));
+    let (register, _) = lab.register(udp(PHONE));
+    let headers = format!("Route: {}\r\n{OWN_CALL}", register.text(Name::Path).unwrap());
+    lab.receive(&request("INVITE", CONTACT, "100@lab.test", &headers), udp(PBX));
+
+    lab.set_entries(&[]);
+    lab.receive(&request("CANCEL", CONTACT, "100@lab.test", &headers), udp(PBX));
+    lab.receive(&request("INVITE", CONTACT, "101@lab.test", &headers), udp(PBX));
+    lab.proxy.handle_timeout(Instant(60_000), &mut lab.sent);
+
+    let methods: Vec<_> = lab.sent.to_phones.iter().map(|(_, request)| request.method()).collect();
+    assert_eq!(methods, [Method::Invite, Method::Cancel]);
+    assert_eq!(lab.statuses(), [403]);
+    assert!(lab.sent.to_servers.is_empty());
+}
+
+#[test]
+fn the_position_of_a_removed_server_is_used_again_after_a_day() {
+    let mut lab = Lab::with_entry(1, entry(PBX));
+    assert_eq!(lab.proxy.set_added_upstreams(&[entry(OTHER_PBX)], NOW), [Some(1)]);
+    let later = Instant(90_000_000);
+
+    lab.proxy.handle_timeout(later, &mut lab.sent);
+
+    assert_eq!(lab.proxy.upstream_at(udp(PBX).remote), None);
+    assert_eq!(
+        lab.proxy.set_added_upstreams(&[entry(OTHER_PBX), entry("pbx.lab.test")], later),
+        [Some(1), Some(0)]
+    );
+}
+
+#[test]
+fn a_pressed_key_reaches_the_pbx_as_the_phone_dialled_it() {
+    let mut lab = Lab::with_entry(1, entry(PBX));
+
+    for name in ["102", "**102", "park+*5901", "park%2B*5901", "*97", "*48", "%2A48"] {
+        for host in ["lab.test", "203.0.113.1", "192.0.2.1"] {
+            let target = format!("sip:{name}@{host}");
+            lab.receive(
+                &request("INVITE", &target, "alice@lab.test", "Replaces: c;to-tag=t;from-tag=f\r\n"),
+                udp(PHONE),
+            );
+
+            let (_, invite) = lab.sent.to_servers.pop().expect(&target);
+            assert_eq!(invite.request_uri(), target);
+            assert_eq!(invite.extension("Replaces"), Some(&b"c;to-tag=t;from-tag=f"[..]));
+        }
+    }
+    assert_eq!(lab.server_for(&request("INVITE", "sip:*481@lab.test", "alice@lab.test", "")), None);
+}
+
+#[test]
+fn freeswitch_gets_no_path_and_reaches_a_phone_at_any_dispatcher() {
+    let mut own = Lab::with_entry(1, freeswitch());
+    let mut other = Lab::with_entry(2, freeswitch());
+    let connection = Flow { transport: Transport::Tcp, connection: 7, ..udp(PHONE) };
+    let (register, accepted) = own.register(connection);
+    let report = own.sent.to_managers.pop().unwrap();
+    let phones = vec![Location { contact: CONTACT.into(), route: report.text(Name::Path).unwrap().into() }];
+
+    other.receive(&request("OPTIONS", contact(&register), "pbx@lab.test", ""), udp(PBX));
+    let question = other.sent.to_managers.pop().unwrap();
+    other.answer_as_manager(Onward { user: "alice@lab.test".into(), phones }.response(&question, "m"));
+    other.pass_envelope(&mut own);
+
+    assert_eq!(register.header(Name::Path), None);
+    assert!(contact(&register).starts_with("sip:alice@192.0.2.1:5060;vedette="), "{register:?}");
+    assert_eq!(contact(&accepted), CONTACT);
+    assert_eq!(own.sent.to_phones.pop().unwrap().0, connection);
+}
+
+#[test]
+fn a_request_by_path_shows_that_calls_pass_the_dispatcher() {
+    let mut lab = Lab::with_upstream(1);
+    let (register, _) = lab.register(udp(PHONE));
+    let route = format!("Route: {}\r\n", register.text(Name::Path).unwrap());
+
+    lab.receive(&request("OPTIONS", CONTACT, "pbx@lab.test", &route), udp(PBX));
+    lab.register(udp("198.51.100.7:40001"));
+    lab.proxy.handle_timeout(Instant(600_000), &mut lab.sent);
+
+    assert_eq!(lab.sent.bypassing, 0);
+}
+
+#[test]
+fn options_before_the_response_to_a_register_reach_the_phone_only_if_it_is_accepted() {
+    for (status, port) in [(200, 40001), (401, 40000)] {
+        let mut lab = Lab::with_upstream(1);
+        let (earlier, _) = lab.register(udp(PHONE));
+        lab.receive(&register_of("alice@lab.test", CONTACT), udp("198.51.100.7:40001"));
+
+        lab.receive(&request("OPTIONS", contact(&earlier), "pbx@lab.test", ""), udp(PBX));
+        assert!(lab.sent.to_phones.is_empty());
+        lab.answer_as_upstream(status);
+
+        assert_eq!(lab.sent.to_phones.pop().unwrap().0.remote.port(), port);
+    }
+}
+
+#[test]
+fn the_address_of_a_pbx_is_a_name_of_its_only_domain() {
+    let mut lab = Lab::with_entry(1, entry(PBX));
+
+    let stored = lab.register_rewritten("alice@203.0.113.1", CONTACT, 40000);
+    let report = lab.sent.to_managers.pop().unwrap();
+    lab.receive(&request("INVITE", &stored, "100@203.0.113.1", ""), udp(PBX));
+    let question = lab.sent.to_managers.pop().unwrap();
+    lab.receive(
+        &request("SUBSCRIBE", "sip:bob@203.0.113.1:5060", "alice@203.0.113.1", "Event: dialog\r\n"),
+        udp(PHONE),
+    );
+    let subscribe = lab.sent.to_managers.pop().unwrap();
+
+    assert_eq!(report.to().unwrap().uri, "sip:alice@lab.test");
+    assert_eq!(question.request_uri(), "sip:alice@lab.test");
+    assert_eq!(subscribe.request_uri(), "sip:bob@lab.test");
+    assert_eq!(subscribe.text(Name::From), Some("<sip:alice@lab.test>;tag=a"));
+    assert!(lab.sent.unserved_domains.is_empty());
+}
+
+#[test]
+fn a_phone_with_the_address_of_a_pbx_of_two_domains_is_reported() {
+    let mut lab = Lab::with_upstream(1);
+
+    lab.register_rewritten("alice@203.0.113.1", CONTACT, 40000);
+
+    assert_eq!(lab.sent.unserved_domains, ["203.0.113.1"]);
+}
+
+#[test]
+fn a_message_that_the_pbx_accepts_goes_to_the_managers_only_if_the_user_is_off() {
+    for is_off in [false, true] {
+        let mut lab = Lab::with_entry(1, freeswitch());
+        lab.receive(&request("MESSAGE", "sip:bob@lab.test", "alice@lab.test", ""), udp(PHONE));
+        lab.answer_as_upstream(202);
+        let question = lab.sent.to_managers.pop().unwrap();
+
+        lab.answer_as_manager(if is_off {
+            Onward::response_for_off("bob@lab.test", &question, "m")
+        } else {
+            Onward { user: "bob@lab.test".into(), phones: vec![] }.response(&question, "m")
+        });
+
+        assert_eq!(lab.sent.to_managers.pop().map(|kept| kept.method()), is_off.then_some(Method::Message));
+        assert_eq!(lab.statuses().pop(), (!is_off).then_some(202));
+    }
+}
+
+#[test]
+fn the_202_of_another_kind_is_final() {
+    let mut lab = Lab::with_entry(1, AddedUpstream { kind: Some(PbxKind::Kamailio), ..entry(PBX) });
+    lab.receive(&request("MESSAGE", "sip:bob@lab.test", "alice@lab.test", ""), udp(PHONE));
+
+    lab.answer_as_upstream(202);
+
+    assert_eq!(lab.statuses(), [202]);
+    assert!(lab.sent.to_managers.is_empty());
+}
+
+#[test]
+fn a_call_that_keeps_returning_is_not_forwarded_to_the_same_target_a_fourth_time() {
+    let mut lab = Lab::with_upstream(1);
+    let (register, _) = lab.register(udp(PHONE));
+    let forward =
+        Answer::Elsewhere { target: "sip:bob@lab.test".into(), reason: DiversionReason::Unconditional };
+
+    let is_avoided = [1, 2, 3, 4].map(|round| {
+        lab.receive(&numbered(&request("INVITE", contact(&register), "100@lab.test", ""), round), udp(PBX));
+        let question = lab.sent.to_managers.pop().unwrap();
+        lab.answer_as_manager(forward.response(&question, "m"));
+        question.extensions(VISITED).any(|visited| visited == b"sip:bob@lab.test")
+    });
+
+    assert_eq!(is_avoided, [false, false, false, true]);
+}
+
+#[test]
+fn the_managers_get_the_address_that_a_trusted_peer_reports_and_no_other() {
+    let trusted_peers = vec![udp(EDGE).remote.ip().into()];
+    let mut lab = Lab::new(1, ProxySettings { trusted_peers, ..ProxySettings::default() });
+    let vias =
+        "Via: SIP/2.0/UDP 10.0.0.7;rport=7;received=198.51.100.9\r\nVia: SIP/2.0/UDP 198.51.100.66\r\n";
+
+    for (from, expected) in [(EDGE, server("198.51.100.9:7")), (PHONE, None)] {
+        lab.receive(&request("REGISTER", "sip:lab.test", "alice@lab.test", vias), udp(from));
+
+        assert_eq!(ReportedSource::of(&lab.sent.to_managers.pop().unwrap()), expected.map(ReportedSource));
+    }
+}
+
+#[test]
+fn wrong_passwords_for_an_upstream_are_limited_in_a_new_cluster_or_by_the_setting() {
+    for (is_new, limit_wrong_passwords, expected) in
+        [(true, None, 10), (false, Some(true), 10), (false, None, 30), (true, Some(false), 30)]
+    {
+        let mut lab = Lab::new(1, ProxySettings { limit_wrong_passwords, ..ProxySettings::default() });
+        lab.set_entries(&[entry(PBX)]);
+        if is_new {
+            lab.proxy.set_founded_at_4();
+        }
+
+        let relayed = (0..30).filter(|number| lab.tries_password("alice", PHONE, *number, 401)).count();
+
+        assert_eq!(relayed, expected);
+    }
+}
+
+#[test]
+fn wrong_passwords_lock_out_no_registered_phone_no_other_account_and_no_other_source() {
+    let mut lab = Lab::with_entry(1, entry(PBX));
+    lab.proxy.set_founded_at_4();
+    let neighbour = "198.51.100.7:40001";
+    assert!(lab.tries_password("alice", PHONE, 0, 200));
+
+    assert!((0..10).all(|number| lab.tries_password("alice", neighbour, number, 403)));
+
+    assert!(!lab.tries_password("alice", neighbour, 10, 200));
+    assert_eq!(lab.statuses().pop(), Some(480));
+    assert!(lab.tries_password("alice", PHONE, 1, 200));
+    assert!(lab.tries_password("bob", neighbour, 11, 200));
+    assert!(lab.tries_password("alice", "198.51.100.8:5060", 0, 200));
+}
+
+#[test]
+fn passwords_without_a_response_count_until_the_upstream_accepts_them() {
+    let mut lab = Lab::with_entry(1, entry(PBX));
+    lab.proxy.set_founded_at_4();
+
+    for number in 0..30 {
+        lab.receive(&with_password("alice", number), udp(PHONE));
+    }
+    assert_eq!(lab.sent.to_servers.len(), 10);
+    assert!(lab.statuses().is_empty(), "the phone retransmits");
+    lab.answer_as_upstream(423);
+    lab.sent.to_servers.clear();
+
+    assert_eq!(lab.server_for(&with_password("alice", 29)), server(PBX));
+}
+
+impl Lab {
+    fn with_entry(number: u8, entry: AddedUpstream) -> Lab {
+        let mut lab =
+            Lab::new(number, ProxySettings { feature_code: "*48".into(), ..ProxySettings::default() });
+        lab.set_entries(&[entry]);
+        lab
+    }
+
+    fn set_entries(&mut self, entries: &[AddedUpstream]) {
+        for (entry, position) in entries.iter().zip(self.proxy.set_added_upstreams(entries, NOW)) {
+            self.proxy.set_servers_of(position.unwrap(), servers(&entry.server));
+        }
+    }
+
+    /// Returns the server that gets a request of the phone.
+    fn server_for(&mut self, request: &Message) -> Option<SocketAddr> {
+        self.receive(request, udp(PHONE));
+        self.sent.to_servers.pop().map(|(server, _)| server)
+    }
+
+    /// Returns whether a REGISTER with a digest reaches the upstream, which answers with `status`.
+    fn tries_password(&mut self, user: &str, from: &str, number: u32, status: u16) -> bool {
+        self.receive(&with_password(user, number), udp(from));
+        let is_relayed = !self.sent.to_servers.is_empty();
+        if is_relayed {
+            self.answer_as_upstream(status);
+        }
+        is_relayed
+    }
+}
+
+fn entry(server: &str) -> AddedUpstream {
+    AddedUpstream { server: server.into(), domains: vec!["lab.test".into()], ..AddedUpstream::default() }
+}
+
+fn freeswitch() -> AddedUpstream {
+    AddedUpstream { kind: Some(PbxKind::FreeSwitch), ..entry(PBX) }
+}
+
+fn server(address: &str) -> Option<SocketAddr> {
+    Some(address.parse().unwrap())
+}
+
+fn call_of(caller: &str) -> Message {
+    request("INVITE", "sip:100@lab.test", caller, "")
+}
+
+fn in_dialog(method: &str, routes: [&str; 2]) -> Message {
+    let request =
+        request(method, "sip:100@lab.test", "alice@lab.test", &format!("Route: {}\r\n", routes.join(", ")));
+    parse(Edit::new(&request).strip(Name::To).append(Name::To, "<sip:100@lab.test>;tag=b").finish())
+}
+
+/// Returns the request with a Call-ID of its own.
+fn numbered(request: &Message, number: u32) -> Message {
+    parse(Edit::new(request).strip(Name::CallId).append(Name::CallId, number.to_string()).finish())
+}
+
+fn with_password(user: &str, number: u32) -> Message {
+    let digest = format!(
+        "Authorization: Digest username=\"{user}\", realm=\"lab.test\", nonce=\"n\", uri=\"sip:lab.test\", response=\"0\"\r\n"
+    );
+    numbered(&request("REGISTER", "sip:lab.test", &format!("{user}@lab.test"), &digest), number)
+}
