@@ -39,6 +39,10 @@ impl<'a> Challenge<'a> {
         refusal.headers(asked).filter_map(|value| Challenge::parse(value, header)).find(Challenge::is_plain)
     }
 
+    pub fn realm(&self) -> &str {
+        &self.realm
+    }
+
     /// Returns the name and the value of the header for a request.
     pub fn answer(&self, account: &ClientAccount, method: &str, uri: &str, cnonce: &str) -> (Name, String) {
         let credentials = Credentials {
