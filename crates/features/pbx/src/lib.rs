@@ -32,7 +32,8 @@ pub use connection::{CallOrder, ControlEvent, ControlTask, list_extensions, try_
 pub use domains::assign_domains;
 pub use login_budget::LoginBudget;
 pub use pbxs::Pbxs;
-pub use resolver::{DnsAnswer, Locate, Resolved, Resolver};
+pub use proxy::upstream::locate::Destination;
+pub use resolver::{Resolved, Resolver};
 pub use stored::{PbxAuthor, StoredPbx};
 pub use values::{BadPbx, PbxLimits};
 

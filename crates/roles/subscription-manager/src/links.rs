@@ -7,6 +7,7 @@ pub(crate) mod dispatchers;
 pub(crate) mod integrations;
 pub(crate) mod jobs;
 pub(crate) mod managers;
+pub(crate) mod pbx_client;
 pub(crate) mod pbxs;
 pub(crate) mod peers;
 pub(crate) mod refusals;

@@ -111,7 +111,7 @@ impl ManagerServices {
             .add_service(LoginsServer::new(self.logins.clone()))
             .add_service(RecordServer::new(self.history.clone()))
             .add_service(ConnectorsServer::new(ConnectorsService { link: self.link.clone() }))
-            .add_service(PbxsServer::new(PbxsService { link: self.link.clone() }))
+            .add_service(PbxsServer::new(PbxsService::new(self.link.clone())))
             .add_service(AdminServer::new(self.admin.clone()))
             .add_service(BackupHealthServer::new(self.admin.clone()))
     }

@@ -31,7 +31,7 @@ pub struct Pbx {
 struct PbxFields {
     /// That of the path.
     domain: Option<String>,
-    /// Where Vedette subscribes: a host, `host:port`, or a SIP URI with a transport. Without it all states come from `ami`.
+    /// A host, `host:port`, or a SIP URI with a transport. Without it all states come from `ami` or `event_socket`.
     server: Option<String>,
     /// The account at the PBX.
     user: Option<String>,
@@ -43,9 +43,22 @@ struct PbxFields {
     host: Option<String>,
     /// Names that are subscribed to without a watcher.
     always: Option<Vec<String>>,
-    /// Asterisk's AMI: `server`, `user` and `password`; `lamps` and `calls` write to the PBX. docs/pbx.md has all fields.
+    /// Asterisk's AMI: `server`, `user` and `password`; `lamps` and `calls` write to the PBX. docs/pbx-reference.md has all fields.
     #[schema(nullable = false)]
     ami: Option<Object>,
+    /// `asterisk`, `freeswitch`, `kamailio`, `opensips` or `other`. It is proposed for an upstream that has none.
+    kind: Option<String>,
+    /// For operators: the other domains of a switch; `*` is every served domain without another PBX.
+    domains: Option<Vec<String>>,
+    /// For operators: dispatchers relay registrations and calls to `server`.
+    upstream: Option<bool>,
+    /// For operators: a registration at the PBX authenticates the phone.
+    vouches: Option<bool>,
+    /// For operators: the addresses and networks from which no REGISTER vouches.
+    proxies: Option<Vec<String>>,
+    /// For operators: FreeSWITCH's event socket, with `server` and `password`; `lamps` and `calls` write to the PBX.
+    #[schema(nullable = false)]
+    event_socket: Option<Object>,
     #[schema(nullable = false)]
     state: Option<PbxState>,
 }
@@ -64,9 +77,44 @@ pub struct PbxState {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub ami: Option<PbxLinkState>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub event_socket: Option<PbxLinkState>,
+    /// The kind of the settings, or else the detected kind.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
 }
 
-/// The subscriptions at a PBX, or the connections to its AMI.
+/// `POST /v1/pbxs/{domain}/check`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct PbxCheck {
+    /// That of the entry.
+    pub domain: String,
+    /// The kind of the settings, or else the proposed kind. Absent if the PBX did not answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
+    pub findings: Vec<PbxFinding>,
+    pub lines: Vec<PbxLines>,
+}
+
+/// What a check has found about one part of a PBX.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct PbxFinding {
+    /// The setting, such as `server`.
+    pub part: String,
+    pub verdict: PbxVerdict,
+    pub text: String,
+}
+
+/// Lines to paste into the configuration of the PBX. They have no password.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct PbxLines {
+    /// The purpose and the file.
+    pub place: String,
+    pub text: String,
+}
+
+/// The subscriptions at a PBX, or its control link.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PbxLinkState {
     /// `up` if the leaders of all groups reach the PBX, `down` if one does not.
@@ -80,7 +128,7 @@ pub struct PbxLinkState {
     /// Of `sip`: those for which the PBX has sent a state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub active: Option<u64>,
-    /// Of `ami`: the hints at the last list.
+    /// Of a control link: the extensions at the last list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extensions: Option<u64>,
     #[serde(default)]
@@ -114,11 +162,21 @@ text_enum! {
     }
 }
 
+text_enum! {
+    /// Whether a part of a PBX works; `missing` is an optional part that is not set.
+    PbxVerdict {
+        Works = "works",
+        Fails = "fails",
+        Warning = "warning",
+        Missing = "missing",
+    }
+}
+
 described_by!(Pbx, PbxFields);
 
 impl Pbx {
     /// `groups`: the number of groups in the cluster.
-    pub fn new(v1::Pbx { settings, is_in_file, problem, sip, ami, .. }: v1::Pbx, groups: u32) -> Pbx {
+    pub fn new(v1::Pbx { settings, is_in_file, problem, sip, ami, kind, .. }: v1::Pbx, groups: u32) -> Pbx {
         let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
         let common = |link: &v1::PbxLink| {
             let status = match link {
@@ -129,7 +187,10 @@ impl Pbx {
             let health = link.health.clone().unwrap_or_default().into();
             PbxLinkState { status, error: some(&link.error), health, ..PbxLinkState::default() }
         };
+        let settings: Map<String, Value> = serde_json::from_slice(&settings).unwrap_or_default();
+        let mut control = ami.map(|link| PbxLinkState { extensions: Some(link.extensions), ..common(&link) });
         let state = PbxState {
+            kind: some(&kind),
             defined_in: if is_in_file { DefinedIn::File } else { DefinedIn::Api },
             problem: some(&problem),
             sip: sip.map(|link| PbxLinkState {
@@ -137,9 +198,10 @@ impl Pbx {
                 active: Some(link.active),
                 ..common(&link)
             }),
-            ami: ami.map(|link| PbxLinkState { extensions: Some(link.extensions), ..common(&link) }),
+            event_socket: control.take_if(|_| settings.contains_key("event_socket")),
+            ami: control,
         };
-        Pbx { settings: serde_json::from_slice(&settings).unwrap_or_default(), state }
+        Pbx { settings, state }
     }
 
     pub fn domain(&self) -> &str {
@@ -150,5 +212,18 @@ impl Pbx {
 impl From<v1::PbxList> for Pbxs {
     fn from(v1::PbxList { pbxs, groups }: v1::PbxList) -> Pbxs {
         Pbxs { pbxs: pbxs.into_iter().map(|pbx| Pbx::new(pbx, groups)).collect() }
+    }
+}
+
+impl From<v1::PbxCheck> for PbxCheck {
+    fn from(v1::PbxCheck { domain, kind, findings, lines }: v1::PbxCheck) -> PbxCheck {
+        let finding =
+            |v1::PbxFinding { part, verdict, text }| PbxFinding { part, verdict: verdict.into(), text };
+        PbxCheck {
+            domain,
+            kind: Some(kind).filter(|kind| !kind.is_empty()),
+            findings: findings.into_iter().map(finding).collect(),
+            lines: lines.into_iter().map(|v1::PbxLines { place, text }| PbxLines { place, text }).collect(),
+        }
     }
 }

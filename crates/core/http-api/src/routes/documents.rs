@@ -147,6 +147,7 @@ routes! {
         performs(op::ListConnectors::INFO);
         segment("name", CONNECTOR_NAME);
         returns(200, "The connector with its deliveries.");
+        tagged();
     }
 
     /// Set a connector
@@ -158,6 +159,8 @@ routes! {
         segment("name", CONNECTOR_NAME);
         example(json!({ "kind": "webhook", "url": "https://helpdesk.example/presence", "secret": "whsec_...", "domains": ["acme.example"] }));
         returns(200, "The connector without its secrets.");
+        conditional();
+        tagged();
     }
 
     /// Remove a connector
@@ -165,5 +168,6 @@ routes! {
         performs(op::RemoveConnector::INFO);
         segment("name", CONNECTOR_NAME);
         returns(204, "The connector does not exist any more.");
+        conditional();
     }
 }

@@ -3,13 +3,13 @@
 use proto::{Operation, op};
 use serde_json::json;
 
-use crate::json::{Pbx, Pbxs, PickUp, StartCall};
+use crate::json::{Pbx, PbxCheck, Pbxs, PickUp, StartCall};
 
 const DOMAIN: &str = "A served domain, such as `vedette.test`.";
 const RINGS: &str = "The PBX lets the user's phone ring.";
 
 routes! {
-    /// The PBXs beside which Vedette stands, and whether they are reached
+    /// The PBXs, and whether they are reached
     ///
     /// An operator's token lists all, a tenant's those of its domains that came through the API.
     PBXS: Get "/v1/pbxs", reply Pbxs {
@@ -22,6 +22,7 @@ routes! {
         performs(op::ListPbxs::INFO);
         segment("domain", DOMAIN);
         returns(200, "The PBX without its passwords.");
+        tagged();
     }
 
     /// Set the PBX of a domain
@@ -34,6 +35,8 @@ routes! {
         segment("domain", DOMAIN);
         example(json!({ "server": "pbx.example.com", "user": "199", "password": "..." }));
         returns(200, "The PBX without its passwords; its state is not known yet.");
+        conditional();
+        tagged();
     }
 
     /// Remove the PBX of a domain
@@ -41,11 +44,23 @@ routes! {
         performs(op::RemovePbx::INFO);
         segment("domain", DOMAIN);
         returns(204, "The domain has no PBX.");
+        conditional();
+    }
+
+    /// Check a PBX
+    ///
+    /// Tries each part of the settings in the body, as a PUT would store them, or with `{}` of the present entry. Stores
+    /// nothing. After two refused log-ins in ten minutes, no further log-in is tried at that server.
+    CHECK_PBX: Post "/v1/pbxs/{domain}/check", body Pbx, reply PbxCheck {
+        performs(op::CheckPbx::INFO);
+        segment("domain", DOMAIN);
+        example(json!({ "server": "pbx.example.com", "upstream": true }));
+        returns(200, "What works, fails and is missing, and the lines to paste at the PBX.");
     }
 
     /// Let the user's phone call a number
     ///
-    /// The phone rings, and when it is answered the PBX dials. Needs `ami.calls` at the PBX, and the token of this user or of
+    /// The phone rings, and when it is answered the PBX dials. Needs `calls` in the control link, and the token of this user or of
     /// the operator. Every request is another call: after a 504 the call may have been started, so do not repeat it
     /// automatically.
     START_CALL: Post "/v1/calls/{uri}", body StartCall {
@@ -56,7 +71,7 @@ routes! {
 
     /// Let the user's phone take the call that rings at an extension
     ///
-    /// As a call to the pickup code of the PBX, `ami.calls.pickup`, with the extension.
+    /// As a call to the pickup code of the PBX, `calls.pickup`, with the extension.
     PICK_UP_CALL: Post "/v1/calls/{uri}/pickup", body PickUp {
         performs(op::StartCall::INFO);
         example(json!({ "of": "102" }));

@@ -103,6 +103,14 @@ routes! {
         returns(200, "Those that the token covers.");
     }
 
+    /// A tenant
+    TENANT: Get "/v1/tenants/{name}", reply Tenant {
+        performs(op::FindTenants::INFO);
+        segment("name", TENANT_NAME);
+        returns(200, "The tenant without its secret.");
+        tagged();
+    }
+
     /// Add or change a tenant
     ///
     /// Only operators set `domains` and `watched_by`. 409: the settings file has the tenant, or another tenant has the
@@ -112,6 +120,8 @@ routes! {
         segment("name", TENANT_NAME);
         example(json!({ "domains": ["acme.example"], "forbidden_targets": ["00*"] }));
         returns(200, "The tenant without its secret.");
+        conditional();
+        tagged();
     }
 
     /// Remove a tenant
@@ -121,5 +131,6 @@ routes! {
         performs(op::SetTenant::INFO);
         segment("name", TENANT_NAME);
         returns(204, "The tenant is removed.");
+        conditional();
     }
 }

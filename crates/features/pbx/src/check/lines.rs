@@ -30,7 +30,7 @@ const ASTERISK_AMI: &str = "\
 secret = PASSWORD
 deny = 0.0.0.0/0.0.0.0
 permit = NETWORK_OF_THE_MANAGERS
-read = call,reporting
+read = call
 write = {write}";
 
 const FREESWITCH_PROFILE: &str = r#"<param name="manage-presence" value="true"/>

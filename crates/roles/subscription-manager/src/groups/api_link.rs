@@ -21,6 +21,7 @@ use crate::groups::addresses;
 use crate::groups::documents;
 use crate::links::billing::AuthLink;
 use crate::links::integrations::Integrations;
+use crate::links::pbx_client::PbxClient;
 use crate::routing::boards::Boards;
 use crate::routing::demux::Demux;
 use crate::routing::input::Input;
@@ -66,6 +67,7 @@ pub struct Api {
     pub demux: Demux,
     pub splits: Splits,
     pub integrations: Integrations,
+    pub pbx_client: PbxClient,
     pub work: watch::Receiver<Vec<proto::v1::Work>>,
 }
 

@@ -157,11 +157,23 @@ impl CatalogueLink<'_> {
         Err(Status::unavailable("other requests change this record at the same time; retry"))
     }
 
-    /// Does the same for a person, but accepts the repeat of a stored write, whose first attempt has made its own condition false.
+    /// Changes a person; see [`Self::edit_or_repeat`].
     pub(crate) async fn edit_person(
         self,
         write: &Write,
         address: &PresentityKey,
+        plan: impl Fn(&Served) -> Result<Option<ChangeRoster>, Status>,
+    ) -> Result<u64, Status> {
+        let outdated = Person { address: address.to_string(), revision: u64::MAX, ..Person::default() };
+        self.edit_or_repeat(write, Kind::SetPerson(outdated), plan).await
+    }
+
+    /// Does what [`Self::edit`] does, but accepts the repeat of a stored write, whose first attempt has made its own condition false.
+    /// `outdated` is a change of the same record, with a revision that no record has.
+    pub(crate) async fn edit_or_repeat(
+        self,
+        write: &Write,
+        outdated: Kind,
         plan: impl Fn(&Served) -> Result<Option<ChangeRoster>, Status>,
     ) -> Result<u64, Status> {
         let conflict = match self.edit(plan).await {
@@ -170,12 +182,11 @@ impl CatalogueLink<'_> {
             }
             result => return result,
         };
-        // Only the log knows the idempotency keys, and it checks the key before the revision. No person has this revision, so the command
-        // never changes anything, and succeeds only as a repeat.
-        let outdated = Person { address: address.to_string(), revision: u64::MAX, ..Person::default() };
-        let changes = vec![people::change(Kind::SetPerson(outdated))];
+        // Only the log knows the idempotency keys, and it checks the key before the revision. So the command never changes anything, and
+        // succeeds only as a repeat.
+        let changes = vec![people::change(outdated)];
         self.change(write.clone(), changes, Vec::new()).await.map_err(|_| conflict)?;
-        debug!(%address, "A write with a false condition is the repeat of a stored write");
+        debug!("A write with a false condition is the repeat of a stored write");
         self.recorded_version().await
     }
 

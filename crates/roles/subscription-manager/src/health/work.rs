@@ -98,7 +98,10 @@ async fn pbxs(link: &ApiLink, api: &Api) -> Vec<Work> {
     let entries = api.integrations.entries();
     let of_domain = entries.pbxs.iter().map(|(domain, entry)| {
         let mut health = entry.runnable.clone().err().map(failing).unwrap_or_default();
-        let links = groups.iter().filter_map(|group| group.get(domain)).flatten();
+        let links = entry
+            .domains()
+            .flat_map(|domain| groups.iter().filter_map(move |group| group.get(domain)))
+            .flatten();
         links.flat_map(|link| &link.health).for_each(|of_link| health.add(of_link));
         Work { is_of_tenant: !entries.pbxs.is_in_settings(domain), ..work(WorkKind::Pbx, domain, health) }
     });

@@ -29,6 +29,7 @@ use tracing::{debug, info, warn};
 
 use crate::config::LinkLimits;
 use crate::links::managers::note_dropped;
+use crate::links::pbx_client::AwaitedResponses;
 use crate::links::stand_in::{self, Needed};
 use crate::metrics::{FULL, LINK_DROPPED, NOT_SIP, Requests, STOOD_IN};
 use crate::routing::demux::{Demux, SipReceiver};
@@ -50,6 +51,7 @@ struct Shared {
     flow_key: Secret,
     demux: Demux,
     requests: Requests,
+    awaited: AwaitedResponses,
 }
 
 #[derive(Default)]
@@ -183,7 +185,13 @@ impl Links {
             flow_key,
             demux,
             requests,
+            awaited: AwaitedResponses::default(),
         }))
+    }
+
+    /// Returns the requests whose responses are for no agent.
+    pub fn awaited(&self) -> &AwaitedResponses {
+        &self.0.awaited
     }
 
     /// Returns the dispatchers that are connected and send pings: their internal addresses and connections.
@@ -400,6 +408,9 @@ impl Links {
         let Ok(message) = framed.parse(&LIMITS) else {
             return counter!(NOT_SIP).increment(1);
         };
+        if self.0.awaited.deliver(&message) {
+            return;
+        }
         let Some(receiver) = self.0.demux.route(&message) else {
             return note_dropped(UnexpectedInput::UnknownGroup);
         };

@@ -3,7 +3,7 @@
 //! Whether an entry can run depends on this manager's networks, certificates and DNS, so it is derived here and not in the catalogue. The
 //! drivers of all groups follow the entries.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -15,7 +15,9 @@ use pbx::metrics::PBXS;
 use pbx::{CheckedPbx, Pbxs, Resolved, StoredPbx};
 use people::{CatalogueDocuments, Layered};
 use placement::{GroupId, PresentityKey};
-use proto::v1::StoredSettings;
+use presence_agent::shard::{Capability, Level};
+use proto::v1::{StoredSettings, UpstreamPbx};
+use sip::PbxKind;
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::warn;
@@ -38,8 +40,10 @@ pub struct Integrations {
 pub struct IntegrationEntries {
     /// By name.
     pub connectors: Layered<Integration<Connector>>,
-    /// By domain.
+    /// By the `domain` of the entry.
     pub pbxs: Layered<Integration<LocatedPbx>>,
+    /// The key in `pbxs` of each domain that has a PBX.
+    pbx_keys: Arc<BTreeMap<String, String>>,
 }
 
 #[derive(Clone)]
@@ -55,6 +59,10 @@ pub struct LocatedPbx {
     pub checked: Arc<CheckedPbx>,
     /// `None` until the first lookup has ended.
     pub resolved: Option<Arc<Resolved>>,
+    /// The domains that the PBX serves, with that of the entry.
+    pub domains: Arc<BTreeSet<String>>,
+    /// The kind that the entry states, or else the detected kind of an upstream.
+    pub kind: Option<PbxKind>,
     _stops_lookups: Arc<DropGuard>,
 }
 
@@ -62,9 +70,12 @@ pub struct LocatedPbx {
 struct Sources {
     catalogue: Arc<CatalogueDocuments>,
     unmoved: GroupSettings,
+    served_domains: Arc<[String]>,
+    level: Level,
 }
 
 const NEWER_RELEASE: &str = "a newer release stored it; finish the upgrade";
+const NEEDS_LEVEL_4: &str = "it needs level 4; finish the upgrade with `vedette ctl upgrade finish`";
 
 impl Integrations {
     pub fn new(connectors: Connectors, pbxs: Pbxs) -> Integrations {
@@ -79,13 +90,8 @@ impl Integrations {
             for (settings, connector) in integrations.connector_settings.iter() {
                 entries.connectors.in_settings.insert(settings.name.clone(), in_settings(connector.clone()));
             }
-            for (domain, pbx) in integrations.pbx_settings.in_file() {
-                entries
-                    .pbxs
-                    .in_settings
-                    .insert(domain.clone(), in_settings(integrations.locate(pbx.clone())));
-            }
         });
+        integrations.derive(&Sources::default());
         integrations
     }
 
@@ -104,6 +110,33 @@ impl Integrations {
             gauge!(UNMOVED_SLOTS).set(catalogue.unmoved_slots() as f64);
             self.derive(&sources);
         }
+    }
+
+    pub fn set_served_domains(&self, domains: &Arc<[String]>) {
+        let mut sources = self.sources.lock();
+        if !Arc::ptr_eq(&sources.served_domains, domains) {
+            sources.served_domains = domains.clone();
+            self.derive(&sources);
+        }
+    }
+
+    pub fn raise_level(&self, level: Level) {
+        let mut sources = self.sources.lock();
+        if level > sources.level {
+            sources.level = level;
+            self.derive(&sources);
+        }
+    }
+
+    pub fn set_detected_kind(&self, pbx: &Arc<CheckedPbx>, kind: PbxKind) {
+        self.change_pbx(pbx, |located| located.kind = Some(kind));
+    }
+
+    /// Returns the revision of a document for its ETag; empty unless the catalogue stores exactly this document.
+    pub fn revision(&self, key: &PresentityKey, fact: Fact, document: &Bytes) -> String {
+        let catalogue = self.sources.lock().catalogue.clone();
+        let stored = catalogue.get(key, fact).filter(|stored| stored.document == *document);
+        stored.map(|stored| stored.changed_at.to_string()).unwrap_or_default()
     }
 
     /// Takes the connectors and PBXs that a group stores itself. They count until the catalogue has marked their slots.
@@ -136,6 +169,35 @@ impl Integrations {
                     warn!(domain, reason, "A PBX from the API cannot be used at this manager");
                 })
             });
+            self.start_pbxs_of_settings(entries, sources.level);
+            entries.assign_domains(&sources.served_domains);
+        });
+    }
+
+    /// An entry with fields of level 4 waits for that level, because the other managers may not have the entry yet.
+    fn start_pbxs_of_settings(&self, entries: &mut IntegrationEntries, level: Level) {
+        for (domain, pbx) in self.pbx_settings.in_file() {
+            if entries.pbxs.in_settings.get(domain).is_some_and(|entry| entry.runnable.is_ok()) {
+                continue;
+            }
+            let runnable = if pbx.settings.needs_level_4() && !level.has(Capability::PbxEntries) {
+                Err(NEEDS_LEVEL_4.to_owned())
+            } else {
+                Ok(self.locate(pbx.clone()))
+            };
+            entries.pbxs.in_settings.insert(domain.clone(), Integration { document: Bytes::new(), runnable });
+        }
+    }
+
+    /// Changes what is known about a PBX, unless its entry has been replaced.
+    fn change_pbx(&self, pbx: &Arc<CheckedPbx>, change: impl FnOnce(&mut LocatedPbx)) {
+        self.change(|entries| {
+            if let Some(Integration { runnable: Ok(located), .. }) =
+                entries.pbxs.get_mut(&pbx.settings.domain)
+                && Arc::ptr_eq(&located.checked, pbx)
+            {
+                change(located);
+            }
         });
     }
 
@@ -160,21 +222,18 @@ impl Integrations {
         let stop = CancellationToken::new();
         tokio::spawn(stop.clone().run_until_cancelled_owned(self.clone().look_up(checked.clone())));
         let resolved = checked.server.is_none().then(Arc::default);
-        LocatedPbx { checked, resolved, _stops_lookups: Arc::new(stop.drop_guard()) }
+        LocatedPbx {
+            kind: checked.kind,
+            domains: Arc::default(),
+            checked,
+            resolved,
+            _stops_lookups: Arc::new(stop.drop_guard()),
+        }
     }
 
     async fn look_up(self, pbx: Arc<CheckedPbx>) {
         let Some(server) = &pbx.server else { return };
-        let store = |resolved| {
-            self.change(|entries| {
-                if let Some(Integration { runnable: Ok(located), .. }) =
-                    entries.pbxs.get_mut(&pbx.settings.domain)
-                    && Arc::ptr_eq(&located.checked, &pbx)
-                {
-                    located.resolved = Some(Arc::new(resolved));
-                }
-            });
-        };
+        let store = |resolved| self.change_pbx(&pbx, |located| located.resolved = Some(Arc::new(resolved)));
         self.pbx_settings.resolver.follow(server, pbx.guard.as_ref(), store).await;
     }
 }
@@ -182,7 +241,28 @@ impl Integrations {
 impl IntegrationEntries {
     /// Returns the PBX of a domain, if it can be used.
     pub fn pbx(&self, domain: &str) -> Option<Arc<CheckedPbx>> {
-        Some(self.pbxs.get(domain)?.runnable.as_ref().ok()?.checked.clone())
+        Some(self.located(domain)?.checked.clone())
+    }
+
+    /// Returns the same PBX with its addresses and domains.
+    pub fn located(&self, domain: &str) -> Option<&LocatedPbx> {
+        self.pbxs.get(self.pbx_keys.get(domain)?)?.runnable.as_ref().ok()
+    }
+
+    pub fn usable_pbxs(&self) -> impl Iterator<Item = &LocatedPbx> {
+        self.pbxs.iter().filter_map(|(_, entry)| entry.runnable.as_ref().ok())
+    }
+
+    /// Returns the PBXs to which dispatchers relay.
+    pub fn upstreams(&self) -> Vec<UpstreamPbx> {
+        let upstream = |pbx: &LocatedPbx| UpstreamPbx {
+            server: pbx.checked.settings.server.as_deref().unwrap_or_default().trim().to_owned(),
+            domains: pbx.domains.iter().cloned().collect(),
+            kind: pbx.kind.map_or("", PbxKind::name).to_owned(),
+            vouches: pbx.checked.settings.vouches,
+            proxies: pbx.checked.proxies.iter().map(ToString::to_string).collect(),
+        };
+        self.usable_pbxs().filter(|pbx| pbx.checked.settings.upstream).map(upstream).collect()
     }
 
     /// Returns the settings of the stored connectors, the hidden ones included.
@@ -191,6 +271,32 @@ impl IntegrationEntries {
             .stored
             .values()
             .filter_map(|entry| StoredConnector::read(&entry.document)?.settings().ok())
+    }
+
+    fn assign_domains(&mut self, served: &[String]) {
+        let entries: Vec<_> = self
+            .pbxs
+            .iter()
+            .map(|(key, entry)| (key, entry.runnable.as_ref().ok().map(|pbx| &pbx.checked.settings)))
+            .collect();
+        let keys = pbx::assign_domains(&entries, served);
+        let mut by_key = BTreeMap::<&String, BTreeSet<String>>::new();
+        for (domain, key) in &keys {
+            by_key.entry(key).or_default().insert(domain.clone());
+        }
+        for (key, domains) in by_key {
+            if let Some(Integration { runnable: Ok(located), .. }) = self.pbxs.get_mut(key) {
+                located.domains = Arc::new(domains);
+            }
+        }
+        self.pbx_keys = Arc::new(keys);
+    }
+}
+
+impl Integration<LocatedPbx> {
+    /// Returns the domains that the PBX serves; none if it cannot be used.
+    pub fn domains(&self) -> impl Iterator<Item = &String> {
+        self.runnable.iter().flat_map(|located| located.domains.iter())
     }
 }
 
@@ -281,6 +387,25 @@ pub mod tests {
 
         assert_eq!(known.entries().pbx("a.test").unwrap().settings.server.as_deref(), Some("127.0.0.1"));
         assert_eq!(known.entries().pbxs.added().count(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_switch_of_the_settings_is_an_upstream_from_level_4_and_gets_new_domains() {
+        let sent = br#"{"server": "127.0.0.1", "upstream": true, "domains": ["*"]}"#;
+        let mut pbxs = Pbxs::clone(&known(&[]).pbx_settings);
+        pbxs.add(StoredPbx::new("a.test", sent, None, PbxAuthor::Operator).unwrap().settings()).unwrap();
+        let known = Integrations::new(Connectors::default(), pbxs);
+        known.raise_level(Level::THIRD);
+        assert!(known.entries().upstreams().is_empty());
+
+        known.raise_level(Level::FOURTH);
+        known.set_detected_kind(&known.entries().pbx("a.test").unwrap(), PbxKind::FreeSwitch);
+        known.set_served_domains(&["a.test", "b.test"].map(String::from).into());
+
+        let upstreams = known.entries().upstreams();
+        assert_eq!(upstreams[0].domains, ["a.test", "b.test"]);
+        assert_eq!(upstreams[0].kind, "freeswitch");
+        assert_eq!(known.entries().pbx("b.test").unwrap().settings.domain, "a.test");
     }
 
     pub fn known(in_settings: &[&str]) -> Integrations {

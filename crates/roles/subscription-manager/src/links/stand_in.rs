@@ -23,7 +23,7 @@ pub enum Needed {
 /// Returns `None` if only the request's own dispatcher can send it.
 pub fn needed(request: Bytes, flow_key: &Secret) -> Option<Needed> {
     let request = Message::parse(request, &LIMITS).ok()?;
-    if matches!(request.method(), Method::Subscribe | Method::Options) {
+    if matches!(request.method(), Method::Subscribe | Method::Options | Method::Register) {
         return Some(Needed::AnyListener);
     }
     let route = NameAddr::parse(request.values(Name::Route).next()?)?;

@@ -8,8 +8,6 @@ use connectors::{Author, BadConnectors, BadRequest, BadSettings, ConnectorSettin
 use facts::Fact;
 use futures_util::future::join_all;
 use metrics::counter;
-use presence::position::Position;
-use presence_agent::api::Write;
 use presence_agent::shard::Level;
 use proto::v1::connectors_server::Connectors;
 use proto::v1::{
@@ -24,7 +22,7 @@ use crate::links::integrations::{IntegrationEntries, Integrations};
 use crate::metrics::FULL;
 use crate::routing::input::Delivered;
 use crate::routing::input::Input;
-use crate::services::writes::{checked_write, for_tenant};
+use crate::services::writes::{change_integration, checked_write, for_tenant};
 
 pub struct ConnectorsService {
     pub link: ApiLink,
@@ -54,7 +52,7 @@ impl Connectors for ConnectorsService {
             return Err(refused(Code::FailedPrecondition, error, "choose another name, or remove it there"));
         }
         let _turn = api.integrations.turn.lock().await;
-        let replace = |stored: &Bytes, _| {
+        let replace = |stored: &Bytes| {
             let before = StoredConnector::read(stored);
             if !stored.is_empty() && !before.as_ref().is_some_and(|before| opens(&rights, before)) {
                 let error = format!("the name {name:?} is taken");
@@ -63,10 +61,12 @@ impl Connectors for ConnectorsService {
             let stored = checked(&name, &settings, before.as_ref(), &rights, api)?;
             Ok(stored.document().into())
         };
-        let document = self.change_connector(&name, write, replace).await?;
+        let key = facts::connector_key(&name);
+        let (revision, document) =
+            change_integration(&self.link, &key, Fact::Connector, write, replace).await?;
         let settings = StoredConnector::read(&document).and_then(|stored| stored.settings().ok());
         let settings = settings.ok_or_else(|| Status::internal("the connector cannot be read"))?;
-        Ok(Response::new(shown(&settings, false, String::new(), None)))
+        Ok(Response::new(Connector { revision, ..shown(&settings, false, String::new(), None) }))
     }
 
     async fn remove(
@@ -77,7 +77,7 @@ impl Connectors for ConnectorsService {
         let RemoveConnectorRequest { rights, name } = request.into_inner();
         let api = self.link.api()?;
         let rights = rights.unwrap_or_default();
-        self.change_connector(&name, write, |stored, _| {
+        change_integration(&self.link, &facts::connector_key(&name), Fact::Connector, write, |stored| {
             if StoredConnector::read(stored)
                 .map_or(rights.is_operator && !stored.is_empty(), |stored| opens(&rights, &stored))
             {
@@ -92,21 +92,6 @@ impl Connectors for ConnectorsService {
         })
         .await?;
         Ok(Response::new(ConnectorRemoved {}))
-    }
-}
-
-impl ConnectorsService {
-    /// Changes a stored connector. `change` makes the new document from the present one, again if another change came between.
-    async fn change_connector(
-        &self,
-        name: &str,
-        write: Write,
-        change: impl Fn(&Bytes, Position) -> Result<Bytes, Status>,
-    ) -> Result<Bytes, Status> {
-        let key = facts::connector_key(name);
-        let group = documents::group_of(self.link.api()?, &key, Fact::Connector);
-        let (_, document) = self.link.change_document(group, &key, Fact::Connector, write, change).await?;
-        Ok(document)
     }
 }
 
@@ -193,7 +178,9 @@ fn listed(
             Err(reason) => reason.clone(),
             Ok(_) => String::new(),
         };
-        Some(shown(&stored.settings().ok()?, false, problem, delivered.get(name).filter(|_| !is_hidden)))
+        let revision = integrations.revision(&facts::connector_key(name), Fact::Connector, &entry.document);
+        let delivered = delivered.get(name).filter(|_| !is_hidden);
+        Some(Connector { revision, ..shown(&stored.settings().ok()?, false, problem, delivered) })
     });
     in_file.chain(stored).collect()
 }
@@ -217,6 +204,7 @@ fn shown(
         last_delivery: last.0,
         last_error: failure.unwrap_or_default(),
         health: Some(health),
+        revision: String::new(),
     }
 }
 

@@ -1,25 +1,29 @@
 //! PBXs over gRPC, for the HTTP role: it knows whose token a client has, and this manager which addresses a tenant may use.
 
-use std::collections::BTreeMap;
+mod check;
 
-use ami::{CallKind, CallRefusal};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use bytes::Bytes;
+use control_link::{CallKind, CallRefusal};
 use facts::Fact;
 use futures_util::future::join_all;
 use metrics::counter;
-use pbx::{BadPbx, CallOrder, PbxAuthor, PbxSettings, StoredPbx};
-use presence_agent::api::BoardReader;
-use presence_agent::api::{ApiReply, Write};
+use pbx::{BadPbx, CallOrder, CheckedPbx, PbxAuthor, PbxSettings, StoredPbx};
+use presence_agent::api::{ApiReply, BoardReader};
 use presence_agent::shard::{Capability, Level, WatcherStatus};
 use proto::v1::pbxs_server::Pbxs;
 use proto::v1::{
-    CallStarted, ConnectorRights, ListPbxsRequest, Pbx, PbxLink, PbxList, PbxRemoved, RemovePbxRequest,
-    SetPbxRequest, StartCallRequest,
+    CallStarted, CheckPbxRequest, ConnectorRights, ListPbxsRequest, Pbx, PbxCheck, PbxLink, PbxList,
+    PbxRemoved, RemovePbxRequest, SetPbxRequest, StartCallRequest,
 };
+use sip::PbxKind;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status};
 
+use self::check::PbxChecker;
 use crate::groups::addresses;
 use crate::groups::api_link::{Api, ApiLink, failure, refused};
 use crate::groups::documents;
@@ -28,10 +32,11 @@ use crate::links::pbxs::names_in;
 use crate::metrics::FULL;
 use crate::routing::input::{Input, PbxHealth};
 use crate::services::views::ReaderViews;
-use crate::services::writes::{checked_write, time_left};
+use crate::services::writes::{change_integration, checked_write, time_left};
 
 pub struct PbxsService {
-    pub link: ApiLink,
+    link: ApiLink,
+    checker: PbxChecker,
 }
 
 #[tonic::async_trait]
@@ -47,12 +52,15 @@ impl Pbxs for PbxsService {
         let groups: Vec<_> = groups.into_iter().flatten().collect();
         let entries = api.integrations.entries();
         let is_listed = |domain: &String| {
-            let is_own = rights.domains.contains(domain) && !entries.pbxs.is_in_settings(domain);
+            // The entry of a switch names the domains of other tenants.
+            let is_shared = entries.pbx(domain).is_some_and(|pbx| pbx.has_several_domains());
+            let is_own =
+                rights.domains.contains(domain) && !entries.pbxs.is_in_settings(domain) && !is_shared;
             only.as_ref().is_none_or(|only| only == domain) && (rights.is_operator || is_own)
         };
         // API servers search the list by domain.
         let sorted: BTreeMap<_, _> = entries.pbxs.iter().filter(|(domain, _)| is_listed(domain)).collect();
-        let pbxs = sorted.into_iter().map(|(domain, entry)| listed(domain, entry, &groups, has_level(api)));
+        let pbxs = sorted.into_iter().map(|(domain, entry)| listed(api, domain, entry, &groups));
         Ok(Response::new(PbxList { pbxs: pbxs.collect(), groups: api.demux.ids().len() as u32 }))
     }
 
@@ -65,25 +73,21 @@ impl Pbxs for PbxsService {
         if !has_level(api) {
             return Err(failure(ApiReply::NeedsLevel(Capability::PbxSources.level())));
         }
-        refuse_if_in_file(api, &domain)?;
-        if !api.domains()?.contains(&domain) {
-            return Err(Status::invalid_argument(format!(
-                "`domain`: {domain:?} is not served here; use one of `domains`"
-            )));
-        }
-        let author = if rights.is_operator { PbxAuthor::Operator } else { PbxAuthor::Tenant };
+        check_settable(api, &domain)?;
+        let kind = self.proposed_kind(api, &rights, &domain, &settings).await;
         let _turn = api.integrations.turn.lock().await;
         let replace = |before: &Bytes| {
-            let stored = StoredPbx::new(&domain, &settings, StoredPbx::read(before).as_ref(), author);
-            let document = stored
-                .and_then(|stored| api.integrations.pbx_settings.check(&stored).map(|_| stored.document()));
-            let document = document.map_err(|bad| bad_request(&bad, author))?;
+            let (mut stored, _) = planned(api, &rights, &domain, &settings, before)?;
+            if let Some(kind) = kind {
+                stored.propose_kind(kind);
+            }
+            let document = stored.document();
             if document.len() > Fact::Pbx.max_bytes() {
                 let error = format!("the settings have more than {} bytes", Fact::Pbx.max_bytes());
                 return Err(refused(
                     Code::InvalidArgument,
                     error,
-                    "shorten `always`; watched names need no entry there",
+                    "shorten `always`, where watched names need no entry, or write \"*\" in `domains`",
                 ));
             }
             let added = api.integrations.entries().pbxs.added().count();
@@ -94,9 +98,10 @@ impl Pbxs for PbxsService {
             }
             Ok(document.into())
         };
-        let document = self.change_pbx(&domain, write, replace).await?;
+        let (revision, document) =
+            change_integration(&self.link, &facts::pbx_key(&domain), Fact::Pbx, write, replace).await?;
         let stored = StoredPbx::read(&document).ok_or_else(|| Status::internal("the PBX cannot be read"))?;
-        Ok(Response::new(shown(&stored.settings())))
+        Ok(Response::new(Pbx { revision, ..shown(&stored.settings()) }))
     }
 
     async fn remove(&self, request: Request<RemovePbxRequest>) -> Result<Response<PbxRemoved>, Status> {
@@ -108,24 +113,34 @@ impl Pbxs for PbxsService {
         let remove = |stored: &Bytes| {
             if stored.is_empty() {
                 refuse_if_in_file(api, &domain)?;
-                return Err(refused(
-                    Code::NotFound,
-                    format!("{domain:?} has no PBX"),
-                    "`GET /v1/pbxs` lists them",
-                ));
+                return Err(no_pbx(&domain));
             }
             // A tenant may be unable to enter it again.
             if !rights.is_operator && StoredPbx::read(stored).is_some_and(|stored| stored.by_operator()) {
-                return Err(refused(
-                    Code::PermissionDenied,
-                    "the operator has entered this PBX".into(),
-                    "ask the operator to remove it",
-                ));
+                return Err(of_operator("ask the operator to remove it"));
             }
             Ok(Bytes::new())
         };
-        self.change_pbx(&domain, write, remove).await?;
+        change_integration(&self.link, &facts::pbx_key(&domain), Fact::Pbx, write, remove).await?;
         Ok(Response::new(PbxRemoved {}))
+    }
+
+    async fn check(&self, request: Request<CheckPbxRequest>) -> Result<Response<PbxCheck>, Status> {
+        let CheckPbxRequest { rights, domain, settings } = request.into_inner();
+        let api = self.link.api()?;
+        let rights = rights.unwrap_or_default();
+        let domain = opened(&rights, &domain)?;
+        if api.system.leading().is_none() {
+            return Err(Status::unavailable("only the leader checks PBXs; retry in a few seconds"));
+        }
+        documents::catch_up_integrations(&self.link).await?;
+        let pbx = if settings.is_empty() {
+            present_pbx(api, &rights, &domain)?
+        } else {
+            check_settable(api, &domain)?;
+            Arc::new(planned(api, &rights, &domain, &settings, &stored_document(api, &domain))?.1)
+        };
+        self.checker.check(&self.link, pbx).await.map(Response::new)
     }
 
     async fn start_call(&self, request: Request<StartCallRequest>) -> Result<Response<CallStarted>, Status> {
@@ -172,16 +187,97 @@ impl Pbxs for PbxsService {
 }
 
 impl PbxsService {
-    async fn change_pbx(
-        &self,
-        domain: &str,
-        write: Write,
-        change: impl Fn(&Bytes) -> Result<Bytes, Status>,
-    ) -> Result<Bytes, Status> {
-        let key = facts::pbx_key(domain);
-        let group = documents::group_of(self.link.api()?, &key, Fact::Pbx);
-        Ok(self.link.change_document(group, &key, Fact::Pbx, write, |stored, _| change(stored)).await?.1)
+    pub fn new(link: ApiLink) -> PbxsService {
+        PbxsService { link, checker: PbxChecker::default() }
     }
+
+    /// Returns the kind for an upstream whose settings state none: the kind that its server has had, or else the detected kind.
+    async fn proposed_kind(
+        &self,
+        api: &Api,
+        rights: &ConnectorRights,
+        domain: &str,
+        sent: &[u8],
+    ) -> Option<PbxKind> {
+        let (_, pbx) = planned(api, rights, domain, sent, &stored_document(api, domain)).ok()?;
+        if !pbx.settings.upstream || pbx.kind.is_some() {
+            return None;
+        }
+        let entries = api.integrations.entries();
+        let present = entries.located(domain).filter(|present| present.checked.server == pbx.server);
+        match present.and_then(|present| present.kind) {
+            Some(kind) => Some(kind),
+            None => self.checker.propose_kind(api, &pbx).await,
+        }
+    }
+}
+
+/// Returns the entry that a client's settings make of the document `before`. A check and a write decide by the same rules.
+fn planned(
+    api: &Api,
+    rights: &ConnectorRights,
+    domain: &str,
+    sent: &[u8],
+    before: &[u8],
+) -> Result<(StoredPbx, CheckedPbx), Status> {
+    let author = if rights.is_operator { PbxAuthor::Operator } else { PbxAuthor::Tenant };
+    let entries = api.integrations.entries();
+    let before = StoredPbx::read(before);
+    // A tenant's entry would take the calls of its phones away from the operator's PBX.
+    let present =
+        before.as_ref().map(StoredPbx::settings).or_else(|| Some(entries.pbx(domain)?.settings.clone()));
+    if !rights.is_operator && present.is_some_and(|present| present.field_for_operators().is_some()) {
+        return Err(of_operator("ask the operator for the change"));
+    }
+    let refusal = |bad| bad_request(&bad, author);
+    let stored = StoredPbx::new(domain, sent, before.as_ref(), author).map_err(refusal)?;
+    let pbx = api.integrations.pbx_settings.check(&stored).map_err(refusal)?;
+    if pbx.settings.needs_level_4() && !Level::new(api.topology.borrow().level).has(Capability::PbxEntries) {
+        return Err(failure(ApiReply::NeedsLevel(Capability::PbxEntries.level())));
+    }
+    let served = api.domains()?;
+    if let Some(foreign) = pbx.settings.named_domains().find(|domain| !served.contains(domain)) {
+        let error = format!("`domains`: {foreign:?} is not served here");
+        return Err(refused(Code::InvalidArgument, error, "add it to a tenant first"));
+    }
+    pbx.check_domains(entries.usable_pbxs().map(|other| &other.checked.settings)).map_err(refusal)?;
+    Ok((stored, pbx))
+}
+
+/// Returns the PBX that serves a domain, for a check. A tenant does not use the operator's passwords and networks.
+fn present_pbx(api: &Api, rights: &ConnectorRights, domain: &str) -> Result<Arc<CheckedPbx>, Status> {
+    let entries = api.integrations.entries();
+    if let Some(Integration { runnable: Err(problem), .. }) = entries.pbxs.get(domain) {
+        let error = format!("the PBX of {domain} is not used: {problem}");
+        return Err(refused(Code::FailedPrecondition, error, "correct its settings"));
+    }
+    let pbx = entries.pbx(domain).ok_or_else(|| no_pbx(domain))?;
+    if !rights.is_operator && pbx.guard.is_none() {
+        return Err(of_operator("ask the operator to check it"));
+    }
+    Ok(pbx)
+}
+
+fn stored_document(api: &Api, domain: &str) -> Bytes {
+    api.integrations.entries().pbxs.get(domain).map(|entry| entry.document.clone()).unwrap_or_default()
+}
+
+fn check_settable(api: &Api, domain: &str) -> Result<(), Status> {
+    refuse_if_in_file(api, domain)?;
+    if !api.domains()?.iter().any(|served| served == domain) {
+        return Err(Status::invalid_argument(format!(
+            "`domain`: {domain:?} is not served here; use one of `domains`"
+        )));
+    }
+    Ok(())
+}
+
+fn of_operator(hint: &'static str) -> Status {
+    refused(Code::PermissionDenied, "the operator has entered this PBX".into(), hint)
+}
+
+fn no_pbx(domain: &str) -> Status {
+    refused(Code::NotFound, format!("{domain:?} has no PBX"), "`GET /v1/pbxs` lists them")
 }
 
 /// Returns the domain as it is stored, if the rights cover it.
@@ -204,38 +300,56 @@ fn has_level(api: &Api) -> bool {
 fn refuse_if_in_file(api: &Api, domain: &str) -> Result<(), Status> {
     if api.integrations.entries().pbxs.is_in_settings(domain) {
         let error = format!("the PBX of {domain} is in the settings file of the managers, which wins");
-        return Err(refused(Code::FailedPrecondition, error, "the operator changes or removes it there"));
+        return Err(refused(
+            Code::FailedPrecondition,
+            error,
+            "the operator changes it there, in `[[manager.pbxs]]`, or removes it and `--pbx`",
+        ));
     }
     Ok(())
 }
 
-fn listed(domain: &str, entry: &Integration<LocatedPbx>, groups: &[PbxHealth], has_level: bool) -> Pbx {
+fn listed(api: &Api, domain: &str, entry: &Integration<LocatedPbx>, groups: &[PbxHealth]) -> Pbx {
     let stored = StoredPbx::read(&entry.document);
     let mut pbx = match (&entry.runnable, &stored) {
-        (Ok(located), _) => shown(&located.checked.settings),
+        (Ok(located), _) => Pbx {
+            kind: located.kind.map_or("", PbxKind::name).to_owned(),
+            ..shown(&located.checked.settings)
+        },
         (Err(_), Some(stored)) => shown(&stored.settings()),
         (Err(_), None) => shown(&PbxSettings { domain: domain.to_owned(), ..PbxSettings::default() }),
     };
     let problem = match &entry.runnable {
-        Ok(_) if has_level => String::new(),
+        Ok(_) if has_level(api) => String::new(),
         Ok(_) => "it needs level 3; finish the upgrade with `vedette ctl upgrade finish`".to_owned(),
         Err(problem) => problem.clone(),
     };
-    for of_group in groups.iter().filter_map(|health| health.get(domain)) {
-        for (sum, link) in [&mut pbx.sip, &mut pbx.ami].into_iter().zip(of_group) {
+    for health in groups {
+        for (sum, link) in [&mut pbx.sip, &mut pbx.ami].into_iter().zip(&links_of_group(entry, health)) {
             sum.iter_mut().for_each(|sum| sum.add(link));
         }
     }
     let by_operator = stored.is_some_and(|stored| stored.by_operator());
-    Pbx { is_in_file: entry.document.is_empty(), by_operator, problem, ..pbx }
+    let revision = api.integrations.revision(&facts::pbx_key(domain), Fact::Pbx, &entry.document);
+    Pbx { is_in_file: entry.document.is_empty(), by_operator, problem, revision, ..pbx }
+}
+
+/// Returns the SIP link and the control link of one group, over all domains of a PBX. The group counts once.
+fn links_of_group(entry: &Integration<LocatedPbx>, health: &PbxHealth) -> [PbxLink; 2] {
+    let mut sums = <[PbxLink; 2]>::default();
+    for links in entry.domains().filter_map(|domain| health.get(domain)) {
+        sums.iter_mut().zip(links).for_each(|(sum, link)| sum.add(link));
+    }
+    sums.map(|sum| PbxLink { up: (sum.up > 0 && sum.down == 0).into(), down: sum.down.min(1), ..sum })
 }
 
 fn shown(settings: &PbxSettings) -> Pbx {
     Pbx {
         domain: settings.domain.clone(),
         settings: serde_json::to_vec(settings).unwrap_or_default().into(),
-        sip: settings.server.as_ref().map(|_| PbxLink::default()),
-        ami: settings.ami.as_ref().map(|_| PbxLink::default()),
+        kind: settings.kind.clone().unwrap_or_default(),
+        sip: settings.is_subscribed().then(PbxLink::default),
+        ami: settings.control_server().map(|_| PbxLink::default()),
         ..Pbx::default()
     }
 }
@@ -243,6 +357,10 @@ fn shown(settings: &PbxSettings) -> Pbx {
 fn bad_request(bad: &BadPbx, author: PbxAuthor) -> Status {
     let hint = match (bad, author) {
         (BadPbx::Invalid(_), _) => return Status::invalid_argument(bad.to_string()),
+        (BadPbx::ForOperators(_), PbxAuthor::Tenant) => {
+            return refused(Code::PermissionDenied, bad.to_string(), "leave it out, or ask the operator");
+        }
+        (BadPbx::ForOperators(_), PbxAuthor::Operator) => "a tenant has entered this PBX; remove it first",
         (BadPbx::Private(..), PbxAuthor::Tenant) => {
             "use another one, or ask the operator to add its network to `pbx_networks` of the tenant"
         }
@@ -262,9 +380,10 @@ fn call_refused(refusal: CallRefusal) -> Status {
             (Code::InvalidArgument, "send the number as the phone would dial it")
         }
         CallRefusal::NotAllowed(_) => (Code::PermissionDenied, "dial it at the phone, or have it added"),
-        CallRefusal::NoExtension => {
-            (Code::FailedPrecondition, "give the account the extension as an alias, and check `ami.contexts`")
-        }
+        CallRefusal::NoExtension => (
+            Code::FailedPrecondition,
+            "give the account the extension as an alias; with AMI check `ami.contexts`",
+        ),
         CallRefusal::TooOften(_) => {
             counter!(FULL, "bound" => "pbx_calls").increment(1);
             (Code::ResourceExhausted, "wait, then send it again")
@@ -272,9 +391,10 @@ fn call_refused(refusal: CallRefusal) -> Status {
         CallRefusal::NotConnected => {
             (Code::Unavailable, "no call was started; `GET /v1/pbxs` shows the state of the PBX")
         }
-        CallRefusal::Refused(_) => {
-            (Code::FailedPrecondition, "check `ami.calls`, and that the AMI user has `write = originate`")
-        }
+        CallRefusal::Refused(_) => (
+            Code::FailedPrecondition,
+            "check `calls` of the control link; an AMI user needs `write = originate`",
+        ),
     };
     let mut status = refused(code, refusal.to_string(), hint);
     if let CallRefusal::TooOften(seconds) = refusal {

@@ -2,6 +2,7 @@
 
 mod audit_log;
 mod credentials;
+mod domains;
 mod imports;
 mod persons;
 mod tenants;
@@ -9,13 +10,10 @@ mod tenants;
 use std::sync::Arc;
 
 use connectors::guard::GuardedClient;
-use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
-use people::Served;
 use proto::v1::people_server::People;
 use proto::v1::{self, AuditEntry, ConnectorRights, RosterChanged};
 use tokio::sync::Semaphore;
-use tokio_stream::wrappers::WatchStream;
 use tonic::{Request, Response, Status};
 
 use crate::groups::api_link::ApiLink;
@@ -99,17 +97,7 @@ impl People for PeopleService {
         &self,
         _: Request<v1::FollowDomainsRequest>,
     ) -> Answer<Self::FollowDomainsStream> {
-        let mut sent = None;
-        let changes = WatchStream::new(self.link.api()?.catalogue.clone()).filter_map(move |state| {
-            let served = state
-                .map(|state| state.served)
-                .filter(|served| sent.replace(served.domains().clone()).as_ref() != Some(served.domains()));
-            let added = |served: Served| served.domains()[served.configured().domains.len()..].to_vec();
-            std::future::ready(served.map(|served| {
-                Ok(v1::AddedDomains { version: served.catalogue.version(), domains: added(served) })
-            }))
-        });
-        Ok(Response::new(changes.boxed()))
+        Ok(Response::new(domains::follow(self.link.api()?)))
     }
 
     async fn find_passes(&self, request: Request<v1::FindPassesRequest>) -> Answer<v1::FoundPasses> {

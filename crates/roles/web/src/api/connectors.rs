@@ -7,6 +7,7 @@ use http_api::json;
 use super::input::{Reply, Segments, Sent, Shared, unchecked_body};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
+use crate::features::conditions::{Conditional, Tagged, TaggedReply};
 
 pub async fn connectors(service: Shared, caller: Caller) -> Reply<json::Connectors> {
     let connectors = service.connectors.list(&caller).await?.into_iter().map(Into::into).collect();
@@ -17,9 +18,9 @@ pub async fn connector(
     service: Shared,
     caller: Caller,
     Segments(name): Segments<String>,
-) -> Reply<json::Connector> {
+) -> TaggedReply<json::Connector> {
     let found = service.connectors.list(&caller).await?.into_iter().find(|connector| connector.name == name);
-    found.map(|found| Json(found.into())).ok_or_else(|| {
+    found.map(|found| Tagged::at(found.revision.clone(), found.into())).ok_or_else(|| {
         let hint = "`GET /v1/connectors` lists them";
         ApiError::new(StatusCode::NOT_FOUND, format!("there is no connector {name:?}"), hint)
     })
@@ -28,19 +29,22 @@ pub async fn connector(
 pub async fn set_connector(
     service: Shared,
     caller: Caller,
+    Conditional(condition): Conditional,
     Segments(name): Segments<String>,
     sent: Sent<json::Connector>,
-) -> Reply<json::Connector> {
+) -> TaggedReply<json::Connector> {
     let hint = r#"send {"kind": "webhook", "url": "https://example.com/presence", "secret": "whsec_..."}"#;
     let settings = unchecked_body(sent, hint)?.to_string();
-    Ok(Json(service.connectors.set(&caller, &name, settings).await?.into()))
+    let connector = service.connectors.set(&caller, &name, settings, &condition).await?;
+    Ok(Tagged::at(connector.revision.clone(), connector.into()))
 }
 
 pub async fn remove_connector(
     service: Shared,
     caller: Caller,
+    Conditional(condition): Conditional,
     Segments(name): Segments<String>,
 ) -> Result<StatusCode, ApiError> {
-    service.connectors.remove(&caller, &name).await?;
+    service.connectors.remove(&caller, &name, &condition).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -7,13 +7,18 @@ use http_api::json;
 use super::input::{Presentity, Reply, Segments, Sent, Shared, body, unchecked_body};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
+use crate::features::conditions::{Conditional, Tagged, TaggedReply};
 
 pub async fn pbxs(service: Shared, caller: Caller) -> Reply<json::Pbxs> {
     Ok(Json(service.pbxs.list(&caller, "").await?.into()))
 }
 
-pub async fn pbx(service: Shared, caller: Caller, Segments(domain): Segments<String>) -> Reply<json::Pbx> {
-    let json::Pbxs { mut pbxs } = service.pbxs.list(&caller, &domain).await?.into();
+pub async fn pbx(
+    service: Shared,
+    caller: Caller,
+    Segments(domain): Segments<String>,
+) -> TaggedReply<json::Pbx> {
+    let mut found = service.pbxs.list(&caller, &domain).await?;
     let missing = || {
         ApiError::new(
             StatusCode::NOT_FOUND,
@@ -21,27 +26,46 @@ pub async fn pbx(service: Shared, caller: Caller, Segments(domain): Segments<Str
             "`GET /v1/pbxs` lists them",
         )
     };
-    pbxs.pop().map(Json).ok_or_else(missing)
+    let pbx = found.pbxs.pop().ok_or_else(missing)?;
+    Ok(Tagged::at(pbx.revision.clone(), json::Pbx::new(pbx, found.groups)))
 }
 
 pub async fn set_pbx(
     service: Shared,
     caller: Caller,
+    Conditional(condition): Conditional,
     Segments(domain): Segments<String>,
     sent: Sent<json::Pbx>,
-) -> Reply<json::Pbx> {
+) -> TaggedReply<json::Pbx> {
     let settings =
         unchecked_body(sent, r#"send {"server": "pbx.example.com", "user": "199", "password": "..."}"#)?;
-    Ok(Json(json::Pbx::new(service.pbxs.set(&caller, &domain, settings.to_string()).await?, 1)))
+    let pbx = service.pbxs.set(&caller, &domain, settings.to_string(), &condition).await?;
+    Ok(Tagged::at(pbx.revision.clone(), json::Pbx::new(pbx, 1)))
 }
 
 pub async fn remove_pbx(
     service: Shared,
     caller: Caller,
+    Conditional(condition): Conditional,
     Segments(domain): Segments<String>,
 ) -> Result<StatusCode, ApiError> {
-    service.pbxs.remove(&caller, &domain).await?;
+    service.pbxs.remove(&caller, &domain, &condition).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+pub async fn check_pbx(
+    service: Shared,
+    caller: Caller,
+    Segments(domain): Segments<String>,
+    sent: Sent<json::Pbx>,
+) -> Reply<json::PbxCheck> {
+    let settings = unchecked_body(
+        sent,
+        r#"send {} for the present entry, or settings such as {"server": "pbx.example.com"}"#,
+    )?;
+    let is_empty = settings.as_object().is_some_and(|fields| fields.is_empty());
+    let settings = (!is_empty).then(|| settings.to_string());
+    Ok(Json(service.pbxs.check(&caller, &domain, settings).await?.into()))
 }
 
 pub async fn call(

@@ -16,8 +16,8 @@ use super::{csv, warning};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::conditions::{Conditional, Tagged, TaggedReply};
-use crate::features::people::CONDITIONS_OF_PEOPLE;
 use crate::features::people::MAX_PAGE;
+use crate::gate::LEVEL_OF_CONDITIONS;
 use crate::gate::checks::with_plus;
 
 const DEFAULT_PAGE: u32 = 100;
@@ -116,7 +116,7 @@ pub async fn change_person(
         // The details need the group of the person, but the change needs only the catalogue. From this level every manager resolves an alias.
         Err(error)
             if error.status() == StatusCode::SERVICE_UNAVAILABLE
-                && service.managers.has_level(CONDITIONS_OF_PEOPLE)
+                && service.managers.has_level(LEVEL_OF_CONDITIONS)
                 && (set.address.is_empty()
                     || service.addresses.person_address(&caller, &set.address)? == address) =>
         {
@@ -176,33 +176,50 @@ pub async fn tenants(service: Shared, caller: Caller) -> Reply<json::Tenants> {
     }))
 }
 
-pub async fn set_tenant(
+pub async fn tenant(
     service: Shared,
     caller: Caller,
     Segments(name): Segments<String>,
+) -> TaggedReply<json::Tenant> {
+    let found = service.tenants.list(&caller).await?.into_iter().find_map(|shown| {
+        let revision = shown.tenant.as_ref().filter(|tenant| tenant.name == name.trim())?.revision;
+        Some(Tagged::at(revision.to_string(), shown.into()))
+    });
+    found.ok_or_else(|| {
+        ApiError::new(
+            StatusCode::NOT_FOUND,
+            format!("there is no tenant {name:?}"),
+            "`GET /v1/tenants` lists them",
+        )
+    })
+}
+
+pub async fn set_tenant(
+    service: Shared,
+    caller: Caller,
+    Conditional(condition): Conditional,
+    Segments(name): Segments<String>,
     sent: Sent<json::SetTenant>,
-) -> Reply<json::Tenant> {
+) -> TaggedReply<json::Tenant> {
     service.gate.access.check::<op::SetTenant>(&caller)?;
     let set = body(sent, r#"send {"domains": ["acme.example"], "forbidden_targets": ["00*"]}"#)?;
-    service.tenants.set(&caller, v1::SetTenantRequest { name: name.clone(), ..set.into() }).await?;
+    service
+        .tenants
+        .set(&caller, v1::SetTenantRequest { name: name.clone(), ..set.into() }, &condition)
+        .await?;
     // The change is stored, so the answer must not be 503.
-    let tenants = service.tenants.list(&caller).await.map_err(|_| ApiError::timed_out())?;
-    tenants
-        .into_iter()
-        .map(json::Tenant::from)
-        .find(|tenant| tenant.name == name.trim())
-        .map(Json)
-        .ok_or_else(ApiError::timed_out)
+    tenant(service, caller, Segments(name)).await.map_err(|_| ApiError::timed_out())
 }
 
 pub async fn remove_tenant(
     service: Shared,
     caller: Caller,
+    Conditional(condition): Conditional,
     Segments(name): Segments<String>,
 ) -> Result<StatusCode, ApiError> {
     service
         .tenants
-        .set(&caller, v1::SetTenantRequest { name, is_removal: true, ..Default::default() })
+        .set(&caller, v1::SetTenantRequest { name, is_removal: true, ..Default::default() }, &condition)
         .await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -42,6 +42,13 @@ pub fn etag(revision: Option<String>) -> impl IntoResponseParts {
     revision.map(|revision| [(header::ETAG, Precondition::entity_tag(revision))])
 }
 
+impl<T> Tagged<T> {
+    /// An empty revision gives no ETag.
+    pub fn at(revision: String, value: T) -> Tagged<T> {
+        Tagged(value, Some(revision).filter(|revision| !revision.is_empty()))
+    }
+}
+
 impl Conditional {
     /// Returns the condition that nothing is stored yet.
     pub fn if_new() -> Conditional {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use proto::{op, v1};
+use proto::{Precondition, op, v1};
 
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
@@ -38,15 +38,21 @@ impl ConnectorApi {
         caller: &Caller,
         name: &str,
         settings: String,
+        condition: &Precondition,
     ) -> Result<v1::Connector, ApiError> {
         let request =
             v1::SetConnectorRequest { rights: None, name: name.to_owned(), settings: settings.into() };
-        self.gate.call::<op::SetConnector>(caller, request).await
+        self.gate.call_if::<op::SetConnector>(caller, request, condition).await
     }
 
-    pub async fn remove(&self, caller: &Caller, name: &str) -> Result<(), ApiError> {
+    pub async fn remove(
+        &self,
+        caller: &Caller,
+        name: &str,
+        condition: &Precondition,
+    ) -> Result<(), ApiError> {
         let request = v1::RemoveConnectorRequest { rights: None, name: name.to_owned() };
-        self.gate.call::<op::RemoveConnector>(caller, request).await.map(drop)
+        self.gate.call_if::<op::RemoveConnector>(caller, request, condition).await.map(drop)
     }
 }
 

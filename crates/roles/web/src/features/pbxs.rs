@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use placement::PresentityKey;
-use proto::{op, v1};
+use proto::{Precondition, op, v1};
 use tonic::Code;
 
 use crate::clients::caller::Caller;
@@ -41,15 +41,38 @@ impl PbxApi {
         Ok(found)
     }
 
-    pub async fn set(&self, caller: &Caller, domain: &str, settings: String) -> Result<v1::Pbx, ApiError> {
+    pub async fn set(
+        &self,
+        caller: &Caller,
+        domain: &str,
+        settings: String,
+        condition: &Precondition,
+    ) -> Result<v1::Pbx, ApiError> {
         let request =
             v1::SetPbxRequest { rights: None, domain: domain.to_owned(), settings: settings.into() };
-        self.gate.call::<op::SetPbx>(caller, request).await
+        self.gate.call_if::<op::SetPbx>(caller, request, condition).await
     }
 
-    pub async fn remove(&self, caller: &Caller, domain: &str) -> Result<(), ApiError> {
+    pub async fn remove(
+        &self,
+        caller: &Caller,
+        domain: &str,
+        condition: &Precondition,
+    ) -> Result<(), ApiError> {
         let request = v1::RemovePbxRequest { rights: None, domain: domain.to_owned() };
-        self.gate.call::<op::RemovePbx>(caller, request).await.map(drop)
+        self.gate.call_if::<op::RemovePbx>(caller, request, condition).await.map(drop)
+    }
+
+    /// Tries the settings, or without them the present PBX of the domain.
+    pub async fn check(
+        &self,
+        caller: &Caller,
+        domain: &str,
+        settings: Option<String>,
+    ) -> Result<v1::PbxCheck, ApiError> {
+        let settings = settings.unwrap_or_default().into();
+        let request = v1::CheckPbxRequest { rights: None, domain: domain.to_owned(), settings };
+        self.gate.call::<op::CheckPbx>(caller, request).await
     }
 
     /// Lets the phone of a user ring, and the PBX then dial a number or pick up the call that rings there.

@@ -20,7 +20,7 @@ use crate::features::credentials::CredentialApi;
 use crate::features::documents::DocumentApi;
 use crate::gate::addresses::AddressReader;
 use crate::gate::checks::check_search;
-use crate::gate::{ApiGate, of_domain};
+use crate::gate::{ApiGate, LEVEL_OF_CONDITIONS, of_domain};
 use crate::managers::Managers;
 use crate::managers::readers::Readers;
 use crate::managers::writes::answer_by;
@@ -31,8 +31,6 @@ pub const MAX_PAGE: u32 = 1_000;
 const ERASURE_CHECK: Duration = Duration::from_millis(100);
 /// The time that a request keeps for its answer after it has waited for an erasure.
 const ANSWER_TIME: Duration = Duration::from_millis(500);
-/// Below this level a manager may be of a release that ignores the condition of a write about a person.
-pub const CONDITIONS_OF_PEOPLE: u32 = 4;
 const STILL_REGISTERED: &str = "phones with the former password get calls until their registrations expire; a block ends the registrations";
 
 /// An erasure that has begun.
@@ -184,7 +182,7 @@ impl PeopleApi {
         if !is_new && !fields.is_blocked() && (changes_password || fields.is_blocked.is_some()) {
             before = self.details_or_default(&user).await;
         }
-        let request = self.conditional(request, condition).await?;
+        let request = self.gate.conditional(request, condition).await?;
         let mut changed = self.managers.perform::<op::SetPerson>(caller, request).await?;
         self.managers.reach(changed.version).await;
         if may_lose_rights
@@ -212,7 +210,7 @@ impl PeopleApi {
     ) -> Result<Erasure, ApiError> {
         let request = v1::GetPersonRequest { rights: None, address: address.uri() };
         let request = self.gate.admit::<op::ErasePerson>(caller, request).await?;
-        let erasure = self.conditional(request.clone(), condition).await?;
+        let erasure = self.gate.conditional(request.clone(), condition).await?;
         let v1::PersonErased { version, address, has_account, has_pbx, is_unchecked } =
             self.managers.perform::<op::ErasePerson>(caller, erasure).await?;
         let tokens_left = self.credentials.tokens_left_by(caller, Maker::Person(&address)).await;
@@ -249,25 +247,11 @@ impl PeopleApi {
         self.stored_person(of_domain(user.domain()), &user.uri()).await.unwrap_or_default()
     }
 
-    /// Adds the condition to a write about a person.
-    async fn conditional<T>(
-        &self,
-        message: T,
-        condition: &Precondition,
-    ) -> Result<tonic::Request<T>, ApiError> {
-        let mut request = tonic::Request::new(message);
-        if condition != Precondition::NONE {
-            self.managers.check_level(CONDITIONS_OF_PEOPLE).await?;
-            condition.add_to(request.metadata_mut().as_mut());
-        }
-        Ok(request)
-    }
-
     /// Returns the condition that a person still has the revision of a form. A form must work also during an upgrade.
     pub async fn unchanged_since(&self, revision: Option<u64>) -> Precondition {
         let mut headers = HeaderMap::new();
         if let Some(revision) = revision
-            && self.managers.check_level(CONDITIONS_OF_PEOPLE).await.is_ok()
+            && self.managers.check_level(LEVEL_OF_CONDITIONS).await.is_ok()
         {
             headers.insert(
                 IF_MATCH,

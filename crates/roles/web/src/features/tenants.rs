@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use proto::{op, v1};
+use proto::{Precondition, op, v1};
 
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
@@ -20,8 +20,13 @@ impl TenantApi {
     }
 
     /// Adds, changes or removes a tenant. Sets `rights` of the request.
-    pub async fn set(&self, caller: &Caller, request: v1::SetTenantRequest) -> Result<(), ApiError> {
-        let changed = self.gate.call::<op::SetTenant>(caller, request).await?;
+    pub async fn set(
+        &self,
+        caller: &Caller,
+        request: v1::SetTenantRequest,
+        condition: &Precondition,
+    ) -> Result<(), ApiError> {
+        let changed = self.gate.call_if::<op::SetTenant>(caller, request, condition).await?;
         self.managers.reach(changed.version).await;
         Ok(())
     }

@@ -13,7 +13,7 @@ use axum::http::StatusCode;
 use futures_util::future::try_join_all;
 use placement::PresentityKey;
 use proto::v1::{self, ConnectorRights};
-use proto::{Operation, OperationKind, Right, op};
+use proto::{Operation, OperationKind, Precondition, Right, op};
 use tokio::time::sleep;
 
 use crate::clients::caller::{Access, Caller, outside};
@@ -25,6 +25,8 @@ use crate::managers::Managers;
 use crate::managers::readers::{RECHECK, Readers};
 use crate::metrics::refused;
 
+/// Below this level a manager may be of a release that ignores the condition of a write.
+pub const LEVEL_OF_CONDITIONS: u32 = 4;
 const RECORDS: &str = "tokens and the records of people";
 const FOR_SERVERS: &str = "this operation is not for clients";
 
@@ -53,6 +55,32 @@ impl ApiGate {
     ) -> Result<O::Reply, ApiError> {
         let request = self.admit::<O>(caller, request).await?;
         Ok(self.managers.perform::<O>(caller, request).await?)
+    }
+
+    /// Does the same for a write whose condition the manager decides.
+    pub async fn call_if<O: Operation>(
+        &self,
+        caller: &Caller,
+        request: O::Request,
+        condition: &Precondition,
+    ) -> Result<O::Reply, ApiError> {
+        let request = self.admit::<O>(caller, request).await?;
+        let request = self.conditional(request, condition).await?;
+        Ok(self.managers.perform::<O>(caller, request).await?)
+    }
+
+    /// Adds a condition to an admitted write.
+    pub async fn conditional<T>(
+        &self,
+        message: T,
+        condition: &Precondition,
+    ) -> Result<tonic::Request<T>, ApiError> {
+        let mut request = tonic::Request::new(message);
+        if condition != Precondition::NONE {
+            self.managers.check_level(LEVEL_OF_CONDITIONS).await?;
+            condition.add_to(request.metadata_mut().as_mut());
+        }
+        Ok(request)
     }
 
     /// Counts a request and decides its right. Returns the request for the managers: with the main address for which the right was

@@ -118,6 +118,7 @@ impl Shell for ManagerShell {
             }
             AgentOutput::Catalogue(state) => {
                 self.integrations.set_catalogue(state.served.catalogue.documents());
+                self.integrations.set_served_domains(state.served.domains());
                 self.catalogues.send_replace(Some(*state));
             }
             AgentOutput::Invalidated(invalidated) => self.boards.handle_invalidated(&invalidated),

@@ -118,7 +118,6 @@ pub async fn details(link: &ApiLink, request: v1::GetPersonRequest) -> Result<v1
     let (phones, messages) =
         call!(link, group, ApiRequest::Belongings(main.clone()), Belongings(phones, messages));
     let pbx = api.integrations.entries().pbx(main.domain());
-    let calls = pbx.as_ref().and_then(|pbx| pbx.settings.ami.as_ref()?.calls.as_ref());
     let person = served.catalogue.person(main.as_str()).or_else(|| served.catalogue.person(address.as_str()));
     let options = served.options_of(main.domain()).cloned().unwrap_or_default();
     Ok(v1::PersonDetails {
@@ -129,8 +128,8 @@ pub async fn details(link: &ApiLink, request: v1::GetPersonRequest) -> Result<v1
         ),
         phones,
         messages,
-        can_call: calls.is_some(),
-        can_pick_up: calls.is_some_and(|calls| calls.pickup.is_some()),
+        can_call: pbx.as_ref().is_some_and(|pbx| pbx.settings.starts_calls()),
+        can_pick_up: pbx.is_some_and(|pbx| pbx.settings.picks_up()),
         has_accounts: api.has_accounts,
         tenant: served.tenant_of(main.domain()).unwrap_or_default().to_owned(),
     })
@@ -302,6 +301,6 @@ pub async fn erase(
             && resolved.main == main
             && !api.has_accounts,
         is_unchecked: api.auth.is_some() && !resolved.is_account && !resolved.is_denied,
-        has_pbx: api.integrations.entries().pbxs.get(main.domain()).is_some(),
+        has_pbx: api.integrations.entries().pbx(main.domain()).is_some(),
     })
 }

@@ -9,6 +9,7 @@ use tonic::Status;
 use super::PeopleService;
 use crate::groups::api_link::{ApiLink, call};
 use crate::refusals::{full, refusal};
+use crate::services::writes::check_revision;
 
 /// Returns the version of the catalogue with the change.
 pub async fn set(
@@ -22,8 +23,10 @@ pub async fn set(
     for domain in served.released_by(&served.change_tenant(request).map_err(refusal)?) {
         check_empty(link, &domain).await?;
     }
+    let name = request.name.trim();
     let plan = |served: &Served| {
         let change = served.change_tenant(request).map_err(refusal)?;
+        check_revision(write, "the tenant", revision(served, name))?;
         if let Kind::SetTenant(tenant) = &change {
             if tenant.revision == 0 && served.catalogue.tenants().len() >= api.limits.tenants {
                 return Err(full("tenants", api.limits.tenants));
@@ -35,7 +38,14 @@ pub async fn set(
         let entry = of_tenant(&write.audit_entry(), served, request, &change);
         Ok(Some(ChangeRoster::one(write, change, Some(entry))))
     };
-    link.catalogue().edit(plan).await
+    let outdated = v1::Tenant { name: name.to_owned(), revision: u64::MAX, ..v1::Tenant::default() };
+    link.catalogue().edit_or_repeat(write, Kind::SetTenant(outdated), plan).await
+}
+
+/// Returns `None` if there is no such tenant. A tenant of the settings has the revision 0 until an option is stored.
+fn revision(served: &Served, name: &str) -> Option<u64> {
+    let stored = served.catalogue.tenants().get(name).map(|tenant| tenant.revision);
+    stored.or((!served.domains_of(name).is_empty()).then_some(0))
 }
 
 /// Refuses to release a domain for which anything is stored, because its next tenant would get that.
@@ -63,7 +73,9 @@ async fn check_empty(link: &ApiLink, domain: &str) -> Result<(), Status> {
         })
         .collect();
     let entries = api.integrations.entries();
-    if entries.pbxs.get(domain).is_some() {
+    let is_named =
+        entries.pbx(domain).is_some_and(|pbx| pbx.settings.named_domains().any(|named| named == domain));
+    if is_named || entries.pbxs.get(domain).is_some() {
         things.push("a PBX".to_owned());
     }
     for connectors::ConnectorSettings { name, domains, .. } in entries.stored_connectors() {

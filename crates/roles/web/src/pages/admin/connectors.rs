@@ -2,6 +2,7 @@
 
 use askama::Template;
 use http_api::json::{self, DefinedIn};
+use proto::Precondition;
 use serde_json::Value;
 
 use super::form::{Done, Form, Outcome, answer};
@@ -85,7 +86,7 @@ impl Editor for ConnectorsEditor {
         let (service, caller) = (visit.service(), visit.caller());
         let name = fields.all("name").next().unwrap_or(visit.query.get("name"));
         if fields.get("do") == "remove" {
-            service.connectors.remove(caller, name).await?;
+            service.connectors.remove(caller, name, Precondition::NONE).await?;
             return Ok(Outcome::done(Done::Removed, PATH, &[]));
         }
         let connectors = connectors(visit).await?;
@@ -101,7 +102,7 @@ impl Editor for ConnectorsEditor {
         if had_headers && table.iter().any(|setting| setting.path == "headers") {
             settings.entry("headers").or_insert_with(|| Settings::new().into());
         }
-        service.connectors.set(caller, name, Value::Object(settings).to_string()).await?;
+        service.connectors.set(caller, name, Value::Object(settings).to_string(), Precondition::NONE).await?;
         Ok(Outcome::done(Done::Saved, PATH, &[]))
     }
 }

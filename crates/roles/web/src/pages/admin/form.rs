@@ -4,6 +4,7 @@ use std::borrow::Borrow;
 
 use askama::Template;
 use axum::response::IntoResponse;
+use http_api::json::PbxCheck;
 
 use super::link;
 use crate::error::ApiError;
@@ -18,6 +19,7 @@ pub struct Form {
     /// A token or a link that no later page shows.
     pub secret: String,
     pub problem: String,
+    pub pbx_check: Option<PbxCheck>,
     /// Of a refused form. Passwords are kept too: an empty field would silently keep the stored password.
     typed: Fields,
     /// Gives the response its status.
@@ -84,6 +86,7 @@ impl Form {
             warning: String::new(),
             secret: String::new(),
             problem: String::new(),
+            pbx_check: None,
             typed: Fields::default(),
             error: None,
         }
@@ -143,6 +146,10 @@ impl Outcome {
                 ..Form::noting(NOTICES[done as usize].1)
             })),
         }
+    }
+
+    pub fn checked(notice: &str, check: PbxCheck) -> Outcome {
+        Outcome::Show(Box::new(Form { pbx_check: Some(check), ..Form::noting(notice) }))
     }
 
     pub fn secret(notice: String, secret: String) -> Outcome {

@@ -1,23 +1,58 @@
-//! The PBX of a domain: whether it is reached, and its settings.
+//! The PBX of a domain: whether it is reached, its check and its settings.
+
+use std::time::Duration;
 
 use askama::Template;
 use http_api::json::{self, DefinedIn};
+use proto::Precondition;
 use serde_json::Value;
+use tokio::time::timeout;
 
 use super::form::{Done, Form, Outcome, answer};
 use super::settings::Kind::{self, Flag, List, Secret, Text};
 use super::settings::{Section, Setting, changed, setting};
 use super::{Editor, Scope, Visit};
-use crate::clients::rights::Rights;
 use crate::error::ApiError;
 use crate::pages::visitor::{Answer, Fields, Frame};
 
 const PATH: &str = "/admin/pbx";
-static SECTIONS: [(&str, &[Setting]); 4] = [
+/// Leaves time for the write and the page within one request.
+const CHECK_AFTER_SAVING: Duration = Duration::from_secs(2);
+// The sections that only operators get.
+const IN_FRONT: &str = "Vedette in front of the PBX";
+const EVENT_SOCKET: &str = "FreeSWITCH's event socket";
+const WRITES_BY_EVENT_SOCKET: &str = "Calls, pickup and lamps, by the event socket";
+
+static SECTIONS: [(&str, &[Setting]); 8] = [
+    (
+        "The PBX",
+        &[
+            setting("server", "Server", "pbx.example.com, or a SIP URI", Text),
+            setting(
+                "kind",
+                "Kind",
+                "asterisk, freeswitch, kamailio, opensips or other; the check proposes it",
+                Text,
+            ),
+        ],
+    ),
+    (
+        IN_FRONT,
+        &[
+            setting(
+                "upstream",
+                "Phones register and call through Vedette",
+                "it is their outbound proxy",
+                Flag,
+            ),
+            setting("vouches", "The PBX vouches for phones", "they need no password at Vedette", Flag),
+            setting("domains", "Other domains of this switch", "* for all without another PBX", List),
+            setting("proxies", "Networks of edge proxies", "no phone behind them is vouched for", List),
+        ],
+    ),
     (
         "Subscriptions by SIP",
         &[
-            setting("server", "Server", "pbx.example.com, or a SIP URI", Text),
             setting("host", "Host in its addresses", "that of the server by default", Text),
             setting("user", "Account at the PBX", "", Text),
             setting("password", "Password", "", Secret),
@@ -56,6 +91,32 @@ static SECTIONS: [(&str, &[Setting]); 4] = [
             ),
         ],
     ),
+    (
+        EVENT_SOCKET,
+        &[
+            setting("event_socket.server", "Event socket", "192.0.2.20:8021; it has no TLS", Text),
+            setting("event_socket.password", "Password of the event socket", "", Secret),
+        ],
+    ),
+    (
+        WRITES_BY_EVENT_SOCKET,
+        &[
+            setting(
+                "event_socket.calls.allowed",
+                "Allowed numbers",
+                "such as _1XX, 600; empty for no calls",
+                List,
+            ),
+            setting("event_socket.calls.context", "Context", "the domain by default", Text),
+            setting("event_socket.calls.pickup", "Prefix of pickup", "such as **", Text),
+            setting(
+                "event_socket.lamps.statuses",
+                "Statuses that light lamps of the PBX",
+                "such as donotdisturb",
+                List,
+            ),
+        ],
+    ),
 ];
 
 pub struct PbxEditor;
@@ -77,12 +138,12 @@ struct PbxPage {
 impl Editor for PbxEditor {
     async fn show(visit: &Visit, form: Form) -> Answer {
         let stored = stored(visit).await?;
-        let is_of_operator = stored.as_ref().is_some_and(|(_, by_operator)| *by_operator)
-            && visit.caller().rights != Some(Rights::Everything);
+        let is_of_operator =
+            stored.as_ref().is_some_and(|(_, by_operator)| *by_operator) && !visit.is_operator();
         let (settings, state) = stored.map(|(pbx, _)| (pbx.settings, pbx.state)).unzip();
         let (settings, scope) = (settings.unwrap_or_default(), visit.scope().await);
         let is_editable = state.as_ref().is_none_or(|state| state.defined_in == DefinedIn::Api);
-        let sections = SECTIONS.iter().filter(|_| is_editable);
+        let sections = sections(visit).filter(|_| is_editable);
         let sections = sections.map(|(title, table)| Section::of(title, table, &settings)).collect();
         answer(form, |form| PbxPage {
             frame: visit.visitor.frame(),
@@ -97,20 +158,37 @@ impl Editor for PbxEditor {
     async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
         let (service, caller, domain) = (visit.service(), visit.caller(), visit.domain());
         if fields.get("do") == "remove" {
-            service.pbxs.remove(caller, &domain).await?;
+            service.pbxs.remove(caller, &domain, Precondition::NONE).await?;
             return Ok(Outcome::done(Done::Removed, PATH, &[("domain", &domain)]));
         }
+        if fields.get("do") == "check" {
+            return Ok(Outcome::checked("", service.pbxs.check(caller, &domain, None).await?.into()));
+        }
         let settings = stored(visit).await?.map(|(pbx, _)| pbx.settings).unwrap_or_default();
-        let mut settings = changed(settings, SECTIONS.iter().flat_map(|(_, table)| *table), fields)?;
+        let mut settings = changed(settings, sections(visit).flat_map(|(_, table)| *table), fields)?;
         // The other fields of these parts show defaults.
         if let Some(ami) = settings.get_mut("ami").and_then(Value::as_object_mut) {
             for (part, main) in [("lamps", ["device", "presence"]), ("calls", ["context", "allowed"])] {
                 ami.retain(|name, value| name != part || main.iter().any(|field| value.get(field).is_some()));
             }
         }
-        service.pbxs.set(caller, &domain, Value::Object(settings).to_string()).await?;
-        Ok(Outcome::done(Done::Saved, PATH, &[("domain", &domain)]))
+        if let Some(socket) = settings.get_mut("event_socket").and_then(Value::as_object_mut) {
+            socket.retain(|name, value| name != "calls" || value.get("allowed").is_some());
+        }
+        service.pbxs.set(caller, &domain, Value::Object(settings).to_string(), Precondition::NONE).await?;
+        // The entry is stored, so a check that is refused or late must not look like a refused form.
+        Ok(match timeout(CHECK_AFTER_SAVING, service.pbxs.check(caller, &domain, None)).await {
+            Ok(Ok(check)) => Outcome::checked("Saved.", check.into()),
+            _ => Outcome::done(Done::Saved, PATH, &[("domain", &domain)]),
+        })
     }
+}
+
+fn sections(visit: &Visit) -> impl Iterator<Item = &'static (&'static str, &'static [Setting])> {
+    let is_operator = visit.is_operator();
+    SECTIONS.iter().filter(move |(title, _)| {
+        is_operator || ![IN_FRONT, EVENT_SOCKET, WRITES_BY_EVENT_SOCKET].contains(title)
+    })
 }
 
 /// Returns the PBX, and whether the operator has entered it.

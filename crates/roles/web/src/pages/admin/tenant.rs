@@ -1,7 +1,7 @@
 //! The options of a tenant: the limits of forwards and the OpenID provider. Operators also add and remove tenants and their domains.
 
 use askama::Template;
-use proto::v1;
+use proto::{Precondition, v1};
 
 use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Visit, missing, taken, texts};
@@ -104,7 +104,7 @@ impl Editor for TenantEditor {
             }),
             is_removal: action == "remove",
         };
-        service.tenants.set(caller, request).await?;
+        service.tenants.set(caller, request, Precondition::NONE).await?;
         Ok(match action {
             "remove" => Outcome::done(Done::Removed, PATH, &[]),
             _ => Outcome::done(Done::Saved, PATH, &[("name", name)]),
