@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
 use sip::remote::{CONNECTION, RemoteServer};
-use sip::{Edit, Message, Name, Scheme};
+use sip::{Edit, Message, Method, Name, Scheme};
 
 use super::Proxy;
 use crate::local_addresses::Flow;
@@ -37,11 +37,11 @@ impl Proxy {
         let contact =
             self.local.flow_route(listener, transport, Scheme::Sip, CONTACT_USER).replace(";lr>", ">");
         let via = self.local.connection_via(listener, transport);
-        let edit = Edit::new(request)
-            .pop_routes(1)
-            .pop_via()
-            .push_via(&[&via, &branch])
-            .append(Name::Contact, contact);
+        let mut edit = Edit::new(request).pop_routes(1).pop_via().push_via(&[&via, &branch]);
+        // The check of a PBX only queries the bindings (RFC 3261 section 10.2.3). A Contact would add a binding.
+        if request.method() != Method::Register {
+            edit = edit.append(Name::Contact, contact);
+        }
         network.request_remote(listener, &server, edit.finish()).map_err(|_| ProxyRefusal::FlowFailed)
     }
 
