@@ -148,6 +148,10 @@ seen! {
     Lamps => {
         PbxRepeatedCSeq => "NOTIFYs with a repeated CSeq after a restart of the PBX",
         PbxForgot => "restarts of the PBX without its dialogs",
+        PbxAcceptedUnknown => "refreshes that the PBX took for new subscriptions",
+        PbxRefusedRefresh => "single refreshes that the PBX refused",
+        PbxSentNoBody => "NOTIFYs of the PBX without a body",
+        PbxSentNoNotify => "refreshes after which the PBX sent no NOTIFY",
         PbxDatagramLost => "datagrams lost between the PBX and managers",
         PbxGaveUp => "NOTIFYs that the PBX gave up",
         PbxDialogRefused => "NOTIFYs of the PBX that a manager refused",
@@ -184,6 +188,10 @@ const RARE: &[Seen] = &[
     Seen::ErasureCameFirst,
     Seen::PbxRepeatedCSeq,
     Seen::PbxForgot,
+    Seen::PbxAcceptedUnknown,
+    Seen::PbxRefusedRefresh,
+    Seen::PbxSentNoBody,
+    Seen::PbxSentNoNotify,
     Seen::PbxGaveUp,
 ];
 

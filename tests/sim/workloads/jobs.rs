@@ -2,7 +2,7 @@
 
 use calendar::Meeting;
 use presence_agent::driver::Input;
-use presence_agent::jobs::{CalendarResult, JobInput, JobOutput, Room};
+use presence_agent::jobs::{CalendarResult, JobInput, JobOutput, LoginPermit, LoginReport, Room};
 
 use super::features;
 use crate::coverage::Seen;
@@ -33,6 +33,9 @@ impl World {
                 let read = CalendarResult::Read(meetings.collect(), Box::default(), Default::default());
                 let delay = self.rng.between(5, 800);
                 self.send(place, delay, Input::Job(JobInput::CalendarRead(order, read)));
+            }
+            JobOutput::PbxLogin { domain, report: LoginReport::Wanted } => {
+                self.send(place, 5, Input::Job(JobInput::PbxLogin { domain, permit: LoginPermit::TryOnce }));
             }
             JobOutput::Report { report, .. } => self.check_report(place, report, has_lease),
             _ => {}

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use calendars::Calendars;
 use facts::Fact;
-use pbx::PbxSources;
+use pbx::{PbxSources, Watched};
 use placement::{PresentityKey, Slot};
 use proto::v1::command::Kind;
 use quiet_hours::QuietHours;
@@ -43,7 +43,7 @@ use crate::values::LinkId;
 
 pub use crate::values::jobs::{
     CalendarOrder, CalendarResult, CalendarVersion, CalendarsHealth, ConnectorReport, JobInput, JobOutput,
-    Pbx, RemoteHealth, RemoteService, Room,
+    LoginPermit, LoginReport, Pbx, RemoteHealth, RemoteService, Room,
 };
 
 pub(crate) struct Jobs {
@@ -203,6 +203,10 @@ impl Jobs {
                 self.pbx.note_watcher(cx, *id);
                 self.wake_pbx(cx);
             }
+            Effect::OnBoards(users) => {
+                self.pbx.set_on_boards(cx, users);
+                self.wake_pbx(cx);
+            }
             Effect::Registered(user) => {
                 self.mailboxes.handle_new_phone(cx, user);
                 self.wake_voicemail(user.clone(), cx);
@@ -231,6 +235,7 @@ impl Jobs {
             }
             JobInput::PbxReportedAll(domain) => self.pbx.note_reported_all(&domain),
             JobInput::PbxUnreported(domain) => self.pbx.forget_reported(&domain),
+            JobInput::PbxLogin { domain, permit } => self.pbx.set_permit(cx, &domain, permit),
             JobInput::SetConnector { name, domains } => {
                 self.reports.set_connector(name, domains);
                 self.unscanned = Slot::new(0);
@@ -248,9 +253,19 @@ impl Jobs {
         self.calendars.health()
     }
 
-    /// Returns whether a PBX stands beside this service for the domain.
+    /// Returns whether the domain has the entry of a PBX.
     pub fn has_pbx(&self, domain: &str) -> bool {
-        self.pbx.has_pbx(domain)
+        self.pbx(domain).is_some()
+    }
+
+    pub fn pbx(&self, domain: &str) -> Option<&Pbx> {
+        self.pbx.entry(domain)
+    }
+
+    /// Notes that a page or a program follows these users at this replica.
+    pub fn note_board<'a>(&mut self, cx: &mut Context<'_>, users: impl Iterator<Item = &'a PresentityKey>) {
+        self.pbx.note_board(cx, users);
+        self.wake_pbx(cx);
     }
 
     pub fn set_dispatchers(&mut self, dispatchers: &BTreeMap<SocketAddr, LinkId>, now: Instant) {
@@ -260,7 +275,8 @@ impl Jobs {
     /// Reads which users are in watched lists. Call it after each [`Self::tick`].
     pub fn follow_lists(&mut self, cx: &Context<'_>, lists: &mut ListWatchers) {
         for (key, is_in_list) in lists.take_changed(std::mem::take(&mut self.needs_lists)) {
-            self.pbx.set_in_list(key, is_in_list);
+            let mailbox = lists.has_mailbox_of(&key);
+            self.pbx.set_in_lists(key, Watched { status: is_in_list, mailbox });
         }
         self.wake_pbx(cx);
     }

@@ -13,7 +13,7 @@ use sip::remote::RemoteServer;
 
 use crate::names::{Address, DOMAIN, PBX, USERS};
 use crate::service::replica::Place;
-use crate::workloads::lamps::pbx::{HOST, MAX_DELAY, PbxFault};
+use crate::workloads::lamps::pbx::{HOST, Habit, MAX_DELAY, PbxFault};
 use crate::workloads::phones::{Lamp, Watch};
 use crate::world::{ACTIONS, World};
 
@@ -27,8 +27,18 @@ impl World {
             (0..USERS).map(Address::Number).chain([Address::Main(0), Address::Hotline, Address::Parking]);
         self.pbx.hints = hints.map(|hint| (hint, Default::default())).collect();
 
+        self.pbx.habit = self.pick(&[
+            None,
+            None,
+            Some(Habit::AcceptsUnknownDialogs),
+            Some(Habit::IdleHasNoBody),
+            Some(Habit::QuietAfterRefresh),
+        ]);
+        self.pbx.refusal = self.pick(&[None, Some(403), Some(500), Some(503)]);
+
         let loss = self.pick(&[0, 5, 20]);
         let mut plan = vec![(PBX_FAULTS.start, PbxFault::Lose(loss)), (PBX_FAULTS.end, PbxFault::Lose(0))];
+        self.after(PBX_FAULTS.end, |world| world.pbx.refusal = None);
         let mut until = PBX_FAULTS.end;
         for _ in 0..self.rng.between(0, 3) {
             let at = until - self.rng.between(MAX_DELAY + 100, 5_000);

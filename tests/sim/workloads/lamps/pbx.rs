@@ -2,6 +2,7 @@
 //!
 //! It challenges every request, answers 404 for a name without a hint, and does not wait for the response to a NOTIFY before it sends
 //! the next. After a restart it either restores its dialogs and notifies each, perhaps with its last CSeq, or has forgotten them.
+//! In some runs it has the [`Habit`] of another notifier.
 
 use std::collections::BTreeMap;
 
@@ -19,6 +20,9 @@ pub struct Pbx {
     pub hints: BTreeMap<Address, (Lamp, u64)>,
     /// By Call-ID.
     pub dialogs: BTreeMap<String, Dialog>,
+    pub habit: Option<Habit>,
+    /// The status with which it refuses the next refresh. The dialog stays.
+    pub refusal: Option<u16>,
     /// Its process does not run.
     is_stopped: bool,
     /// No datagram passes.
@@ -40,6 +44,18 @@ pub struct Dialog {
     local: String,
     remote: String,
     cseq: u32,
+    /// Of its next document.
+    version: u32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Habit {
+    /// FreeSWITCH never answers 481. It begins the subscription anew, with version 0 and its tag twice.
+    AcceptsUnknownDialogs,
+    /// Kamailio and OpenSIPS have no document after a call.
+    IdleHasNoBody,
+    /// FusionPBX sends no NOTIFY after the refresh of some keys.
+    QuietAfterRefresh,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -129,23 +145,39 @@ impl World {
         let call_id = request.call_id();
         let to = request.to().expect("agents write a valid To");
         let hint = Address::parse(to.uri).filter(|hint| self.pbx.hints.contains_key(hint));
+        let is_known = self.pbx.dialogs.contains_key(call_id);
+        let is_forgotten = to.tag().is_some() && !is_known;
+        let ends = request.expires() == Ok(Some(0));
+        let is_refresh = to.tag().is_some() && is_known && !ends;
         let status = match hint {
             _ if request.header(Name::Authorization).is_none() => 401,
             _ if request.method() == Method::Options => 200,
             None => 404,
-            Some(_) if to.tag().is_some() && !self.pbx.dialogs.contains_key(call_id) => 481,
+            Some(_) if is_forgotten && self.pbx.habit != Some(Habit::AcceptsUnknownDialogs) => 481,
+            Some(_) if is_refresh && self.pbx.refusal.is_some() => {
+                self.seen.count(Seen::PbxRefusedRefresh);
+                self.pbx.refusal.take().expect("the guard has checked it")
+            }
             Some(hint) => {
                 self.pbx.count += 1;
                 let value = |name| request.text(name).unwrap_or_default().to_owned();
-                let local = format!("<{}>;tag=pbx{}", to.uri, self.pbx.count);
+                let local = match to.tag() {
+                    Some(tag) => format!("<{}>;tag={tag};tag={tag}", to.uri),
+                    None => format!("<{}>;tag=pbx{}", to.uri, self.pbx.count),
+                };
+                if is_forgotten {
+                    self.seen.count(Seen::PbxAcceptedUnknown);
+                }
                 let remote = value(Name::From);
+                // FreeSWITCH derives the CSeq from its clock, so it rises across a restart.
+                let cseq = 7_000 + self.pbx.count as u32;
                 let dialog =
-                    Dialog { hint, event: value(Name::Event), dispatcher, local, remote, cseq: 7_000 };
+                    Dialog { hint, event: value(Name::Event), dispatcher, local, remote, cseq, version: 0 };
                 self.pbx.dialogs.entry(call_id.to_owned()).or_insert(dialog);
                 200
             }
         };
-        let tag = self.pbx.dialogs.get(call_id).and_then(|dialog| Some(dialog.local.split_once(";tag=")?.1));
+        let tag = self.pbx.dialogs.get(call_id).and_then(|dialog| Some(dialog.local.rsplit_once(";tag=")?.1));
         let response = ResponseWriter::new(request, status).to_tag(tag.unwrap_or("none"));
         let response = match status {
             401 => response.header("WWW-Authenticate", r#"Digest realm="asterisk",nonce="n",qop="auth""#),
@@ -155,10 +187,11 @@ impl World {
         self.pbx.responses.insert(branch(request), response.clone());
 
         let notifies = status == 200 && request.method() == Method::Subscribe;
-        let ends = request.expires() == Ok(Some(0));
         self.send_from_pbx(dispatcher, response);
         // Each datagram has its own delay, so the NOTIFY often arrives before the 200.
-        if notifies {
+        if notifies && is_refresh && self.pbx.habit == Some(Habit::QuietAfterRefresh) {
+            self.seen.count(Seen::PbxSentNoNotify);
+        } else if notifies {
             self.notify_manager(
                 call_id,
                 if ends { "terminated;reason=timeout" } else { "active;expires=300" },
@@ -176,6 +209,8 @@ impl World {
         let dialog = self.pbx.dialogs.get_mut(call_id).expect("the dialog has not ended");
         dialog.cseq += 1;
         let (content_type, body) = dialog.document(self.pbx.hints[&dialog.hint]);
+        dialog.version += 1;
+        let is_idle = dialog.event == "dialog" && self.pbx.hints[&dialog.hint].0 == Lamp::Idle;
         let notify = RequestWriter::new("NOTIFY", "sip:vedette@192.0.2.1")
             .header("Via", format_args!("SIP/2.0/UDP {PBX};rport;branch={branch}"))
             .header("Max-Forwards", 69)
@@ -185,9 +220,14 @@ impl World {
             .header("CSeq", format_args!("{} NOTIFY", dialog.cseq))
             .header("Contact", format_args!("<sip:{HOST}>"))
             .header("Event", &dialog.event)
-            .header("Subscription-State", state)
-            .body(content_type, body.as_bytes());
-        self.pbx.notifies.insert(branch.clone(), (dialog.dispatcher, parse(notify.finish())));
+            .header("Subscription-State", state);
+        let notify = if is_idle && self.pbx.habit == Some(Habit::IdleHasNoBody) {
+            self.seen.count(Seen::PbxSentNoBody);
+            notify.finish()
+        } else {
+            notify.body(content_type, body.as_bytes()).finish()
+        };
+        self.pbx.notifies.insert(branch.clone(), (dialog.dispatcher, parse(notify)));
         self.transmit_notify(branch, 0);
     }
 
@@ -239,7 +279,7 @@ impl Dialog {
             let document = format!(
                 "<dialog-info xmlns='urn:ietf:params:xml:ns:dialog-info' version='{}' state='full' entity='sip:{name}@{HOST}'>\
                  <dialog id='{name}' direction='recipient'><state>{state}</state></dialog></dialog-info>",
-                self.cseq
+                self.version
             );
             return ("application/dialog-info+xml", document);
         }

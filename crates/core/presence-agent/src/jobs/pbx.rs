@@ -1,10 +1,11 @@
 //! The job that keeps the sources of users equal to their state at the PBX of their domain.
 //!
 //! While a user is watched or listed, the leader subscribes at the PBX to each address of the user, once for each package, however
-//! many watchers there are. The shell may also report states that it reads over AMI. Each state is a source without a lifetime, which
+//! many watchers there are. The shell may also report states that it reads over a control link. Each state is a source without a lifetime, which
 //! the job removes when the PBX is lost or the state is no longer wanted. A name that is no account, such as a parking slot, is a
 //! user with one address.
 
+mod boards;
 mod owners;
 mod recount;
 mod visit;
@@ -14,15 +15,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use boards::BoardUsers;
 use bytes::Bytes;
 use owners::OwnerQuestions;
 use placement::PresentityKey;
 use presence::document_summary::summarize;
+use presence::format::dialog_info;
+use presence::format::message_summary::MessageSummary;
 use presence::package::{self, Package};
-use presence::status::Status;
+use presence::status::{Status, without_pbx_words};
 use recount::Recount;
 use sip::remote::SubscriberTag;
-use sip::{Instant, Message, Transport};
+use sip::{Instant, Message, PbxKind, Transport};
 
 use super::JobOutput;
 use crate::auth::{Authorisation, BillingDecision, Invalidated};
@@ -32,12 +36,15 @@ use crate::features::addresses;
 use crate::shard::{Bound, Capability, SubscriptionId};
 use crate::subscriber::{self, Occasion, RemoteEvent, RemoteHealth, Subscriber};
 use crate::values::LinkId;
-use crate::values::jobs::{BY_AMI, BY_SIP, Pbx, is_pbx_source};
+use crate::values::jobs::{BY_AMI, BY_SIP, LoginPermit, Pbx, is_pbx_source};
 
 pub(crate) struct PbxSources {
     /// By domain. All managers know them, but only the leader has names and subscriptions.
     pbxs: BTreeMap<String, Arc<Pbx>>,
+    /// The PBXs from which no state comes, by domain.
+    upstreams: BTreeMap<String, Arc<Pbx>>,
     names: BTreeMap<PresentityKey, Known>,
+    boards: BoardUsers,
     owners: OwnerQuestions,
     subscriber: Subscriber<Watch>,
     /// While this node leads: until when the sources of the previous leader stay.
@@ -67,7 +74,7 @@ struct Known {
     addresses: BTreeSet<PresentityKey>,
     aliases: BTreeSet<PresentityKey>,
     watched: Watched,
-    is_in_list: bool,
+    in_lists: Watched,
     count_watchers_at: Instant,
     /// Until then a proposed command may still store a source, which a visit must find.
     proposed_until: Instant,
@@ -85,9 +92,9 @@ struct Subscribed {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-struct Watched {
-    status: bool,
-    mailbox: bool,
+pub(super) struct Watched {
+    pub status: bool,
+    pub mailbox: bool,
 }
 
 /// A subscription at a PBX: the main address of the user, the subscribed address, and the package.
@@ -103,7 +110,9 @@ impl PbxSources {
     pub fn new(config: &AgentConfig) -> PbxSources {
         PbxSources {
             pbxs: BTreeMap::new(),
+            upstreams: BTreeMap::new(),
             names: BTreeMap::new(),
+            boards: BoardUsers::default(),
             owners: OwnerQuestions::default(),
             subscriber: Subscriber::new(config),
             inherited: None,
@@ -116,7 +125,11 @@ impl PbxSources {
         }
     }
 
-    pub fn has_pbx(&self, domain: &str) -> bool {
+    pub fn entry(&self, domain: &str) -> Option<&Pbx> {
+        self.pbxs.get(domain).or_else(|| self.upstreams.get(domain)).map(Arc::as_ref)
+    }
+
+    fn has_pbx(&self, domain: &str) -> bool {
         self.pbxs.contains_key(domain)
     }
 
@@ -135,14 +148,23 @@ impl PbxSources {
         self.inherited = leads.then_some(now + INHERITED);
         (self.names, self.reported, self.reported_all, self.shown) = Default::default();
         self.owners.forget_waiting();
+        for domain in self.pbxs.keys() {
+            self.subscriber.remove_remote(domain, now);
+        }
         for pbx in self.pbxs.values().cloned().collect::<Vec<_>>() {
-            self.subscriber.remove_remote(&pbx.domain, now);
             self.begin(&pbx, now);
+        }
+        if leads {
+            self.woken.extend(self.boards.users().cloned());
         }
     }
 
     /// Adds, changes or removes the PBX of a domain. Returns whether the watched users must be found anew.
-    pub fn set_pbx(&mut self, cx: &Context<'_>, domain: String, mut pbx: Option<Arc<Pbx>>) -> bool {
+    pub fn set_pbx(&mut self, cx: &mut Context<'_>, domain: String, mut pbx: Option<Arc<Pbx>>) -> bool {
+        self.upstreams.remove(&domain);
+        if let Some(upstream) = pbx.take_if(|pbx| pbx.is_only_upstream()) {
+            self.upstreams.insert(domain.clone(), upstream);
+        }
         // A connection to a peer proves the identity of this service, which the tenant that entered a PBX must not borrow.
         if let Some(remote) = pbx.as_mut().and_then(|pbx| Arc::make_mut(pbx).remote.as_mut()) {
             remote.servers.retain(|server| {
@@ -165,13 +187,22 @@ impl PbxSources {
             self.forget_reported(&domain);
             // Without a PBX the changes of lists are not followed.
             let of_domain = self.names.iter_mut().filter(|(key, _)| key.domain() == domain);
-            of_domain.for_each(|(_, known)| known.is_in_list = false);
+            of_domain.for_each(|(_, known)| known.in_lists = Watched::default());
             return false;
         };
         self.begin(&pbx, now);
         self.pbxs.insert(domain, pbx);
         self.take_events(cx);
         before.is_none()
+    }
+
+    pub fn set_permit(&mut self, cx: &mut Context<'_>, domain: &str, permit: LoginPermit) {
+        if permit == LoginPermit::TryOnce {
+            // The log-ins of all other domains and groups wait for this request.
+            cx.outbox.tick_now();
+        }
+        self.subscriber.set_permit(domain, permit, cx.now.monotonic);
+        self.take_events(cx);
     }
 
     pub fn set_dispatchers(&mut self, dispatchers: &BTreeMap<SocketAddr, LinkId>, now: Instant) {
@@ -197,11 +228,11 @@ impl PbxSources {
         }
     }
 
-    /// Sets whether a user is an entry of any watched list.
-    pub fn set_in_list(&mut self, key: PresentityKey, is_in_list: bool) {
+    /// Sets what the watched lists show of a user.
+    pub(super) fn set_in_lists(&mut self, key: PresentityKey, in_lists: Watched) {
         if self.inherited.is_some() && self.has_pbx(key.domain()) {
             let known = self.names.entry(key.clone()).or_default();
-            known.watched.status |= std::mem::replace(&mut known.is_in_list, is_in_list);
+            known.watched.status |= std::mem::replace(&mut known.in_lists, in_lists).status;
             self.woken.push(key);
         }
     }
@@ -226,7 +257,7 @@ impl PbxSources {
         let known = self.names.entry(address.clone()).or_default();
         match document.is_empty() {
             true => known.reported.remove(package),
-            false => known.reported.insert(package, without_idle_notes(document)),
+            false => known.reported.insert(package, as_stored(package, document)),
         };
         *count = *count + usize::from(is_new) - usize::from(known.reported.is_empty());
         self.woken.extend(known.main.clone().into_iter().chain([address]));
@@ -313,6 +344,7 @@ impl PbxSources {
         if std::mem::replace(&mut self.has_level, has_level) != has_level {
             self.woken.extend(self.names.keys().cloned());
         }
+        self.boards.forget_old(cx.now.monotonic);
         self.subscriber.tick(cx);
         self.take_events(cx);
         if cx.now.monotonic < self.shows_at || self.inherited.is_none() {
@@ -339,7 +371,7 @@ impl PbxSources {
     }
 
     /// Returns whether the NOTIFY belongs to a subscription at a PBX.
-    pub fn handle_notify(&mut self, cx: &Context<'_>, notify: &Message, tag: SubscriberTag) -> bool {
+    pub fn handle_notify(&mut self, cx: &mut Context<'_>, notify: &Message, tag: SubscriberTag) -> bool {
         let is_own = self.subscriber.handle_notify(notify, tag, cx.now.monotonic);
         self.take_events(cx);
         is_own
@@ -352,9 +384,15 @@ impl PbxSources {
         }
     }
 
-    fn take_events(&mut self, cx: &Context<'_>) {
+    fn take_events(&mut self, cx: &mut Context<'_>) {
+        while let Some((domain, report)) = self.subscriber.poll_login() {
+            cx.outbox.push(AgentOutput::Job(JobOutput::PbxLogin { domain: domain.to_string(), report }));
+        }
         let max_bytes = cx.config.limits.document;
-        while let Some(((main, address, event), news)) = self.subscriber.poll_event() {
+        while let Some((watch, news)) = self.subscriber.poll_event() {
+            let (main, address, event) = watch.clone();
+            let kind = self.pbxs.get(main.domain()).and_then(|pbx| pbx.kind);
+            let may_be_asterisk = matches!(kind, None | Some(PbxKind::Asterisk | PbxKind::Other));
             let state =
                 self.names.get_mut(&main).and_then(|known| known.subscribed.get_mut(&(address, event)));
             let Some((state, package)) = state.zip(package::find(event)) else { continue };
@@ -362,17 +400,19 @@ impl PbxSources {
                 RemoteEvent::Active { notify, occasion } => {
                     let previous = state.document.as_deref().filter(|_| occasion != Occasion::Begin);
                     let document = subscriber::document(&notify, package, previous, max_bytes);
-                    if event == package::MAILBOX {
+                    if event == package::MAILBOX && may_be_asterisk {
                         state.recount.note(occasion, &document, cx.now.monotonic);
                     }
-                    without_idle_notes(document)
+                    as_stored(event, document)
                 }
                 RemoteEvent::Pending | RemoteEvent::Refused(_) | RemoteEvent::Lost => {
                     state.recount = Recount::default();
                     Bytes::new()
                 }
             };
-            if state.document.replace(document.clone()) != Some(document) {
+            if state.document.as_ref() != Some(&document) {
+                self.subscriber.set_lit(&watch, is_lit(event, &document));
+                state.document = Some(document);
                 self.woken.push(main);
             }
         }
@@ -386,13 +426,18 @@ impl Watched {
     }
 }
 
-/// Removes the words with which a PBX describes a phone that is idle or off. They are no notes of the person, whose status may be another.
-fn without_idle_notes(document: Bytes) -> Bytes {
-    let Ok(text) = str::from_utf8(&document) else { return document };
-    let notes = ["Ready", "Available", "Unavailable", "Not online"]
-        .into_iter()
-        .flat_map(|word| ["note", "dm:note"].map(|name| format!("<{name}>{word}</{name}>")));
-    notes.fold(text.to_owned(), |text, note| text.replace(&note, "")).into()
+fn as_stored(event: &str, document: Bytes) -> Bytes {
+    if event == package::PRESENCE { without_pbx_words(document) } else { document }
+}
+
+/// Returns whether a document lights a lamp.
+fn is_lit(event: &str, document: &[u8]) -> bool {
+    match event {
+        _ if document.is_empty() => false,
+        package::DIALOG => !dialog_info::is_idle(document),
+        package::MAILBOX => MessageSummary::parse(document).is_ok_and(|summary| summary.is_waiting),
+        _ => shows_call(document),
+    }
 }
 
 fn shows_call(presence: &[u8]) -> bool {

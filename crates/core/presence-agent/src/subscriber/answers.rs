@@ -1,13 +1,14 @@
-//! What the responses, the NOTIFYs and the silence of a server mean for a subscription, and for all subscriptions at that server.
+//! What the responses and the NOTIFYs of a server mean for a subscription (RFC 6665 sections 4.1.2 and 4.1.3).
 
 use std::time::Duration;
 
-use sip::digest::Challenge;
 use sip::header::subscription_state::Substate;
 use sip::remote::{CONNECTION, SubscriberTag};
 use sip::{Instant, Message, Name};
+use tracing::debug;
 
-use super::remote::{Link, Loss};
+use super::dialog::Notifies;
+use super::login::is_new_challenge;
 use super::{AFTER_END, CHECK, EXPIRES, Occasion, Purpose, RemoteEvent, Step, Subscriber};
 use crate::context::Context;
 use crate::mutants::{Mutant, broken};
@@ -33,60 +34,122 @@ impl<K: Clone + Ord> Subscriber<K> {
         let Some(completed) = self.clients.receive(response, now) else { return false };
         let number = completed.tag;
         let status = completed.status;
-        let Step::Open { challenges, .. } = self.set_step(number, Step::Nothing) else { return true };
-        let Some((wanted, link)) = self.parts(number) else { return true };
-        link.note_message(now);
+        let step = self.set_step(number, Step::Nothing);
+        let Some((wanted, link, server)) = self.parts_with_server(number) else { return true };
+        let Step::Open { mut challenges, .. } = step else {
+            let name = wanted.link.clone();
+            self.remove(number);
+            if !matches!(status, 408 | 430 | 503) {
+                self.return_to_preferred(&name, now);
+            }
+            return true;
+        };
+        server.note_message(now);
         // The server cannot reach its dialogs over a connection that the dispatcher has replaced.
         if let Some((dialog, connection)) = wanted.dialog.as_ref().zip(connection(response))
-            && link
+            && server
                 .connections
                 .insert(dialog.dispatcher, connection)
                 .is_some_and(|before| before != connection)
         {
-            link.doubt(now);
+            server.doubt(now);
         }
-        let challenge = Challenge::of(response).filter(|challenge| {
-            link.remote.account.is_some() && (challenges == 0 || challenges == 1 && challenge.is_stale)
-        });
-        // A request in a dialog, or the first request, shows the state of the server. Others may fail because of their user.
-        let is_test = wanted.is_established() || !link.has_served || wanted.purpose == Purpose::Probe;
-
-        if let Some(challenge) = challenge {
-            match cx.now.has_lease() {
-                true => self.send(cx, number, Some((challenge, challenges + 1))),
-                false => self.refresh(number, now),
-            }
-        } else if wanted.purpose == Purpose::Unsubscribe {
-            if status < 300 {
-                link.set_up();
-            }
-            self.remove(number);
-        } else if let Some(loss) = loss(response, status, link, is_test) {
-            self.lose(number, loss, now);
-        } else if wanted.purpose == Purpose::Probe {
-            link.set_up();
-            self.remove(number);
-        } else {
-            link.set_serving();
+        if link.remote.account.is_some() && is_new_challenge(response, &challenges) {
+            challenges.push(response.clone());
+            self.handle_challenge(cx, number, challenges);
+        } else if self.judge_link(number, response, !challenges.is_empty(), now) {
             self.handle_result(number, response, status, now);
         }
         true
     }
 
+    /// Handles what a final response says about the server and the account. Returns whether the dialogs of the link continue.
+    fn judge_link(&mut self, number: u64, response: &Message, has_password: bool, now: Instant) -> bool {
+        let status = response.status().unwrap_or_default();
+        let answer = || answer(response, status);
+        let is_unavailable = matches!(status, 408 | 503) && self.is_test_of_server(number);
+        let Some((wanted, link, server)) = self.parts_with_server(number) else { return false };
+        let has_account = link.remote.account.is_some();
+        let is_watch = matches!(wanted.purpose, Purpose::Watch(_));
+        match status {
+            401 | 407 if has_account => {
+                let failure = format!("it refuses the account ({}); check user and password", answer());
+                !self.handle_failed_login(number, failure, now)
+            }
+            // FreeSWITCH answers a wrong password with 403. Other servers refuse single names so.
+            403 if has_account && (wanted.is_established() || link.health.active == 0) => {
+                let failure =
+                    format!("it answers {}; check user, password and the rights of the account", answer());
+                !self.handle_failed_login(number, failure, now)
+            }
+            403 if has_account => {
+                self.test_account(number, now);
+                true
+            }
+            300.. if wanted.purpose == Purpose::Unsubscribe => true,
+            // The dispatcher answers 430 if it cannot connect.
+            430 => {
+                let failure = format!(
+                    "the dispatcher cannot connect to {}; a refusal is in its log",
+                    link.address_text()
+                );
+                self.lose(number, &failure, Duration::ZERO, now);
+                false
+            }
+            _ if is_unavailable => !self.handle_unavailable(
+                number,
+                &format!("it answers {}", answer()),
+                asked_pause(response),
+                now,
+            ),
+            _ => {
+                let is_served = !matches!(status, 408 | 503);
+                server.answered_at = Some(now);
+                // A server that refuses subscriptions may still answer OPTIONS.
+                if is_served && (is_watch || link.health.wanted == 0) {
+                    server.refused = None;
+                }
+                link.set_up();
+                link.needs_probe = false;
+                link.has_served |= is_watch;
+                link.is_returning &= !is_watch;
+                let name = wanted.link.clone();
+                self.end_login(&name, has_password && is_served);
+                true
+            }
+        }
+    }
+
     /// Returns whether the NOTIFY belongs to a dialog that continues, or that the NOTIFY ends.
     pub fn handle_notify(&mut self, notify: &Message, tag: SubscriberTag, now: Instant) -> bool {
         let is_stray_accepted = broken(Mutant::StrayDialogStays);
-        let Some((wanted, link)) = self.parts(tag.number) else { return is_stray_accepted };
+        let Some((wanted, link, server)) = self.parts_with_server(tag.number) else {
+            return is_stray_accepted;
+        };
         let Some(dialog) = wanted.dialog.as_mut().filter(|dialog| dialog.is_for(notify, tag)) else {
             return is_stray_accepted;
         };
         let Purpose::Watch(key) = &wanted.purpose else { return true };
-        link.note_message(now);
+        server.note_message(now);
         if broken(Mutant::RepeatedCSeqIgnored) && dialog.is_repeated_by(notify) {
             return true;
         }
+        let was_forgotten = !dialog.is_repeated_by(notify) && dialog.note_version(notify);
+        let previous_at = dialog.notified_at.replace(now);
+        // A dialog from before the last doubt adds no reason for another pass.
+        if was_forgotten
+            && previous_at.is_some_and(|at| at > server.doubted_at)
+            && !broken(Mutant::RestartUnnoticed)
+        {
+            debug!(server = &*link.server, "A server has forgotten a dialog; all dialogs are refreshed");
+            server.doubt(now);
+        }
+        if wanted.awaits_notify && previous_at.is_some() && dialog.notifies == Notifies::Unknown {
+            dialog.notifies = Notifies::AfterEachRefresh;
+        }
         let occasion = match wanted.active_since {
             None => Occasion::Begin,
+            Some(_) if was_forgotten => Occasion::Begin,
             Some(_) if wanted.awaits_notify || dialog.is_repeated_by(notify) => Occasion::Repeat,
             Some(_) => Occasion::Report,
         };
@@ -137,29 +200,11 @@ impl<K: Clone + Ord> Subscriber<K> {
         true
     }
 
-    /// Handles the timeout of a request.
-    pub(super) fn handle_silence(&mut self, number: u64, now: Instant) {
-        let Some((_, link)) = self.parts(number) else { return };
-        if !link.is_silent(now) || broken(Mutant::SilenceIsNoLoss) {
-            return self.restart(number, AFTER_END, Some(RemoteEvent::Lost), now);
-        }
-        let server = link.server().map(|server| format!("{} over {}", server.address, server.transport));
-        self.lose(number, Loss::Unreachable(format!("{} does not answer", server.unwrap_or_default())), now);
-    }
-
-    /// Ends all dialogs at the server of a subscription. That subscription is tried last, because it may be the cause.
-    pub(super) fn lose(&mut self, number: u64, loss: Loss, now: Instant) {
-        let Some((wanted, link)) = self.parts(number) else { return };
-        link.set_lost(loss, now);
-        let name = wanted.link.clone();
-        self.end_dialogs(&name, now);
-        self.set_step(number, Step::Due(now + AFTER_END * 2));
-    }
-
-    pub(super) fn end_dialogs(&mut self, name: &str, now: Instant) {
+    /// Drops all dialogs of a link, and begins others.
+    pub(super) fn end_dialogs(&mut self, name: &str, event: Option<RemoteEvent>, now: Instant) {
         for number in self.links.get(name).map(|link| link.subscriptions.clone()).unwrap_or_default() {
             self.subscriptions.entry(number).and_modify(|wanted| wanted.failures = 0);
-            self.restart(number, AFTER_END, Some(RemoteEvent::Lost), now);
+            self.restart(number, AFTER_END, event.clone(), now);
         }
     }
 
@@ -184,35 +229,41 @@ impl<K: Clone + Ord> Subscriber<K> {
         self.set_step(number, Step::Due(now + pause));
     }
 
-    /// Handles the final response to a SUBSCRIBE of a server that serves.
+    /// Handles the final response for its own subscription.
     fn handle_result(&mut self, number: u64, response: &Message, status: u16, now: Instant) {
-        let Some((wanted, link)) = self.parts(number) else { return };
+        let Some((wanted, link, server)) = self.parts_with_server(number) else { return };
+        if !matches!(wanted.purpose, Purpose::Watch(_)) {
+            return self.remove(number);
+        }
         let min_expires = response.text(Name::MinExpires).and_then(|text| text.trim().parse().ok());
         let raised =
             min_expires.filter(|min| wanted.expires == EXPIRES && (EXPIRES + 1..=MAX_EXPIRES).contains(min));
         match (status, raised) {
             (200..300, _) => {
-                if wanted.dialog.as_mut().is_some_and(|dialog| !dialog.handle_accepted(response)) {
-                    link.doubt(now);
+                let granted = response.expires().ok().flatten().unwrap_or(wanted.expires).min(wanted.expires);
+                if let Some(dialog) = &mut wanted.dialog {
+                    dialog.expires_at = now + Duration::from_secs(granted.into());
+                    dialog.has_failed_refresh = false;
+                    if !dialog.handle_accepted(response) {
+                        server.doubt(now);
+                    }
                 }
                 // A pass leaves out the subscriptions with an open transaction.
-                link.needs_pass |= wanted.sent_at < link.doubted_at;
-                let granted = response.expires().ok().flatten().unwrap_or(wanted.expires).min(wanted.expires);
-                (wanted.confirmed_at, wanted.refresh_at) = (wanted.sent_at, refresh_time(granted, now));
-                let due = if wanted.awaits_notify { now + NOTIFY_WAIT } else { wanted.refresh_at };
+                server.needs_pass |= wanted.sent_at < server.doubted_at;
+                wanted.confirmed_at = wanted.sent_at;
+                wanted.refresh_at = refresh_time(granted, now);
+                let due = if wanted.awaits_notify {
+                    wanted.refresh_at.min(now + NOTIFY_WAIT)
+                } else {
+                    wanted.refresh_at
+                };
                 self.set_step(number, Step::Due(due));
             }
             (423, Some(expires)) => {
                 wanted.expires = expires;
                 self.refresh(number, now);
             }
-            _ if wanted.is_established() => {
-                // A dialog from before the last doubt adds no reason for another pass.
-                if wanted.confirmed_at >= link.doubted_at && !broken(Mutant::RestartUnnoticed) {
-                    link.doubt(now);
-                }
-                self.restart(number, AFTER_END, None, now);
-            }
+            _ if wanted.is_established() => self.handle_failed_refresh(number, response, status, now),
             _ => {
                 let topic = &wanted.topic;
                 let remedy = if status < 400 { "; redirects are not followed" } else { "" };
@@ -230,36 +281,40 @@ impl<K: Clone + Ord> Subscriber<K> {
                     404 | 410 | 489 | 604 => (AFTER_REFUSAL, RemoteEvent::Refused(Ended::NoResource)),
                     _ => (AFTER_ERROR, RemoteEvent::Lost),
                 };
-                self.restart(number, pause, Some(event), now);
+                self.restart(number, pause.max(asked_pause(response)), Some(event), now);
             }
         }
     }
+
+    /// After most failures the subscription is valid until it expires (RFC 6665 section 4.1.2.2), so the refresh is repeated. The second
+    /// failure leads to a new dialog, because some servers answer an unknown dialog with another status than 481.
+    fn handle_failed_refresh(&mut self, number: u64, response: &Message, status: u16, now: Instant) {
+        let Some((wanted, _, server)) = self.parts_with_server(number) else { return };
+        let Some(dialog) = &mut wanted.dialog else { return };
+        debug!(status, to = wanted.topic.to, "A server has refused a refresh");
+        let pause = asked_pause(response);
+        let retry_at = now + pause.max(AFTER_ERROR);
+        let has_ended = matches!(status, 404 | 405 | 410 | 416 | 480..=485 | 489 | 501 | 604);
+        if !has_ended && !dialog.has_failed_refresh && retry_at < dialog.expires_at {
+            dialog.has_failed_refresh = true;
+            wanted.awaits_notify = false;
+            wanted.refresh_at = retry_at;
+            self.set_step(number, Step::Due(retry_at));
+            return;
+        }
+        // A dialog from before the last doubt adds no reason for another pass.
+        if wanted.confirmed_at >= server.doubted_at && !broken(Mutant::RestartUnnoticed) {
+            server.doubt(now);
+        }
+        // The server has probably given up a NOTIFY that did not arrive.
+        let lost = wanted.active_since.is_none().then_some(RemoteEvent::Lost);
+        self.restart(number, pause.max(AFTER_END), lost, now);
+    }
 }
 
-/// Returns why a response ends all subscriptions at its server, if it does.
-fn loss(response: &Message, status: u16, link: &Link, is_test: bool) -> Option<Loss> {
-    let answer = || answer(response, status);
-    let has_account = link.remote.account.is_some();
-    Some(match status {
-        // The dispatcher answers 430 if it cannot connect.
-        430 => {
-            let server = link.server().map(|server| format!("{} over {}", server.address, server.transport));
-            Loss::Unreachable(format!(
-                "the dispatcher cannot connect to {}; a refusal is in its log",
-                server.unwrap_or_default()
-            ))
-        }
-        408 | 503 if is_test => Loss::Unreachable(format!("it answers {}", answer())),
-        401 | 407 if has_account => {
-            Loss::WrongAccount(format!("it refuses the account ({}); check user and password", answer()))
-        }
-        // FreeSWITCH answers a wrong password with 403.
-        403 if has_account && (is_test || link.health.active == 0) => Loss::WrongAccount(format!(
-            "it answers {}; check user, password and the rights of the account",
-            answer()
-        )),
-        _ => return None,
-    })
+/// Returns the Retry-After of a response; zero if it has none.
+fn asked_pause(response: &Message) -> Duration {
+    Duration::from_secs(response.retry_after().unwrap_or_default().into()).min(MAX_PAUSE)
 }
 
 /// Returns the status and the reason phrase of a response, for operators.

@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use presence::package::Package;
+use presence::package::{self, Package};
 use sip::remote::SubscriberTag;
-use sip::{Addressing, Message, Name, RequestWriter};
+use sip::{Addressing, Instant, Message, Name, RequestWriter};
 
 use crate::mutants::{Mutant, broken};
 
@@ -23,10 +23,27 @@ pub(super) struct RemoteDialog {
     pub tag: SubscriberTag,
     /// The inner address of the dispatcher whose Contact the server has.
     pub dispatcher: SocketAddr,
+    pub notifies: Notifies,
+    /// When the server ends the subscription without a refresh.
+    pub expires_at: Instant,
+    pub has_failed_refresh: bool,
+    pub notified_at: Option<Instant>,
     cseq: u32,
     /// `None` until a 2xx or a NOTIFY has arrived.
     server: Option<ServerSide>,
     last_notify: u32,
+    /// Of the last NOTIFY: the version of its document, and whether its From had two tags.
+    version: Option<u64>,
+    had_two_tags: bool,
+}
+
+/// When the server sends the NOTIFYs of a dialog.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Notifies {
+    Unknown,
+    /// As RFC 6665 section 4.2.1.2 demands.
+    AfterEachRefresh,
+    OnlyAtChanges,
 }
 
 #[derive(Debug)]
@@ -39,9 +56,30 @@ struct ServerSide {
 /// The most bytes of the tag, Contact and routes of a server. A dialog with more is not established.
 const MAX_SERVER_BYTES: usize = 2_048;
 
+impl Topic {
+    /// Returns whether not even the first NOTIFY can be expected. FusionPBX reports only the changes of mailboxes and of keys
+    /// such as `flow+*30`.
+    fn may_be_quiet(&self) -> bool {
+        let is_feature_key = self.to.contains('+') && !self.to.starts_with("sip:+");
+        is_feature_key || self.package.name == package::MAILBOX
+    }
+}
+
 impl RemoteDialog {
-    pub fn new(tag: SubscriberTag, dispatcher: SocketAddr) -> RemoteDialog {
-        RemoteDialog { tag, dispatcher, cseq: 0, server: None, last_notify: 0 }
+    pub fn new(tag: SubscriberTag, dispatcher: SocketAddr, topic: &Topic) -> RemoteDialog {
+        RemoteDialog {
+            tag,
+            dispatcher,
+            notifies: if topic.may_be_quiet() { Notifies::OnlyAtChanges } else { Notifies::Unknown },
+            expires_at: Instant(0),
+            has_failed_refresh: false,
+            notified_at: None,
+            cseq: 0,
+            server: None,
+            last_notify: 0,
+            version: None,
+            had_two_tags: false,
+        }
     }
 
     pub fn is_established(&self) -> bool {
@@ -105,6 +143,23 @@ impl RemoteDialog {
         (is_in_order || broken(Mutant::LateNotifyCounts)) && self.is_established()
     }
 
+    /// Returns whether a new NOTIFY shows that the server had forgotten the dialog. FreeSWITCH never answers 481, but takes the refresh for
+    /// a new subscription: it counts the versions from 0 again, and adds its tag to the tag in the request.
+    pub fn note_version(&mut self, notify: &Message) -> bool {
+        let version = dialog_version(&notify.body());
+        let has_two_tags = notify.text(Name::From).is_some_and(|from| from.matches(";tag=").count() > 1);
+        let has_fallen = version == Some(0) && self.version > version;
+        let is_tagged_anew = has_two_tags && (!self.had_two_tags || version == Some(0));
+        self.version = version.or(self.version);
+        self.had_two_tags = has_two_tags;
+        has_fallen || is_tagged_anew
+    }
+
+    /// Returns whether the NOTIFY after a refresh would show a restart by its version.
+    pub fn shows_restart(&self) -> bool {
+        self.version.is_some() && self.notifies != Notifies::OnlyAtChanges
+    }
+
     pub fn is_repeated_by(&self, notify: &Message) -> bool {
         notify.cseq().is_ok_and(|cseq| cseq.number == self.last_notify)
     }
@@ -128,4 +183,12 @@ impl RemoteDialog {
     fn call_id(&self) -> String {
         format!("{:032x}", self.tag.random)
     }
+}
+
+/// Returns the version of a dialog-info document, also if the rest of the document is malformed.
+fn dialog_version(document: &[u8]) -> Option<u64> {
+    let text = document.utf8_chunks().next()?.valid();
+    let (_, root) = text.split_once("<dialog-info")?;
+    let (_, value) = root.split_once("version=")?;
+    value.split(['"', '\'']).nth(1)?.parse().ok()
 }

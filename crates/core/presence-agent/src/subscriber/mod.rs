@@ -3,13 +3,17 @@
 //! The dialogs are local. The next leader or owner subscribes anew and gets the full state; the old dialog ends with the 481 to its
 //! next NOTIFY. Requests go through a dispatcher ([`sip::remote`]), and are paced for each server.
 //!
-//! Every [`CHECK`] the subscription that is next in turn is refreshed early. A server that answers nothing for a whole
-//! transaction is lost. After a 481, a silence or a new connection the other dialogs may be gone too, so all are refreshed.
+//! A *link* is a peer, or the PBX of one domain. Every [`CHECK`] one subscription at each server is refreshed early. After a sign of a
+//! restart, a silence or a new connection the other dialogs may be gone too, so all are refreshed. Any other failure belongs to its
+//! subscription, until a second request confirms that the server or the account is the cause.
 
 mod answers;
 mod dialog;
+mod failover;
+mod login;
 mod remote;
 mod requests;
+mod server;
 #[cfg(test)]
 pub(crate) mod testing;
 
@@ -21,8 +25,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use dialog::RemoteDialog;
 pub(crate) use dialog::Topic;
+use login::Login;
 use presence::package::Package;
 use remote::Link;
+use server::SharedServer;
 use sip::transaction::ClientTransactions;
 use sip::{Instant, Message, Name};
 
@@ -30,26 +36,30 @@ use crate::config::AgentConfig;
 use crate::requests::publish::charset;
 use crate::shard::Ended;
 use crate::values::LinkId;
+use crate::values::jobs::LoginReport;
 pub(crate) use crate::values::jobs::{RemoteHealth, RemoteService};
 
 /// Keeps one subscription for each key that its user has added, and repeats it after every failure.
 ///
-/// Call [`Self::tick`] ten times per second, and read [`Self::poll_event`] after each call.
+/// Call [`Self::tick`] ten times per second, and read [`Self::poll_event`] after each call. If a link has an account, also read
+/// [`Self::poll_login`], and answer with [`Self::set_permit`].
 pub(crate) struct Subscriber<K> {
-    /// By the name of the server.
     links: BTreeMap<Arc<str>, Link>,
+    /// By [`Link::server_name`].
+    servers: BTreeMap<Arc<str>, SharedServer>,
     subscriptions: BTreeMap<u64, Wanted<K>>,
     numbers: BTreeMap<K, u64>,
     count: u64,
     dispatchers: BTreeMap<SocketAddr, LinkId>,
     clients: ClientTransactions<u64>,
     events: VecDeque<(K, RemoteEvent)>,
+    logins: VecDeque<(Arc<str>, LoginReport)>,
     /// The first of the present ticks without a dispatcher.
     unconnected_since: Option<Instant>,
 }
 
 /// What became of a subscription.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum RemoteEvent {
     /// A NOTIFY of an active subscription.
     Active {
@@ -66,7 +76,7 @@ pub(crate) enum RemoteEvent {
 /// Why a server has sent a NOTIFY.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Occasion {
-    /// It is the first of its dialog.
+    /// It is the first of its dialog, or the first since the server has forgotten the dialog.
     Begin,
     /// It follows a refresh, or has the CSeq of the previous one.
     Repeat,
@@ -91,6 +101,8 @@ struct Wanted<K> {
     active_since: Option<Instant>,
     /// The last attempt was refused with `noresource`.
     is_absent: bool,
+    /// Its requests go first: a lamp that is lit by mistake misleads more than a dark lamp.
+    is_lit: bool,
     /// Attempts since the last dialog that lasted for [`CHECK`].
     failures: u32,
 }
@@ -101,11 +113,21 @@ enum Purpose<K> {
     Unsubscribe,
     /// OPTIONS, for a server without a dialog.
     Probe,
+    /// OPTIONS, for the preferred address while another address is in use.
+    Return,
 }
 
 enum Step {
     Due(Instant),
-    Open { branch: Arc<str>, challenges: u8 },
+    /// `challenges`: the responses whose challenges the request answers.
+    Open {
+        branch: Arc<str>,
+        challenges: Vec<Message>,
+    },
+    /// The transaction of [`Purpose::Return`], which takes no room at the server in use.
+    OpenElsewhere {
+        branch: Arc<str>,
+    },
     Nothing,
 }
 
@@ -119,33 +141,48 @@ impl<K: Clone + Ord> Subscriber<K> {
     pub fn new(config: &AgentConfig) -> Subscriber<K> {
         Subscriber {
             links: BTreeMap::new(),
+            servers: BTreeMap::new(),
             subscriptions: BTreeMap::new(),
             numbers: BTreeMap::new(),
             count: 0,
             dispatchers: BTreeMap::new(),
             clients: ClientTransactions::new(config.limits.client_transactions),
             events: VecDeque::new(),
+            logins: VecDeque::new(),
             unconnected_since: None,
         }
     }
 
-    /// Adds a server or changes its settings. The dialogs continue if their address and the account stay.
+    /// Adds a link or changes its settings. The dialogs continue if their address and the account stay.
     pub fn set_remote(&mut self, name: &str, remote: &RemoteService, now: Instant) {
-        let link = self.links.entry(name.into()).or_default();
-        let place = link.server().and_then(|used| remote.servers.iter().position(|server| server == used));
+        let name: Arc<str> = name.into();
+        let is_account_shared = self.links.iter().any(|(other, link)| {
+            *other != name
+                && !link.is_removed
+                && link.remote.account == remote.account
+                && link.remote.servers == remote.servers
+        });
+        let link = self.links.entry(name.clone()).or_default();
+        let place = link.address().and_then(|used| remote.servers.iter().position(|server| server == used));
         let was_removed = std::mem::take(&mut link.is_removed);
-        let continues = place.is_some() && link.remote.account == remote.account && !was_removed;
-        link.set_remote(remote.clone(), place.unwrap_or_default());
+        let has_same_account = link.remote.account == remote.account && link.remote.from == remote.from;
+        let continues = place.is_some() && has_same_account && !was_removed;
+        link.remote = remote.clone();
         if !continues {
-            link.try_anew();
-            // The subscriptions of a removed server are ending anyway.
+            link.try_anew(now);
+            link.needs_probe = !is_account_shared;
+            if place.is_none() || !has_same_account || link.login != Login::Free {
+                link.login = Login::Unasked;
+            }
+            // The subscriptions of a removed link are ending anyway.
             if !was_removed {
-                self.end_dialogs(name, now);
+                self.end_dialogs(&name, Some(RemoteEvent::Lost), now);
             }
         }
+        self.use_address(&name, place.unwrap_or_default(), now);
     }
 
-    /// Ends the subscriptions at a server, and stops testing it. If the server is added again, as after a split, the requests that end
+    /// Ends the subscriptions of a link, and stops testing it. If the link is added again, as after a split, the requests that end
     /// the old dialogs yield to those of the new ones.
     pub fn remove_remote(&mut self, name: &str, now: Instant) {
         let Some(link) = self.links.get_mut(name) else { return };
@@ -163,9 +200,9 @@ impl<K: Clone + Ord> Subscriber<K> {
     /// Takes the connected dispatchers. A dialog whose dispatcher has gone or restarted is refreshed through another one.
     pub fn set_dispatchers(&mut self, dispatchers: &BTreeMap<SocketAddr, LinkId>, now: Instant) {
         let before = std::mem::replace(&mut self.dispatchers, dispatchers.clone());
-        self.links
-            .values_mut()
-            .for_each(|link| link.connections.retain(|dispatcher, _| dispatchers.contains_key(dispatcher)));
+        for server in self.servers.values_mut() {
+            server.connections.retain(|dispatcher, _| dispatchers.contains_key(dispatcher));
+        }
         let has_changed =
             |dialog: &RemoteDialog| before.get(&dialog.dispatcher) != dispatchers.get(&dialog.dispatcher);
         let affected =
@@ -179,6 +216,17 @@ impl<K: Clone + Ord> Subscriber<K> {
         if !self.numbers.contains_key(&key) && self.links.contains_key(remote) {
             let number = self.add(Purpose::Watch(key.clone()), remote, topic, now);
             self.numbers.insert(key, number);
+        }
+    }
+
+    /// Sets whether the state of a subscription lights a lamp.
+    pub fn set_lit(&mut self, key: &K, is_lit: bool) {
+        let Some(&number) = self.numbers.get(key) else { return };
+        let Some(wanted) = self.subscriptions.get_mut(&number) else { return };
+        if std::mem::replace(&mut wanted.is_lit, is_lit) != is_lit
+            && let Step::Due(at) = wanted.step
+        {
+            self.set_step(number, Step::Due(at));
         }
     }
 
@@ -205,7 +253,7 @@ impl<K: Clone + Ord> Subscriber<K> {
         self.count += 1;
         if let Some(link) = self.links.get_mut(remote) {
             link.subscriptions.insert(self.count);
-            link.health.wanted += usize::from(purpose != Purpose::Probe);
+            link.health.wanted += usize::from(matches!(purpose, Purpose::Watch(_)));
         }
         let wanted = Wanted {
             purpose,
@@ -220,6 +268,7 @@ impl<K: Clone + Ord> Subscriber<K> {
             awaits_notify: false,
             active_since: None,
             is_absent: false,
+            is_lit: false,
             failures: 0,
         };
         self.subscriptions.insert(self.count, wanted);
@@ -231,6 +280,7 @@ impl<K: Clone + Ord> Subscriber<K> {
     fn end(&mut self, number: u64, now: Instant) {
         let Some((wanted, link)) = self.parts(number) else { return };
         let is_established = wanted.is_established();
+        wanted.is_lit = false;
         if let Purpose::Watch(key) = std::mem::replace(&mut wanted.purpose, Purpose::Unsubscribe) {
             link.health.wanted -= 1;
             link.health.absent -= usize::from(std::mem::take(&mut wanted.is_absent));
@@ -257,14 +307,19 @@ impl<K: Clone + Ord> Subscriber<K> {
         match before {
             Step::Due(at) => link.remove_due(at, number),
             Step::Open { .. } => link.open_transactions -= 1,
-            Step::Nothing => {}
+            Step::OpenElsewhere { .. } | Step::Nothing => {}
         }
         match wanted.step {
-            Step::Due(at) => drop(link.due.insert((at, number))),
+            Step::Due(at) => {
+                link.due.insert((at, number));
+                if wanted.is_lit {
+                    link.urgent.insert((at, number));
+                }
+            }
             Step::Open { .. } => link.open_transactions += 1,
-            Step::Nothing => {}
+            Step::OpenElsewhere { .. } | Step::Nothing => {}
         }
-        if let Step::Open { branch, .. } = &before {
+        if let Step::Open { branch, .. } | Step::OpenElsewhere { branch } = &before {
             self.clients.abandon(branch);
         }
         before
@@ -275,6 +330,18 @@ impl<K: Clone + Ord> Subscriber<K> {
         let link = self.links.get_mut(&wanted.link)?;
         Some((wanted, link))
     }
+
+    fn parts_with_server(&mut self, number: u64) -> Option<(&mut Wanted<K>, &mut Link, &mut SharedServer)> {
+        let wanted = self.subscriptions.get_mut(&number)?;
+        let link = self.links.get_mut(&wanted.link)?;
+        let server = self.servers.get_mut(&link.server)?;
+        Some((wanted, link, server))
+    }
+
+    fn links_at(&self, server: &str) -> impl Iterator<Item = (&Arc<str>, &Link)> {
+        let names = self.servers.get(server).into_iter().flat_map(|server| &server.links);
+        names.filter_map(|name| self.links.get_key_value(name))
+    }
 }
 
 impl<K> Wanted<K> {
@@ -282,9 +349,10 @@ impl<K> Wanted<K> {
         self.dialog.as_ref().is_some_and(RemoteDialog::is_established)
     }
 
-    /// Returns whether the last SUBSCRIBE was followed by its NOTIFY.
+    /// Returns whether the last SUBSCRIBE was accepted, and no NOTIFY is awaited.
     fn is_settled(&self) -> bool {
-        self.is_established() && !self.awaits_notify
+        let is_accepted = |dialog: &RemoteDialog| dialog.is_established() && !dialog.has_failed_refresh;
+        self.dialog.as_ref().is_some_and(is_accepted) && !self.awaits_notify
     }
 }
 
@@ -297,6 +365,7 @@ pub(crate) fn document(
     max_bytes: usize,
 ) -> Bytes {
     let body = notify.body();
+    let previous = previous.filter(|previous| !previous.is_empty());
     let content_type = notify.text(Name::ContentType).unwrap_or_default();
     let stored = |body: &[u8]| {
         let checked = package.check_body(body, charset(content_type))?;
@@ -306,8 +375,8 @@ pub(crate) fn document(
         }
     };
     match body.len() {
-        // The state is unchanged (RFC 5839 section 6.2).
-        0 => Bytes::copy_from_slice(previous.unwrap_or_default()),
+        // RFC 6665 section 4.2.1.2. It would mean "unchanged" only after Suppress-If-Match (RFC 5839), which is not sent.
+        0 => Bytes::new(),
         length if length > max_bytes => Bytes::new(),
         _ => stored(&body).or_else(|_| stored(without_names(&body).as_bytes())).unwrap_or_default(),
     }

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use placement::PresentityKey;
 use presence::time::Timestamp;
+use sip::control::Offer;
 use sip::digest::{self, Algorithm, ClientAccount};
 use sip::remote::RemoteServer;
 use sip::{FlowToken, Instant, Message, MessageLimits, Method, Name, ResponseWriter, Transport};
@@ -16,7 +17,7 @@ use crate::auth::{Authorisation, Subject};
 use crate::config::AgentConfig;
 use crate::context::AgentOutput;
 use crate::driver::Input;
-use crate::jobs::JobOutput;
+use crate::jobs::{JobInput, JobOutput, LoginPermit, LoginReport};
 use crate::values::{LeaderView, LinkId, LogEntry, Now, Ticket};
 
 pub struct Office {
@@ -33,6 +34,10 @@ pub struct Office {
     /// Changes billing's answers.
     pub billing: fn(&Subject, &mut Authorisation),
     pub health: RemoteHealth,
+    /// The domains whose log-ins have failed, once for each failure. They get no further permit.
+    pub failed_logins: Vec<String>,
+    /// Its dispatcher has an upstream.
+    pub has_upstream: bool,
     /// The NOTIFYs to phones by Call-ID, and the status of the last response of the agent.
     pub notified: BTreeMap<String, Vec<Message>>,
     pub status: u16,
@@ -59,6 +64,21 @@ pub struct FakeServer {
     pub password: Option<&'static str>,
     /// The watchers, or watched users, that get this status.
     pub refusals: BTreeMap<&'static str, u16>,
+    /// The status and the Retry-After for the next refresh.
+    pub refuses_refresh: Option<u16>,
+    pub retry_after: u32,
+    /// At this address it answers 503.
+    pub unavailable_at: Option<&'static str>,
+    /// A proxy before it demands a digest too.
+    pub has_proxy: bool,
+    /// It sends a NOTIFY only at a change.
+    pub is_quiet: bool,
+    /// The NOTIFY about an idle user has no body.
+    pub omits_idle: bool,
+    /// It takes the refresh of an unknown dialog for a new subscription.
+    pub accepts_unknown: bool,
+    /// The last version of each dialog, by Call-ID.
+    pub versions: BTreeMap<String, u32>,
     pub busy: BTreeSet<String>,
     /// The mailboxes are empty, but these dialogs repeat their last report.
     pub emptied_unseen_by: Option<BTreeSet<String>>,
@@ -96,6 +116,8 @@ impl Office {
             questions: VecDeque::new(),
             billing: |_, _| {},
             health,
+            failed_logins: Vec::new(),
+            has_upstream: false,
             notified,
             status: 0,
             commands: 0,
@@ -130,13 +152,17 @@ impl Office {
     }
 
     pub fn watch_list(&mut self, watcher: &str, users: &[&str]) -> String {
+        self.watch_list_of(watcher, users, "dialog")
+    }
+
+    pub fn watch_list_of(&mut self, watcher: &str, users: &[&str], event: &str) -> String {
         let entries: String = users.iter().map(|user| format!("<entry uri='sip:{user}'/>")).collect();
         let list = format!(
             "<resource-lists xmlns='urn:ietf:params:xml:ns:resource-lists'><list>{entries}</list></resource-lists>"
         );
-        let headers = "Event: dialog\r\nExpires: 3600\r\nRequire: recipient-list-subscribe\r\nSupported: eventlist\r\n\
+        let headers = "Expires: 3600\r\nRequire: recipient-list-subscribe\r\nSupported: eventlist\r\n\
             Content-Type: application/resource-lists+xml\r\nContent-Disposition: recipient-list\r\n";
-        let call = self.subscribe(watcher, "rls@lab.test", headers, &list);
+        let call = self.subscribe(watcher, "rls@lab.test", &format!("Event: {event}\r\n{headers}"), &list);
         self.wait(500);
         call
     }
@@ -156,8 +182,9 @@ impl Office {
             (format!("c{}", self.requests), "192.0.2.7:5060".parse::<SocketAddr>().unwrap());
         let flow = FlowToken { transport: Transport::Tcp, listener: address, remote: address, connection: 1 };
         let token = flow.seal(&AgentConfig::for_tests(SECRET).secret.derive("flow"));
+        let offer = if self.has_upstream { Offer::Upstream.parameter() } else { "" };
         self.receive(format!(
-            "{method} sip:{user} SIP/2.0\r\nVia: SIP/2.0/TCP {DISPATCHER};branch=z9hG4bKd{call}\r\nVia: SIP/2.0/TCP {address};branch=z9hG4bK{call}\r\n\
+            "{method} sip:{user} SIP/2.0\r\nVia: SIP/2.0/TCP {DISPATCHER};branch=z9hG4bKd{call}{offer}\r\nVia: SIP/2.0/TCP {address};branch=z9hG4bK{call}\r\n\
              Record-Route: <sip:{token}@{DISPATCHER};transport=tcp;lr>\r\nFrom: <sip:{watcher}>;tag=w\r\nTo: <sip:{user}>\r\nCall-ID: {call}\r\n\
              CSeq: 1 {method}\r\nContact: <sip:phone@{address}>\r\nP-Asserted-Identity: <sip:{watcher}>\r\n{headers}Content-Length: {}\r\n\r\n{body}",
             body.len()
@@ -193,9 +220,11 @@ impl Office {
         *cseq = cseq.saturating_add_signed(step);
         let (event, is_busy) =
             (request.text(Name::Event).unwrap(), self.server.busy.contains(&watched(request)));
+        let version = *self.server.versions.entry(call.to_owned()).and_modify(|last| *last += 1).or_default();
         let body = match event {
+            _ if self.server.omits_idle && !is_busy => String::new(),
             "dialog" => format!(
-                "<dialog-info xmlns='urn:ietf:params:xml:ns:dialog-info' version='{cseq}' state='full' entity='sip:x@pbx.test'>\
+                "<dialog-info xmlns='urn:ietf:params:xml:ns:dialog-info' version='{version}' state='full' entity='sip:x@pbx.test'>\
                  <dialog id='x'><state>{}</state></dialog></dialog-info>",
                 if is_busy { "confirmed" } else { "terminated" }
             ),
@@ -273,6 +302,14 @@ impl Office {
                 AgentOutput::Respond { bytes, .. } => self.status = parse(bytes).status().unwrap(),
                 AgentOutput::Send { bytes, .. } => sent.push(parse(bytes)),
                 AgentOutput::Job(JobOutput::PbxHealth { health, .. }) => self.health = health,
+                AgentOutput::Job(JobOutput::PbxLogin { domain, report }) => match report {
+                    LoginReport::Refused(_) => self.failed_logins.push(domain),
+                    LoginReport::Wanted if !self.failed_logins.contains(&domain) => {
+                        let permit = JobInput::PbxLogin { domain, permit: LoginPermit::TryOnce };
+                        self.agent.handle(Input::Job(permit), clocks(self.time));
+                    }
+                    _ => {}
+                },
                 AgentOutput::PeerHealth { health, .. } => self.health = *health,
                 _ => {}
             }
@@ -298,13 +335,15 @@ impl Office {
         } else {
             self.server.received.push((self.time, request.clone()));
             let Some(status) = self.server.handle(&request) else { return };
-            notifies = status == 200;
+            notifies = status == 200 && !self.server.is_quiet;
             self.server.connection += u64::from(self.server.closes_connections);
             response = ResponseWriter::new(&request, status)
                 .to_tag(if self.server.retagged.contains(&call) { "new" } else { "pbx" })
                 .header(Name::MinExpires, request.expires().unwrap().unwrap_or(0) + 1)
                 .header(sip::remote::CONNECTION, self.server.connection)
                 .header("Contact", "<sip:203.0.113.66>")
+                .header(Name::RetryAfter, self.server.retry_after)
+                .header("Proxy-Authenticate", r#"Digest realm="edge",nonce="e",qop="auth""#)
                 .header("WWW-Authenticate", r#"Digest realm="asterisk",nonce="n",qop="auth""#);
         }
         self.agent.handle_response(&parse(response.finish()), clocks(self.time));
@@ -326,6 +365,8 @@ impl FakeServer {
         let (watcher, is_new) = (request.from().unwrap().uri, request.to().unwrap().tag().is_none());
         Some(match self.refusals.get(watcher).or(self.refusals.get(&*watched(request))) {
             _ if self.is_silent || self.ignored.contains(&watched(request)) => return None,
+            _ if self.unavailable_at.is_some_and(|at| request.text(Name::Route).unwrap().contains(at)) => 503,
+            _ if self.has_proxy && request.header(Name::ProxyAuthorization).is_none() => 407,
             _ if self.is_open_to_options && request.method() == Method::Options => 200,
             _ if !self.password.is_none_or(knows) => 401,
             Some(status) => *status,
@@ -334,7 +375,14 @@ impl FakeServer {
             None if is_new => {
                 self.dialogs.insert(request.call_id().to_owned(), (request.clone(), 100)).map_or(200, |_| 482)
             }
-            None if self.dialogs.contains_key(request.call_id()) => 200,
+            None if self.dialogs.contains_key(request.call_id()) => {
+                self.refuses_refresh.take().unwrap_or(200)
+            }
+            None if self.accepts_unknown => {
+                self.versions.remove(request.call_id());
+                self.dialogs.insert(request.call_id().to_owned(), (request.clone(), 10_000));
+                200
+            }
             None => 481,
         })
     }

@@ -10,6 +10,7 @@ use presence::position::Position;
 use presence::status::Status;
 use presence::time::Timestamp;
 use proto::v1;
+use sip::PbxKind;
 use sip::digest::ClientAccount;
 use sip::remote::RemoteServer;
 
@@ -28,6 +29,8 @@ pub enum JobOutput {
     Waiting { connector: String, states: usize },
     /// The subscriptions of this group at the PBX of a domain have changed, for operators.
     PbxHealth { domain: String, health: RemoteHealth },
+    /// For the manager that counts the failed log-ins at the server. [`JobInput::PbxLogin`] has its permits.
+    PbxLogin { domain: String, report: LoginReport },
 }
 
 /// What the shell passes to a job.
@@ -61,6 +64,10 @@ pub enum JobInput {
     PbxReportedAll(String),
     /// The states that were reported for this domain are unknown.
     PbxUnreported(String),
+    PbxLogin {
+        domain: String,
+        permit: LoginPermit,
+    },
 }
 
 /// The calendar that the shell reads from its URL.
@@ -138,6 +145,40 @@ pub struct Pbx {
     pub listed: BTreeSet<PresentityKey>,
     /// The most subscriptions of one group at the PBX, and the most reported names.
     pub max_subscriptions: usize,
+    pub kind: Option<PbxKind>,
+    /// Its entry makes dispatchers relay to it.
+    pub is_upstream: bool,
+    /// A phone that it has registered needs no account here.
+    pub vouches: bool,
+    pub has_control_link: bool,
+}
+
+impl Pbx {
+    /// Returns whether the managers get no state from it: it is an upstream without an account or a control link.
+    pub(crate) fn is_only_upstream(&self) -> bool {
+        self.is_upstream && self.remote.is_none() && !self.has_control_link
+    }
+}
+
+/// What the leader of a group reports about the account of a domain at its PBX.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LoginReport {
+    /// The PBX demands the password. This is repeated until a permit allows the log-in.
+    Wanted,
+    Accepted,
+    /// One failed log-in, with the reason for operators.
+    Refused(String),
+    /// [`LoginPermit::TryOnce`] has had no result.
+    Unused,
+}
+
+/// Whether the leader of a group may send the password of a domain to its PBX.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LoginPermit {
+    /// With a reason the PBX is down for this domain. Without a reason another log-in is under way.
+    Wait(Option<String>),
+    TryOnce,
+    Free,
 }
 
 /// How to reach a PBX or another presence service.
@@ -149,7 +190,7 @@ pub struct RemoteService {
     pub from: String,
     /// Answers challenges. Without an account each watcher is asserted (RFC 3325).
     pub account: Option<ClientAccount>,
-    /// The most new requests per second.
+    /// The most new requests per second of this group, for all domains at one address together.
     pub per_second: u32,
 }
 
@@ -171,6 +212,9 @@ pub struct RemoteHealth {
 pub(crate) const BY_SIP: &str = "vedette-pbx:";
 
 pub(crate) const BY_AMI: &str = "vedette-ami:";
+
+/// The suffix of the source that marks do not disturb at the PBX as lighting the lamp.
+pub(crate) const LIGHTS_LAMP: &str = ":lamp";
 
 pub(crate) fn is_pbx_source(source: &str) -> bool {
     source.starts_with(BY_SIP) || source.starts_with(BY_AMI)

@@ -1,5 +1,9 @@
 //! A leader beside a PBX.
 
+mod keys;
+mod notifiers;
+mod servers;
+
 use presence::position::Position;
 use sip::{Method, Name};
 
@@ -298,7 +302,7 @@ fn every_request_goes_to_the_configured_server_whatever_contact_or_redirect_says
 }
 
 #[test]
-fn a_wrong_password_is_reported_and_tried_too_rarely_for_a_ban() {
+fn a_wrong_password_is_reported_and_tried_again_only_with_a_permit() {
     let listed = (100..200).map(|user| key(&format!("{user}@lab.test"))).collect();
     let mut office = beside(Pbx { remote: Some(remote(Some("wrong"))), listed, ..pbx() });
 
@@ -306,7 +310,8 @@ fn a_wrong_password_is_reported_and_tried_too_rarely_for_a_ban() {
 
     let attempts =
         office.server.received.iter().filter(|(_, request)| request.header(Name::Authorization).is_some());
-    assert_eq!(attempts.count(), 4);
+    assert_eq!(attempts.count(), 1);
+    assert_eq!(std::mem::take(&mut office.failed_logins), ["lab.test"]);
     assert!(
         office.health.failure.as_ref().unwrap().contains("check user and password"),
         "{:?}",
@@ -730,8 +735,8 @@ fn pbx() -> Pbx {
         domain: "lab.test".into(),
         host: "pbx.test".into(),
         remote: Some(remote(Some("pw"))),
-        listed: BTreeSet::new(),
         max_subscriptions: 1_000,
+        ..Pbx::default()
     }
 }
 

@@ -6,12 +6,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use facts::Fact;
 use placement::PresentityKey;
+use presence::document_summary::summarize;
+use presence::format::dialog_info;
 use presence::package;
+use presence::status::Status;
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;
 
-use super::{BY_AMI, BY_SIP, Known, Pbx, PbxSources, Watched, is_pbx_source, shows_call};
+use super::{BY_AMI, BY_SIP, Known, Pbx, PbxSources, Watched, is_lit, is_pbx_source, shows_call};
 use crate::auth::Authorisation;
 use crate::context::Context;
 use crate::features::new_idempotency_key;
@@ -19,6 +22,7 @@ use crate::jobs::{Job, Next};
 use crate::mutants::{Mutant, broken};
 use crate::shard::{Bound, Capability, Presentity};
 use crate::subscriber::Topic;
+use crate::values::jobs::LIGHTS_LAMP;
 
 /// A subscription outlasts its last watcher by up to this time, so that a phone that subscribes anew finds the state.
 const LINGER: Duration = Duration::from_secs(30);
@@ -58,6 +62,7 @@ impl Job for PbxSources {
         }
         let mut known = self.names.remove(key).unwrap_or_default();
         known.count_watchers(key, cx);
+        known.watched.status |= self.boards.has(key);
         known
             .aliases
             .retain(|alias| self.names.get(alias).is_some_and(|alias| alias.main.as_ref() == Some(key)));
@@ -67,7 +72,7 @@ impl Job for PbxSources {
             .is_some_and(|pbx| known.all_addresses(key).any(|one| pbx.listed.contains(one)));
         let is_needed = self.pbxs.contains_key(key.domain())
             && (is_listed
-                || known.is_in_list
+                || known.in_lists.status
                 || known.watched != Watched::default()
                 || !known.reported.is_empty()
                 || !known.aliases.is_empty());
@@ -78,7 +83,7 @@ impl Job for PbxSources {
         let pbx = pbx.filter(|_| cx.env.holds(key) && known.main.as_ref().is_none_or(|main| main == key));
         self.subscribe(key, &mut known, pbx.as_deref(), is_listed, cx);
         self.drop_outdated_mailboxes(key, &mut known, cx);
-        let correction = self.correction(key, &known, pbx.is_some(), cx);
+        let correction = self.correction(key, &known, pbx.as_deref(), cx);
 
         if correction.is_some() {
             known.proposed_until = now + COMMAND_TIME;
@@ -116,8 +121,8 @@ impl PbxSources {
         cx: &mut Context<'_>,
     ) {
         let remote = pbx.and_then(|pbx| Some((pbx, pbx.remote.as_ref()?))).filter(|_| known.main.is_some());
-        let status = known.watched.status || known.is_in_list || is_listed;
-        let mailbox = known.watched.mailbox || is_listed;
+        let status = known.watched.status || known.in_lists.status || is_listed;
+        let mailbox = known.watched.mailbox || known.in_lists.mailbox || is_listed;
         let events = [(package::DIALOG, status), (package::PRESENCE, status), (package::MAILBOX, mailbox)];
         let events = events
             .into_iter()
@@ -150,7 +155,13 @@ impl PbxSources {
                 from: remote.from.clone(),
                 package,
             };
-            self.subscriber.subscribe((key.clone(), watch.0.clone(), watch.1), &pbx.domain, topic, now);
+            let subscription = (key.clone(), watch.0.clone(), watch.1);
+            self.subscriber.subscribe(subscription.clone(), &pbx.domain, topic, now);
+            if let Some(stored) =
+                cx.shard.presentity(key).and_then(|user| user.sources.get(&sip_source(&watch.0, watch.1)))
+            {
+                self.subscriber.set_lit(&subscription, is_lit(watch.1, &stored.document));
+            }
             known.subscribed.entry(watch).or_default();
         }
     }
@@ -184,7 +195,7 @@ impl PbxSources {
         &self,
         key: &PresentityKey,
         known: &Known,
-        has_pbx: bool,
+        pbx: Option<&Pbx>,
         cx: &mut Context<'_>,
     ) -> Option<v1::SetSource> {
         let mut wanted = BTreeMap::new();
@@ -194,23 +205,33 @@ impl PbxSources {
         for ((address, event), state) in
             known.subscribed.iter().filter(|(_, state)| is_up || state.document.is_some())
         {
-            wanted.insert(format!("{BY_SIP}{}:{event}", user_of(address)), (*event, state.document.as_ref()));
+            wanted.insert(sip_source(address, event), (*event, state.document.clone()));
         }
         let aliases = known.aliases.iter().filter_map(|alias| Some((alias, self.names.get(alias)?)));
-        for (address, of_address) in aliases.chain([(key, known)]).filter(|_| has_pbx && known.main.is_some())
+        for (address, of_address) in
+            aliases.chain([(key, known)]).filter(|_| pbx.is_some() && known.main.is_some())
         {
             for event in of_address.superseded() {
-                let name = format!("{BY_SIP}{}:{event}", user_of(address));
+                let name = sip_source(address, event);
                 wanted.remove(&name);
                 superseded.push(name);
             }
             for (event, document) in &of_address.reported {
-                wanted.insert(ami_source(address, event), (*event, Some(document)));
+                wanted.insert(ami_source(address, event), (*event, Some(document.clone())));
+            }
+            if pbx.is_some_and(lights_do_not_disturb) && of_address.has_do_not_disturb() {
+                let idle = dialog_info::publication(&address.uri(), &[]);
+                wanted.insert(
+                    format!("{BY_AMI}{}{LIGHTS_LAMP}", user_of(address)),
+                    (package::DIALOG, Some(idle)),
+                );
             }
         }
         let stored = cx.shard.presentity(key).map(|state| &state.sources);
         let stored_document = |name: &String| {
-            stored.and_then(|stored| stored.get(name)).map_or(&[][..], |source| &source.document)
+            stored
+                .and_then(|stored| stored.get(name))
+                .map_or(&[][..], |source| dialog_info::without_times(&source.document))
         };
         // The log would refuse a source above the limit, and that correction would block all later ones.
         let has_room = |name: &String, event| {
@@ -221,7 +242,11 @@ impl PbxSources {
             others.count() < Presentity::MAX_SOURCES
         };
         let mut differs = wanted.iter().filter_map(|(name, (event, document))| {
-            Some((name, *event, document.filter(|document| **document != stored_document(name))?.clone()))
+            Some((
+                name,
+                *event,
+                document.as_ref().filter(|document| **document != stored_document(name))?.clone(),
+            ))
         });
         let differs = differs.find(|(name, event, document)| {
             let fits = document.is_empty() || has_room(name, *event);
@@ -285,6 +310,12 @@ impl Known {
         }
     }
 
+    fn has_do_not_disturb(&self) -> bool {
+        self.reported
+            .get(package::PRESENCE)
+            .is_some_and(|presence| summarize(presence).status == Some(Status::DoNotDisturb))
+    }
+
     /// Reads all watchers of the user, at most once in [`LINGER`].
     fn count_watchers(&mut self, key: &PresentityKey, cx: &Context<'_>) {
         if self.count_watchers_at <= cx.now.monotonic {
@@ -313,6 +344,16 @@ fn gets_voicemail(user: &PresentityKey, cx: &Context<'_>) -> bool {
 
 fn has_own_sources(presentity: &Presentity) -> bool {
     presentity.sources.keys().any(|name| is_pbx_source(name))
+}
+
+/// Returns whether do not disturb at the PBX lights lamps, as it does there. For an entry that level 3 could store, only
+/// `[[manager.lamps]]` decides that.
+fn lights_do_not_disturb(pbx: &Pbx) -> bool {
+    pbx.is_upstream || pbx.kind.is_some()
+}
+
+fn sip_source(address: &PresentityKey, event: &str) -> String {
+    format!("{BY_SIP}{}:{event}", user_of(address))
 }
 
 fn ami_source(address: &PresentityKey, event: &str) -> String {

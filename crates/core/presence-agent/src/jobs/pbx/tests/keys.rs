@@ -1,0 +1,101 @@
+//! Which keys are served here, and which watchers count.
+
+use super::*;
+use crate::api::{BoardAdmission, BoardReader};
+use crate::shard::WatcherStatus;
+
+const PARKING: &str = "park+*5901@lab.test";
+const HERE: u16 = 200;
+const RELAYED: u16 = 305;
+
+#[test]
+fn a_single_key_is_relayed_if_the_managers_cannot_know_its_state() {
+    let address = Pbx { remote: None, is_upstream: true, ..pbx() };
+    for (entry, expected) in [
+        (None, [HERE, HERE, HERE, RELAYED]),
+        (Some(address.clone()), [HERE, HERE, RELAYED, RELAYED]),
+        (Some(Pbx { vouches: true, ..address.clone() }), [HERE, HERE, HERE, RELAYED]),
+        (Some(Pbx { has_control_link: true, ..address }), [HERE, HERE, HERE, RELAYED]),
+        (Some(Pbx { is_upstream: true, ..pbx() }), [HERE; 4]),
+        (Some(Pbx { remote: None, has_control_link: true, ..pbx() }), [HERE; 4]),
+    ] {
+        let mut office = beside(pbx());
+        set(&mut office, entry.clone());
+        office.billing = |subject, answer| {
+            answer.unknown_presentity = subject.presentity == PARKING;
+            answer.approves_watchers = subject.presentity.starts_with("boss");
+            if answer.approves_watchers {
+                answer.decision = BillingDecision::Pending;
+            }
+        };
+        office.register(DESK);
+        office.has_upstream = true;
+
+        let statuses = [DESK, "boss@lab.test", "unregistered@lab.test", PARKING].map(|name| {
+            office.subscribe(BOB, name, "Event: dialog\r\n", "");
+            office.status
+        });
+
+        assert_eq!(statuses, expected, "{entry:?}");
+    }
+}
+
+#[test]
+fn with_an_account_a_parking_key_lights_alone_and_in_a_list() {
+    let mut office = beside(Pbx { is_upstream: true, ..pbx() });
+    office.has_upstream = true;
+    office.billing = |subject, answer| answer.unknown_presentity = subject.presentity == PARKING;
+    let list = office.watch_list(BOB, &[PARKING]);
+
+    office.set_busy("park+*5901", true, 1);
+    let alone = office.watch(BOB, PARKING, "dialog");
+
+    assert!(office.is_lit(&list) && office.is_lit(&alone));
+}
+
+#[test]
+fn a_mailbox_in_a_list_is_subscribed_to() {
+    let mut office = beside(pbx());
+
+    let list = office.watch_list_of(DESK, &[DESK], package::MAILBOX);
+    office.wait(1_000);
+
+    assert!(office.shown(&list).contains("Voice-Message: 2/0"), "{}", office.shown(&list));
+}
+
+#[test]
+fn do_not_disturb_at_an_upstream_lights_the_lamp_and_is_no_call() {
+    let mut office = beside(Pbx { remote: None, is_upstream: true, has_control_link: true, ..pbx() });
+    let lamp = office.watch(BOB, DESK, "dialog");
+    let presence = office.watch(BOB, DESK, "presence");
+
+    report(&mut office, Status::DoNotDisturb);
+    assert!(office.is_lit(&lamp));
+    assert!(!office.shown(&presence).contains("on-the-phone"));
+
+    report(&mut office, Status::Available);
+    assert_eq!((office.is_lit(&lamp), office.sources(DESK)), (false, 1));
+}
+
+#[test]
+fn a_board_counts_as_a_watcher_also_for_the_next_leader_until_it_stops_reading() {
+    let mut office = beside(pbx());
+    office.term = None;
+    office.wait(1_000);
+    let watch = BoardAdmission { main: key(DESK), billing: WatcherStatus::Active, addresses: Vec::new() };
+    let before = office.commands;
+
+    for ticket in 0..3 {
+        office.input(Input::Api(
+            ApiTicket(ticket),
+            ApiRequest::Glance(BoardReader::Token, vec![watch.clone()]),
+        ));
+    }
+    assert_eq!(office.commands - before, 1);
+    office.term = Some(2);
+    office.wait(110_000);
+    assert_eq!(office.subscribed(), ["101 dialog", "101 presence"]);
+
+    office.wait(50_000);
+    assert_eq!((office.subscribed().len(), office.sources(DESK)), (0, 0));
+}
