@@ -11,6 +11,7 @@ use call_rules::Decision;
 use facts::Fact;
 use people::Served;
 use placement::{NodeId, PresentityKey};
+use presence::call::LiveCall;
 use presence::package::Package;
 use presence::position::Position;
 use presence::repeat::IdempotencyKey;
@@ -275,6 +276,22 @@ pub struct Glance {
     pub status: Option<Status>,
     pub notes: Vec<String>,
     pub since: Option<Timestamp>,
+    pub calls: Vec<LiveCall>,
+    /// The person is unreachable, and calls go to another number.
+    pub is_forwarded: bool,
+}
+
+impl Glance {
+    pub fn without_status(granted: WatcherStatus) -> Glance {
+        Glance {
+            granted,
+            status: None,
+            notes: Vec::new(),
+            since: None,
+            calls: Vec::new(),
+            is_forwarded: false,
+        }
+    }
 }
 
 /// A change of an API source. Every replica stores its name, so the name must be short.
@@ -448,6 +465,7 @@ pub struct PresentityState {
     pub sources: usize,
     pub bindings: usize,
     pub document: Bytes,
+    pub calls: Vec<LiveCall>,
 }
 
 impl PresentityState {
@@ -527,6 +545,7 @@ mod tests {
             publications: 0,
             sources: 0,
             bindings: 0,
+            calls: Vec::new(),
             document: Bytes::new(),
         }
     }

@@ -1,6 +1,7 @@
 //! The state of a presentity, as a connector delivers it.
 
 use placement::PresentityKey;
+use presence::call::LiveCall;
 use presence::position::Position;
 use presence::status::Status;
 use presence::time::Timestamp;
@@ -15,6 +16,7 @@ pub struct ReportedState {
     pub name: Option<String>,
     pub status: Status,
     pub note: Option<String>,
+    pub calls: Vec<LiveCall>,
     /// `entry.offset` in the log. Increases with each change.
     pub position: String,
     pub at: Timestamp,
@@ -60,6 +62,7 @@ pub(crate) mod tests {
             name: None,
             status,
             note: None,
+            calls: Vec::new(),
             position: format!("812.{offset}"),
             at: Timestamp(1_767_225_600_250),
             origin: None,

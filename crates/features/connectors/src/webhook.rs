@@ -10,6 +10,7 @@ use http_client::Bytes;
 use http_client::header::CONTENT_TYPE;
 use http_client::http::{Request, Uri};
 use jiff::Timestamp as Date;
+use presence::call::LiveCall;
 use serde_json::json;
 use sha2::Sha256;
 
@@ -76,7 +77,22 @@ fn event(state: &ReportedState) -> serde_json::Value {
     if let Some(name) = &state.name {
         event["data"]["name"] = json!(name);
     }
+    if !state.calls.is_empty() {
+        event["data"]["calls"] = state.calls.iter().map(call).collect();
+    }
     event
+}
+
+/// Writes a call as the API does, without the other party.
+fn call(call: &LiveCall) -> serde_json::Value {
+    let mut written = json!({ "state": call.phase.name() });
+    if let Some(direction) = call.direction {
+        written["direction"] = json!(direction.name());
+    }
+    if let Some(since) = call.since {
+        written["since"] = json!(format!("{:.3}", since.date()));
+    }
+    written
 }
 
 impl SigningKey {

@@ -56,6 +56,10 @@ struct Set {
     /// Exceptions from the forbidden targets
     #[arg(long, value_name = "LIST")]
     allowed_targets: Option<Vec<String>>,
+    /// Whether the API and the pages show the other party of a call to the user and to reception
+    #[arg(long, value_name = "yes|no", num_args = 0..=1, default_missing_value = "yes", hide_possible_values = true)]
+    #[arg(value_parser = clap::builder::BoolishValueParser::new())]
+    show_other_parties: Option<bool>,
     /// The URL of its OpenID provider; an empty value removes the provider
     #[arg(long, value_name = "URL")]
     issuer: Option<String>,
@@ -129,6 +133,7 @@ impl Set {
             watched_by: list_flag(self.watched_by),
             forbidden_targets: list_flag(self.forbidden_targets),
             allowed_targets: list_flag(self.allowed_targets),
+            shows_other_parties: self.show_other_parties,
             issuer,
         };
         match change == SetTenant::default() {
@@ -175,6 +180,7 @@ fn list(Tenants { tenants }: &Tenants) -> String {
 
 fn show(tenant: &Tenant) -> String {
     let issuer = tenant.issuer.clone().unwrap_or_default();
+    let parties = if tenant.shows_other_parties { "shown to the user and to reception" } else { "hidden" };
     fields([
         ("tenant", tenant.name.clone()),
         ("domains", tenant.domains.join(", ")),
@@ -183,6 +189,7 @@ fn show(tenant: &Tenant) -> String {
         ("watched by", tenant.watched_by.join(", ")),
         ("forbidden targets", tenant.forbidden_targets.join(", ")),
         ("allowed targets", tenant.allowed_targets.join(", ")),
+        ("other parties", parties.to_owned()),
         ("issuer", issuer.url),
         ("client id", issuer.client_id),
     ])

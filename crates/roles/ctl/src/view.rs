@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use http_api::json::{
     ClusterStatus, GroupCounts, History, ManagerStatus, Member, MemberSupport, NodeStatus, PresentityState,
-    SetSource, Source, SourceChanged, Sources, UpgradeStatus, Watchers,
+    SeenCall, SetSource, Source, SourceChanged, Sources, UpgradeStatus, Watchers,
 };
 
 use super::table::Align::{Left, Right, Whole};
@@ -60,7 +60,16 @@ pub fn presence(state: &PresentityState) -> String {
         ("position", state.position.clone()),
     ];
     let lines = lines.map(|(name, value)| format!("{name:<10}  {}\n", printable(&value)));
-    format!("{}\n{}", lines.concat(), printable_lines(&state.document))
+    let calls: Vec<_> = state.calls.iter().map(call_line).collect();
+    format!("{}{}\n{}", lines.concat(), calls.concat(), printable_lines(&state.document))
+}
+
+fn call_line(call: &SeenCall) -> String {
+    let mut parts = vec![call.state.to_string()];
+    parts.extend(call.direction.as_ref().map(ToString::to_string));
+    parts.extend(call.since.as_ref().map(|since| format!("since {since}")));
+    parts.extend(call.other_party.as_ref().map(|party| format!("with {}", party.uri)));
+    format!("call        {}\n", printable(&parts.join(", ")))
 }
 
 /// Formats the sources of a presentity.
@@ -192,7 +201,13 @@ pub fn published(done: &SourceChanged, set: &SetSource) -> String {
         0 => "until it is removed".to_owned(),
         seconds => format!("for {}", span(seconds)),
     };
-    let SourceChanged { presentity, source, position, .. } = done;
+    let SourceChanged { presentity, source, position, status, .. } = done;
+    if !status.is_empty() && set.contacts.is_empty() {
+        let kept = if note.is_empty() { note } else { format!("; the note{note} stays {lifetime}") };
+        return printable(&format!(
+            "{presentity} has no chosen status, and is {status}{kept}, position {position}"
+        ));
+    }
     let reached: Vec<_> = set.contacts.iter().map(|contact| contact.uri.as_str()).collect();
     let state_text = match (&*set.status, &*reached) {
         (status, []) => status.to_owned(),

@@ -151,6 +151,7 @@ mod tests {
             notes: vec![],
             activities: vec![],
             status: String::new(),
+            calls: vec![],
             counts: Default::default(),
             document: String::new(),
         };

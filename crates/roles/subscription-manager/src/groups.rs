@@ -6,4 +6,5 @@ pub(crate) mod catalogue_link;
 pub(crate) mod documents;
 pub(crate) mod driver;
 pub(crate) mod restore;
+pub(crate) mod ruled_domains;
 pub(crate) mod splits;

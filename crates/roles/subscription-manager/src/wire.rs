@@ -3,6 +3,7 @@
 //! Each end of a stream has a codec. From level 4 on both have [`ProtobufCodec`]; the codecs of level 3 are in `compat`.
 
 mod api;
+pub(crate) mod calls;
 mod exchange;
 pub(crate) mod form;
 mod protobuf;

@@ -1,11 +1,70 @@
-//! The call rules of a user. `call_rules` reads them, and derives their schema.
+//! The calls and the call rules of a user. `call_rules` reads the rules, and derives their schema.
 
+use proto::v1;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
 use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
 
-use super::SchemaOrName;
+use super::{SchemaOrName, date};
+
+/// A call that has not ended.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct SeenCall {
+    /// Absent if no source reports it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub direction: Option<SeenCallDirection>,
+    pub state: SeenCallState,
+    /// When this state began. Absent if that is unknown, or if the rules hide it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime)]
+    pub since: Option<String>,
+    /// Only for the user and for reception, and only if the tenant has `shows_other_parties`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub other_party: Option<SeenParty>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct SeenParty {
+    pub uri: String,
+    /// The user part of the URI.
+    pub number: String,
+    /// The display name; may be empty.
+    pub name: String,
+}
+
+text_enum! {
+    /// As the user sees the call.
+    SeenCallDirection {
+        Incoming = "incoming",
+        Outgoing = "outgoing",
+    }
+}
+
+text_enum! {
+    /// `ringing`: not answered yet, in either direction.
+    SeenCallState {
+        Ringing = "ringing",
+        Talking = "talking",
+        Held = "held",
+        Parked = "parked",
+    }
+}
+
+from_message!(PresentParty => SeenParty { uri, number, name });
+
+impl From<v1::PresentCall> for SeenCall {
+    fn from(v1::PresentCall { direction, state, since, other_party }: v1::PresentCall) -> SeenCall {
+        SeenCall {
+            direction: (!direction.is_empty()).then(|| direction.into()),
+            state: state.into(),
+            since: (since > 0).then(|| date(since)),
+            other_party: other_party.map(Into::into),
+        }
+    }
+}
 
 /// The rules are passed on as they are stored, because a manager of another release may know other fields.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

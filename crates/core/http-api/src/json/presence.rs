@@ -5,7 +5,7 @@ use proto::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::typed;
+use super::{SeenCall, typed};
 
 /// `GET /v1/presence/{uri}`, and each event of `GET /v1/events`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -22,6 +22,9 @@ pub struct PresentityState {
     #[serde(default)]
     #[schema(required)]
     pub status: String,
+    /// At most 8, those that ring first. Absent without a call.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<SeenCall>,
     pub counts: PresentityCounts,
     /// The composed document, application/pidf+xml.
     pub document: String,
@@ -160,6 +163,9 @@ pub struct SourceChanged {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub expires: Option<u32>,
+    /// The status that results when a person chooses `available`, which only ends the earlier choice. Otherwise absent.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub status: String,
     /// The change is stored, and probably not the intended one: billing has no account with the address.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub warning: String,
@@ -242,6 +248,7 @@ impl From<v1::PresentityState> for PresentityState {
             notes: state.notes,
             activities: state.activities,
             status: state.status,
+            calls: state.calls.into_iter().map(Into::into).collect(),
             counts,
             document: String::from_utf8_lossy(&state.document).into_owned(),
         }

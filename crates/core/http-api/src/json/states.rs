@@ -4,7 +4,7 @@ use proto::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::date;
+use super::{SeenCall, date};
 
 /// Whose states are wanted: the query of a GET, and the body of a POST.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, IntoParams, ToSchema)]
@@ -37,6 +37,9 @@ pub struct SeenState {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime)]
     pub since: Option<String>,
+    /// At most 8, those that ring first. Absent without a call.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<SeenCall>,
     /// From the directory of people, like `department` and `number`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
@@ -66,8 +69,9 @@ impl From<v1::PersonState> for SeenState {
             v1::Visibility::Hidden => StateVisibility::Hidden,
             v1::Visibility::Unavailable => StateVisibility::Unavailable,
         };
-        let v1::PersonState { presentity, status, notes, since, name, department, number, .. } = state;
+        let v1::PersonState { presentity, status, notes, since, name, department, number, calls, .. } = state;
+        let calls = calls.into_iter().map(Into::into).collect();
         let since = (since > 0).then(|| date(since));
-        SeenState { presentity, visibility, status, notes, since, name, department, number }
+        SeenState { presentity, visibility, status, notes, since, calls, name, department, number }
     }
 }

@@ -21,6 +21,9 @@ pub struct Tenant {
     /// Forwards to these numbers, patterns and domains are refused, unless `allowed_targets` has the target.
     pub forbidden_targets: Vec<String>,
     pub allowed_targets: Vec<String>,
+    /// The API and the pages show the other party of a call to the user and to reception.
+    #[serde(default)]
+    pub shows_other_parties: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub issuer: Option<TenantIssuer>,
@@ -56,6 +59,8 @@ pub struct SetTenant {
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "typed::given_texts")]
     pub allowed_targets: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub shows_other_parties: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub issuer: Option<TenantIssuer>,
 }
@@ -79,6 +84,7 @@ impl From<v1::ShownTenant> for Tenant {
             watched_by: tenant.watched_by,
             forbidden_targets: tenant.forbidden_targets,
             allowed_targets: tenant.allowed_targets,
+            shows_other_parties: tenant.shows_other_parties,
             issuer: tenant.issuer.map(without_secret),
             defined_in: if shown.is_in_settings { DefinedIn::File } else { DefinedIn::Api },
             people: shown.people,
@@ -94,6 +100,7 @@ impl From<SetTenant> for v1::SetTenantRequest {
             watched_by: listed(set.watched_by),
             forbidden_targets: listed(set.forbidden_targets),
             allowed_targets: listed(set.allowed_targets),
+            shows_other_parties: set.shows_other_parties,
             issuer: set.issuer.map(|TenantIssuer { url, client_id, client_secret }| v1::Issuer {
                 url,
                 client_id,

@@ -138,8 +138,9 @@ impl Agent {
     /// Returns the state of a presentity for a token or a connector.
     pub fn presentity(&mut self, key: &PresentityKey) -> PresentityState {
         let mut gate = self.gate.gate(&self.shard, &self.env, self.shard.stamp());
-        let shown =
-            reads::state(key.clone(), &gate.show(Reader::Operator, key.as_str(), package::presence()));
+        let composed = gate.show(Reader::Operator, key.as_str(), package::presence());
+        let calls = gate.calls(Reader::Operator, &[], key, &composed);
+        let shown = reads::state(key.clone(), &composed, calls);
         let Some(stored) = self.shard.presentity(key) else {
             return PresentityState { as_of: self.shard.position(), ..shown };
         };

@@ -9,7 +9,8 @@ use facts::Fact;
 use limits::Cache;
 use people::Served;
 use placement::PresentityKey;
-use presence::compositor::{Composed, Contribution, SourceOrigin, View};
+use presence::call::LiveCall;
+use presence::compositor::{Composed, Contribution, SourceOrigin, View, dialogs};
 use presence::format::pidf::{Document, DocumentLimits};
 use presence::package::{self, Facts, Package, Relation};
 use presence::policy::Permissions;
@@ -193,6 +194,16 @@ pub(super) fn sphere(key: &PresentityKey, presentity: &Presentity) -> Option<Str
     Document::parse(&composed.document, &DocumentLimits::COMPOSED).ok()?.sphere()
 }
 
+/// Returns the calls of a presentity with all that is known about them.
+pub(super) fn calls(presentity: &Presentity) -> Vec<LiveCall> {
+    let scopes = scopes_of(presentity);
+    let facts = Facts { contributions: contributions(presentity, &scopes), ..Facts::default() };
+    dialogs::calls(&facts.of(package::DIALOG), &facts.of(package::PRESENCE), |source| {
+        let mut changes = presentity.history.changes().iter();
+        changes.rfind(|change| change.position.0 == source.newest).map(|change| change.at)
+    })
+}
+
 fn compose(
     view: View,
     key: &PresentityKey,
@@ -205,13 +216,7 @@ fn compose(
     let mut facts = Facts { entity: &entity, ..Facts::default() };
     let scopes: Vec<_>;
     if let Some(presentity) = presentity {
-        // The scope is the first request of a publication, which stays the same when the entity-tag changes, so that
-        // tuples keep their ids.
-        scopes = presentity
-            .publications
-            .iter()
-            .map(|(_, publication)| sip::hex(&publication.made_by.key.0))
-            .collect();
+        scopes = scopes_of(presentity);
         (facts.contributions, facts.is_reachable) =
             (contributions(presentity, &scopes), presentity.is_reachable());
         if package.name == package::REGISTRATIONS {
@@ -233,6 +238,11 @@ fn compose(
         None => package.compose(view, &facts),
     };
     Composed { hash: placement::hash(&composed.document), ..composed }
+}
+
+/// The scope is the first request of a publication, which stays the same when the entity-tag changes, so that tuples keep their ids.
+fn scopes_of(presentity: &Presentity) -> Vec<String> {
+    presentity.publications.iter().map(|(_, publication)| sip::hex(&publication.made_by.key.0)).collect()
 }
 
 /// Returns the documents of all sources, each with its package. `scopes` are those of the publications.

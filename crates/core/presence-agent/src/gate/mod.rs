@@ -4,6 +4,7 @@
 //! the API, streams and connectors. The decision joins four sources in this order: the tenants, the package, billing, and the
 //! rules of the presentity or of its domain.
 
+mod calls;
 mod documents;
 mod lamps;
 mod own_status;
@@ -12,6 +13,7 @@ mod rules;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+pub(crate) use calls::COLLEAGUE;
 use documents::Documents;
 use facts::Fact;
 pub use own_status::OwnStatus;

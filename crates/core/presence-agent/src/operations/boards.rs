@@ -17,11 +17,8 @@ use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision};
 use crate::context::Context;
 use crate::context::pending::{AfterAdmission, AuthorisationPurpose};
 use crate::features::addresses;
-use crate::gate::Reader;
+use crate::gate::{COLLEAGUE, Reader};
 use crate::shard::{HistoryEntry, Presentity, SourceEventKind, WatcherStatus};
-
-/// The user as whom a screen watches. It has the domain of each person, and no rule names it.
-const COLLEAGUE: &str = "screen.invalid";
 
 /// One watch of one reader.
 struct View<'a> {
@@ -90,7 +87,7 @@ pub(crate) fn glance(cx: &mut Context<'_>, reader: &BoardReader, watches: &[Boar
     let mut offline = None;
     let glance = |watch: &BoardAdmission| {
         let view = View::of(reader, watch);
-        let nothing = Glance { granted: view.granted(cx), status: None, notes: Vec::new(), since: None };
+        let nothing = Glance::without_status(view.granted(cx));
         match cx.shard.presentity(&watch.main) {
             _ if nothing.granted != WatcherStatus::Active => nothing,
             // Composing the document of each person without state would take most of the time.
@@ -98,7 +95,22 @@ pub(crate) fn glance(cx: &mut Context<'_>, reader: &BoardReader, watches: &[Boar
             Some(state) => {
                 let shown = view.shown(cx);
                 let since = view.is_whole(cx).then(|| since(state, shown.status)).flatten();
-                Glance { status: Some(shown.status), notes: shown.notes.clone(), since, ..nothing }
+                let calls = cx.gate.calls(view.reader(), &watch.addresses, &watch.main, &shown);
+                let is_forwarded =
+                    cx.gate.shows_forward(view.reader(), &watch.addresses, &watch.main, &shown);
+                // The history lacks the calls that are reported as dialogs.
+                let of_call = calls
+                    .first()
+                    .and_then(|call| call.since)
+                    .filter(|_| shown.status != Status::DoNotDisturb);
+                Glance {
+                    status: Some(shown.status),
+                    notes: shown.notes.clone(),
+                    since: since.or(of_call),
+                    calls,
+                    is_forwarded,
+                    ..nothing
+                }
             }
         }
     };
@@ -108,8 +120,12 @@ pub(crate) fn glance(cx: &mut Context<'_>, reader: &BoardReader, watches: &[Boar
 pub(crate) fn show(cx: &mut Context<'_>, reader: &BoardReader, watch: &BoardAdmission) -> ApiReply {
     let view = View::of(reader, watch);
     let granted = view.granted(cx);
-    let shown = (granted == WatcherStatus::Active).then(|| state(watch.main.clone(), &view.shown(cx)));
-    ApiReply::Viewed(granted, shown.map(Box::new))
+    if granted != WatcherStatus::Active {
+        return ApiReply::Viewed(granted, None);
+    }
+    let shown = view.shown(cx);
+    let calls = cx.gate.calls(view.reader(), &watch.addresses, &watch.main, &shown);
+    ApiReply::Viewed(granted, Some(Box::new(state(watch.main.clone(), &shown, calls))))
 }
 
 impl<'a> View<'a> {
@@ -124,6 +140,10 @@ impl<'a> View<'a> {
             _ => true,
         };
         View { watcher, watch, is_in_scope }
+    }
+
+    fn reader(&self) -> Reader<'_> {
+        self.watcher.as_deref().map_or(Reader::Operator, Reader::User)
     }
 
     fn granted(&self, cx: &mut Context<'_>) -> WatcherStatus {

@@ -6,7 +6,7 @@ use prost::Message as _;
 use proto::v1;
 use proto::v1::DocumentPlace;
 use proto::v1::command::Kind;
-use proto::v1::roster_change::Kind::{AddPass, SetPerson};
+use proto::v1::roster_change::Kind::{AddPass, SetPerson, SetTenant};
 
 use crate::api::{ApiReply, ApiTicket, ChangeRoster};
 use crate::context::Context;
@@ -25,6 +25,11 @@ pub(crate) fn change_catalogue(
     }
     if !cx.shard.level().has(Capability::People) {
         return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::People.level()));
+    }
+    // A replica of level 3 would drop the field.
+    let shows_parties = |change: &v1::RosterChange| matches!(&change.kind, Some(SetTenant(tenant)) if tenant.shows_other_parties);
+    if !cx.shard.level().has(Capability::CallValues) && changes.iter().any(shows_parties) {
+        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::CallValues.level()));
     }
     // An operator must be able to log in while a manager is short of room.
     let adds = |change: &v1::RosterChange| match &change.kind {

@@ -2,6 +2,7 @@
 
 use facts::Fact;
 use placement::PresentityKey;
+use presence::call::LiveCall;
 use presence::compositor::Composed;
 use presence::format::pidf::Basic;
 use presence::package::{self, Package};
@@ -157,7 +158,7 @@ pub(crate) fn belongings(cx: &Context<'_>, key: &PresentityKey) -> ApiReply {
 }
 
 /// Returns the state that a document shows, without positions and counts.
-pub(crate) fn state(presentity: PresentityKey, shown: &Composed) -> PresentityState {
+pub(crate) fn state(presentity: PresentityKey, shown: &Composed, calls: Vec<LiveCall>) -> PresentityState {
     PresentityState {
         presentity,
         position: Position::default(),
@@ -169,6 +170,7 @@ pub(crate) fn state(presentity: PresentityKey, shown: &Composed) -> PresentitySt
         publications: 0,
         sources: 0,
         bindings: 0,
+        calls,
         document: shown.document.clone(),
     }
 }

@@ -134,6 +134,9 @@ fn propose_source(cx: &mut Context<'_>, ticket: ApiTicket, change: SetSource) {
                 Some(status) if change.source == SOURCE && state.contacts.is_empty() => {
                     dial::dialled(cx.shard, &change.presentity, status, note)
                 }
+                _ if ends_choice && note.is_none_or(str::is_empty) && state.contacts.is_empty() => {
+                    dial::without_choice(cx.shard, &change.presentity, &change.source)
+                }
                 status => Status::document(status, &uri, note, &state.contacts).into(),
             };
             (document, state.expires)
@@ -200,6 +203,9 @@ pub(crate) fn set_document(
     let needed = match fact {
         _ if document.len() > MAX_PART => Capability::DocumentParts,
         Fact::List | Fact::OwnLists if document.starts_with(b"<") => Capability::NamedLists,
+        Fact::CallRules if CallRules::parse(&document).is_ok_and(|rules| rules.has_redirects()) => {
+            Capability::CallValues
+        }
         Fact::CallRules if String::from_utf8_lossy(&document).contains("\"busy_in_call\"") => {
             Capability::BusyInCall
         }

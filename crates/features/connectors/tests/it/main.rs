@@ -101,6 +101,7 @@ fn state(user: &str, status: Status, offset: u32) -> ReportedState {
         name: None,
         status,
         note: None,
+        calls: Vec::new(),
         position: format!("812.{offset}"),
         at: Timestamp(1_767_225_600_250),
         origin: None,

@@ -30,7 +30,7 @@ pub fn compose(
     is_lit: bool,
 ) -> Composed {
     let reports = CallReports::parse(dialogs);
-    let statuses = sources::read(statuses, &DocumentLimits::COMPOSED);
+    let statuses = sources::read(&reports.counted(statuses), &DocumentLimits::COMPOSED);
     let statuses = Sources::of(&statuses);
     let idle = CallDialog {
         id: ID.into(),
@@ -89,9 +89,10 @@ pub fn calls(
     if !joined.is_empty() {
         return joined.iter().map(|call| LiveCall::of(&call.dialog, call.since)).collect();
     }
+    let mut reported = reports.counted(statuses);
     // A person who chooses "on the phone" has no call.
-    let reported = statuses.iter().filter(|source| !source.origin.ends_with_available());
-    let documents = sources::read(&Vec::from_iter(reported.copied()), &DocumentLimits::COMPOSED);
+    reported.retain(|source| !source.origin.ends_with_available());
+    let documents = sources::read(&reported, &DocumentLimits::COMPOSED);
     let sources = Sources::of(&documents);
     let (phase, direction, source) = match sources.for_lamp() {
         Some((Status::Ringing, source)) => (CallPhase::Ringing, Some(Direction::Recipient), source),

@@ -65,6 +65,17 @@ impl<'a> CallReports<'a> {
         calls
     }
 
+    /// Returns the statuses that may stand for a call. A PBX that notifies both packages ends the dialog first, and its presence would
+    /// then show a cancelled call as answered.
+    pub fn counted<'s>(&self, statuses: &[Contribution<'s>]) -> Vec<Contribution<'s>> {
+        let has_dialogs = self.0.iter().any(|(source, _)| Way::of(source) == Way::Subscription);
+        statuses
+            .iter()
+            .filter(|source| !has_dialogs || Way::of(source) != Way::Subscription)
+            .copied()
+            .collect()
+    }
+
     fn live(&self) -> Vec<ReportedDialog<'_>> {
         let mut seen = BTreeSet::new();
         let mut live = Vec::new();

@@ -2,7 +2,7 @@
 
 use presence::call::{CallPhase, LiveCall};
 use presence::compositor::{Contribution, SourceOrigin, View, dialogs};
-use presence::format::dialog_info::{Direction, MAX_CALLS, merge, with_times, without_times};
+use presence::format::dialog_info::{Direction, MAX_CALLS, is_idle, merge, with_times, without_times};
 use presence::status::Status;
 use presence::time::Timestamp;
 
@@ -89,6 +89,19 @@ fn a_reported_status_is_a_call_and_a_chosen_status_is_not() {
     let talking = LiveCall { direction: None, phase: CallPhase::Talking, since, other_party: None };
     assert_eq!(calls("vedette-ami:a"), [talking]);
     assert!(calls("portal").is_empty());
+}
+
+#[test]
+fn the_presence_of_a_pbx_does_not_outlast_its_dialog_on_the_lamp() {
+    let busy = Status::document(Some(Status::OnThePhone), ENTITY, None, &[]);
+    let ended = info(&dialog("a", "terminated", ""));
+    let statuses = [source("vedette-pbx:a:presence", &busy)];
+    let is_dark = |reports: &[Contribution]| {
+        is_idle(&dialogs::compose(View::Watcher, ENTITY, reports, &statuses, false).document)
+    };
+
+    assert!(is_dark(&[source("vedette-pbx:a:dialog", &ended)]));
+    assert!(!is_dark(&[]));
 }
 
 #[test]

@@ -273,6 +273,25 @@ fn a_published_status_is_confirmed_with_its_position() {
     assert!(line.starts_with("sip:alice@vedette.test is reached at tel:+4930 until"), "{line}");
 }
 
+#[test]
+fn the_choice_available_is_answered_with_the_status_that_results() {
+    let done = SourceChanged {
+        presentity: "sip:a@b".into(),
+        position: "9.0".into(),
+        status: "unreachable".into(),
+        ..SourceChanged::default()
+    };
+    let set = SetSource {
+        status: "available".into(),
+        note: String::new(),
+        expires: 3600,
+        contacts: vec![],
+        mailbox: None,
+    };
+
+    assert_eq!(published(&done, &set), "sip:a@b has no chosen status, and is unreachable, position 9.0");
+}
+
 fn alice() -> PresentityState {
     PresentityState {
         presentity: "sip:alice@vedette.test".into(),
@@ -281,6 +300,7 @@ fn alice() -> PresentityState {
         notes: vec!["Lunch".into(), "Back at two".into()],
         activities: vec!["away".into(), "meal".into()],
         status: String::new(),
+        calls: vec![],
         counts: PresentityCounts { publications: 2, sources: 1, bindings: 0 },
         document: "<presence>\n  <tuple/>\n</presence>".into(),
     }

@@ -26,6 +26,7 @@ use crate::groups::api_link::{ApiLink, call};
 use crate::routing::boards::{BoardLimit, BoardMarks};
 use crate::services::codec;
 use crate::services::views::{MAX_PLACES, ReaderViews, is_undecided, no_majority, state_name};
+use crate::wire::calls::present_call;
 
 /// The most people of a board with documents.
 const MAX_DOCUMENTS: usize = 32;
@@ -316,7 +317,10 @@ impl Board {
 impl Place {
     fn shows(&self, glance: &Glance) -> bool {
         let (Some(sent), Some(status)) = (&self.sent, glance.status) else { return false };
-        sent.status == status.name() && sent.notes == glance.notes
+        sent.status == status.name()
+            && sent.notes == glance.notes
+            && sent.is_forwarded == glance.is_forwarded
+            && sent.calls == glance.calls.iter().map(present_call).collect::<Vec<_>>()
     }
 
     fn status_tile(&self, reader: &BoardReader, served: &Served, glance: Glance, now: u64) -> Tile {
@@ -342,7 +346,14 @@ impl Place {
             Some(sent) if !sent.status.is_empty() => now,
             _ => glance.since.map_or(0, |at| at.0),
         };
-        Tile { status: status.name().to_owned(), notes: glance.notes, since, ..tile }
+        Tile {
+            status: status.name().to_owned(),
+            notes: glance.notes,
+            since,
+            calls: glance.calls.iter().map(present_call).collect(),
+            is_forwarded: glance.is_forwarded,
+            ..tile
+        }
     }
 }
 

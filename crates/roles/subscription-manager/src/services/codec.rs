@@ -23,6 +23,7 @@ use prost::Message as _;
 use proto::v1;
 
 use crate::groups::addresses::presentity;
+use crate::wire::calls::present_call;
 
 /// The longest address of a following program, in bytes.
 const MAX_PROGRAM: usize = 128;
@@ -189,6 +190,7 @@ pub fn state(state: PresentityState) -> v1::PresentityState {
         sources: state.sources as u32,
         bindings: state.bindings as u32,
         document: state.document,
+        calls: state.calls.iter().map(present_call).collect(),
         status: state.status.name().to_owned(),
     }
 }

@@ -1,10 +1,12 @@
 //! The gRPC services `Presence` and `CallPolicy`: states, sources and stored documents.
 
+use call_rules::CallRules;
 use facts::Fact;
 use futures_util::stream::BoxStream;
 use placement::{GroupId, PresentityKey};
 use presence::package;
 use presence_agent::api::{AddressUser, ApiReply, ApiRequest, SetDocument, SetSource, Write};
+use presence_agent::shard::{Capability, Level};
 use proto::v1::call_policy_server::CallPolicy;
 use proto::v1::presence_server::Presence;
 use proto::v1::{
@@ -173,9 +175,13 @@ impl Presence for PresenceService {
 #[tonic::async_trait]
 impl CallPolicy for PresenceService {
     async fn decide(&self, request: Request<DecideRequest>) -> Result<Response<CallDecision>, Status> {
+        let is_trial = request.metadata().contains_key("vedette-trial");
         let DecideRequest { called, caller } = request.into_inner();
         let (called, group) = self.link.key(&called).await?;
         let domain = called.domain().to_owned();
+        if !is_trial {
+            self.link.ruled_domains().add(&domain);
+        }
         let decision = call!(self.link, group, ApiRequest::Decide { called, caller }, Decided(decision));
         Ok(Response::new(codec::call_decision(decision, &domain)))
     }
@@ -201,7 +207,17 @@ impl PresenceService {
         let SetDocumentRequest { presentity, name, document, replaces } = request;
         let (fact, AddressUser { main: key, addresses, .. }, own) = self.fact(&presentity, &name).await?;
         let document = fact.check(document, &facts::DocumentSubject { key: &key, addresses: &addresses });
-        let document = document.map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+        let mut document = document.map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+        if fact == Fact::CallRules
+            && let Ok(rules) = CallRules::parse(&document)
+        {
+            let level = Level::new(self.link.api()?.topology.borrow().level);
+            let saved =
+                if level.has(Capability::CallValues) { rules.saved() } else { rules.saved_at_level_3() };
+            document = saved.to_json().into();
+            // The added field may exceed the size up to which stored rules are read.
+            CallRules::parse(&document).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+        }
         let replaces = codec::position(&replaces).map_err(Status::invalid_argument)?.unwrap_or_default();
 
         let change = SetDocument { key: key.clone(), fact, document: document.clone(), replaces, write };

@@ -58,8 +58,7 @@ impl ReaderViews {
     /// Returns the status of each watch, with one call to each group.
     pub async fn glance(&self, watches: &[BoardAdmission]) -> Result<Vec<Glance>, Status> {
         let api = self.link.api()?;
-        let unknown =
-            Glance { granted: WatcherStatus::Undecided, status: None, notes: Vec::new(), since: None };
+        let unknown = Glance::without_status(WatcherStatus::Undecided);
         let mut glances = vec![unknown; watches.len()];
         let mut unread: Vec<_> = (0..watches.len()).filter(|index| !is_undecided(&watches[*index])).collect();
         while let Some(first) = unread.first() {

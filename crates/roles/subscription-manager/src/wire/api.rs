@@ -131,7 +131,7 @@ oneof! { Decision, v1::WireDecision, v1::wire_decision::Kind {
     Refuse { reason } = Refuse(reason),
 }}
 
-fields! { api::Glance, v1::WireGlance { granted, status, notes, since } }
+fields! { api::Glance, v1::WireGlance { granted, status, notes, since, calls, is_forwarded } }
 fields! { api::DomainDocuments, v1::WireDomainDocuments { version, hashes } }
 fields! { api::AddressUser, v1::WireUser { main, addresses, is_account, is_denied, is_blocked } }
 fields! { api::Explanation, v1::WireExplanation {
@@ -142,6 +142,7 @@ fields! { api::ExplainedSubscription, v1::WireExplainedSubscription {
 }}
 fields! { api::PresentityState, v1::WireState {
     presentity, position, as_of, open, notes, activities, status, publications, sources, bindings, document,
+    calls,
 }}
 fields! { api::LiveSource, v1::WireSource { source, event, document, seconds_left, documented_at } }
 fields! { api::WatcherState, v1::WireWatcher { watcher, event, pending, seconds_left, owner, call_id, tenant } }

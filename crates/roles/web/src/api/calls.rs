@@ -36,8 +36,9 @@ pub async fn rules(
     Presentity(user): Presentity,
 ) -> Result<Response, ApiError> {
     let stored = service.documents.get(&caller, &user, Fact::CallRules).await?;
-    let mut reasons = Vec::new();
+    let mut reasons = Vec::from_iter(ignored(&service, &user).await);
     if let Ok(rules) = CallRules::parse(&stored.document) {
+        reasons.extend(rules.idle_redirection());
         reasons.extend(rules.forbidden_part(&service.people.target_limits(&user).await));
         reasons.extend(service.people.suspended_forwards(&user, &rules).await);
     }
@@ -58,6 +59,8 @@ pub async fn set_rules(
         .overwrite(&caller, &user, Fact::CallRules, rules.to_json().into(), &condition)
         .await?;
     let Json(mut shown) = written(&stored.document)?;
+    // The manager may have added a field.
+    let rules = CallRules::parse(&stored.document).unwrap_or(rules);
     shown.warning = warning(&service, &user, &rules).await;
     Ok(Tagged(shown, revision(&stored)))
 }
@@ -70,11 +73,18 @@ pub async fn warning(service: &Service, user: &PresentityKey, rules: &CallRules)
     let mut reasons = rules.clone().within(&limits).idle_parts(now);
     reasons.extend(rules.forbidden_part(&limits));
     reasons.extend(service.people.suspended_forwards(user, rules).await);
+    reasons.extend(ignored(service, user).await);
     let named = rules.addresses();
     let unknown =
         accounts::warning(service, user.domain(), [user.clone()].into_iter().chain(named).collect());
     reasons.extend(Some(unknown.await).filter(|unknown| !unknown.is_empty()));
     reasons.join("; ")
+}
+
+/// Returns a warning if neither the status nor the rules of a user act on calls.
+pub async fn ignored(service: &Service, user: &PresentityKey) -> Option<String> {
+    let details = service.people.details_or_default(user).await;
+    service.people.ignored_rules(user, &details).await
 }
 
 pub async fn remove_rules(

@@ -5,10 +5,12 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use http_api::json;
 use http_api::query::PresenceQuery;
+use presence::compositor::SourceOrigin;
+use presence::status::Status;
 use proto::v1;
 
 use super::input::{Parameters, Presentity, Reply, Segments, Sent, Shared, accounts, body, parameters};
-use crate::clients::caller::Caller;
+use crate::clients::caller::{Caller, Door};
 use crate::error::ApiError;
 use crate::gate::checks::lifetime;
 
@@ -74,14 +76,26 @@ pub async fn set_source(
     };
     // A shared mailbox needs no account.
     let is_of_user = request.mailbox.is_none();
+    let choice =
+        Status::parse(&request.status).filter(|_| SourceOrigin::of_source(&source) == SourceOrigin::Person);
     let done = service.statuses.publish(&caller, &presentity, request).await?;
     let users = Vec::from_iter(is_of_user.then(|| presentity.clone()));
-    let warning = accounts::warning(&service, presentity.domain(), users).await;
+    let mut warning = accounts::warning(&service, presentity.domain(), users).await;
+    // Programs set statuses too often for a question to all managers.
+    if warning.is_empty() && choice == Some(Status::DoNotDisturb) && caller.door == Door::Ctl {
+        warning = super::calls::ignored(&service, &presentity).await.unwrap_or_default();
+    }
+    let mut status = String::new();
+    if choice == Some(Status::Available) {
+        // The change is stored, also if this read fails.
+        status = service.statuses.get(&caller, &presentity, true).await.unwrap_or_default().status;
+    }
     Ok(Json(json::SourceChanged {
         presentity: presentity.uri(),
         source,
         position: done.position,
         expires: Some(expires).filter(|expires| *expires > 0),
+        status,
         warning,
     }))
 }

@@ -170,6 +170,20 @@ impl Caller {
         matches!(self.rights, Some(Rights::User(_))) && !self.sees_colleagues && self.door != Door::Page
     }
 
+    /// Removes the other parties from the calls of a user, unless the client is that user or reception. The managers have applied the
+    /// choice of the tenant and the rules of the user, but do not know the token. `user` is the main address.
+    pub fn hide_other_parties(&self, user: &str, calls: &mut [v1::PresentCall]) {
+        let may_see = || {
+            let Ok(user) = PresentityKey::read(user) else { return false };
+            let is_reception = matches!(&self.rights, Some(rights @ Rights::Reception(_)) if rights.has_domain(user.domain()));
+            // A token of the settings may name its user by an alias.
+            is_reception || self.own_address() == Some(&user) || self.sees_only_itself()
+        };
+        for call in calls {
+            call.other_party.take_if(|_| !may_see());
+        }
+    }
+
     /// Returns whose view the client gets of other people; `None` if its rights do not depend on their rules.
     pub fn reader(&self) -> Option<v1::BoardReader> {
         let user = self.own_address().map(PresentityKey::uri).unwrap_or_default();
@@ -253,6 +267,28 @@ mod tests {
         let alice = Rights::User(key("sip:alice@vedette.test"));
         let tokens = Tokens::new(vec![token(OPERATOR, Rights::Everything), token(ALICE, alice)]).unwrap();
         Access { tokens, open_reads: if open_reads { OpenReads::All } else { OpenReads::None } }
+    }
+
+    #[test]
+    fn only_the_user_and_reception_get_the_other_party() {
+        let own = || Arc::<[String]>::from(["vedette.test".to_owned()]);
+        for (rights, sees) in [
+            (Some(Rights::User(key("sip:alice@vedette.test"))), true),
+            (Some(Rights::Reception(own())), true),
+            (Some(Rights::Reception(Arc::from(["other.test".to_owned()]))), false),
+            (Some(Rights::User(key("sip:bob@vedette.test"))), false),
+            (Some(Rights::Screen(own())), false),
+            (Some(Rights::Domains(own())), false),
+            (Some(Rights::Everything), false),
+            (None, false),
+        ] {
+            let caller = Caller { rights, ..guest() };
+            let mut calls = [v1::PresentCall { other_party: Some(Default::default()), ..Default::default() }];
+
+            caller.hide_other_parties("sip:alice@vedette.test", &mut calls);
+
+            assert_eq!(calls[0].other_party.is_some(), sees, "{:?}", caller.rights);
+        }
     }
 
     fn guest() -> Caller {

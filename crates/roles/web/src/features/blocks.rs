@@ -1,4 +1,4 @@
-//! The warnings about blocked and removed accounts, and about their forwards. The managers decide which forwards apply; a warning is
+//! The warnings about blocked and removed accounts, and about idle forwards. The managers decide which forwards apply; a warning is
 //! left out if the managers do not answer.
 
 use std::time::Duration;
@@ -6,11 +6,12 @@ use std::time::Duration;
 use call_rules::CallRules;
 use facts::Fact;
 use placement::PresentityKey;
-use proto::v1;
+use proto::{op, v1};
 use tokio::time::timeout;
 
 use crate::clients::throttle::RequestKind;
 use crate::features::people::PeopleApi;
+use crate::gate::of_domain;
 
 /// A request does not depend on a warning, so it does not wait for a billing server that is down.
 const BILLING_TIMEOUT: Duration = Duration::from_millis(500);
@@ -35,6 +36,22 @@ impl PeopleApi {
         }
         let reason = self.suspension(&self.details_or_default(user).await).await?;
         Some(format!("{reason}, so the forwards have no effect"))
+    }
+
+    /// Returns a warning if the calls of a user pass no dispatcher, and the PBX has asked no manager for a decision.
+    pub async fn ignored_rules(&self, user: &PresentityKey, details: &v1::PersonDetails) -> Option<String> {
+        if !details.pbx_ignores_rules {
+            return None;
+        }
+        let request = v1::GetPersonRequest { rights: Some(of_domain(user.domain())), address: user.uri() };
+        let answers = self.managers.each::<op::GetPerson>(request).await;
+        answers.iter().all(|details| details.pbx_ignores_rules).then(|| {
+            format!(
+                "the PBX of {} has not asked Vedette about any call since Vedette started, so the phone rings whatever the status \
+                 and the forwards are; set them at the PBX, or have the PBX ask (docs/calls.md)",
+                user.domain()
+            )
+        })
     }
 
     /// Returns a warning that names the forwards which were suspended before a change of the person, and apply again.

@@ -6,7 +6,7 @@ use placement::PresentityKey;
 use proto::{Right, op, v1};
 use tonic::metadata::MetadataValue;
 
-use crate::clients::caller::Caller;
+use crate::clients::caller::{Caller, Door};
 use crate::clients::rights::Rights;
 use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
@@ -29,11 +29,16 @@ impl StatusApi {
         presentity: &PresentityKey,
         consistent: bool,
     ) -> Result<v1::PresentityState, ApiError> {
-        if caller.reads_views_of(std::slice::from_ref(presentity)) {
+        let mut state = if caller.reads_views_of(std::slice::from_ref(presentity)) {
             self.gate.count(RequestKind::Read, caller)?;
-            return Ok(self.gate.view(RequestKind::Read, caller, presentity).await?.1);
-        }
-        self.gate.call::<op::Get>(caller, v1::GetRequest { presentity: presentity.uri(), consistent }).await
+            self.gate.view(RequestKind::Read, caller, presentity).await?.1
+        } else {
+            self.gate
+                .call::<op::Get>(caller, v1::GetRequest { presentity: presentity.uri(), consistent })
+                .await?
+        };
+        caller.hide_other_parties(&state.presentity, &mut state.calls);
+        Ok(state)
     }
 
     pub async fn watchers(
@@ -151,7 +156,12 @@ impl StatusApi {
     ) -> Result<v1::CallDecision, ApiError> {
         let request =
             v1::DecideRequest { called: called.uri(), caller: calling_party(calling, called.domain()) };
-        self.gate.call::<op::Decide>(caller, request).await
+        let mut request = tonic::Request::new(self.gate.admit::<op::Decide>(caller, request).await?);
+        // A person who tries the rules is no proof that the PBX asks.
+        if caller.door == Door::Ctl {
+            request.metadata_mut().insert("vedette-trial", MetadataValue::from_static("1"));
+        }
+        Ok(self.managers.read::<op::Decide>(request).await?)
     }
 
     /// Performs a feature code that `account` dialled.

@@ -17,6 +17,7 @@ pub struct StatusBoard {
     pub people: Arc<[PresentityKey]>,
     /// In the order of the people.
     pub seen: Vec<SeenPerson>,
+    caller: Caller,
     sight: Sight,
     feed: Feed,
 }
@@ -56,7 +57,7 @@ impl StatusBoard {
     ) -> Result<StatusBoard, ApiError> {
         let sight = Sight::of_caller(service, caller, &people).await?;
         let feed = Feed::open(service.managers.clone(), request(caller, &people)).await?;
-        let mut board = StatusBoard::new(people, sight, feed);
+        let mut board = StatusBoard::new(caller, people, sight, feed);
         board.changes().await;
         Ok(board)
     }
@@ -70,7 +71,7 @@ impl StatusBoard {
     ) -> Result<StatusBoard, ApiError> {
         let sight = Sight::of_caller(service, caller, &people).await?;
         let feed = Feed::start(service.managers.clone(), request(caller, &people));
-        let mut board = StatusBoard::new(people, sight, feed);
+        let mut board = StatusBoard::new(caller, people, sight, feed);
         let _ = timeout(wait, board.changes()).await;
         Ok(board)
     }
@@ -78,7 +79,8 @@ impl StatusBoard {
     /// Waits for tiles, and returns the places that look different. Cancelling loses no change.
     pub async fn changes(&mut self) -> Vec<usize> {
         let mut changed = Vec::new();
-        for (place, tile) in self.feed.next().await {
+        for (place, mut tile) in self.feed.next().await {
+            self.caller.hide_other_parties(&tile.owner, &mut tile.calls);
             let mut seen = self.sight.of(&self.people[place], tile);
             // The next manager does not know when a call began, but this board has seen that.
             if let (SeenPerson::Visible(_, tile), SeenPerson::Visible(_, former)) =
@@ -100,8 +102,14 @@ impl StatusBoard {
         self.feed.outage()
     }
 
-    fn new(people: Arc<[PresentityKey]>, sight: Sight, feed: Feed) -> StatusBoard {
-        StatusBoard { seen: vec![SeenPerson::Awaited; people.len()], people, sight, feed }
+    fn new(caller: &Caller, people: Arc<[PresentityKey]>, sight: Sight, feed: Feed) -> StatusBoard {
+        StatusBoard {
+            seen: vec![SeenPerson::Awaited; people.len()],
+            people,
+            caller: caller.clone(),
+            sight,
+            feed,
+        }
     }
 }
 
@@ -153,7 +161,7 @@ impl Sight {
             (Sight::Token(_), TileAccess::Active) => SeenPerson::Visible(main(), tile),
             (Sight::Open, TileAccess::Active) => SeenPerson::Visible(
                 main(),
-                v1::Tile { status: tile.status, notes: tile.notes, ..v1::Tile::default() },
+                v1::Tile { status: tile.status, notes: tile.notes, calls: tile.calls, ..v1::Tile::default() },
             ),
             _ => SeenPerson::Foreign,
         }

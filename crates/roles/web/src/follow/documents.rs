@@ -49,11 +49,18 @@ pub async fn follow(
         let states = tiles.into_iter().map(|(place, tile)| (place, tile.state));
         Some((stream::iter(states), (feed, permit)))
     });
+    let caller = grant.caller.clone();
+    let states = states.flatten().map(move |(place, mut state): PlacedState| {
+        if let Some(state) = &mut state {
+            caller.hide_other_parties(&state.presentity, &mut state.calls);
+        }
+        (place, state)
+    });
     let checks = stream::unfold((service.clone(), grant), async |(service, grant)| {
         let checked = next_check(&service, &grant).await;
         Some((checked, (service, grant)))
     });
-    let live = LiveDocuments { states: states.flatten().boxed(), checks: Rechecks::new(checks.boxed()) };
+    let live = LiveDocuments { states: states.boxed(), checks: Rechecks::new(checks.boxed()) };
     Ok(stream::unfold(live, async |mut live| Some((live.next().await, live))).boxed())
 }
 

@@ -202,7 +202,7 @@ impl States {
             SeenPerson::Awaited | SeenPerson::Unavailable => (Visibility::Unavailable, v1::Tile::default()),
             SeenPerson::Foreign | SeenPerson::Hidden => (Visibility::Hidden, v1::Tile::default()),
         };
-        let v1::Tile { status, notes, since, name, department, number, .. } = tile;
+        let v1::Tile { status, notes, since, name, department, number, calls, .. } = tile;
         let presentity = self.board.people[place].uri();
         v1::PersonState {
             presentity,
@@ -213,6 +213,7 @@ impl States {
             name,
             department,
             number,
+            calls,
         }
     }
 }

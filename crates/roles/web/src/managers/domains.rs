@@ -33,7 +33,8 @@ impl ServedDomains {
         loop {
             if managers.supports::<op::FollowDomains>()
                 && managers.any_serving()
-                && let Ok(mut changes) = managers.read::<op::FollowDomains>(v1::FollowDomainsRequest {}).await
+                && let Ok(mut changes) =
+                    managers.read::<op::FollowDomains>(v1::FollowDomainsRequest::default()).await
             {
                 while let Ok(Some(added)) = changes.message().await {
                     let added = added.domains.into_iter().filter(|domain| !self.configured.contains(domain));

@@ -42,6 +42,8 @@ const SETTINGS: [(&str, Setting); 7] = [
 const DND_HOURS: &str = "do_not_disturb.hours";
 const DND_EXCEPT: &str = "do_not_disturb.except";
 const DND_ALWAYS: &str = "do_not_disturb.in_every_status";
+/// The target to which do not disturb redirects calls.
+const DND_TARGET: &str = "donotdisturb-always";
 /// Office hours are the first default forward that applies always, except in some hours.
 const OFFICE_HOURS: &str = "office-hours";
 const OFFICE_TARGET: &str = "office-to";
@@ -63,6 +65,8 @@ pub struct CallFields {
     /// The name of the refused field, and the reason.
     problem: (String, String),
     pub limits: TargetLimits,
+    /// Why neither the status nor the rules act on calls; empty if they do.
+    pub ignored: String,
 }
 
 /// A field as a page shows it.
@@ -98,6 +102,7 @@ impl CallFields {
             typed: BTreeMap::new(),
             problem: Default::default(),
             limits: TargetLimits::default(),
+            ignored: String::new(),
         })
     }
 
@@ -123,6 +128,11 @@ impl CallFields {
     /// Returns whether a field has a value or a problem.
     pub fn is_used(&self, name: &str) -> bool {
         self.problem.0 == name || !self.field(name).value.is_empty()
+    }
+
+    /// Returns whether do not disturb has a target, and refuses calls nevertheless.
+    pub fn has_idle_redirection(&self) -> bool {
+        !self.field(DND_TARGET).stored.is_empty() && self.rules["do_not_disturb"]["redirects"] != true
     }
 
     /// Returns the forwards, the default first.
@@ -218,6 +228,8 @@ fn values(rules: &Value) -> BTreeMap<String, String> {
         let unanswered = plain("no_answer").unwrap_or(&rules["forward"][status]["no_answer"][0]);
         values.insert(format!("{status}-after"), text(&unanswered["after"], ""));
     }
+    let redirection = redirections(rules).iter().find(|forward| !has_hours(forward)).unwrap_or(&Value::Null);
+    values.insert(DND_TARGET.to_owned(), text(&redirection["to"], ""));
     let office = office_forward(rules);
     values.insert(OFFICE_HOURS.to_owned(), text(&office["except"], "; "));
     values.insert(OFFICE_TARGET.to_owned(), text(&office["to"], ""));
@@ -281,6 +293,7 @@ fn changed(rules: Value, typed: &Fields, who: &PresentityKey) -> Result<Value, B
             }
         }
     }
+    change_redirection(&mut rules, typed);
     if edit(typed, OFFICE_HOURS).or(edit(typed, OFFICE_TARGET)).is_some() {
         let target = match (&*wanted[OFFICE_HOURS], &*wanted[OFFICE_TARGET]) {
             ("", target) if !target.is_empty() && edit(typed, OFFICE_HOURS).is_none() => {
@@ -309,6 +322,31 @@ fn changed(rules: Value, typed: &Fields, who: &PresentityKey) -> Result<Value, B
         }
         _ => Ok(rules),
     }
+}
+
+/// The manager turns a redirection on unless the rules decline it. Only a form that shows the target may cause that.
+fn change_redirection(rules: &mut Value, typed: &Fields) {
+    if let Some(target) = edit(typed, DND_TARGET) {
+        replace(
+            rules,
+            (Status::DoNotDisturb.name(), "always"),
+            |forward| !has_hours(forward),
+            &[("to", target)],
+        );
+    }
+    if redirections(rules).is_empty() {
+        return;
+    }
+    let do_not_disturb = object(rules, "do_not_disturb");
+    if !typed.get(DND_TARGET).is_empty() {
+        put(do_not_disturb, "redirects", "".into());
+    } else if do_not_disturb.get("redirects").is_none() {
+        put(do_not_disturb, "redirects", false.into());
+    }
+}
+
+fn redirections(rules: &Value) -> &[Value] {
+    list(&rules["forward"][Status::DoNotDisturb.name()]["always"])
 }
 
 /// Checks one value in rules that have nothing else, so that the problem belongs to its field.
@@ -380,7 +418,7 @@ fn object<'v>(value: &'v mut Value, name: &str) -> &'v mut Value {
     stored
 }
 
-/// Do not disturb refuses calls before any forward.
+/// No phone rings during do not disturb, so that status has only [`DND_TARGET`].
 fn statuses() -> impl Iterator<Item = (&'static str, &'static str)> {
     let own = CHOICES.into_iter().filter(|status| *status != Status::DoNotDisturb);
     [(DEFAULT, "In every status without its own")]
@@ -500,6 +538,18 @@ mod tests {
             "what is shown means the same when it is typed"
         );
         assert_eq!(stored(&rules, &encoded("was-")), Ok(json!({})));
+    }
+
+    #[test]
+    fn only_the_form_that_shows_an_old_forward_of_do_not_disturb_turns_it_on() {
+        let old = json!({ "forward": { "donotdisturb": { "always": [{ "to": "600" }] } } });
+
+        let declined = stored(&old, "time_zone=UTC").unwrap();
+        let saved = stored(&declined, "donotdisturb-always=600&was-donotdisturb-always=600").unwrap();
+
+        assert_eq!(declined["do_not_disturb"], json!({ "redirects": false }));
+        assert_eq!((&saved["do_not_disturb"], &saved["forward"]), (&Value::Null, &old["forward"]));
+        assert_eq!(stored(&json!({}), "donotdisturb-always=600"), Ok(old));
     }
 
     #[test]

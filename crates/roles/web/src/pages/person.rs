@@ -192,6 +192,12 @@ async fn page(
     if let Some(details) = &details {
         calls.limits =
             TargetLimits::restored(who.domain(), &details.forbidden_targets, &details.allowed_targets);
+        calls.ignored = service
+            .people
+            .ignored_rules(who, details)
+            .await
+            .map(|warning| sentence(&warning))
+            .unwrap_or_default();
     }
     calls.restore(&refused);
     calendar.restore(&refused);

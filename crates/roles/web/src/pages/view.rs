@@ -1,6 +1,7 @@
 //! How a status, a time and a duration are shown.
 
 use placement::PresentityKey;
+use presence::call::CallPhase;
 use presence::compositor::SourceOrigin;
 use presence::status::{Led, Status};
 use presence::time::Timestamp;
@@ -46,12 +47,16 @@ impl Shown {
         let who = PresentityKey::of(&state.presentity);
         let who = who.map_or_else(|| state.presentity.clone(), |who| who.to_string());
         let status = Status::parse(&state.status).unwrap_or(Status::Unreachable);
-        Shown::new(who, status, state.notes.iter().map(String::as_str))
+        Shown::new(who, status, state.notes.iter().map(String::as_str)).with_calls(&state.calls)
     }
 
     pub fn of_tile(who: &PresentityKey, tile: v1::Tile) -> Shown {
         let status = Status::parse(&tile.status).unwrap_or(Status::Unreachable);
-        let shown = Shown::new(who.to_string(), status, tile.notes.iter().map(String::as_str));
+        let mut shown = Shown::new(who.to_string(), status, tile.notes.iter().map(String::as_str))
+            .with_calls(&tile.calls);
+        if tile.is_forwarded {
+            "Reachable by another number".clone_into(&mut shown.label);
+        }
         Shown { since: tile.since, ..shown }.named(tile)
     }
 
@@ -68,6 +73,17 @@ impl Shown {
     pub fn unknown(who: &PresentityKey, why: &str) -> Shown {
         let (label, note) = ("Unknown".to_owned(), why.to_owned());
         Shown { who: who.to_string(), status: UNKNOWN, lamp: "off", label, note, ..Shown::default() }
+    }
+
+    /// Puts before the note what the status does not say about the calls.
+    fn with_calls(self, calls: &[v1::PresentCall]) -> Shown {
+        let mut parts: Vec<_> = calls.iter().map(call_in_words).collect();
+        // Asterisk's own note for a held call has the same words.
+        if !parts.iter().any(|part| part.starts_with(&self.note)) {
+            parts.push(self.note.clone());
+        }
+        parts.retain(|part| !part.is_empty());
+        Shown { note: parts.join(" · "), ..self }
     }
 
     /// Adds what a tile has from the directory.
@@ -102,6 +118,19 @@ impl Shown {
             Timestamp(self.since).date().strftime(format).to_string()
         }
     }
+}
+
+fn call_in_words(call: &v1::PresentCall) -> String {
+    let state = match CallPhase::parse(&call.state) {
+        Some(CallPhase::Held) => Some("On hold".to_owned()),
+        Some(CallPhase::Parked) => Some("Parked".to_owned()),
+        _ => None,
+    };
+    let party = call.other_party.as_ref().map(|v1::PresentParty { uri, number, name }| {
+        let number = if number.is_empty() { uri } else { number };
+        if name.is_empty() || name == number { number.clone() } else { format!("{name} ({number})") }
+    });
+    Vec::from_iter(state.into_iter().chain(party)).join(": ")
 }
 
 pub fn is_number(text: &str) -> bool {
@@ -259,6 +288,19 @@ mod tests {
         ] {
             assert_eq!(shown(status, note), (label.into(), own.into()), "{status} {note}");
         }
+    }
+
+    #[test]
+    fn a_tile_shows_its_calls_and_its_forward() {
+        let who = PresentityKey::restored("alice@vedette.test");
+        let bob = v1::PresentParty { number: "102".into(), name: "Bob".into(), ..Default::default() };
+        let held = v1::PresentCall { state: "held".into(), other_party: Some(bob), ..Default::default() };
+        let talking = v1::PresentCall { state: "talking".into(), ..Default::default() };
+        let busy = v1::Tile { calls: vec![talking, held], notes: vec!["Lunch".into()], ..Default::default() };
+        let off = v1::Tile { is_forwarded: true, ..Default::default() };
+
+        assert_eq!(Shown::of_tile(&who, busy).note, "On hold: Bob (102) · Lunch");
+        assert_eq!(Shown::of_tile(&who, off).label, "Reachable by another number");
     }
 
     #[test]

@@ -173,7 +173,8 @@ impl Question {
         let aliases = billing.identity.iter().chain(&billing.addresses).chain(account);
         let aliases: Vec<_> = aliases.map(PresentityKey::uri).collect();
         let mut rules = permitted_rules(cx, &called);
-        if denials.ends_forwards(cx, &called) {
+        // A message is refused or delivered, also where do not disturb redirects calls.
+        if topic == Topic::Message || denials.ends_forwards(cx, &called) {
             rules = rules.without_forwards();
         }
         let (decision, reason) = match decide(cx, &called, &rules, (&caller, &aliases), &visited, watcher) {
@@ -223,13 +224,13 @@ fn is_busy(cx: &mut Context<'_>, user: &PresentityKey) -> bool {
         )
 }
 
-/// Returns whether the user refuses calls and messages of this caller at present.
+/// Returns whether the user refuses the messages of this caller at present.
 pub(crate) fn refuses_now(cx: &mut Context<'_>, called: &PresentityKey, caller: &str) -> bool {
     let sender = user_of(caller, called);
     let main = sender.as_ref().map(|sender| cx.shard.main_address(sender.as_str()).unwrap_or(sender));
     let others = main.into_iter().flat_map(|main| cx.shard.aliases(main.as_str()));
     let aliases: Vec<_> = main.into_iter().chain(others).map(PresentityKey::uri).collect();
-    let rules = permitted_rules(cx, called);
+    let rules = permitted_rules(cx, called).without_forwards();
     matches!(decide(cx, called, &rules, (caller, &aliases), &[], None), Decision::Refuse { .. })
 }
 
@@ -241,7 +242,7 @@ pub(crate) fn visible_refusal(
     addresses: &[PresentityKey],
 ) -> Option<String> {
     let aliases: Vec<_> = addresses.iter().map(PresentityKey::uri).collect();
-    let rules = permitted_rules(cx, called);
+    let rules = permitted_rules(cx, called).without_forwards();
     match decide(cx, called, &rules, (sender, &aliases), &[], Some((sender, addresses))) {
         Decision::Refuse { reason } if reason != UNAVAILABLE => Some(reason),
         _ => None,
@@ -379,6 +380,16 @@ mod tests {
         assert_eq!(decide(Status::Available, rules), rings);
         let refused = decide(Status::DoNotDisturb, "{}");
         assert!(matches!(&refused, Decision::Refuse { reason } if reason.contains("till 3")), "{refused:?}");
+    }
+
+    #[test]
+    fn do_not_disturb_that_redirects_calls_still_refuses_messages() {
+        let alice = PresentityKey::restored("alice@lab.test");
+        let rules = r#"{"do_not_disturb": {"redirects": true}, "forward": {"dnd": {"always": "600"}}}"#;
+        let mut manager = manager(Status::DoNotDisturb, rules);
+
+        assert_eq!(manager.decide(&alice, "100"), Decision::Forward("600".parse().unwrap()));
+        assert!(manager.with_context(|cx| refuses_now(cx, &alice, "bob@lab.test")));
     }
 
     #[test]

@@ -20,23 +20,27 @@ use crate::requests::intent::ClientRequest;
 use crate::requests::responses::{self, Refusal};
 use crate::shard::Shard;
 
-/// Returns the document of a dialled status. "available" is the default of a presentity, so its document is
-/// empty and removes the dialled status, unless a meeting or a status chosen through another program must be overridden.
+/// Returns the document of a dialled status.
 pub(crate) fn dialled(
     shard: &Shard,
     presentity: &PresentityKey,
     status: Status,
     note: Option<&str>,
 ) -> Bytes {
-    let uri = presentity.uri();
-    if status != Status::Available {
-        return Status::document(Some(status), &uri, note, &[]).into();
+    match status {
+        Status::Available => without_choice(shard, presentity, SOURCE),
+        _ => Status::document(Some(status), &presentity.uri(), note, &[]).into(),
     }
+}
+
+/// Returns the document with which a person chooses "available", the default. It is empty and removes `source`, unless a meeting or
+/// a status chosen through another program must be overridden.
+pub(crate) fn without_choice(shard: &Shard, presentity: &PresentityKey, source: &str) -> Bytes {
     let mut names = shard.presentity(presentity).into_iter().flat_map(|state| state.sources.keys());
-    match names.any(|name| name != SOURCE && SourceOrigin::of_source(name).ends_with_available()) {
-        true => Status::lifted(&uri).into(),
-        false => Bytes::new(),
+    if names.any(|name| name != source && SourceOrigin::of_source(name).ends_with_available()) {
+        return Status::lifted(&presentity.uri()).into();
     }
+    Bytes::new()
 }
 
 /// Writes the 200 to the call of a feature code, and adds the call.

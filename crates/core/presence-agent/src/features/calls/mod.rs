@@ -7,7 +7,9 @@ mod dialogs;
 pub(crate) mod feature_keys;
 pub(crate) mod onward;
 mod sdp;
+mod times;
 
 pub(crate) use dialogs::Calls;
+pub(crate) use times::with_call_times;
 
 pub(crate) use crate::values::stored_call_rules as rules;

@@ -138,7 +138,9 @@ variants! { SourceEventKind, frozen::SourceEventKind {
     Expired = Expired,
 }}
 
-fields! { api::Glance, frozen::Glance { granted, status, notes, since } }
+fields! { api::Glance, frozen::Glance { granted, status, notes, since } local {
+    calls: Vec::new(), is_forwarded: false
+}}
 fields! { api::AddressUser, frozen::Owner { main, addresses, is_account, is_denied, is_blocked } }
 fields! { api::Explanation, frozen::Explanation {
     decided_by, rules, handling, document, status, position, subscriptions,
@@ -148,7 +150,7 @@ fields! { api::ExplainedSubscription, frozen::ExplainedSubscription {
 }}
 fields! { api::PresentityState, frozen::PresentityState {
     presentity, position, as_of, open, notes, activities, status, publications, sources, bindings, document,
-}}
+} local { calls: Vec::new() }}
 fields! { api::LiveSource, frozen::LiveSource { source, event, document, seconds_left, documented_at } }
 fields! { api::WatcherState, frozen::WatcherState {
     watcher, event, pending, seconds_left, owner, call_id, tenant,
