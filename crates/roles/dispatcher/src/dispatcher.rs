@@ -9,6 +9,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use parking_lot::Mutex;
+use proto::v1::FollowDomainsRequest;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::{DomainUpstream, Proxy, Queue};
 use sip::{Message, Transport};
@@ -181,10 +182,15 @@ impl Dispatcher {
         tasks.spawn(closing.clone().run_until_cancelled_owned(outbound_connections));
         let hops = open_hops(self.wanted_hops, receiver.clone(), tasks.clone(), closing.clone());
         tasks.spawn(closing.clone().run_until_cancelled_owned(hops));
+        let request = FollowDomainsRequest { upstream_domains: ruled_domains(&receiver.config) };
         let (listed, lists) = watch::channel(None);
         let waiting = shutdown.child_token();
-        let domains =
-            domains::follow(receiver.config.cluster.clone(), receiver.config.internal_tls.clone(), listed);
+        let domains = domains::follow(
+            receiver.config.cluster.clone(),
+            receiver.config.internal_tls.clone(),
+            request,
+            listed,
+        );
         let servers = servers::run(receiver.clone(), lists, waiting.clone());
         tasks.spawn(closing.clone().run_until_cancelled_owned(domains));
         tasks.spawn(closing.clone().run_until_cancelled_owned(servers));
@@ -288,6 +294,17 @@ fn upstreams(
         links.set(position, Arc::new(link));
     }
     Ok(links)
+}
+
+/// Returns the domains that have an upstream in the settings, if call rules apply to their calls. `*` stands for all domains.
+fn ruled_domains(config: &DispatcherConfig) -> Vec<String> {
+    if !config.proxy.call_rules {
+        return Vec::new();
+    }
+    if config.upstream.is_some() {
+        return vec!["*".to_owned()];
+    }
+    config.domain_upstreams.iter().flat_map(|(domains, _)| domains.clone()).collect()
 }
 
 /// Returns the TLS of all connections to upstreams and PBXs.

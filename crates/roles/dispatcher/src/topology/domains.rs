@@ -33,6 +33,7 @@ type Opened = (AddedDomains, Streaming<AddedDomains>);
 pub async fn follow(
     cluster: Arc<Cluster>,
     internal_tls: InternalTls,
+    request: FollowDomainsRequest,
     listed: watch::Sender<Option<AddedDomains>>,
 ) {
     let mut members = cluster.members();
@@ -59,7 +60,7 @@ pub async fn follow(
         if cluster.level() < LEVEL {
             take(AddedDomains::default());
         } else if let Ok(Some((first, mut changes))) =
-            timeout(FIRST_LIST, open_any(addresses, &internal_tls)).await
+            timeout(FIRST_LIST, open_any(addresses, &request, &internal_tls)).await
         {
             take(first);
             let end = Instant::now() + TURN;
@@ -72,9 +73,13 @@ pub async fn follow(
 }
 
 /// Returns the stream of the manager that sends a list first.
-async fn open_any(addresses: Vec<String>, internal_tls: &InternalTls) -> Option<Opened> {
+async fn open_any(
+    addresses: Vec<String>,
+    request: &FollowDomainsRequest,
+    internal_tls: &InternalTls,
+) -> Option<Opened> {
     let mut attempts: FuturesUnordered<_> =
-        addresses.into_iter().map(|address| open(address, internal_tls)).collect();
+        addresses.into_iter().map(|address| open(address, request.clone(), internal_tls)).collect();
     loop {
         if let Some(opened) = attempts.next().await? {
             return Some(opened);
@@ -82,15 +87,14 @@ async fn open_any(addresses: Vec<String>, internal_tls: &InternalTls) -> Option<
     }
 }
 
-async fn open(address: String, internal_tls: &InternalTls) -> Option<Opened> {
+async fn open(address: String, request: FollowDomainsRequest, internal_tls: &InternalTls) -> Option<Opened> {
     let endpoint = Endpoint::from_shared(format!("http://{address}")).ok()?.connect_timeout(PING_EVERY);
     let endpoint = endpoint
         .http2_keep_alive_interval(PING_EVERY)
         .keep_alive_timeout(PING_EVERY)
         .keep_alive_while_idle(true);
     let channel = endpoint.connect_with_connector(internal_tls.connector()).await.ok()?;
-    let mut changes =
-        PeopleClient::new(channel).follow_domains(FollowDomainsRequest {}).await.ok()?.into_inner();
+    let mut changes = PeopleClient::new(channel).follow_domains(request).await.ok()?.into_inner();
     let first = changes.message().await.ok()??;
     Some((first, changes))
 }
