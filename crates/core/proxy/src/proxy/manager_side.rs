@@ -80,7 +80,7 @@ impl Proxy {
             self.handle_hop(request, now, network);
             return Ok(());
         }
-        if matches!(request.method(), Method::Subscribe | Method::Options) {
+        if matches!(request.method(), Method::Subscribe | Method::Options | Method::Register) {
             return self.request_remote(request, source, network);
         }
         let manager = Self::hidden_manager(request, source);
