@@ -534,6 +534,28 @@ fn wrong_passwords_are_limited_by_account_and_source_and_lock_no_other_source_ou
 }
 
 #[test]
+fn wrong_passwords_behind_a_trusted_proxy_count_for_the_address_that_it_reports() {
+    let mut server = Server::with_digest();
+    let edge = udp(PHONE);
+    server.trust(&edge);
+    let nonce = nonce(&server.answer_to(&edge, &subscribe(1, "", PRESENCE)), Algorithm::Md5);
+    let right = authorization(&nonce, Algorithm::Md5, "alice", "SUBSCRIBE", "sip:alice@lab.test");
+    let wrong = right.replace("response=\"", "response=\"0");
+    let mut attempt = |source: &str, cseq, credentials: &str| {
+        let via = format!("Via: SIP/2.0/UDP {source};branch=z9hG4bKp{cseq}\n");
+        let request = subscribe(cseq, "", &format!("{via}{PRESENCE}{credentials}"));
+        statuses(&server.receive(&edge, &request.replace("From: <sip:bob", "From: <sip:alice")))[0]
+    };
+
+    for cseq in 10..20 {
+        assert_eq!(attempt("192.0.2.108", cseq, &wrong), 403);
+    }
+
+    assert_eq!(attempt("192.0.2.108", 20, &right), 480);
+    assert_eq!(attempt("192.0.2.109", 21, &right), 200);
+}
+
+#[test]
 fn a_write_that_reaches_the_log_after_its_deadline_is_not_stored() {
     let mut server = Server::with_digest();
     set_status(&mut server, Status::Away, Write::internal());

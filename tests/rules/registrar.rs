@@ -84,6 +84,15 @@ fn the_answer_to_a_register_has_the_date_for_phones_without_a_clock() {
 }
 
 #[test]
+fn the_answer_to_a_register_repeats_the_path_of_the_proxies_before_the_dispatcher() {
+    let headers = format!("Path: <sip:edge.lab.test;lr>\nSupported: path\n{}", contact(600));
+
+    let answer = Server::open().answer_to(&udp(PHONE), &register(1, "on", &headers));
+
+    assert_eq!(answer.values(Name::Path).collect::<Vec<_>>(), [b"<sip:edge.lab.test;lr>"]);
+}
+
+#[test]
 fn a_contact_with_too_many_parameters_is_answered_400() {
     let parameters: String = (0..40).map(|n| format!(";p{n}={n}")).collect();
     let contact = format!("Contact: <sip:alice@10.0.0.8:5062{parameters}>\nExpires: 600\n");

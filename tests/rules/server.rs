@@ -141,6 +141,11 @@ impl Server {
         self.take_sent()
     }
 
+    /// Makes the sender of a flow a trusted peer.
+    pub fn trust(&mut self, flow: &Flow) {
+        self.forwarder = Forwarder::new(&config(false).secret, &[flow.remote.ip().into()]);
+    }
+
     /// Passes a request of a dispatcher, signed with this secret, to the server.
     pub fn receive_report(&mut self, text: &str, secret: &str) -> Vec<Message> {
         let signed = OwnRequests::new(&Secret::new(secret)).sign(&parse(sip_text(text)));
