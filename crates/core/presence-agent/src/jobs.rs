@@ -428,6 +428,7 @@ impl Jobs {
                 {
                     source.term = term;
                 }
+                let command = crate::features::calls::with_call_times(cx, command);
                 self.proposed += 1;
                 cx.outbox.propose(Waiting::Job(JobCommand::Visit), command);
                 Some(RETRY)

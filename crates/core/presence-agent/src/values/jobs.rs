@@ -116,6 +116,8 @@ pub struct ConnectorReport {
     pub name: Option<String>,
     pub status: Status,
     pub note: Option<String>,
+    /// Without their other parties.
+    pub calls: Vec<presence::call::LiveCall>,
     /// Rises with each change, also from one leader to the next.
     pub position: Position,
     /// When the state began, if the history has it; otherwise the present time.
