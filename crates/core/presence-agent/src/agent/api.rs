@@ -62,7 +62,12 @@ impl Agent {
             ApiRequest::Admit(reader, address) => {
                 return boards::admit(cx, ticket, reader, &address, AfterAdmission::Return);
             }
-            ApiRequest::Glance(reader, watches) => ApiReply::Glanced(boards::glance(cx, &reader, &watches)),
+            ApiRequest::Glance(reader, watches) => {
+                let glances = boards::glance(cx, &reader, &watches);
+                let granted = watches.iter().zip(&glances).filter(|(_, glance)| glance.status.is_some());
+                self.jobs.note_board(cx, granted.map(|(watch, _)| &watch.main));
+                ApiReply::Glanced(glances)
+            }
             ApiRequest::Show(reader, watch) => boards::show(cx, &reader, &watch),
             ApiRequest::Belongings(key) => reads::belongings(cx, &key),
             ApiRequest::AllLists if self.notifier.lists().unknown_groups().next().is_some() => {

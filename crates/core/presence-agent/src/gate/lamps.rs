@@ -13,6 +13,7 @@ use presence::status::Status;
 
 use crate::config::{AgentSettings, LampState};
 use crate::shard::Presentity;
+use crate::values::jobs::{BY_AMI, LIGHTS_LAMP};
 use crate::values::stored_call_rules;
 
 /// The states that light lamps, by domain. The empty name stands for all other domains.
@@ -37,11 +38,19 @@ impl LampStates {
         view: View,
         part: Option<&Permissions>,
     ) -> bool {
-        let Some(states) = self.0.get(key.domain()).or(self.0.get("")) else { return false };
+        let states = self.0.get(key.domain()).or(self.0.get("")).map_or(&[][..], Vec::as_slice);
+        let mut sources = presentity.into_iter().flat_map(|presentity| presentity.sources.keys());
+        let is_lit_at_pbx = sources.any(|name| name.starts_with(BY_AMI) && name.ends_with(LIGHTS_LAMP));
+        if states.is_empty() && !is_lit_at_pbx {
+            return false;
+        }
         let shown = match part {
             Some(part) => package::presence().compose_part(View::Watcher, facts, part),
             None => package::presence().compose(View::Watcher, facts),
         };
+        if is_lit_at_pbx && shown.status == Status::DoNotDisturb {
+            return true;
+        }
         // Rules have no permission for forwards.
         let sees_forwards =
             matches!(view, View::Colleague { .. }) && part.is_none_or(Permissions::is_everything);

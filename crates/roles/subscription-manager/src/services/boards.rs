@@ -185,7 +185,12 @@ impl Board {
         let interval = if self.content == Content::Views { READ_ALL_VIEWS } else { READ_ALL };
         let mut read_at = Instant::now() + interval;
         let mut authorise_at = Instant::now() + AUTHORISE_AGAIN;
+        let mut glance_at = Instant::now();
         loop {
+            if self.content != Content::Statuses && glance_at <= Instant::now() {
+                glance_at = Instant::now() + READ_ALL;
+                self.count_as_watcher().await?;
+            }
             let _ = timeout_at(read_at, self.marks.wait()).await;
             let now = Instant::now();
             let changed = self.marks.take_changed();
@@ -211,6 +216,17 @@ impl Board {
                 sleep(self.views.link.api()?.boards.until_next_turn()).await;
             }
         }
+    }
+
+    /// Makes the leaders subscribe to the people at their PBX. A glance does that, but the read of a document does not, because single
+    /// requests read documents too.
+    async fn count_as_watcher(&self) -> Result<(), Status> {
+        let entries = self.views.link.api()?.integrations.entries();
+        let watches = self.places.iter().map(|place| &place.watch);
+        let at_pbx: Vec<_> = watches.filter(|watch| entries.pbx(watch.main.domain()).is_some()).cloned().collect();
+        // The next read reports a failure.
+        let _ = self.views.glance(&at_pbx).await;
+        Ok(())
     }
 
     /// Returns whether billing has answered for all people. The other people keep their last decision.

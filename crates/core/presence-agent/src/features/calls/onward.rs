@@ -13,7 +13,8 @@ use crate::context::Context;
 use crate::requests::call::CallRequest;
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
-use crate::shard::{Presentity, Shard, WatcherStatus, route_flow};
+use crate::shard::{Presentity, WatcherStatus, route_flow};
+use crate::values::jobs::Pbx;
 
 /// The phones among which the dispatcher takes the first whose connection is not closed.
 const MAX_CANDIDATES: usize = 4;
@@ -66,17 +67,32 @@ pub(crate) fn phones(cx: &Context<'_>, user: &PresentityKey) -> Onward {
 
 /// Returns whether a subscription is for a lamp that only the upstream can know, such as a parking slot.
 pub(crate) fn is_for_upstream(
+    cx: &mut Context<'_>,
     request: &Message,
     subscribe: &SubscribeRequest,
+    watcher: &str,
     billing: &Authorisation,
-    shard: &Shard,
+    pbx: Option<&Pbx>,
 ) -> bool {
-    billing.unknown_presentity
+    let is_unknown_here = match pbx {
+        // The managers subscribe there themselves.
+        Some(pbx) if pbx.remote.is_some() || !pbx.is_upstream => false,
+        _ if billing.unknown_presentity => true,
+        // The phone of an account may register directly at the PBX. Where the PBX vouches, such a user is unknown.
+        Some(pbx) => pbx.is_only_upstream() && !pbx.vouches && subscribe.package.name == package::DIALOG,
+        None => false,
+    };
+    let can_be_relayed = is_unknown_here
         && Offer::of(request) == Some(Offer::Upstream)
         && [package::PRESENCE, package::DIALOG].contains(&subscribe.package.name)
         && subscribe.kind != SubscribeKind::InDialog
         && !subscribe.is_list()
         // A copy of a request that was served here.
-        && shard.subscription_of(&subscribe.local_tag).is_none()
-        && !shard.presentity(&subscribe.presentity).is_some_and(Presentity::has_state)
+        && cx.shard.subscription_of(&subscribe.local_tag).is_none()
+        && !cx.shard.presentity(&subscribe.presentity).is_some_and(Presentity::has_state);
+    if !can_be_relayed || billing.unknown_presentity {
+        return can_be_relayed;
+    }
+    // The PBX would show what the rules hide.
+    !subscribe.is_pending() && cx.gate.shows_everything(watcher, &billing.addresses, subscribe.presentity.as_str())
 }
