@@ -223,7 +223,8 @@ impl Board {
     async fn count_as_watcher(&self) -> Result<(), Status> {
         let entries = self.views.link.api()?.integrations.entries();
         let watches = self.places.iter().map(|place| &place.watch);
-        let at_pbx: Vec<_> = watches.filter(|watch| entries.pbx(watch.main.domain()).is_some()).cloned().collect();
+        let at_pbx: Vec<_> =
+            watches.filter(|watch| entries.pbx(watch.main.domain()).is_some()).cloned().collect();
         // The next read reports a failure.
         let _ = self.views.glance(&at_pbx).await;
         Ok(())

@@ -94,5 +94,6 @@ pub(crate) fn is_for_upstream(
         return can_be_relayed;
     }
     // The PBX would show what the rules hide.
-    !subscribe.is_pending() && cx.gate.shows_everything(watcher, &billing.addresses, subscribe.presentity.as_str())
+    !subscribe.is_pending()
+        && cx.gate.shows_everything(watcher, &billing.addresses, subscribe.presentity.as_str())
 }
