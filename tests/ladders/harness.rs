@@ -271,6 +271,7 @@ impl Shell for Scribe<'_> {
         let proof = match question.proof {
             Proof::Digest(_) => "by a digest",
             Proof::Dialog => "in the dialog",
+            Proof::Vouched(_) => "vouched for by the PBX",
             Proof::Asserted(_) => "asserted by a peer",
         };
         let _ = writeln!(

@@ -33,7 +33,7 @@ pub fn is_blocked(person: &Person) -> bool {
 
 /// Returns whether a person had an account for phones, and has no account in the directory.
 pub fn has_lost_account(person: &Person) -> bool {
-    person.login_needs_account && stored_ha1s(person).is_empty()
+    person.login_needs_account && stored_ha1s(person).is_empty() && person.vouching.is_none()
 }
 
 /// Returns whether a change has replaced or removed the SIP password.

@@ -20,7 +20,7 @@ use proto::v1::{self, Identity, Pass, PassKind, Person, Tenant};
 
 pub use self::rights::RightsVersion;
 use self::search::sort_key;
-use crate::account::is_blocked;
+use crate::account::{is_blocked, stored_ha1s};
 use crate::documents::CatalogueDocuments;
 use crate::domain_of;
 
@@ -44,6 +44,9 @@ pub struct Catalogue {
     /// The main addresses of the people whose accounts are blocked.
     blocked: SharedMap<PresentityKey, ()>,
     passwords: usize,
+    sip_passwords: usize,
+    /// The main addresses of the people who were entered by a vouch.
+    vouched: SharedMap<PresentityKey, ()>,
     supplied: usize,
     tenants: Arc<BTreeMap<String, Tenant>>,
     /// The name of the tenant of each domain.
@@ -153,6 +156,16 @@ impl Catalogue {
     /// Returns whether any person has a password for the pages.
     pub fn has_passwords(&self) -> bool {
         self.passwords > 0
+    }
+
+    /// Returns whether any person has a password for phones.
+    pub fn has_sip_passwords(&self) -> bool {
+        self.sip_passwords > 0
+    }
+
+    /// Returns the main addresses of the people who were entered by a vouch.
+    pub fn vouched_people(&self) -> impl Iterator<Item = &PresentityKey> {
+        self.vouched.into_iter().map(|(address, ())| address)
     }
 
     /// Returns whether billing or the accounts file has supplied any person.
@@ -358,6 +371,10 @@ impl Catalogue {
         if is_blocked(person) {
             self.blocked.insert_cow(PresentityKey::restored(&person.address), ());
         }
+        if person.vouching.is_some() {
+            self.vouched.insert_cow(PresentityKey::restored(&person.address), ());
+        }
+        self.sip_passwords += usize::from(!stored_ha1s(person).is_empty());
         self.supplied += usize::from(person.is_supplied);
         self.passwords += usize::from(!person.password_hash.is_empty());
     }
@@ -368,6 +385,8 @@ impl Catalogue {
         self.sorted.remove_cow(&Arc::<str>::from(sort_key(person)));
         self.leaving.remove_cow(&PresentityKey::restored(&person.address));
         self.blocked.remove_cow(&PresentityKey::restored(&person.address));
+        self.vouched.remove_cow(&PresentityKey::restored(&person.address));
+        self.sip_passwords -= usize::from(!stored_ha1s(person).is_empty());
         self.supplied -= usize::from(person.is_supplied);
         self.passwords -= usize::from(!person.password_hash.is_empty());
     }

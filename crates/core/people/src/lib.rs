@@ -14,6 +14,7 @@
 //! | `person`, `account` | from what was typed to a record; the HA1s of phones |
 //! | `texts` | the table of the texts that describe a person |
 //! | `import`, `supply` | what an import or a list of accounts would change |
+//! | `vouching` | what the registrations at a PBX that vouches would change |
 //! | `audit` | what the audit log says about a change of a person |
 //! | `succession` | whether an address has another user than before |
 //! | `credentials` | tokens, invitations and sessions, and the rights of their users |
@@ -36,6 +37,7 @@ mod supply;
 #[cfg(test)]
 mod testing;
 mod texts;
+mod vouching;
 mod words;
 
 pub use account::{ha1s, has_lost_account, has_lost_sip_password, is_blocked};
@@ -54,6 +56,7 @@ pub use roles::{role_name, role_of};
 pub use served::{Configured, Served};
 pub use supply::Supply;
 pub use texts::{PERSON_TEXTS, PersonText, PersonTextKind};
+pub use vouching::PhoneEvidence;
 pub use words::Words;
 
 /// The name of a session that began with the password of the person's phones.

@@ -243,6 +243,7 @@ impl Served {
                 "forbid * to allow only these",
             ));
         }
+        tenant.shows_other_parties = request.shows_other_parties.unwrap_or(tenant.shows_other_parties);
         if let Some(typed) = &request.issuer {
             tenant.issuer = checked_issuer(typed, tenant.issuer.as_ref())?;
         }

@@ -90,6 +90,7 @@ pub(crate) fn for_new_user(mut person: Person, fields: &PersonFields, new_id: u6
         password_hash: String::new(),
         identity: None,
         login_needs_account: false,
+        vouching: None,
         // Without a password it has only the former user's block.
         account: person.account.filter(|account| !account.ha1s.is_empty()),
         ..person

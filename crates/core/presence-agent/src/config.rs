@@ -30,6 +30,8 @@ pub struct AgentConfig {
     pub open: bool,
     /// The directory has the accounts of phones, so billing is not asked.
     pub has_accounts: bool,
+    /// The most people in the directory. Above: a first registration enters no person.
+    pub max_people: usize,
     /// The groups of the presentities when the agent starts.
     pub initial_slots: SlotTable,
     /// `host:port` of this manager's SIP link, for the Via of its requests.
@@ -70,6 +72,7 @@ impl AgentConfig {
             secret: Secret::new(secret),
             open: true,
             has_accounts: false,
+            max_people: 1_000,
             initial_slots: SlotTable::round_robin(1),
             sent_by: "127.0.0.1:7101".into(),
             settings: AgentSettings::for_tests(),

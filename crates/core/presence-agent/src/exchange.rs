@@ -139,6 +139,8 @@ pub enum FeedUpdate {
     HasAliases,
     /// The phones of a user that have registered over a new flow, oldest first.
     MovedPhones(PresentityKey, Vec<v1::MovePhone>),
+    /// A flow has lost its vouch for this user.
+    VouchEnded(PresentityKey),
     /// Groups with the same scope count their subscriptions together.
     QuotaScope(GroupId),
     /// The live subscriptions of an account in the group, by the hash of the account.

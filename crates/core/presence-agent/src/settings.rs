@@ -45,6 +45,8 @@ pub struct AgentSettings {
     pub people_from_accounts: Option<bool>,
     /// Whether the quota of an account counts its subscriptions in all groups with which the cluster was founded. `None`: as above.
     pub quotas_across_groups: Option<bool>,
+    /// Whether a phone whose flow is dead counts as offline. `None`: in a cluster that was founded at level 4 or later.
+    pub end_dead_flows: Option<bool>,
     /// What lights lamps besides calls. Without an entry for its domain a lamp shows calls only.
     pub lamps: Vec<Lamps>,
     /// A SUBSCRIBE to the mailbox with this name means the subscriber's own; empty: none does.
@@ -173,6 +175,7 @@ impl Default for AgentSettings {
             audit: None,
             people_from_accounts: None,
             quotas_across_groups: None,
+            end_dead_flows: None,
             lamps: Vec::new(),
             voicemail_code: "*97".into(),
             voicemail_without_subscribe: false,

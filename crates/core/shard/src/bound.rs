@@ -29,6 +29,7 @@ pub enum Bound {
     SubscriptionsPerSource,
     PbxSubscriptions,
     PeerSubscriptions,
+    People,
     Memory,
     Disk,
 }
@@ -59,6 +60,7 @@ impl Bound {
             Bound::SubscriptionsPerSource => "subscriptions_per_source",
             Bound::PbxSubscriptions => "pbx_subscriptions",
             Bound::PeerSubscriptions => "peer_subscriptions",
+            Bound::People => "people",
             Bound::Memory => "memory",
             Bound::Disk => "disk",
         }

@@ -3,6 +3,7 @@
 //! Presence uses them only to see whether a user is reachable. Replacement and order still follow the rules of a registrar,
 //! because phones depend on them.
 
+use sip::control::{BindingFinding, PbxVouch};
 use sip::uri::are_equivalent;
 
 use crate::repeat::RequestId;
@@ -33,6 +34,20 @@ pub struct Binding {
     pub call_id: String,
     pub cseq: u32,
     pub changed_by: RequestId,
+    /// From level 4 on, if the upstream keeps the binding.
+    pub report: Option<Box<BindingReport>>,
+    /// The phone does not count as reachable. It keeps its vouch, so its subscriptions outlast a failure of its network.
+    pub is_flow_dead: bool,
+}
+
+/// What a dispatcher has reported with a binding.
+#[derive(Clone, Debug, PartialEq)]
+pub struct BindingReport {
+    /// A hash of the registered address. The upstream lists the bindings of each alias apart.
+    pub address: u64,
+    pub at: Timestamp,
+    /// `None` unless the operator lets the upstream vouch.
+    pub vouch: Option<PbxVouch>,
 }
 
 /// A REGISTER that changes bindings.
@@ -60,6 +75,7 @@ pub struct ContactRequest {
     pub route: Box<str>,
     /// Zero removes the binding.
     pub lifetime: Lifetime,
+    pub report: Option<Box<BindingReport>>,
 }
 
 /// Side effects of an accepted REGISTER.
@@ -167,6 +183,16 @@ impl Bindings {
         }
     }
 
+    /// Applies a finding to the first binding that matches. Returns that binding if it was removed.
+    pub fn amend(&mut self, matches: impl Fn(&Binding) -> bool, finding: BindingFinding) -> Option<Binding> {
+        let at = self.bindings.iter().position(matches)?;
+        if finding == BindingFinding::Unlisted {
+            return Some(self.bindings.remove(at));
+        }
+        self.bindings[at].is_flow_dead = finding == BindingFinding::FlowDead;
+        None
+    }
+
     /// Removes expired bindings.
     pub fn expire(&mut self, now: Timestamp) {
         self.bindings.retain(|binding| now < binding.expires_at);
@@ -186,6 +212,11 @@ impl Bindings {
 }
 
 impl Binding {
+    /// Returns the vouch of the PBX for the flow of this binding, if the vouch is valid.
+    pub fn vouch(&self) -> Option<PbxVouch> {
+        self.report.as_ref()?.vouch.filter(|vouch| vouch.flaw.is_none())
+    }
+
     /// Returns whether the binding is that of a web phone (RFC 7118 section 5). Its contact is valid only for its connection, and
     /// each reload of the page leaves a stale binding.
     fn is_of_browser(&self) -> bool {
@@ -237,6 +268,8 @@ fn replace(
             call_id: register.call_id.clone(),
             cseq: register.cseq,
             changed_by: register.id,
+            report: contact.report.clone(),
+            is_flow_dead: false,
         });
     }
     Ok(())
@@ -262,6 +295,7 @@ mod tests {
             q: 1000,
             route: "".into(),
             lifetime: Lifetime(seconds),
+            report: None,
         }
     }
 

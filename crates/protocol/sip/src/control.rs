@@ -7,7 +7,9 @@
 //! | OPTIONS to a user, [`RequestOrigin::call_question`] | what happens to a call or a message for this user? | [`CallDecision`] |
 //! | OPTIONS to a user, [`RequestOrigin::phones_question`] | where are the phones of this user? | [`Onward`] |
 //! | PUBLISH, [`RequestOrigin::call_report`] | the state of a call at one phone | 200; 481 if the call is known to have ended |
-//! | REGISTER, [`RequestOrigin::binding_report`] | a binding that the upstream keeps | 200; 481 if the phone has registered anew |
+//! | REGISTER, [`RequestOrigin::binding_report`] | a binding that the upstream keeps, with its [`PbxVouch`] | 200 with each [`StoredBinding`]; 481 if the phone has registered anew |
+//! | the same with a [`BindingFinding`] | what has become of a binding | 200; 481 if the managers ignore such findings |
+//! | request of a phone, with [`OwnRequests::flow_parameter`] | the sender's PBX may vouch for this flow | [`Unvouched`], or as to any request |
 //! | MESSAGE of a phone | the upstream has authenticated the sender, and has not delivered the message | as to any MESSAGE |
 //! | SUBSCRIBE or INVITE of a phone, with an [`Offer`] | the dispatcher can send it elsewhere | [`Onward`], or as to any request |
 //!
@@ -15,11 +17,16 @@
 //! [`Signed`] says what the signature vouches for. Phones never receive a signed request, so they cannot repeat it. Only the requests of
 //! phones have several Vias.
 
+mod bindings;
+mod vouch;
+
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
 
+pub use self::bindings::{BindingFinding, StoredBinding};
+pub use self::vouch::{PbxVouch, Unvouched, VouchFlaw};
 use crate::{
     Contacts, Edit, Message, Method, Name, NameAddr, RequestWriter, ResponseWriter, Secret, Uri,
     equal_in_constant_time, hex,
@@ -97,6 +104,11 @@ pub enum Offer {
     PhoneIfStrict,
 }
 
+/// The address from which a trusted proxy in front of the dispatcher has received a request. It is a parameter of the dispatcher's Via,
+/// as an [`Offer`] is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReportedSource(pub SocketAddr);
+
 /// The response with which a manager takes an [`Offer`], or names the phones of a user. No phone receives it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Onward {
@@ -132,6 +144,8 @@ pub struct OwnRequests(Secret);
 const SIGNATURE: &str = "Vedette-Signature";
 /// The header of [`Pong::Leads`].
 pub const LEADS: &str = "Vedette-Leads";
+/// In the response to a ping: the cluster was founded at level 4 or later, which changes defaults of the dispatcher.
+pub const FOUNDED_AT_4: &str = "Vedette-Founded-At-4";
 /// In an INVITE of the upstream: the called user has asked for this call, so no call rule applies.
 pub const OWN_CALL: &str = "Vedette-Own-Call";
 /// In the question about a call or a message: its method.
@@ -140,6 +154,8 @@ pub const ASKED_METHOD: &str = "Vedette-Method";
 pub const PHONES: &str = "REGISTER";
 /// In the question about a call: an address that the call has visited, and to which it must not be forwarded.
 pub const VISITED: &str = "Vedette-Visited";
+/// In the answer about phones: the user has last registered through a dispatcher, and has no phone at present.
+pub const USER_IS_OFF: &str = "Vedette-Off";
 /// In a ping: one of [`UdpListeners::absent`]. The present listeners are Contacts.
 const ABSENT: &str = "Vedette-Absent";
 const ONWARD: &str = "Vedette-Onward";
@@ -368,6 +384,17 @@ impl Offer {
     }
 }
 
+impl ReportedSource {
+    /// Returns the parameter with its semicolon.
+    pub fn parameter(self) -> String {
+        format!(";source=\"{}\"", self.0)
+    }
+
+    pub fn of(request: &Message) -> Option<ReportedSource> {
+        request.via_params()?.unquoted("source")?.parse().ok().map(ReportedSource)
+    }
+}
+
 impl Onward {
     const STATUS: u16 = 305;
 
@@ -381,6 +408,12 @@ impl Onward {
             response.extensions(LOCATION).filter_map(|line| std::str::from_utf8(line).ok()?.split_once(' '));
         let phones = lines.map(|(contact, route)| Location { contact: contact.into(), route: route.into() });
         Some(Onward { user, phones: phones.collect() })
+    }
+
+    /// Writes the answer about the phones of a user who is off; see [`USER_IS_OFF`].
+    pub fn response_for_off(user: &str, request: &Message, to_tag: &str) -> Bytes {
+        let response = ResponseWriter::new(request, Onward::STATUS).to_tag(to_tag);
+        response.header(ONWARD, user).header(USER_IS_OFF, "yes").finish()
     }
 
     pub fn response(&self, request: &Message, to_tag: &str) -> Bytes {
@@ -439,6 +472,12 @@ fn with_parts<T>(request: &Message, sign: impl FnOnce(&[&[u8]]) -> T) -> T {
     let mut parts = vec![request.method_text().as_bytes(), request.request_uri().as_bytes(), &body];
     parts.extend([Name::From, Name::To, Name::CallId, Name::CSeq, Name::Event, Name::Expires].map(header));
     parts.extend(request.headers(Name::Contact));
+    // Managers below level 4 get neither header, and expect a signature without the Path.
+    for name in [PbxVouch::HEADER, BindingFinding::HEADER] {
+        if let Some(value) = request.extension(name) {
+            parts.extend([name.as_bytes(), value, header(Name::Path)]);
+        }
+    }
     sign(&parts)
 }
 

@@ -74,6 +74,16 @@ impl FlowToken {
         FlowToken::of(signed)
     }
 
+    /// Returns whether both flows lead to the same socket of a phone. A datagram may arrive at the listener of any dispatcher.
+    pub fn has_socket_of(&self, other: &FlowToken) -> bool {
+        if self.transport.reliable() || other.transport.reliable() {
+            return self == other;
+        }
+        // A dual-stack socket reports IPv4 sources as mapped addresses.
+        self.remote.ip().to_canonical() == other.remote.ip().to_canonical()
+            && self.remote.port() == other.remote.port()
+    }
+
     fn of(signed: &[u8]) -> Option<FlowToken> {
         let (&kind, mut rest) = signed.split_first()?;
         let flow = FlowToken {

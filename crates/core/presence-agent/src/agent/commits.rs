@@ -208,6 +208,7 @@ impl Agent {
                 let cx = &mut context!(self, now);
                 self.notifier.handle_effect(cx, &effect);
                 self.jobs.handle_effect(cx, &effect);
+                self.vouches.handle_effect(cx, &effect);
                 if let Effect::PresentityChanged(key) = effect {
                     self.maintenance.recent.add(key.clone());
                     self.outbox.push(AgentOutput::Changed(key));

@@ -1,6 +1,9 @@
 //! The loop around an agent: its inputs as values, and what becomes of its outputs. The manager, the tests and the simulation all
 //! run this loop, each with its own [`Shell`].
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use bytes::Bytes;
 use placement::{GroupId, PresentityKey};
 use prost::Message as _;
@@ -8,6 +11,7 @@ use proto::v1;
 use proto::v1::command::Kind;
 use sip::Message;
 
+use super::context;
 use super::other_groups::call_of;
 use crate::api::{ApiRequest, ApiTicket};
 use crate::auth::{Authorisation, AuthorisationPriority, AuthorisationRequest, Invalidated};
@@ -30,6 +34,11 @@ pub enum Input {
     Invalidated(Invalidated),
     Api(ApiTicket, ApiRequest),
     Job(JobInput),
+    /// For the leader: all extensions that the control link lists for a domain, registered or not.
+    PbxUsers {
+        domain: String,
+        users: Arc<BTreeSet<PresentityKey>>,
+    },
     /// How to reach the peer with this name.
     Peer(String, RemoteService),
     Router(FromRouter),
@@ -88,6 +97,9 @@ impl Agent {
             Input::Invalidated(invalidated) => self.handle_invalidated(&invalidated, now),
             Input::Api(ticket, request) => self.handle_api(ticket, request, now),
             Input::Job(input) => self.handle_job(input, now),
+            Input::PbxUsers { domain, users } => {
+                self.vouches.handle_pbx_users(&context!(self, now), domain, users)
+            }
             Input::Peer(name, remote) => self.handle_peer(&name, &remote, now),
             Input::Router(input) => self.handle_router(input, now),
         }

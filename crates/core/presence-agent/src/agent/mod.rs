@@ -44,6 +44,7 @@ use crate::features::moved_phones::MovedPhones;
 use crate::features::ownership::Ownership;
 use crate::features::progress::GroupProgress;
 use crate::features::quotas::AccountCounts;
+use crate::features::vouches::VouchDuties;
 use crate::gate;
 use crate::jobs::{JobInput, Jobs};
 use crate::maintenance::{self, Maintenance};
@@ -81,6 +82,7 @@ pub struct Agent {
     progress: GroupProgress,
     erasure: Erasure,
     moved_phones: MovedPhones,
+    vouches: VouchDuties,
     jobs: Jobs,
 }
 
@@ -144,6 +146,7 @@ impl Agent {
             progress: GroupProgress::default(),
             erasure: Erasure::default(),
             moved_phones: MovedPhones::default(),
+            vouches: VouchDuties::default(),
             jobs: Jobs::new(config),
             env,
         };

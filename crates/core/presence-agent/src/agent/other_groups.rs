@@ -7,7 +7,7 @@ use placement::{GroupId, PresentityKey};
 use presence::position::Position;
 
 use super::driver::Input;
-use super::{Agent, context};
+use super::{Agent, context, server};
 use crate::api::ApiTicket;
 use crate::exchange::{
     CallNumber, FeedUpdate, FromRouter, RoutedAnswer, RoutedCall, RoutedRequest, ToRouter,
@@ -39,7 +39,11 @@ impl Agent {
             FromRouter::Call(number, call) => self.handle_call(number, call, now),
             FromRouter::Answer(number, result) => {
                 let cx = &mut context!(self, now);
-                if !self.jobs.name_migration().handle_answer(cx.outbox, number, &result) {
+                if self.senders.vouches.handle_answer(cx, number, &result) {
+                    server!(self).resume_vouched(cx);
+                } else if !self.vouches.handle_answer(cx, number, &result)
+                    && !self.jobs.name_migration().handle_answer(cx.outbox, number, &result)
+                {
                     self.notifier.lists_mut().handle_answer(cx, number, result);
                 }
             }
@@ -102,6 +106,7 @@ impl Agent {
 
     fn handle_feed(&mut self, source: GroupId, piece: Vec<FeedUpdate>, now: Now) {
         self.notifier.lists_mut().handle_feed(&mut context!(self, now), source, &piece);
+        self.vouches.handle_feed(&context!(self, now), &piece);
         for update in piece {
             match update {
                 FeedUpdate::Catalogue(catalogue, news) => self.handle_catalogue(*catalogue, &news, now),
@@ -113,8 +118,9 @@ impl Agent {
                     self.moved_phones.handle_report(&self.shard, &user, moves)
                 }
                 FeedUpdate::Erased(progress) => self.progress.handle_report(source, progress),
-                // The lists have handled these.
+                // The lists and the vouches have handled these.
                 FeedUpdate::Begin
+                | FeedUpdate::VouchEnded(_)
                 | FeedUpdate::Lists(..)
                 | FeedUpdate::ListSubscription(..)
                 | FeedUpdate::Changed(_)

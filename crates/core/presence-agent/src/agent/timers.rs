@@ -2,7 +2,7 @@
 
 use sip::Instant;
 
-use super::{Agent, context};
+use super::{Agent, context, server};
 use crate::context::AgentOutput;
 use crate::features::calls::dial;
 use crate::shard::Bound;
@@ -53,6 +53,7 @@ impl Agent {
         self.maintenance.tick(cx);
         self.billing.tick(cx);
         self.senders.tick(cx);
+        server!(self).resume_vouched(cx);
         self.moved_phones.tick(cx, leading.is_some());
         // Without a majority the command would be committed later, when phones can refresh their state again.
         if let Some(leading) = leading
@@ -69,6 +70,8 @@ impl Agent {
             return;
         }
         self.notifier.tick(cx);
+        let is_list = |address: &str| self.notifier.lists().is_list(&self.env, address, address);
+        self.vouches.tick(cx, leading.map(|leading| leading.term), is_list);
         self.addresses.tick(cx, self.billing.is_silent(now.monotonic));
         self.progress.publish(cx);
         let erases = leading.is_some() && now.has_lease() && !is_taking_over;

@@ -50,6 +50,8 @@ pub enum Proof {
     Dialog,
     /// By a trusted peer; the value is the asserted identity.
     Asserted(String),
+    /// By a PBX that vouches for the flow; the value is the main address that has the binding.
+    Vouched(PresentityKey),
 }
 
 /// Digest credentials with a valid nonce, as the client sent them.

@@ -58,7 +58,7 @@ impl AuthorisationCache {
             (now < *until && is_for_watcher).then_some(&cached.authorisation)
         };
         match &question.proof {
-            Proof::Dialog | Proof::Asserted(_) => find(Basis::Account),
+            Proof::Dialog | Proof::Asserted(_) | Proof::Vouched(_) => find(Basis::Account),
             Proof::Digest(digest) => {
                 let of_user = find(Basis::Secret(digest));
                 debug_assert!(
@@ -76,7 +76,7 @@ impl AuthorisationCache {
         }
         let AuthorisationRequest { subject, watcher, proof, .. } = question;
         let bases = match proof {
-            Proof::Dialog | Proof::Asserted(_) => [Some(Basis::Account), None],
+            Proof::Dialog | Proof::Asserted(_) | Proof::Vouched(_) => [Some(Basis::Account), None],
             Proof::Digest(digest) if authorisation.has_secret() => {
                 [Some(Basis::Account), Some(Basis::Secret(digest))]
             }

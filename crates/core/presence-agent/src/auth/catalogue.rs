@@ -27,10 +27,11 @@ pub(crate) fn answer(env: &Environment, question: &AuthorisationRequest) -> Opti
     })
 }
 
-/// Returns whether the directory has the accounts, and the account of this person was removed. [`answer`] still allows the person.
+/// Returns whether a person has lost the account in the directory, or was known by vouches and is hidden. [`answer`] may still allow the person.
 pub(crate) fn is_removed(env: &Environment, user: &PresentityKey) -> bool {
-    env.config.has_accounts
-        && env.served.catalogue.person(user.as_str()).is_some_and(|person| people::has_lost_account(&person))
+    let Some(person) = env.served.catalogue.person(user.as_str()) else { return false };
+    let has_left_pbx = person.is_missing && person.vouching.is_some();
+    has_left_pbx || env.config.has_accounts && people::has_lost_account(&person)
 }
 
 /// A person without an account for phones can still be watched, and can watch on pages.

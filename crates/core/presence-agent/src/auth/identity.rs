@@ -7,13 +7,14 @@
 //! which may be anonymous (RFC 3325 sections 5 and 9.1). Either way an account may publish and register only for
 //! itself. [`PresentityKey`] maps user names and addresses to accounts.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use placement::PresentityKey;
 use presence::repeat::IdempotencyKey;
 use sip::digest::{self, Algorithm, Credentials, NonceCounts, NonceState, Nonces};
 use sip::header::NameAddr;
-use sip::{Message, Name, Scheme};
+use sip::{FlowToken, Message, Name, OwnRequests, Scheme};
 
 use crate::api;
 use crate::auth::authorisation::evaluate;
@@ -26,6 +27,7 @@ use crate::values::Now;
 #[derive(Debug)]
 pub(crate) struct Authenticator {
     nonces: Nonces,
+    dispatchers: OwnRequests,
     /// The nonce counts, if they are checked.
     counts: Option<NonceCounts>,
     nonce_seconds: u64,
@@ -52,6 +54,7 @@ impl Authenticator {
             Nonces::new(config.secret.derive("nonce"), Duration::from_secs(config.limits.nonce_seconds));
         Authenticator {
             nonces,
+            dispatchers: OwnRequests::new(&config.secret),
             counts: config.settings.check_nc.then(|| NonceCounts::new(config.limits.nonce_counts)),
             nonce_seconds: config.limits.nonce_seconds,
             algorithms: config.settings.algorithms.clone(),
@@ -75,7 +78,7 @@ impl Authenticator {
         if !self.offered(request).contains(&credentials.algorithm) {
             return Err(self.challenge(request, realm, false, now));
         }
-        match self.nonces.check(&credentials.nonce, realm, now.unix) {
+        match self.nonces.check(&credentials.nonce, &self.nonce_scope(request, realm), now.unix) {
             NonceState::Fresh => {
                 let sender = client.sender.as_ref();
                 let account = PresentityKey::of_username(&credentials.username, realm, sender);
@@ -93,6 +96,10 @@ impl Authenticator {
     /// Returns the claim in the digest credentials of an HTTP client, or a challenge.
     pub fn claim_of_program(&self, request: &api::LogIn, now: Now) -> Result<Claim, Refusal> {
         let realm = request.realm.as_str();
+        // The client chooses the realm, and must not get the nonce of a phone's flow; see `nonce_scope`.
+        if realm.contains('\n') {
+            return Err(Refusal::WrongCredentials);
+        }
         let credentials = Credentials::parse(request.authorization.as_bytes());
         let credentials = credentials.filter(|credentials| {
             credentials.realm == realm && self.algorithms.contains(&credentials.algorithm)
@@ -230,8 +237,34 @@ impl Authenticator {
         Err(Refusal::Forbidden("From Is Not The Authenticated User"))
     }
 
+    /// Returns the flow of a request if the sender's PBX vouches for phones.
+    pub fn flow_at_pbx(&self, request: &Message) -> Option<FlowToken> {
+        if self.open { None } else { self.dispatchers.flow_of(request) }
+    }
+
+    /// Returns that flow if a vouch for it would identify the sender: no proxy shares the flow, and a challenge is sent over it.
+    pub fn vouchable_flow(&self, request: &Message) -> Option<FlowToken> {
+        let flow = self.flow_at_pbx(request)?;
+        let mut vias = request.vias().skip(1);
+        let phone = vias.next()?.ok()?;
+        // A neighbour behind the same NAT could forge the source port, and name a port of its own for the response.
+        let response_port = phone.rport.flatten().or(phone.port).unwrap_or(5060);
+        let gets_responses = flow.transport.reliable() || response_port == flow.remote.port();
+        (gets_responses && vias.next().is_none()).then_some(flow)
+    }
+
+    /// Returns what a nonce is valid for. The source of a datagram can be forged, so a vouch needs a nonce that was sent to that source.
+    fn nonce_scope<'a>(&self, request: &Message, realm: &'a str) -> Cow<'a, str> {
+        match self.vouchable_flow(request).filter(|flow| !flow.transport.reliable()) {
+            Some(FlowToken { remote, .. }) => {
+                format!("{realm}\n{} {}", remote.ip().to_canonical(), remote.port()).into()
+            }
+            None => realm.into(),
+        }
+    }
+
     fn challenge(&self, request: &Message, realm: &str, stale: bool, now: Now) -> Refusal {
-        let nonce = self.nonces.mint(realm, now.unix);
+        let nonce = self.nonces.mint(&self.nonce_scope(request, realm), now.unix);
         Refusal::Challenge(digest::challenges(realm, &nonce, stale, &self.offered(request)))
     }
 
@@ -281,6 +314,7 @@ mod tests {
     fn authenticator() -> Authenticator {
         Authenticator {
             nonces: Nonces::new(Secret::new("a secret of sixteen"), Duration::from_secs(300)),
+            dispatchers: OwnRequests::new(&Secret::new("a secret of sixteen")),
             counts: None,
             nonce_seconds: 300,
             algorithms: vec![Algorithm::Sha256],

@@ -45,6 +45,11 @@ pub(crate) enum Waiting {
         question: Box<AuthorisationRequest>,
         count: u64,
     },
+    /// For the vouches of the sender.
+    Vouches {
+        client: ClientRequest,
+        intent: Intent,
+    },
     /// For the commit of a client's command.
     Commit {
         client: ClientRequest,
@@ -261,7 +266,9 @@ impl Pending {
                 AuthorisationPurpose::ListEntry(_) => None,
                 _ => Some(&mut self.requests),
             },
-            Waiting::Commit { .. } | Waiting::Api(_) | Waiting::Upload(..) => Some(&mut self.requests),
+            Waiting::Vouches { .. } | Waiting::Commit { .. } | Waiting::Api(_) | Waiting::Upload(..) => {
+                Some(&mut self.requests)
+            }
             _ => None,
         }
     }
@@ -308,6 +315,7 @@ impl Waiting {
                     AuthorisationPurpose::Request { client, .. } | AuthorisationPurpose::Report { client, .. },
                 ..
             }
+            | Waiting::Vouches { client, .. }
             | Waiting::Commit { client, .. } => Some(client.id.key),
             _ => None,
         }

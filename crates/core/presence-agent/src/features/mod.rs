@@ -12,6 +12,7 @@ pub(crate) mod name_migration;
 pub(crate) mod ownership;
 pub(crate) mod progress;
 pub(crate) mod quotas;
+pub(crate) mod vouches;
 
 use std::net::SocketAddr;
 

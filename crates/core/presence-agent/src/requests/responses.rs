@@ -6,6 +6,7 @@ use bytes::Bytes;
 use placement::BadAddress;
 use presence::registration::{Binding, RegisterRefused};
 use presence::time::Timestamp;
+use sip::control::{StoredBinding, Unvouched};
 use sip::{Fault, Message, Name, ResponseWriter, Uri};
 
 use crate::environment::Environment;
@@ -21,6 +22,8 @@ const RETRY_AFTER: u32 = 2;
 const RETRY_AFTER_SHORTAGE: u32 = 30;
 /// Retry-After in seconds for an account that has reached one of its limits.
 const RETRY_AFTER_LIMIT: u32 = 300;
+/// Retry-After in seconds for a phone without a vouch.
+const RETRY_AFTER_UNVOUCHED: u32 = 30;
 
 /// Why a request is refused.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,6 +33,8 @@ pub(crate) enum Refusal {
     Challenge(Vec<String>),
     Forbidden(&'static str),
     WrongCredentials,
+    /// The sender's PBX vouches for phones, but not for this flow. Never answered 403, after which desk phones give up.
+    Unvouched(Unvouched),
     /// Denied by billing.
     Denied {
         status: u16,
@@ -96,6 +101,7 @@ impl Refusal {
             Refusal::Forbidden(reason) => (403, Some(reason)),
             // The same as for an unknown account, so without a reason.
             Refusal::WrongCredentials => (403, None),
+            Refusal::Unvouched(_) => (480, Some("Phone Is Not Registered")),
             Refusal::Denied { status, reason } => {
                 (*status, Some(reason.as_str()).filter(|reason| !reason.is_empty()))
             }
@@ -206,11 +212,23 @@ pub(crate) fn refused(request: &Message, to_tag: &str, refusal: &Refusal) -> Byt
             | CommandRefusal::QuotaUsedUp(_)
             | CommandRefusal::Register(RegisterRefused::TooMany),
         ) => response.header("Retry-After", RETRY_AFTER_LIMIT),
+        Refusal::Unvouched(next) => {
+            response.header("Retry-After", RETRY_AFTER_UNVOUCHED).header(Unvouched::HEADER, next.name())
+        }
         Refusal::Short(_) => response.header("Retry-After", RETRY_AFTER_SHORTAGE),
         Refusal::TooMuch { after, .. } => response.header("Retry-After", after),
         _ => response,
     };
     response.finish()
+}
+
+/// Answers a dispatcher's report of a binding.
+pub(crate) fn reported(report: &Message, to_tag: &str, bindings: &[StoredBinding]) -> Bytes {
+    let response = ResponseWriter::new(report, 200).to_tag(to_tag);
+    bindings
+        .iter()
+        .fold(response, |response, binding| response.header(StoredBinding::HEADER, binding))
+        .finish()
 }
 
 /// Has both Expires and SIP-ETag (RFC 3903 section 6 step 7).
@@ -256,6 +274,10 @@ pub(crate) fn registered<'a>(
     // Phones without a clock use it to set theirs.
     if let Some(date) = date(unix) {
         response = response.header("Date", date);
+    }
+    // RFC 3327 section 5.3. The first value is the inner address of the dispatcher, which phones do not see.
+    for proxy in request.values(sip::Name::Path).skip(1) {
+        response = response.header("Path", String::from_utf8_lossy(proxy));
     }
     for binding in bindings.filter(|binding| now < binding.expires_at) {
         response = response.header("Contact", contact(binding, gruu, now));
@@ -322,6 +344,7 @@ pub(crate) fn answer_options(
     env: &Environment,
     obstacle: Option<&'static str>,
     leads: bool,
+    is_founded_at_4: bool,
 ) -> Bytes {
     if let Some(reason) = obstacle {
         return refused(request, to_tag, &Refusal::NotServing(reason));
@@ -334,6 +357,8 @@ pub(crate) fn answer_options(
     }
     let response = ResponseWriter::new(request, 200).to_tag(to_tag);
     let response = if leads { response.header(sip::LEADS, "all") } else { response };
+    let response =
+        if is_founded_at_4 { response.header(sip::control::FOUNDED_AT_4, "yes") } else { response };
     response
         .header("Allow", ALLOW)
         .header("Allow-Events", presence::package::allow_events())

@@ -45,6 +45,8 @@ pub(crate) struct SubscribeRequest {
     pub contact: String,
     /// The flow of the request; see [`flow`].
     pub flow: Option<FlowToken>,
+    /// A vouch for the flow has identified the watcher.
+    pub is_vouched: bool,
     /// The body is a list, which [`Self::read_list`] reads.
     pub has_list_body: bool,
     /// As [`Dialog::entries`]; empty if the dialog keeps its list.
@@ -201,6 +203,7 @@ impl SubscribeRequest {
             watcher: String::new(),
             contact,
             flow: None,
+            is_vouched: known.is_some_and(|dialog| dialog.numbers.is_vouched),
             has_list_body,
             entries: String::new(),
             extensions,
@@ -318,6 +321,7 @@ impl SubscribeRequest {
             state: self.grant.state.into(),
             max_subscriptions: self.grant.max_subscriptions,
             is_informed: self.known_state.is_some(),
+            is_vouched: self.is_vouched,
             is_by_further_address: self.is_by_alias && level.has(Capability::AddressOwners),
             extensions: (level.has(Capability::Watches)
                 && self.extensions != v1::DialogExtensions::default())

@@ -4,7 +4,7 @@ use placement::PresentityKey;
 use presence::package;
 use sip::control::Onward;
 
-use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision};
+use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision, Proof};
 use crate::context::Context;
 use crate::context::pending::AuthorisationPurpose;
 use crate::features::addresses;
@@ -20,12 +20,28 @@ use crate::subscription_log::log_request;
 
 impl Server<'_> {
     pub(super) fn authorise(&mut self, cx: &mut Context<'_>, client: ClientRequest, intent: Intent) {
-        let question = match self.senders.authorisation_request(cx, &client, &intent) {
+        let question = self.senders.authorisation_request(cx, &client, &intent, None);
+        match self.sender_to_look_up(cx, &client, &question) {
+            Some(sender) => self.look_up_vouches(cx, client, intent, sender),
+            None => self.ask_billing(cx, client, intent, question),
+        }
+    }
+
+    pub(super) fn ask_billing(
+        &mut self,
+        cx: &mut Context<'_>,
+        client: ClientRequest,
+        intent: Intent,
+        question: Result<AuthorisationRequest, Refusal>,
+    ) {
+        let question = match question {
             Ok(question) => question,
-            Err(refusal) => return self.responder.refuse_stateless(cx, client, &refusal),
+            Err(refusal) => return self.refuse_unidentified(cx, client, &intent, &refusal),
         };
         debug_assert!(
-            cx.config.open || senders::has_credentials(&client.request, &intent),
+            cx.config.open
+                || matches!(question.proof, Proof::Vouched(_))
+                || senders::has_credentials(&client.request, &intent),
             "a request without credentials reaches neither billing nor the log"
         );
         // Whether the presentity exists or not. A dialog created before the tenants were configured ends.
@@ -63,15 +79,23 @@ impl Server<'_> {
     ) {
         let account = authorisation.account(question);
         log_request!(client, decision = ?authorisation.decision, reason = authorisation.reason, "Billing decided");
+        if self.awaits_vouch(cx, &client, question, authorisation) {
+            return self.refuse_unvouched(cx, client, &intent);
+        }
         let evaluated = self.senders.authenticator.evaluate(&client.request, question, authorisation);
         if let Err(refusal) = &evaluated {
             senders::note_login(cx, &client, question, authorisation, refusal);
         }
         let evaluated = if question.proof.is_digest() {
-            self.senders.count_attempt(cx, account, &client.source, evaluated)
+            self.senders.count_digest(cx, account, &client, evaluated)
         } else {
             evaluated
         };
+        if question.proof.is_digest()
+            && let Err(refusal) = &evaluated
+        {
+            return self.refuse_unidentified(cx, client, &intent, refusal);
+        }
         let identified = evaluated
             .and_then(|()| self.senders.check_identity(cx, &client, &intent, question, authorisation));
         let is_list = matches!(&intent, Intent::Subscribe(subscribe) if subscribe.is_list());
@@ -99,7 +123,7 @@ impl Server<'_> {
         let granted = identified.and_then(|()| self.grant(cx, &client, &mut intent, question, authorisation));
         let counted = granted.and_then(|()| self.senders.check_nonce_count(cx, &client, question));
         match counted.and_then(|()| self.senders.charge(cx, &client, &intent, account)) {
-            Ok(()) if self.is_for_upstream(cx, &client, &intent, authorisation) => {
+            Ok(()) if self.is_for_upstream(cx, &client, &intent, account, authorisation) => {
                 let onward = Onward { user: intent.presentity().to_string(), phones: Vec::new() };
                 self.responder.respond_onward(cx, client, &onward);
             }
@@ -113,16 +137,18 @@ impl Server<'_> {
         }
     }
 
-    /// Returns whether the upstream gets a SUBSCRIBE. At a PBX beside this service the managers subscribe themselves.
+    /// Returns whether the upstream gets a SUBSCRIBE.
     fn is_for_upstream(
         &self,
-        cx: &Context<'_>,
+        cx: &mut Context<'_>,
         client: &ClientRequest,
         intent: &Intent,
+        account: &str,
         billing: &Authorisation,
     ) -> bool {
-        matches!(intent, Intent::Subscribe(subscribe) if onward::is_for_upstream(&client.request, subscribe, billing, cx.shard))
-            && !self.jobs.has_pbx(intent.presentity().domain())
+        let Intent::Subscribe(subscribe) = intent else { return false };
+        let pbx = self.jobs.pbx(subscribe.presentity.domain());
+        onward::is_for_upstream(cx, &client.request, subscribe, account, billing, pbx)
     }
 
     /// Ends the dialog of a refresh if its address belongs to `main`, and that is another user. Returns whether it is.
@@ -185,6 +211,11 @@ impl Server<'_> {
                 }
                 let max = if cx.config.open { 0 } else { cx.config.limits.subscriptions_per_account };
                 subscribe.apply(authorisation.grant(state, max));
+                subscribe.is_vouched = match question.proof {
+                    Proof::Vouched(_) => true,
+                    Proof::Dialog => subscribe.is_vouched,
+                    Proof::Digest(_) | Proof::Asserted(_) => false,
+                };
             }
             Intent::Publish(publish) => {
                 publish.expires = at_most(publish.expires, authorisation.max_expires);

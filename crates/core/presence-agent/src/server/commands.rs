@@ -10,14 +10,14 @@ use sip::Method;
 
 use crate::context::pending::Waiting;
 use crate::context::{Context, MetricEvent, TraceStep};
-use crate::features::calls::{decision, dial, feature_keys};
+use crate::features::calls::{decision, dial, feature_keys, with_call_times};
 use crate::features::name_migration;
 use crate::requests::intent::{ClientRequest, Intent};
 use crate::requests::publish::PublishRequest;
 use crate::requests::register::RegisterAction;
 use crate::requests::responses::{self, Refusal};
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
-use crate::server::Server;
+use crate::server::{Server, bindings};
 use crate::shard::{Capability, CommandRefusal, Outcome};
 
 impl Server<'_> {
@@ -93,6 +93,9 @@ impl Server<'_> {
                 Kind::Publish(publish.command(&client, account, cx.shard, cx.now.log))
             }
             Intent::Register(register) if register.action == RegisterAction::Query => Kind::Read(v1::Read {}),
+            Intent::Register(register) if bindings::is_report(cx, request) => {
+                bindings::command(cx, request, register.command(request, client.idempotency_key()))
+            }
             Intent::Register(register) => Kind::Register(register.command(request, client.idempotency_key())),
             Intent::Dial(dial) => {
                 let document =
@@ -107,6 +110,7 @@ impl Server<'_> {
             Intent::Message(message) => Kind::SetDocument(message.command(&client)),
             Intent::Observe(call) => Kind::SetSource(call.command(client.idempotency_key())),
         };
+        let command = with_call_times(cx, command);
         cx.outbox.trace_step(client.id.key, TraceStep::Proposed);
         // Dispatchers order the reports of a call, and repeat each report until it is stored.
         let deadline =
@@ -193,6 +197,12 @@ impl Server<'_> {
             }
             // It is delivered later (RFC 3428 section 7).
             (Intent::Message(_), _) => self.responder.respond_plain(cx, client, 202),
+            (Intent::Register(register), _) if bindings::is_report(cx, &client.request) => {
+                let stored = bindings::stored(cx, &client.request, &register.aor);
+                let bytes =
+                    responses::reported(&client.request, &cx.keys.tags.response_tag(client.id.key), &stored);
+                self.responder.respond(cx, client, bytes);
+            }
             (Intent::Register(register), _) => {
                 self.responder.answer_register(cx, client, &register, cx.shard.stamp())
             }

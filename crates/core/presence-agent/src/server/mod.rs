@@ -1,7 +1,7 @@
 //! The SIP server: the way of a request from its arrival to its final response.
 //!
 //! 1. `repeats` gives the request its identity, and `parsing` turns it into an `Intent`.
-//! 2. `admission` asks billing and the gate, after `senders` and `limits` have checked the request. The signed `reports` of
+//! 2. `admission` asks billing and the gate, after `senders`, `vouches` and `limits` have checked the request. The signed `reports` of
 //!    dispatchers need no authorisation.
 //! 3. `commands` proposes the command, and gets its outcome from the log.
 //! 4. `responder` sends the response, or the refusal of any earlier step.
@@ -9,6 +9,7 @@
 //! While a request waits for billing or the log, the outbox keeps it.
 
 mod admission;
+mod bindings;
 mod commands;
 pub(crate) mod limits;
 mod parsing;
@@ -16,6 +17,7 @@ mod repeats;
 mod reports;
 pub(crate) mod responder;
 pub(crate) mod senders;
+mod vouches;
 
 use std::time::Duration;
 
@@ -140,7 +142,10 @@ impl Server<'_> {
         if obstacle.is_some() || Signed::of(&request) != Some(Signed::Question) {
             // Not for phones, whose requests have a second Via.
             let leads = cx.status.leads && checked.via_below.is_none();
-            let bytes = responses::answer_options(&request, &to_tag, cx.env, obstacle, leads);
+            let is_founded_at_4 =
+                checked.via_below.is_none() && cx.shard.is_founded_at(crate::shard::Level::FOURTH);
+            let bytes =
+                responses::answer_options(&request, &to_tag, cx.env, obstacle, leads, is_founded_at_4);
             return cx.outbox.push(AgentOutput::Respond { link, bytes });
         }
         let called = match called_user(&request, cx.env) {

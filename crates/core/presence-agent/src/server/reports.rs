@@ -5,6 +5,7 @@ use placement::PresentityKey;
 use presence::package;
 use presence::registration::LOG_OUT;
 use presence::status::MAX_EXPIRES;
+use sip::control::BindingFinding;
 use sip::{CheckedHeaders, Message, Method, OwnRequests, Signed};
 
 use crate::auth::AuthorisationRequest;
@@ -15,7 +16,7 @@ use crate::requests::intent::{ClientRequest, Intent};
 use crate::requests::register::{RegisterAction, RegisterRequest};
 use crate::requests::report::ObservedCall;
 use crate::requests::responses::Refusal;
-use crate::server::{Server, limits, parsing};
+use crate::server::{Server, bindings, limits, parsing};
 
 /// The upstream has granted the lifetime of a reported binding. An app that is woken by push (RFC 8599) may get months.
 const REPORTED: Expires = Expires { min: 0, default: 3_600, max: MAX_EXPIRES };
@@ -63,6 +64,8 @@ impl Server<'_> {
         let account = main.to_string();
         intent.set_presentity(&client, main, &cx.keys.tags);
         let is_outdated = match &mut intent {
+            // The log compares a finding with the binding.
+            Intent::Register(_) if BindingFinding::of(&client.request).is_some() => false,
             Intent::Register(register) if client.request.extension(LOG_OUT).is_none() => {
                 is_registered_anew(cx, register, client.request.call_id())
             }
@@ -93,6 +96,9 @@ fn parse_report(
         return Err(Refusal::Unavailable);
     }
     if request.method() == Method::Register {
+        if BindingFinding::of(request).is_some_and(|finding| !bindings::is_wanted(cx, finding)) {
+            return Err(Refusal::UnknownTransaction);
+        }
         let mut register = RegisterRequest::with_lifetimes(request, checked, cx.env, REPORTED)?;
         return match register.flaw.take() {
             Some(flaw) => Err(flaw),

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use placement::PresentityKey;
 use presence::package;
+use sip::control::ReportedSource;
 use sip::{Message, Name, OwnRequests, RateLimiter, Signed, SourceNetwork, TooOften};
 
 use crate::auth::identity::{self, Authenticator, Claim};
@@ -12,15 +13,19 @@ use crate::auth::{
 };
 use crate::config::AgentConfig;
 use crate::context::{AgentOutput, Context};
+use crate::features::vouches::lookups::VouchLookups;
 use crate::requests::intent::{ClientRequest, Intent};
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::SubscribeKind;
 use crate::server::limits;
 use crate::shard::{Bound, route_flow, route_uri};
+use crate::values::Ticket;
 use crate::values::next_hop::recorded_flow;
 
 pub(crate) struct Senders {
     pub authenticator: Authenticator,
+    /// For the pending requests whose senders may have a vouch.
+    pub vouches: VouchLookups<Ticket>,
     /// The requests of each account, by the hash of its name. Only authenticated requests count, so a client cannot use up
     /// another account's rate.
     rates: RateLimiter<u64>,
@@ -33,13 +38,15 @@ impl Senders {
         let limits = &config.limits;
         Senders {
             authenticator: Authenticator::new(config),
+            vouches: VouchLookups::default(),
             rates: RateLimiter::new(limits.requests_per_account, limits.requesting_accounts),
             wrong_passwords: RateLimiter::new(limits.wrong_passwords, limits.requesting_accounts),
         }
     }
 
-    /// Counts the tables that have dropped entries for lack of room since the last call.
+    /// Counts the tables that have dropped entries for lack of room since the last call, and ends overdue lookups.
     pub fn tick(&mut self, cx: &mut Context<'_>) {
+        self.vouches.handle_timeout(cx.now.monotonic);
         if self.authenticator.take_overflowed() {
             cx.outbox.note_full(Bound::NonceCounts);
         }
@@ -54,6 +61,7 @@ impl Senders {
         cx: &Context<'_>,
         client: &ClientRequest,
         intent: &Intent,
+        vouch: Option<Claim>,
     ) -> Result<AuthorisationRequest, Refusal> {
         let request = &client.request;
         let sender = client.sender.as_ref();
@@ -62,7 +70,7 @@ impl Senders {
             Some(Signed::Sender) => Some(verified_sender(cx, client)?),
             _ => self.authenticator.asserted(request, realm),
         };
-        let claim = match known.or_else(|| dialog_claim(cx, request, intent)) {
+        let claim = match known.or(vouch).or_else(|| dialog_claim(cx, request, intent)) {
             Some(claim) => claim,
             None => self.authenticator.claim(client, realm, cx.now)?,
         };
@@ -79,6 +87,26 @@ impl Senders {
         };
         let watcher = watcher.map_or_else(String::new, |sender| sender.as_str().to_owned());
         Ok(AuthorisationRequest { subject, proof: claim.proof, watcher, realm: realm.to_owned() })
+    }
+
+    /// As [`Self::count_attempt`], for a SIP request. Behind a trusted proxy the source is the address that the proxy reports.
+    pub(super) fn count_digest(
+        &mut self,
+        cx: &mut Context<'_>,
+        account: &str,
+        client: &ClientRequest,
+        checked: Result<(), Refusal>,
+    ) -> Result<(), Refusal> {
+        let Some(ReportedSource(source)) = ReportedSource::of(&client.request) else {
+            return self.count_attempt(cx, account, &client.source, checked);
+        };
+        // All phones behind the proxy have the same flow, so a registered phone is known by the Call-ID of its REGISTER.
+        let mut bindings =
+            cx.shard.presentity_of(account).into_iter().flat_map(|state| state.bindings.iter());
+        if bindings.any(|binding| binding.call_id == client.request.call_id()) {
+            return checked;
+        }
+        self.count_attempt(cx, account, &source.to_string(), checked)
     }
 
     /// Counts a checked password against the wrong ones that a source may try for an account. Beyond them even the right password
@@ -139,7 +167,10 @@ impl Senders {
                 Intent::Call(_) | Intent::Message(_) => true,
                 Intent::Publish(_) => {
                     let is_of_domain = domain(account) == domain(presentity);
-                    authorisation.is_delegate || authorisation.publishes_for_domain && is_of_domain
+                    // A vouch gives the rights of a phone, not those of a PBX.
+                    let is_pbx =
+                        authorisation.publishes_for_domain && !matches!(question.proof, Proof::Vouched(_));
+                    authorisation.is_delegate || is_pbx && is_of_domain
                 }
                 Intent::Register(_) | Intent::Dial(_) | Intent::Observe(_) => false,
             };
@@ -218,7 +249,8 @@ pub(super) fn note_login(
     };
     cx.outbox.push(AgentOutput::LoginRefused(LoginRefused {
         account: question.subject.account.clone(),
-        source: client.source.clone(),
+        source: ReportedSource::of(&client.request)
+            .map_or_else(|| client.source.clone(), |source| source.0.to_string()),
         call_id: client.request.call_id().to_owned(),
         why,
         reason: authorisation.reason.clone(),

@@ -38,6 +38,8 @@ pub struct Numbers {
     pub cseq: u32,
     pub lifetime: Lifetime,
     pub state: WatcherStatus,
+    /// The subscription lasts only while a PBX vouches for its flow.
+    pub is_vouched: bool,
 }
 
 /// Where each value ends, in the order of the text. Between two values is the text that separates them in a NOTIFY.
@@ -85,6 +87,7 @@ impl Dialog {
             cseq: request.cseq,
             lifetime: Lifetime(request.expires),
             state: request.state().into(),
+            is_vouched: request.is_vouched,
         };
         let routes = Routes::new(&fields.route_set);
         let shared = SharedHeaders::new(fields.shared);
@@ -237,6 +240,7 @@ impl Dialog {
             expires: self.numbers.lifetime.0,
             state: self.numbers.state.into(),
             is_by_further_address: self.is_by_alias,
+            is_vouched: self.numbers.is_vouched,
             extensions: self.shared.extensions.as_deref().cloned(),
             ..v1::Subscribe::default()
         };

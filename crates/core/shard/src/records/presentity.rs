@@ -11,10 +11,13 @@ use presence::position::Position;
 use presence::publication::{
     Publication, PublicationChange, Publications, Publish, PublishingClient, Request,
 };
-use presence::registration::{Bindings, ContactRequest, Register, RegisterRequest, Registered};
+use presence::registration::{
+    Binding, BindingReport, Bindings, ContactRequest, Register, RegisterRequest, Registered,
+};
 use presence::repeat::RequestId;
 use presence::time::{Lifetime, Timestamp};
 use proto::v1;
+use sip::control::{BindingFinding, PbxVouch};
 
 use super::history::{History, HistoryEntry, SourceEvent, SourceEventKind, phone};
 use super::positions::Positions;
@@ -247,6 +250,19 @@ impl Presentity {
         Ok((Changed { visibly, forgotten, full, recorded: None }, has_other_contacts))
     }
 
+    pub(crate) fn amend_binding(
+        &mut self,
+        matches: impl Fn(&Binding) -> bool,
+        finding: BindingFinding,
+        moment: Moment,
+    ) -> Changed {
+        let reachable = self.is_reachable();
+        let removed = self.bindings.amend(matches, finding);
+        let visibly = self.changed("presence", reachable != self.is_reachable(), moment);
+        let forgotten = removed.iter().map(|binding| binding.changed_by.superseded()).collect();
+        Changed { visibly, forgotten, full: None, recorded: None }
+    }
+
     /// Removes expired records. The requests that made or changed them get tombstones, so that a late copy does not
     /// restore them; for a publication with its last entity-tag.
     pub(crate) fn expire(&mut self, moment: Moment) -> Expired {
@@ -300,7 +316,7 @@ impl Presentity {
     }
 
     pub fn is_reachable(&self) -> bool {
-        !self.bindings.is_empty()
+        self.bindings.iter().any(|binding| !binding.is_flow_dead)
     }
 
     /// Returns whether the state of the mailbox is known, or was.
@@ -501,6 +517,11 @@ fn publish_request(publish: v1::Publish, expires_from: Timestamp, moment: Moment
     }
 }
 
+pub(crate) fn binding_report(record: &v1::ReportedBinding, at: Timestamp) -> Box<BindingReport> {
+    let vouch = record.nonce.and_then(|nonce| PbxVouch::named(nonce, &record.flaw));
+    Box::new(BindingReport { address: record.address, at, vouch })
+}
+
 fn register_request(register: v1::Register, moment: Moment) -> Register {
     let request = if register.remove_all {
         RegisterRequest::RemoveAll
@@ -512,6 +533,7 @@ fn register_request(register: v1::Register, moment: Moment) -> Register {
             q: binding.q,
             route: binding.route.into(),
             lifetime: Lifetime(binding.expires),
+            report: binding.report.map(|report| binding_report(&report, moment.now)),
         });
         RegisterRequest::Contacts(contacts.collect())
     };

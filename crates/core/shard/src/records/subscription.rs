@@ -119,6 +119,11 @@ impl Subscription {
         self.ended.is_none()
     }
 
+    /// Returns whether the subscription is live, and ends with the vouch for its flow.
+    pub fn needs_vouch(&self) -> bool {
+        self.dialog.numbers.is_vouched && self.is_live()
+    }
+
     /// Returns whether the subscription has timed out before it was approved (RFC 3857 section 4.7.1).
     pub fn is_waiting(&self) -> bool {
         self.ended == Some(Ended::Timeout) && self.is_pending()

@@ -23,6 +23,8 @@ pub(super) struct Indexes {
     watchers: Watchers,
     /// The ended subscriptions that are kept because their watchers wait for approval.
     waiting: Watchers,
+    /// The number of live subscriptions of each watcher that depend on a vouch.
+    vouched: Tally<PresentityKey>,
     /// The number of live subscriptions per source address, according to the flow in their first route.
     sources: Tally<SourceNetwork>,
     records: RecordCounts,
@@ -68,6 +70,10 @@ impl Indexes {
         self.counted
             .extend(lost.map(|account| (account, -1)).into_iter().chain(gained.map(|account| (account, 1))));
         self.waiting.replace(id, [before, after], Subscription::is_kept_waiting);
+        let vouched_watcher = |subscription: &Subscription| {
+            subscription.needs_vouch().then(|| PresentityKey::restored(subscription.dialog.watcher()))
+        };
+        self.vouched.replace(before.and_then(vouched_watcher), after.and_then(vouched_watcher));
         self.ended = self.ended + ended(after) - ended(before);
         self.note_watcher(id, before, after);
         // Most refreshes use the same route.
@@ -104,6 +110,10 @@ impl Indexes {
         } else if !self.told_of_watchers.0.is_empty() {
             self.changed_watchers.push(subscription.clone());
         }
+    }
+
+    pub fn vouched_watchers(&self) -> impl Iterator<Item = &PresentityKey> {
+        self.vouched.0.keys()
     }
 
     pub fn waiting_of(&self, watcher: &str) -> impl Iterator<Item = SubscriptionId> {

@@ -1,5 +1,6 @@
 //! [`Shard`], and the commands that change a presentity. The other commands, the indexes and the snapshots have a file each.
 
+mod bindings;
 mod calendar_time;
 mod catalogue;
 mod catalogue_move;
@@ -69,6 +70,8 @@ pub struct Shard {
     level: Level,
     /// The group was founded at level 3 or later; see [`Shard::is_strict`].
     is_strict: bool,
+    /// Recorded from level 4 on.
+    founded_level: Level,
     uploads: Uploads,
     catalogue: Catalogue,
     recorded: RecordedCatalogue,
@@ -97,6 +100,10 @@ pub enum Effect {
     AddressesChanged(PresentityKey),
     /// A phone of a user with messages or a mailbox has registered.
     Registered(PresentityKey),
+    /// A user with a vouch has registered.
+    Vouched(PresentityKey),
+    /// A flow has lost its vouch for this user.
+    VouchEnded(PresentityKey),
     /// A phone has registered over a new flow.
     PhoneMoved(Box<v1::MovePhone>),
     /// The history of a presentity has a new entry.
@@ -106,6 +113,8 @@ pub enum Effect {
     CatalogueRecorded {
         has_new_rules: bool,
     },
+    /// Pages or programs follow these users.
+    OnBoards(Vec<PresentityKey>),
     NotifyDue(SubscriptionId),
     SubscriptionEnded(SubscriptionId),
     /// Billing changed its decision.
@@ -179,6 +188,7 @@ impl Shard {
             Kind::SetSource(source) if self.is_outdated(source.term) => Applied::done(),
             Kind::SetSource(source) => self.set_source(source, moment),
             Kind::Register(register) => self.register(register, moment),
+            Kind::AmendBinding(amend) => self.amend_binding(&amend, moment),
             Kind::SetDocument(set) => match set.place() {
                 v1::DocumentPlace::Group => self.set_document(set, moment),
                 v1::DocumentPlace::Catalogue => self.set_in_catalogue(set, moment),
@@ -200,8 +210,11 @@ impl Shard {
             Kind::Boot(boot) => {
                 self.level = self.level.max(Level::new(boot.level));
                 // A restored backup has no nodes either, but it has records.
-                self.is_strict |=
-                    self.level >= Level::THIRD && self.is_new() && self.slots.values().next().is_none();
+                let is_founding = self.is_new() && self.slots.values().next().is_none();
+                self.is_strict |= is_founding && self.level >= Level::THIRD;
+                if is_founding && self.level >= Level::FOURTH {
+                    self.founded_level = self.level;
+                }
                 self.skip_empty_move(&boot);
                 self.boot(&boot)
             }
@@ -218,6 +231,10 @@ impl Shard {
             Kind::Erase(erase) => self.erase(&erase, moment),
             Kind::MovePhone(phone) => Applied { effects: self.follow_phone(&phone), ..Applied::done() },
             Kind::Read(_) => Applied::done(),
+            Kind::NoteBoards(boards) => {
+                let users = boards.users.iter().map(|user| PresentityKey::restored(user.as_str()));
+                Applied::done().with(Some(Effect::OnBoards(users.collect())))
+            }
         }
     }
 
@@ -249,6 +266,11 @@ impl Shard {
     /// Returns whether the rules that refuse more than level 2 did are on by default, because no user relies on their absence.
     pub fn is_strict(&self) -> bool {
         self.is_strict
+    }
+
+    /// Does the same for the rules that level 4 or a later level adds.
+    pub fn is_founded_at(&self, level: Level) -> bool {
+        self.founded_level >= level
     }
 
     /// Returns whether the Boot of this start of a manager is in the log.
@@ -413,52 +435,6 @@ impl Shard {
         applied.with(audited.filter(|_| has_changed))
     }
 
-    fn register(&mut self, register: v1::Register, moment: Moment) -> Applied {
-        let key = PresentityKey::restored(&register.aor);
-        let slot = Slot::of(&key);
-        let request = RequestId::asked(&register.repeat_key, moment.now);
-        if self.has_outdated_id(&request) && !self.has_applied(&key, request.key) {
-            return Applied::refused(CommandRefusal::OutdatedId);
-        }
-        if self.find_tombstone(slot, &request).is_some() {
-            return Applied::outcome(Outcome::Registered);
-        }
-        // From level 2 on.
-        let changed_flow =
-            request.has_branch().then(|| self.changed_flow(&key, &register, &request)).flatten();
-        let mut has_other_contacts = false;
-        let mut has_mailbox = false;
-        let applied = self.change(key.clone(), slot, EntityTag::default(), moment, |presentity| {
-            let (changed, are_other) = presentity.register(register, moment)?;
-            (has_other_contacts, has_mailbox) = (are_other, presentity.has_mailbox());
-            Ok((Outcome::Registered, changed))
-        });
-        let has_news = has_mailbox || self.indexes.has_messages(&key);
-        let mut applied = applied.with(has_news.then(|| Effect::Registered(key.clone())));
-        if has_other_contacts {
-            applied.effects.extend(self.report_contacts(&key, moment));
-        }
-        if let (Outcome::Registered, Some(phone)) = (&applied.outcome, changed_flow) {
-            applied.effects.extend(self.follow_phone(&phone));
-            applied.effects.push(Effect::PhoneMoved(Box::new(phone)));
-        }
-        applied
-    }
-
-    /// Marks a presentity whose contacts changed, if they are watched (RFC 3680). Only from level 3 on can they be.
-    fn report_contacts(&mut self, key: &PresentityKey, moment: Moment) -> Option<Effect> {
-        let mut watchers = self.presentity(key)?.watchers.iter().filter_map(|id| self.subscription(*id));
-        if !watchers.any(|watcher| watcher.dialog.event() == package::REGISTRATIONS) {
-            return None;
-        }
-        self.slots
-            .get_mut(Slot::of(key))
-            .presentity_mut(key)
-            .positions
-            .set(package::REGISTRATIONS, moment.at);
-        Some(Effect::PresentityChanged(key.clone()))
-    }
-
     /// Changes a presentity. Requests whose records the change removes get a tombstone with `tag`.
     fn change(
         &mut self,
@@ -533,11 +509,13 @@ impl Shard {
 
     fn expire_presentity(&mut self, key: PresentityKey, moment: Moment, effects: &mut Vec<Effect>) {
         let slot = Slot::of(&key);
+        let vouched = self.vouched_routes(&key);
         let presentity = self.slots.get_mut(slot).presentity_mut(&key);
         let contacts = presentity.bindings.len();
         let Expired { visibly, forgotten, recorded } = presentity.expire(moment);
         if presentity.bindings.len() != contacts {
             effects.extend(self.report_contacts(&key, moment));
+            effects.extend(self.report_ended_vouch(&key, &vouched));
         }
         self.update_indexes(&key);
         for (request, tag) in forgotten {

@@ -22,7 +22,7 @@ use super::documents::Uploads;
 use super::slots::{SlotState, Slots, Tombstone};
 use super::{NodeState, Shard};
 use crate::level::Level;
-use crate::records::presentity::own;
+use crate::records::presentity::{binding_report, own};
 use crate::records::shared_text::SharedText;
 use crate::records::{Dialog, Ended, History, Presentity, Source, Subscription, SubscriptionId};
 
@@ -80,6 +80,7 @@ impl Shard {
             checksums: self.checksums.records(),
             level: self.level.recorded(),
             is_strict: self.is_strict,
+            founded_level: self.founded_level.recorded(),
             uploads: self.uploads.records(),
             erased: self.erased,
             catalogue: self.catalogue_header(),
@@ -118,6 +119,7 @@ impl Shard {
         self.calendar = header.calendar.unwrap_or_default();
         self.level = Level::new(header.level);
         self.is_strict = header.is_strict;
+        self.founded_level = Level::new(header.founded_level);
         self.erased = header.erased;
         self.restore_catalogue_header(header.catalogue.unwrap_or_default());
         self.expires_from = Timestamp(header.expires_from);
@@ -314,6 +316,13 @@ fn binding_record(binding: &Binding) -> v1::Binding {
         cseq: binding.cseq,
         repeat_key: binding.changed_by.record().into(),
         route: binding.route.to_string(),
+        report: binding.report.as_ref().map(|report| v1::ReportedBinding {
+            address: report.address,
+            at: report.at.0,
+            nonce: report.vouch.map(|vouch| vouch.nonce),
+            flaw: report.vouch.map_or("", |vouch| vouch.flaw_name()).to_owned(),
+        }),
+        is_flow_dead: binding.is_flow_dead,
     }
 }
 
@@ -365,6 +374,8 @@ fn binding(record: v1::Binding) -> Binding {
         reg_id: record.reg_id,
         q: record.q,
         route: record.route.into(),
+        report: record.report.map(|report| binding_report(&report, Timestamp(report.at))),
+        is_flow_dead: record.is_flow_dead,
         expires_at: Timestamp(record.expires_at),
         call_id: record.call_id,
         cseq: record.cseq,

@@ -71,6 +71,7 @@ impl Shard {
             Kind::Publish(publish) => &publish.presentity,
             Kind::SetSource(source) => &source.presentity,
             Kind::Register(register) => &register.aor,
+            Kind::AmendBinding(amend) => &amend.aor,
             Kind::SetDocument(set) if set.place() == v1::DocumentPlace::Group && !is_copy(set) => {
                 &set.presentity
             }

@@ -9,6 +9,7 @@ mod challenge;
 mod counts;
 mod credentials;
 mod nonce;
+mod relayed;
 
 pub use answer::{Challenge, ClientAccount};
 pub use challenge::challenges;
@@ -16,6 +17,7 @@ pub use counts::NonceCounts;
 pub use credentials::{Credentials, body_hash, credentials, ha1, response, usernames, verify};
 use md5::Md5;
 pub use nonce::{NonceState, Nonces};
+pub use relayed::{issued_nonces, sole_credentials};
 use sha2::{Digest, Sha256, Sha512_256};
 
 use crate::secret::hex;

@@ -34,6 +34,10 @@ pub fn question(question: AuthorisationRequest, source: String, deadline: Durati
         Proof::Asserted(asserted_identity) => {
             v1::AuthoriseRequest { proof: v1::Proof::Asserted.into(), asserted_identity, ..request }
         }
+        Proof::Vouched(_) => {
+            let asserted_identity = request.account.clone();
+            v1::AuthoriseRequest { proof: v1::Proof::Asserted.into(), asserted_identity, ..request }
+        }
         Proof::Digest(digest) => v1::AuthoriseRequest {
             proof: v1::Proof::Digest.into(),
             account: PresentityKey::claim(&digest.username, &request.realm),

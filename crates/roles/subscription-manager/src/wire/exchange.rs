@@ -78,6 +78,7 @@ oneof! { FeedUpdate, v1::WireUpdate, v1::wire_update::Kind {
     AliasesChanged(watcher) = AliasesChanged(watcher),
     HasAliases = HasAliases(()),
     MovedPhones(user, moves) = MovedPhones(v1::WireMovedPhones { user, moves }),
+    VouchEnded(user) = VouchEnded(user),
     QuotaScope(scope) = QuotaScope(scope),
     Quota { account, subscriptions } = Quota(v1::WireQuota { account, subscriptions }),
     Erased(progress) = Progress(progress),

@@ -563,6 +563,11 @@ impl Door {
         }
     }
 
+    /// Returns whether the answer to one request may have the values of calls.
+    pub fn may_show_calls(&self) -> bool {
+        matches!(self.way, Way::Http(_) | Way::Grpc(..)) && !self.opens_early() && self.shows.contains(&Note)
+    }
+
     /// Returns whether the door answers in another way during do not disturb.
     pub fn depends_on_status(&self) -> bool {
         ["MESSAGE", "INVITE", "GET /v1/call-decision", "CallPolicy/Decide"].contains(&&*self.covers)

@@ -78,6 +78,8 @@ fn try_all_doors(office: &Office) {
     office.store_state();
     run.each(Visitor::refresh_subscriptions);
     run.read(|_| true);
+    office.show_other_parties();
+    run.read(Door::may_show_calls);
     office.set_status("donotdisturb", "marker-note");
     run.read(Door::depends_on_status);
     run.write_without_the_right();

@@ -215,6 +215,14 @@ let token = json!({ "name": format!("{reader:?}"), "role": role, "scope": scope,
         self.wait_for("/v1/connectors/marker-connector", "\"last_error\":\"");
     }
 
+    /// Replaces the owner's call, and then lets the tenant show other parties.
+    pub fn show_other_parties(&self) {
+        let headers = "Event: dialog\r\nContent-Type: application/dialog-info+xml\r\n";
+        let call = documents::dialog_info("marker-caller");
+        self.send(&self.owner, OWNER, doors::request("PUBLISH", OWNER, headers, &call));
+        self.write("PATCH", "/v1/tenants/acme", json!({ "shows_other_parties": true }));
+    }
+
     pub fn set_status(&self, status: &str, note: &str) {
         self.put(&format!("/v1/presence/{OWNER}/sources/portal"), json!({ "status": status, "note": note }));
     }

@@ -16,6 +16,13 @@ pub enum Thing {
     Note,
     Location,
     OtherParty,
+    /// The direction and the state of a call.
+    CallValue,
+    /// The other party in the value of a call, while the tenant hides other parties.
+    HiddenPartyValue,
+    /// The other party of a later call, when the tenant shows other parties; anywhere, and in the value of the call.
+    ShownParty,
+    ShownPartyValue,
     /// The other party as a PBX reports it to `/call_state.htm`.
     ReportedNumber,
     Mailbox,
@@ -101,6 +108,11 @@ pub const RIGHTS: &[Row] = &[
     row(PrivateMeeting,  &["marker-private-meeting"],                 &[],                                                  &[KEEPERS]),
     row(Location,        &["marker-location"],                        &[&[Owner, OwnersToken, Family]],                     &[]),
     row(OtherParty,      &["marker-party"],                           &[&[Owner]],                                          &[KEEPERS]),
+    row(CallValue,       &["\"state\":\"talking\"", "state: \"talking\""], &[KEEPERS, FOLLOWERS],                           &[FRIENDS]),
+    row(HiddenPartyValue, &["\"number\":\"marker-party", "number: \"marker-party"], &[],                                    &[]),
+    // `/v1/explain` shows the keepers the owner's own lamp.
+    row(ShownParty,      &["marker-caller"],                          &[&[Owner, OwnersToken, Receptionist]],               &[KEEPERS]),
+    row(ShownPartyValue, &["\"number\":\"marker-caller", "number: \"marker-caller"], &[&[Owner, OwnersToken]],              &[&[Receptionist]]),
     row(ReportedNumber,  &["4930555012345"],                          &[],                                                  &[KEEPERS]),
     row(Mailbox,         &["1815162342"],                             &[&[Owner]],                                          &[KEEPERS]),
     // The export of a person has the texts.

@@ -209,6 +209,8 @@ impl Level3Replica {
                 }
                 *accounts.changes.entry(account).or_default() += i64::from(subscriptions) - before;
             }
+            // The listener checks all vouches when its feed begins again with the messages of level 4.
+            FeedUpdate::VouchEnded(_) => {}
             // The next heartbeat has it.
             FeedUpdate::Erased(progress) => self.progress = progress,
             FeedUpdate::Catalogue(..) | FeedUpdate::Frozen(_) => {

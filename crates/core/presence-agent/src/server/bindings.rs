@@ -1,0 +1,98 @@
+//! What a dispatcher's report adds to a REGISTER from level 4 on: the vouch of the PBX, or a finding about a binding.
+
+use std::time::Duration;
+
+use placement::PresentityKey;
+use presence::registration::Binding;
+use proto::v1;
+use proto::v1::amend_binding::Finding;
+use proto::v1::command::Kind;
+use sip::control::{BindingFinding, PbxVouch, StoredBinding, VouchFlaw};
+use sip::{Message, Signed};
+use tracing::debug;
+
+use crate::context::Context;
+use crate::shard::{Capability, Level, route_flow, route_uri, route_user};
+
+/// Returns whether a request is such a report. A request that looks signed gets this far only with a valid signature.
+pub(super) fn is_report(cx: &Context<'_>, request: &Message) -> bool {
+    Signed::of(request) == Some(Signed::Report) && cx.shard.level().has(Capability::Vouches)
+}
+
+/// Returns whether this cluster records a finding.
+pub(super) fn is_wanted(cx: &Context<'_>, finding: BindingFinding) -> bool {
+    let ends_dead_flows = cx.config.settings.end_dead_flows.unwrap_or(cx.shard.is_founded_at(Level::FOURTH));
+    cx.shard.level().has(Capability::Vouches) && (finding != BindingFinding::FlowDead || ends_dead_flows)
+}
+
+/// Returns the command for a report, given the command for the same REGISTER of a phone.
+pub(super) fn command(cx: &Context<'_>, report: &Message, mut register: v1::Register) -> Kind {
+    if let Some(finding) = BindingFinding::of(report) {
+        let finding = match finding {
+            BindingFinding::FlowAlive => Finding::FlowAlive,
+            BindingFinding::FlowDead => Finding::FlowDead,
+            BindingFinding::Unlisted => Finding::Unlisted,
+        };
+        let v1::Binding { contact, route, .. } = register.bindings.pop().unwrap_or_default();
+        let v1::Register { aor, cseq, .. } = register;
+        return Kind::AmendBinding(v1::AmendBinding { aor, contact, route, cseq, finding: finding.into() });
+    }
+    let user = PresentityKey::restored(&register.aor);
+    for binding in &mut register.bindings {
+        let vouch =
+            PbxVouch::of(report).map(|reported| continued(cx, &user, binding, reported).unwrap_or(reported));
+        if let Some(flaw) = vouch.and_then(|vouch| vouch.flaw) {
+            debug!(%user, cause = flaw.advice(), "A registration is no vouch");
+        }
+        binding.report = Some(v1::ReportedBinding {
+            address: registered_address(report),
+            at: 0,
+            nonce: vouch.map(|vouch| vouch.nonce),
+            flaw: vouch.map_or("", |vouch| vouch.flaw_name()).to_owned(),
+        });
+    }
+    Kind::Register(register)
+}
+
+/// Returns the bindings that the dispatcher compares with those in the upstream's 200.
+pub(super) fn stored(cx: &Context<'_>, report: &Message, user: &PresentityKey) -> Vec<StoredBinding> {
+    if BindingFinding::of(report).is_some() {
+        return Vec::new();
+    }
+    let address = registered_address(report);
+    let described = |binding: &Binding| {
+        let reported = binding.report.as_ref().filter(|reported| reported.address == address)?;
+        Some(StoredBinding {
+            age: Duration::from_millis(cx.shard.stamp().0.saturating_sub(reported.at.0)),
+            cseq: binding.cseq,
+            token: route_user(route_uri(binding.route.as_bytes())?)?.to_owned(),
+            contact: binding.contact.clone(),
+        })
+    };
+    let bindings = cx.shard.presentity(user).into_iter().flat_map(|state| state.bindings.iter());
+    bindings.filter_map(described).collect()
+}
+
+/// Returns the stored vouch that a REGISTER continues. Phones use a nonce again, also at a dispatcher that has not seen its challenge,
+/// and some PBXs do not challenge the refresh of a binding.
+fn continued(
+    cx: &Context<'_>,
+    user: &PresentityKey,
+    new: &v1::Binding,
+    reported: PbxVouch,
+) -> Option<PbxVouch> {
+    if !matches!(reported.flaw, Some(VouchFlaw::UnknownNonce | VouchFlaw::Unchallenged)) {
+        return None;
+    }
+    let flow = route_flow(&new.route)?;
+    cx.shard.vouched_bindings(user).find_map(|stored| {
+        let vouch = stored.vouch()?;
+        let has_same_nonce = reported.flaw == Some(VouchFlaw::UnknownNonce) && vouch.nonce == reported.nonce;
+        let is_refresh = stored.contact == new.contact && route_flow(&stored.route)?.has_socket_of(&flow);
+        (has_same_nonce || is_refresh).then_some(vouch)
+    })
+}
+
+fn registered_address(report: &Message) -> u64 {
+    placement::hash(report.to().map_or("", |to| to.uri).as_bytes())
+}

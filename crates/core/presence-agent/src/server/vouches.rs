@@ -1,0 +1,143 @@
+//! Identifies a sender by the vouch of a PBX: the request has come over a flow over which the user in From has registered.
+//!
+//! A sender without a vouch may still have a password here. Otherwise the request is refused at once, and the dispatcher repeats it
+//! while a REGISTER may be on its way. If the request waited here, the dispatcher would send copies to other managers, and one of
+//! them could store the request after the phone had got the refusal.
+
+use placement::PresentityKey;
+use sip::control::{Offer, Unvouched};
+
+use crate::api::UserVouches;
+use crate::auth::identity::Claim;
+use crate::auth::{Authorisation, AuthorisationRequest, Proof};
+use crate::context::Context;
+use crate::context::pending::Waiting;
+use crate::requests::intent::{ClientRequest, Intent};
+use crate::requests::responses::Refusal;
+use crate::requests::subscribe::SubscribeKind;
+use crate::server::Server;
+use crate::shard::Capability;
+
+impl Server<'_> {
+    /// Returns the sender if a vouch could identify it. `question` follows from the request's own credentials.
+    pub(super) fn sender_to_look_up(
+        &self,
+        cx: &Context<'_>,
+        client: &ClientRequest,
+        question: &Result<AuthorisationRequest, Refusal>,
+    ) -> Option<PresentityKey> {
+        let is_identified = question.as_ref().is_ok_and(|question| !question.proof.is_digest());
+        if is_identified || !cx.shard.level().has(Capability::Vouches) {
+            return None;
+        }
+        let flow = self.senders.authenticator.vouchable_flow(&client.request)?;
+        // A digest that leads to a question has the nonce of its flow.
+        let is_source_proven = flow.transport.reliable() || question.is_ok();
+        client.sender.clone().filter(|_| is_source_proven)
+    }
+
+    pub(super) fn look_up_vouches(
+        &mut self,
+        cx: &mut Context<'_>,
+        client: ClientRequest,
+        intent: Intent,
+        sender: PresentityKey,
+    ) {
+        let ticket = cx.outbox.pending.add(Waiting::Vouches { client, intent });
+        self.senders.vouches.start(cx, sender, ticket);
+        self.resume_vouched(cx);
+    }
+
+    /// Continues the requests whose lookups have ended.
+    pub fn resume_vouched(&mut self, cx: &mut Context<'_>) {
+        while let Some((ticket, vouches)) = self.senders.vouches.poll() {
+            let Some(Waiting::Vouches { client, mut intent }) = cx.outbox.pending.take(ticket) else {
+                continue;
+            };
+            let Some(vouches) = vouches else {
+                self.responder.refuse_stateless(cx, client, &Refusal::Unavailable);
+                continue;
+            };
+            // The dialog may have reached this replica during the lookup, and then identifies the sender.
+            if let Intent::Subscribe(subscribe) = &mut intent
+                && let Some(known) = cx.shard.subscription_of(&subscribe.local_tag)
+            {
+                subscribe.is_vouched = known.needs_vouch();
+            }
+            let claim = self.vouched_claim(&client, &intent, vouches);
+            let question = self.senders.authorisation_request(cx, &client, &intent, claim);
+            self.ask_billing(cx, client, intent, question);
+        }
+    }
+
+    /// Returns whether only a registration, or the entry in the directory that follows it, can make a request succeed.
+    pub(super) fn awaits_vouch(
+        &self,
+        cx: &Context<'_>,
+        client: &ClientRequest,
+        question: &AuthorisationRequest,
+        answer: &Authorisation,
+    ) -> bool {
+        match &question.proof {
+            Proof::Vouched(user) => {
+                // The alias in From may have passed to another user since the registration.
+                let is_of_another = answer.identity.as_ref().is_some_and(|identity| identity != user);
+                is_of_another || cx.config.has_accounts && answer.is_unknown
+            }
+            // The phone has used its password at the PBX, which is no failed log-in.
+            Proof::Digest(_) => {
+                let has_no_password = answer.is_unknown || cx.config.has_accounts && !answer.has_secret();
+                has_no_password && self.senders.authenticator.flow_at_pbx(&client.request).is_some()
+            }
+            Proof::Dialog | Proof::Asserted(_) => false,
+        }
+    }
+
+    /// Refuses a request whose credentials are missing or not accepted.
+    pub(super) fn refuse_unidentified(
+        &mut self,
+        cx: &mut Context<'_>,
+        client: ClientRequest,
+        intent: &Intent,
+        refusal: &Refusal,
+    ) {
+        let Some(flow) = self.senders.authenticator.flow_at_pbx(&client.request) else {
+            return self.responder.refuse_stateless(cx, client, refusal);
+        };
+        let may_have_password = !cx.config.has_accounts || cx.env.served.catalogue.has_sip_passwords();
+        let needs_vouch = match refusal {
+            Refusal::Challenge(_) => flow.transport.reliable() && !may_have_password,
+            Refusal::WrongCredentials | Refusal::TooMuch { .. } => true,
+            // Only a sender who has proved the password gets the reason of a denial.
+            Refusal::Denied { status: 403, reason } => reason.is_empty(),
+            _ => false,
+        };
+        if needs_vouch {
+            self.refuse_unvouched(cx, client, intent);
+        } else {
+            self.responder.refuse_stateless(cx, client, refusal);
+        }
+    }
+
+    pub(super) fn refuse_unvouched(&mut self, cx: &mut Context<'_>, client: ClientRequest, intent: &Intent) {
+        let is_single_key = matches!(intent, Intent::Subscribe(subscribe) if !subscribe.is_list() && subscribe.kind != SubscribeKind::InDialog);
+        let next = if is_single_key && Offer::of(&client.request) == Some(Offer::Upstream) {
+            Unvouched::Relay
+        } else {
+            Unvouched::Refuse
+        };
+        self.responder.refuse_stateless(cx, client, &Refusal::Unvouched(next));
+    }
+
+    fn vouched_claim(&self, client: &ClientRequest, intent: &Intent, vouches: UserVouches) -> Option<Claim> {
+        let flow = self.senders.authenticator.vouchable_flow(&client.request)?;
+        // Over UDP the NOTIFYs may go to another port than the responses.
+        if let Intent::Subscribe(subscribe) = intent
+            && !subscribe.flow?.has_socket_of(&flow)
+        {
+            return None;
+        }
+        let account = client.sender.as_ref()?.to_string();
+        vouches.covers(&flow).then_some(Claim { account, proof: Proof::Vouched(vouches.user) })
+    }
+}
