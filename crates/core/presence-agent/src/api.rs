@@ -19,6 +19,7 @@ use presence::status::{AltContact, Status};
 use presence::time::Timestamp;
 use proto::Precondition;
 use proto::v1;
+use sip::control::VouchFlaw;
 
 pub use self::person_edit::{PersonEdit, check_condition};
 pub use crate::shard::DomainDocuments;
@@ -51,6 +52,10 @@ pub enum ApiRequest {
     AllLists,
     /// The first few addresses of a domain that have documents, kept messages or a history.
     StoredIn(String),
+    /// The flows for which a PBX vouches. The address may be an alias.
+    Vouches(PresentityKey),
+    /// A few users of these domains whose phones are registered without a vouch.
+    Unvouched(Vec<String>),
     /// What this group stores for all domains, unless that still has this version.
     DomainDocuments(Option<u64>),
     /// Done once every command committed before is applied at this replica.
@@ -103,6 +108,7 @@ impl ApiRequest {
             | Self::Decide { called: key, .. }
             | Self::Explain { presentity: key, .. }
             | Self::Belongings(key)
+            | Self::Vouches(key)
             | Self::State(key)
             | Self::HasState(key)
             | Self::Sources(key)
@@ -116,6 +122,7 @@ impl ApiRequest {
             | Self::AllLists
             | Self::LastNotify(_)
             | Self::StoredIn(_)
+            | Self::Unvouched(_)
             | Self::DomainDocuments(_)
             | Self::CatchUp
             | Self::LogIn(_)
@@ -140,6 +147,16 @@ impl ApiRequest {
             _ => None,
         }
     }
+}
+
+/// The flows over which requests count in the name of a user.
+#[derive(Clone, Debug, PartialEq)]
+pub struct UserVouches {
+    /// The main address. If it differs from the requested address, only its own group has the routes.
+    pub user: PresentityKey,
+    pub routes: Vec<String>,
+    /// The replica has the lease.
+    pub is_current: bool,
 }
 
 /// The user name and password of an account.
@@ -380,6 +397,8 @@ pub enum ApiReply {
     /// The messages are encoded.
     Belongings(Vec<v1::Phone>, Vec<Bytes>),
     Addresses(Vec<PresentityKey>),
+    Vouches(UserVouches),
+    Unvouched(Vec<(PresentityKey, VouchFlaw)>),
     DomainDocuments(Option<DomainDocuments>),
     /// The account whose credentials are right.
     LoggedIn(PresentityKey),

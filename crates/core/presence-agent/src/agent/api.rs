@@ -16,6 +16,7 @@ use crate::auth::AuthorisationRequest;
 use crate::context::pending::AfterAdmission;
 use crate::context::pending::AuthorisationPurpose;
 use crate::features::calls::decision;
+use crate::features::vouches::lookups;
 use crate::gate::Reader;
 use crate::operations::reads;
 use crate::operations::{self, boards, catalogue, log_in, writes};
@@ -77,6 +78,8 @@ impl Agent {
                 ApiReply::Addresses(self.notifier.lists().stored_addresses())
             }
             ApiRequest::StoredIn(domain) => ApiReply::Addresses(reads::stored_in(cx, &domain)),
+            ApiRequest::Vouches(address) => ApiReply::Vouches(lookups::stored(cx, &address)),
+            ApiRequest::Unvouched(domains) => ApiReply::Unvouched(lookups::unvouched(cx, &domains)),
             ApiRequest::DomainDocuments(known) => {
                 ApiReply::DomainDocuments(self.shard.domain_documents(known))
             }

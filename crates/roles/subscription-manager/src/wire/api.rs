@@ -11,6 +11,7 @@ use presence::time::Timestamp;
 use presence_agent::shard::{CommandRefusal, HistoryEntry, Level, SourceEvent, WatcherStatus};
 use presence_agent::{Bound, api};
 use proto::v1;
+use sip::control::VouchFlaw;
 
 use super::WireFault;
 use super::form::{
@@ -28,6 +29,8 @@ oneof! { api::ApiRequest, v1::WireApiRequest, v1::wire_api_request::Kind {
     Lists = Lists(()),
     AllLists = AllLists(()),
     StoredIn(domain) = StoredIn(domain),
+    Vouches(address) = Vouches(address),
+    Unvouched(domains) = Unvouched(v1::Addresses { addresses: domains }),
     DomainDocuments(version) = DomainDocuments(v1::WireKnownVersion { version }),
     CatchUp = CatchUp(()),
     LogIn(login) = LogIn(login),
@@ -80,6 +83,8 @@ oneof! { api::ApiReply, v1::WireApiReply, v1::wire_api_reply::Kind {
     Glanced(glances) = Glanced(v1::WireGlances { glances }),
     Belongings(phones, messages) = Belongings(v1::WireBelongings { phones, messages }),
     Addresses(addresses) = Addresses(v1::Addresses { addresses }),
+    Vouches(vouches) = Vouches(vouches),
+    Unvouched(users) = Unvouched(v1::WireUnvouched { users }),
     DomainDocuments(documents) = DomainDocuments(v1::WireChangedDocuments { documents }),
     LoggedIn(account) = LoggedIn(account),
     Challenge(challenges) = Challenge(v1::WireChallenges { challenges }),
@@ -161,8 +166,14 @@ enumeration! { Bound, v1::WireBound {
     ServerTransactions, ClientTransactions, Calls, Pending, Verdicts, Documents, Document, DocumentShape,
     ListEntries, StoredDocuments, Uploads, Messages, WrongPasswords, NonceCounts, Publications, Sources,
     Watchers, Contacts, RequestsPerAccount, RequestingAccounts, SubscriptionsPerSource, PbxSubscriptions,
-    PeerSubscriptions, Memory, Disk,
+    PeerSubscriptions, Memory, Disk, People,
 }}
+
+fields! { api::UserVouches, v1::WireVouches { user, routes, is_current } }
+tuple! { (PresentityKey, VouchFlaw), v1::WireVouchFlaw { user, flaw } }
+convert!(VouchFlaw, String, |flaw| flaw.name().to_owned(), |name| {
+    VouchFlaw::parse(&name).ok_or(WireFault::Unknown("flaw of a vouch"))?
+});
 
 unchanged!(v1::Phone);
 convert!(api::Actor, v1::AuditEntry, |actor| actor.entry(), |entry| entry.into());

@@ -48,6 +48,7 @@ variants! { api::ApiRequest, frozen::ApiRequest {
     Counts = Counts,
 } to_wire {
     Self::AllLists => Wire::Lists,
+    Self::Vouches(_) | Self::Unvouched(_) => return Err(WireFault::Unsendable("a question about vouches")),
     Self::ChangeRoster(_) | Self::SetInCatalogue(_) => {
         return Err(WireFault::Unsendable("a change of the catalogue"));
     }
@@ -103,6 +104,8 @@ variants! { api::ApiReply, frozen::ApiReply {
     NeedsLevel(level) = NeedsLevel(level),
     Short(bound) = Short(bound),
     Unknown = Unknown,
+} to_wire {
+    Self::Vouches(_) | Self::Unvouched(_) => return Err(WireFault::Unsendable("the vouches of a user")),
 }}
 
 variants! { CommandRefusal, frozen::CommandRefusal {
@@ -200,6 +203,8 @@ names! { Bound, frozen::Bound {
     ListEntries, StoredDocuments, Uploads, Messages, WrongPasswords, NonceCounts, Publications, Sources,
     Watchers, Contacts, RequestsPerAccount, RequestingAccounts, SubscriptionsPerSource, PbxSubscriptions,
     PeerSubscriptions, Memory, Disk,
+} to_wire {
+    Self::People => return Err(WireFault::Unsendable("the limit of people")),
 }}
 
 convert!(Box<str>, String, |text| text.to_string(), |text| text.into());
