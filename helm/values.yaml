@@ -8,6 +8,8 @@ image:
 
 # The SIP domains served.
 domains: [vedette.test]
+# The PBX of these domains, as `--pbx`: 192.0.2.20 or pbx.example.com:5080. Without a source of accounts it vouches for the phones.
+pbx: ""
 # Any setting of vedette.toml, for all roles: {expires: {publish: {max: 7200}}, limits: {connections: 200000}}
 config: {}
 # Secrets whose keys are environment variables for settings, such as VEDETTE_AUTH__HTTP__LOGIN__BODY.
@@ -67,7 +69,7 @@ dispatchers:
   podAnnotations: {}
 
 # The source of the accounts is one of `accounts`, config.auth.billing and config.auth.http, or the directory of people
-# (config.manager.auth: directory). Without one, demo accounts are served.
+# (config.manager.auth: directory). Without one, and without `pbx`, demo accounts are served.
 auth:
   replicas: 2
   accounts: ""          # a Secret with accounts.toml

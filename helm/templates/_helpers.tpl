@@ -61,7 +61,17 @@
 
 {{/* Not empty if the directory of people has the accounts, so that no auth-adapter runs. */}}
 {{- define "vedette.accountsInDirectory" -}}
-{{- if eq (toString (.Values.config.manager | default dict).auth) "directory" }}yes{{ end }}
+{{- if or (eq (toString (.Values.config.manager | default dict).auth) "directory") (include "vedette.onlyVouches" .) }}yes{{ end }}
+{{- end }}
+
+{{/* Not empty if a PBX vouches for the phones in place of a source of accounts. */}}
+{{- define "vedette.onlyVouches" -}}
+{{- $auth := .Values.config.auth | default dict }}
+{{- $manager := .Values.config.manager | default dict }}
+{{- if not (or .Values.auth.accounts $auth.billing $auth.http $auth.accounts $manager.auth) }}
+{{- if .Values.pbx }}yes{{ end }}
+{{- range $manager.pbxs }}{{ if .vouches }}yes{{ end }}{{ end }}
+{{- end }}
 {{- end }}
 
 {{/* An address or a name as it stands before a port. */}}

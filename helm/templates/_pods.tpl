@@ -36,7 +36,7 @@ terminationGracePeriodSeconds: {{ .graceSeconds | default 90 }}
 containers:
   - name: {{ .role }}
     {{- include "vedette.container" . | nindent 4 }}
-    args: [{{ .command }}]
+    args: [{{ .command }}{{ if and (eq .command "manager") .root.Values.pbx }}, --pbx, {{ quote .root.Values.pbx }}{{ end }}]
     env:
       - {name: VEDETTE_CONFIG, value: /etc/vedette/vedette.yaml}
       - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}

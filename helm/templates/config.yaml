@@ -24,6 +24,7 @@
 {{- with (.Values.site).name }}{{ $_ := set $settings.manager "site" . }}{{ end }}
 {{- $auth := .Values.config.auth | default dict }}
 {{- if not (or $auth.billing $auth.http) }}{{ $_ := set $settings.auth "accounts" "/etc/vedette/accounts.toml" }}{{ end }}
+{{- if include "vedette.onlyVouches" . }}{{ $_ := unset $settings.manager "auth" }}{{ $_ := unset $settings.auth "accounts" }}{{ end }}
 {{- if .Values.dispatchers.phoneTls }}
 {{- $_ := set $settings "dispatcher" (dict "cert" "/etc/vedette/phones/tls.crt" "key" "/etc/vedette/phones/tls.key") }}
 {{- end }}

@@ -112,7 +112,8 @@ impl PbxAnswers {
                     "the entry says {kind}, but the PBX answers as {answered}; correct `kind`"
                 ))]
             }
-            (Some(kind), _) => vec![works(kind.name())],
+            (Some(PbxKind::Other), _) => vec![works("other")],
+            (Some(kind), _) => vec![works(format!("{kind}; docs/pbx-{kind}.md has its recipes"))],
         }
     }
 

@@ -52,11 +52,15 @@ impl CheckedPbx {
         check_combination(&settings)?;
         let server =
             settings.server.as_deref().map(|server| sip_server(server, guard.as_ref())).transpose()?;
+        let kind = settings.kind.as_deref().map(kind).transpose()?;
+        // Phones register at an upstream with the served domain, and all known kinds but Asterisk find users by their domain.
+        let uses_domain = settings.upstream
+            || !settings.domains.is_empty()
+            || matches!(kind, Some(PbxKind::FreeSwitch | PbxKind::Kamailio | PbxKind::OpenSips));
         let host = match (&settings.host, &server) {
             (Some(host), _) if is_host(host) => Some(host.to_ascii_lowercase()),
             (Some(_), _) => return Err(invalid("host", "is no host; write one such as pbx.example.com")),
-            // Phones register at an upstream with the served domain, and a switch tells its tenants apart by the domain.
-            (None, _) if settings.upstream || !settings.domains.is_empty() => None,
+            (None, _) if uses_domain => None,
             (None, Some(server)) if server.domain().contains(':') => Some(format!("[{}]", server.domain())),
             (None, server) => server.as_ref().map(Destination::domain),
         };
@@ -86,7 +90,6 @@ impl CheckedPbx {
             guard.as_ref(),
             limits,
         )?;
-        let kind = settings.kind.as_deref().map(kind).transpose()?;
         let proxies = settings.proxies.iter().map(String::as_str).map(network).collect::<Result<_, _>>()?;
         Ok(CheckedPbx { settings, server, kind, proxies, host, account, always, guard, control })
     }
@@ -102,6 +105,14 @@ impl CheckedPbx {
 
     pub fn has_several_domains(&self) -> bool {
         !self.settings.domains.is_empty()
+    }
+
+    /// Returns whether a stored entry takes the place of this entry of `--pbx`. It may add parts, and must keep what the flags say.
+    pub fn is_completed_by(&self, stored: &CheckedPbx) -> bool {
+        self.settings.is_of_flag
+            && stored.settings.upstream
+            && stored.server == self.server
+            && (self.kind.is_none() || stored.kind == self.kind)
     }
 
     /// Returns the host in the URIs that the users of a domain have at the PBX.

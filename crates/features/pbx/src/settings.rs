@@ -50,6 +50,9 @@ pub struct PbxSettings {
     pub proxies: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub event_socket: Option<EventSocketSettings>,
+    /// `--pbx` has made the whole entry.
+    #[serde(skip)]
+    pub is_of_flag: bool,
 }
 
 /// In `domains`: every served domain without another PBX.

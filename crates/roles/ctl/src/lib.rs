@@ -209,14 +209,16 @@ Examples:
 
 docs/connectors.md describes the settings. Secrets are not shown, and stay if the file leaves them out.")]
     Connectors(connectors::Args),
-    /// List, set or remove the PBXs of domains, and show whether they are reached
+    /// Add, check, list or remove the PBXs of domains
     #[command(after_help = "\
 Examples:
   vedette ctl pbx                                 all, with their subscriptions and the last error
+  vedette ctl pbx add acme.example 192.0.2.20     check a PBX, and relay the phones of the domain to it
+  vedette ctl pbx check                           what works, what is missing, and the lines to paste at the PBX
   vedette ctl pbx acme.example --set pbx.json     {\"server\": \"pbx.acme.example\", \"user\": \"199\", \"password\": \"...\"}
   vedette ctl pbx acme.example --remove
 
-docs/pbx.md describes the settings. Passwords are not shown, and stay if the file leaves them out.")]
+docs/pbx-reference.md describes the settings. Passwords are not shown, and stay if the file leaves them out.")]
     Pbx(pbx::Args),
     /// Explain why a watcher sees of a presentity what it sees: rules, subscription, last NOTIFY, sources
     #[command(after_help = "Example:\n  vedette ctl explain bob@vedette.test alice@vedette.test")]

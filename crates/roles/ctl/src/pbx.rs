@@ -1,5 +1,7 @@
 //! `vedette ctl pbx`: the PBXs of domains.
 
+mod entry;
+
 use std::io::Write;
 use std::path::PathBuf;
 
@@ -14,7 +16,10 @@ use super::table::Align::{Left, Right};
 use super::table::{Table, printable, printable_lines};
 
 #[derive(Debug, clap::Args)]
+#[command(args_conflicts_with_subcommands = true)]
 pub struct Args {
+    #[command(subcommand)]
+    step: Option<Step>,
     /// A served domain; without it all PBXs are listed
     domain: Option<String>,
     /// Set the PBX to that in a JSON file; - is the standard input
@@ -25,7 +30,29 @@ pub struct Args {
     remove: bool,
 }
 
+#[derive(Debug, clap::Subcommand)]
+enum Step {
+    /// Check a PBX and store it, or add parts to the present entry
+    #[command(after_help = "\
+Examples:
+  vedette ctl pbx add acme.example 192.0.2.20 --vouch
+  vedette ctl pbx add acme.example 192.0.2.20 --user 199 --password-file 199.password
+  vedette ctl pbx add acme.example 192.0.2.20 --domains '*' --event-socket 192.0.2.20 --event-socket-password-file socket.password")]
+    Add(Box<entry::Add>),
+    /// Try each part of a PBX; show what works, what is missing, and the lines to paste there
+    #[command(after_help = "Example:\n  vedette ctl pbx check acme.example")]
+    Check {
+        /// A domain of the PBX; not needed if there is one PBX
+        domain: Option<String>,
+    },
+}
+
 pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+    match args.step {
+        Some(Step::Add(add)) => return entry::add(client, *add, as_json, out).await,
+        Some(Step::Check { domain }) => return entry::check(client, domain, as_json, out).await,
+        None => {}
+    }
     let Some(domain) = args.domain else {
         return super::answer(out, as_json, &client.call(routes::PBXS).await?, list);
     };
@@ -59,32 +86,37 @@ fn list(Pbxs { pbxs }: &Pbxs) -> String {
     if pbxs.is_empty() {
         return "no PBXs".to_owned();
     }
+    let has_event_socket = pbxs.iter().any(|pbx| pbx.state.event_socket.is_some());
     let mut table = Table::new([
         ("PBX OF", Left),
         ("FROM", Left),
         ("SIP", Left),
         ("ACTIVE", Right),
         ("WANTED", Right),
-        ("AMI", Left),
+        (if has_event_socket { "LINK" } else { "AMI" }, Left),
         ("EXTENSIONS", Right),
     ]);
     let mut reasons = String::new();
-    for pbx @ Pbx { state: PbxState { defined_in, problem, sip, ami }, .. } in pbxs {
+    for pbx @ Pbx { state: PbxState { defined_in, problem, sip, ami, event_socket, .. }, .. } in pbxs {
+        let (link, control) =
+            if event_socket.is_some() { (", event socket", event_socket) } else { (", AMI", ami) };
+        let is_upstream = pbx.settings.contains_key("upstream");
         let status = |link: &Option<PbxLinkState>| {
             link.as_ref().map_or("-".to_owned(), |link| link.status.to_string())
         };
         let count = |count: Option<u64>| count.map_or("-".to_owned(), |count| count.to_string());
-        let (of_sip, of_ami) = (sip.clone().unwrap_or_default(), ami.clone().unwrap_or_default());
+        let of_sip = sip.clone().unwrap_or_default();
+        let of_control = control.clone().unwrap_or_default();
         table.row([
             pbx.domain().to_owned(),
             defined_in.to_string(),
-            status(sip),
+            if sip.is_none() && is_upstream { "relayed".to_owned() } else { status(sip) },
             count(of_sip.active),
             count(of_sip.wanted),
-            status(ami),
-            count(of_ami.extensions),
+            status(control),
+            count(of_control.extensions),
         ]);
-        for (part, reason) in [("", problem), (", SIP", &of_sip.error), (", AMI", &of_ami.error)] {
+        for (part, reason) in [("", problem), (", SIP", &of_sip.error), (link, &of_control.error)] {
             reasons.extend(
                 reason
                     .iter()

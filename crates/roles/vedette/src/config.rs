@@ -32,12 +32,16 @@ pub use limits::Limits;
 pub use log::{Log, LogFormat};
 pub use manager::{Manager, Member};
 use networks::networks;
+pub use pbxs::PbxFlags;
 use presence_agent::config::Expires;
 pub use problems::{Problems, STAND_IN};
 use serde::Deserialize;
 
 /// The variable with the settings file if there is no `--config`, also for `ctl`.
 pub const FILE: &str = ctl::CONFIG_VARIABLE;
+
+/// The value of `manager.auth` and `--auth` with which the directory of people has the accounts.
+pub const DIRECTORY: &str = "directory";
 
 /// Flags of the roles that run as processes of their own.
 #[derive(clap::Args)]
@@ -48,6 +52,8 @@ pub struct RoleArgs {
     /// Overrides one key of the file, such as manager.name=manager-2
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
+    #[command(flatten)]
+    pbx: PbxFlags,
 }
 
 /// All settings. Each role reads its own part.
@@ -170,12 +176,20 @@ const DAY: u32 = 86_400;
 
 impl RoleArgs {
     pub fn load(&self) -> anyhow::Result<Settings> {
-        load(self.config.as_ref(), &self.set)
+        let (settings, problems) = self.read()?;
+        problems.end()?;
+        Ok(settings)
     }
 
     /// Reads the valid settings, and returns the problems of the others.
     pub fn read(&self) -> anyhow::Result<(Settings, Problems)> {
-        read(self.config.as_ref(), &self.set)
+        let (mut settings, problems) = read(self.config.as_ref(), &self.set)?;
+        let has_accounts = !settings.manager.auth.is_empty() || settings.auth.named();
+        self.pbx.apply(&mut settings, has_accounts);
+        if !has_accounts && settings.has_vouching_pbx() {
+            settings.manager.auth = vec![DIRECTORY.to_owned()];
+        }
+        Ok((settings, problems))
     }
 }
 

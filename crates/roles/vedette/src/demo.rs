@@ -39,7 +39,22 @@ const COMPANY: [[&str; 6]; 16] = [
 
 /// Returns whether the directory has the accounts: in a new data folder, and from then on. Other folders keep [`accounts`].
 pub fn is_in_directory(folder: &Path) -> bool {
-    folder.join(MARK).exists() || !folder.join("manager-1").exists()
+    is_marked(folder) || !folder.join("manager-1").exists()
+}
+
+/// Rejects a folder whose directory has got the demo company, because its passwords are public and one of its people is an administrator.
+pub fn refuse_company(folder: &Path) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        !is_marked(folder),
+        "{} has the demo accounts, whose passwords are public: use a new folder for the PBX, or erase those people and delete {}",
+        folder.display(),
+        folder.join(MARK).display()
+    );
+    Ok(())
+}
+
+fn is_marked(folder: &Path) -> bool {
+    folder.join(MARK).exists()
 }
 
 pub fn accounts(domains: &[String]) -> anyhow::Result<Accounts> {

@@ -77,6 +77,7 @@ const EXAMPLES: &str = "\
 Examples:
   vedette                                      a cluster on this machine, with demo accounts
   vedette up --domain lab.test --data ./data   the same for another domain, with its state in ./data
+  vedette up --domain lab.test --pbx HOST      in front of a PBX, which keeps the passwords
   vedette ctl watch alice@vedette.test         show each change of alice's presence
   VEDETTE_LOG=info,dispatcher=debug vedette    set the log level, also for a single module";
 

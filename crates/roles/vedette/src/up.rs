@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::info;
 use web::Web;
 
-use crate::config::{self, Problems, Settings, domain, home};
+use crate::config::{self, DIRECTORY, PbxFlags, Problems, Settings, domain, home};
 use crate::ports::{self, Inner, ManagerPorts, write_private};
 use crate::{build_info, demo, roles, shutdown, telemetry};
 
@@ -40,19 +40,33 @@ pub struct Args {
     #[arg(long, value_name = "DIR", value_parser = home::flag())]
     data: Option<PathBuf>,
     /// The accounts: a TOML file of [[account]] entries with uri and password or ha1, a CSV or xlsx file with the columns
-    /// user, password and domain, or the extension export of a PBX [default: demo accounts]
+    /// user, password and domain, or the extension export of a PBX [default: demo accounts, or none with --pbx]
     #[arg(long, value_name = "FILE", conflicts_with = "auth", value_parser = home::flag())]
     accounts: Option<PathBuf>,
     /// "directory" (the accounts that `ctl people` manages, without demo accounts), "open" (no digest, everything allowed) or the
     /// URL of an auth-adapter
     #[arg(long, value_name = "directory|open|URL")]
     auth: Option<String>,
+    #[command(flatten)]
+    pbx: PbxFlags,
     /// The SIP service for all other requests, such as calls: sip:192.0.2.1:5060 or sip:pbx.example.com
-    #[arg(long, value_name = "URI")]
+    #[arg(long, value_name = "URI", conflicts_with = "pbx")]
     upstream: Option<String>,
     /// A TOML file with more settings (lifetimes, limits)
     #[arg(long, value_name = "FILE", value_parser = home::flag())]
     config: Option<PathBuf>,
+}
+
+impl Args {
+    /// Returns whether a source of accounts is given.
+    fn has_accounts(&self, settings: &Settings) -> bool {
+        self.auth.is_some() || self.accounts.is_some() || settings.auth.named()
+    }
+
+    /// Returns whether a PBX vouches for phones in place of the demo accounts.
+    fn has_only_vouches(&self, settings: &Settings) -> bool {
+        !self.has_accounts(settings) && settings.has_vouching_pbx()
+    }
 }
 
 impl Default for Args {
@@ -62,8 +76,6 @@ impl Default for Args {
     }
 }
 
-/// The value of `--auth` with which the directory of people has the accounts.
-const DIRECTORY: &str = "directory";
 /// The default address for phones.
 const SIP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5060);
 /// The default address of the API, which `vedette ctl` uses too.
@@ -86,6 +98,13 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     settings.auth.check_rules()?;
     fill(&mut settings, &args, &inner);
     let is_demo = |source: &mut AccountSource| matches!(source, AccountSource::Fixed { .. });
+    let has_accounts = args.has_accounts(&settings);
+    args.pbx.apply(&mut settings, has_accounts);
+    if args.has_only_vouches(&settings) {
+        demo::refuse_company(folder.path())?;
+        accounts = None;
+        settings.manager.auth = vec![DIRECTORY.to_owned()];
+    }
     let has_company =
         accounts.take_if(|source| is_demo(source) && demo::is_in_directory(folder.path())).is_some();
     if has_company {
@@ -280,25 +299,32 @@ fn banner(args: &Args, settings: &Settings, minted: Option<&String>, folder: &Fo
     let domain = settings.domains.first().map_or("vedette.test", String::as_str);
     let demo = || demo::USERS.map(|name| format!("{name} / {}", demo::password(name))).join(", ");
     let accounts = source_of_accounts(args, settings).unwrap_or_else(demo);
-    let has_own_accounts = args.accounts.is_some() || settings.auth.named();
-    let pages = match settings.manager.auth == [DIRECTORY] && args.auth.is_none() {
+    let has_own_accounts =
+        args.accounts.is_some() || settings.auth.named() || args.has_only_vouches(settings);
+    let pages = match settings.manager.auth == [DIRECTORY] && args.auth.is_none() && !has_own_accounts {
         true => "as reception / receptionpw, admin / adminpw, alice, or with the token",
         false => "with an account or the token",
     };
     let user = if has_own_accounts { "USER" } else { demo::USERS[0] };
+    let pbx = args.pbx.pbx.as_ref();
+    let pbx = pbx
+        .map(|pbx| format!("PBX       {pbx}; give each phone the SIP address as its outbound proxy\n  "))
+        .unwrap_or_default();
+    let check =
+        if settings.manager.pbxs.is_empty() { String::new() } else { format!("{me} ctl{api} pbx check\n  ") };
     let build =
         if build_info::is_optimised() { String::new() } else { format!(", {}", build_info::NOT_OPTIMISED) };
     format!(
         "\nVedette is ready: {} managers, one dispatcher, HTTP.\n\n  \
          SIP       {}\n  \
-         Domains   {}\n  \
+         {pbx}Domains   {}\n  \
          HTTP      http://{}, gRPC on the same port\n  \
          Token     {}\n  \
          Accounts  {accounts}\n  \
          Data      {folder}\n  \
          Version   {}{build}\n\n\
          Try, in another terminal:\n\n  \
-         {me} ctl{api} watch {user}@{domain}\n  \
+         {check}{me} ctl{api} watch {user}@{domain}\n  \
          {me} ctl{api} publish {user}@{domain} busy --note \"On a call\"\n\n\
          In a browser: http://{http}/ {pages}.\n\n\
          Stop it with Ctrl-C.\n",
@@ -338,6 +364,9 @@ fn source_of_accounts(args: &Args, settings: &Settings) -> Option<String> {
         }
         (Some(url), _) => Some(format!("from the auth-adapter at {url}")),
         (None, Some(file)) => Some(format!("from {}", file.display())),
+        (None, None) if args.has_only_vouches(settings) => {
+            Some("the PBX vouches for the phones that register there".to_owned())
+        }
         (None, None) => settings.auth.named().then(|| "from the source in [auth]".to_owned()),
     }
 }

@@ -26,14 +26,18 @@ subscribe_context = from-internal
 notify_early_inuse_ringing = yes";
 
 const ASTERISK_AMI: &str = "\
+[general]
+enabled = yes
+
 [{user}]
 secret = PASSWORD
-deny = 0.0.0.0/0.0.0.0
+deny = 0.0.0.0/0
 permit = NETWORK_OF_THE_MANAGERS
 read = call
 write = {write}";
 
-const FREESWITCH_PROFILE: &str = r#"<param name="manage-presence" value="true"/>
+const FREESWITCH_PROFILE: &str = r#"<param name="auth-calls" value="true"/>
+<param name="manage-presence" value="true"/>
 <param name="presence-privacy" value="true"/>
 <param name="challenge-realm" value="auto_to"/>"#;
 
@@ -42,9 +46,14 @@ const FREESWITCH_ACCOUNT: &str = r#"<user id="{user}">
   <variables><variable name="user_context" value="no-calls"/></variables>
 </user>"#;
 
-const FREESWITCH_SOCKET: &str = r#"<param name="listen-ip" value="PRIVATE_ADDRESS_OF_THE_PBX"/>
+const FREESWITCH_SOCKET: &str = r#"<param name="listen-ip" value="0.0.0.0"/>
 <param name="password" value="PASSWORD"/>
-<param name="apply-inbound-acl" value="NETWORK_OF_THE_MANAGERS"/>"#;
+<param name="apply-inbound-acl" value="vedette"/>"#;
+
+const FREESWITCH_ACL: &str = r#"<list name="vedette" default="deny">
+  <node type="allow" cidr="127.0.0.1/32"/>
+  <node type="allow" cidr="NETWORK_OF_THE_MANAGERS"/>
+</list>"#;
 
 const KAMAILIO_UPSTREAM: &str = r#"modparam("registrar", "use_path", 1)
 
@@ -53,6 +62,14 @@ failure_route[VEDETTE_FORWARD] {
     $ru = $(T_rpl($ct){nameaddr.uri});
     append_hf("Diversion: $T_rpl($hdr(Diversion))\r\n");
     route(LOCATION);
+}"#;
+
+const OPENSIPS_UPSTREAM: &str = r#"failure_route[vedette_forward] {
+    if (!t_check_status("302")) exit;
+    $ru = $(<reply>ct.fields(uri));
+    append_hf("Diversion: $(<reply>hdr(Diversion))\r\n");
+    if (!lookup("location")) { t_reply(404, "Not Found"); exit; }
+    t_relay();
 }"#;
 
 /// Returns the lines for the entry, and for the account and the control link that it could have.
@@ -73,13 +90,17 @@ pub fn lines_to_paste(pbx: &CheckedPbx, kind: PbxKind) -> Vec<LinesToPaste> {
                 );
             }
             add("For an account, in pjsip.conf (FreePBX: pjsip_custom.conf)", ASTERISK_ACCOUNT);
-            add("For AMI, in manager.conf (FreePBX: manager_custom.conf)", &ami_user(settings));
+            add(
+                "For AMI, in manager.conf (FreePBX: manager_custom.conf, without [general])",
+                &ami_user(settings),
+            );
         }
         PbxKind::FreeSwitch => {
             add("In the SIP profile of the phones", FREESWITCH_PROFILE);
             add("For an account, in the directory of each domain", FREESWITCH_ACCOUNT);
             if pbx.guard.is_none() {
                 add("For the event socket, in event_socket.conf.xml", FREESWITCH_SOCKET);
+                add("For the event socket, in acl.conf.xml", FREESWITCH_ACL);
             }
         }
         PbxKind::Kamailio => {
@@ -90,7 +111,7 @@ pub fn lines_to_paste(pbx: &CheckedPbx, kind: PbxKind) -> Vec<LinesToPaste> {
                 );
             }
             let command = format!("kamctl add {user}@{} PASSWORD", pbx.host_in(&settings.domain));
-            add("For an account, if Kamailio runs its presence modules", &command);
+            add("For an account, with the presence modules of docs/pbx-kamailio.md", &command);
         }
         PbxKind::OpenSips => {
             if settings.upstream {
@@ -98,10 +119,14 @@ pub fn lines_to_paste(pbx: &CheckedPbx, kind: PbxKind) -> Vec<LinesToPaste> {
                     "In opensips.cfg, for a REGISTER after its authentication",
                     r#"save("location", "path-lazy");"#,
                 );
+                add(
+                    "In opensips.cfg, with t_on_failure(\"vedette_forward\") for each new INVITE",
+                    OPENSIPS_UPSTREAM,
+                );
             }
             let command =
                 format!("opensips-cli -x user add {user}@{} PASSWORD", pbx.host_in(&settings.domain));
-            add("For an account, if OpenSIPS runs its presence modules", &command);
+            add("For an account, with the presence modules of docs/pbx-opensips.md", &command);
         }
         PbxKind::Other => {}
     }

@@ -177,6 +177,11 @@ impl Integrations {
     /// An entry with fields of level 4 waits for that level, because the other managers may not have the entry yet.
     fn start_pbxs_of_settings(&self, entries: &mut IntegrationEntries, level: Level) {
         for (domain, pbx) in self.pbx_settings.in_file() {
+            let stored = entries.pbxs.stored.get(domain).and_then(|entry| entry.runnable.as_ref().ok());
+            if stored.is_some_and(|stored| pbx.is_completed_by(&stored.checked)) {
+                entries.pbxs.in_settings.remove(domain);
+                continue;
+            }
             if entries.pbxs.in_settings.get(domain).is_some_and(|entry| entry.runnable.is_ok()) {
                 continue;
             }

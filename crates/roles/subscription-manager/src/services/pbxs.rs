@@ -235,6 +235,11 @@ fn planned(
     if pbx.settings.needs_level_4() && !Level::new(api.topology.borrow().level).has(Capability::PbxEntries) {
         return Err(failure(ApiReply::NeedsLevel(Capability::PbxEntries.level())));
     }
+    if pbx_of_flag(api, domain).is_some_and(|of_flag| !of_flag.is_completed_by(&pbx)) {
+        let error = format!("the PBX of {domain} is set by --pbx, which wins");
+        let hint = "keep its `server`, `kind` and `upstream`, or start the managers without the flag";
+        return Err(refused(Code::FailedPrecondition, error, hint));
+    }
     let served = api.domains()?;
     if let Some(foreign) = pbx.settings.named_domains().find(|domain| !served.contains(domain)) {
         let error = format!("`domains`: {foreign:?} is not served here");
@@ -258,12 +263,18 @@ fn present_pbx(api: &Api, rights: &ConnectorRights, domain: &str) -> Result<Arc<
     Ok(pbx)
 }
 
+fn pbx_of_flag<'a>(api: &'a Api, domain: &str) -> Option<&'a Arc<CheckedPbx>> {
+    api.integrations.pbx_settings.in_file().get(domain).filter(|pbx| pbx.settings.is_of_flag)
+}
+
 fn stored_document(api: &Api, domain: &str) -> Bytes {
-    api.integrations.entries().pbxs.get(domain).map(|entry| entry.document.clone()).unwrap_or_default()
+    api.integrations.entries().pbxs.stored.get(domain).map(|entry| entry.document.clone()).unwrap_or_default()
 }
 
 fn check_settable(api: &Api, domain: &str) -> Result<(), Status> {
-    refuse_if_in_file(api, domain)?;
+    if pbx_of_flag(api, domain).is_none() {
+        refuse_if_in_file(api, domain)?;
+    }
     if !api.domains()?.iter().any(|served| served == domain) {
         return Err(Status::invalid_argument(format!(
             "`domain`: {domain:?} is not served here; use one of `domains`"
@@ -303,7 +314,7 @@ fn refuse_if_in_file(api: &Api, domain: &str) -> Result<(), Status> {
         return Err(refused(
             Code::FailedPrecondition,
             error,
-            "the operator changes it there, in `[[manager.pbxs]]`, or removes it and `--pbx`",
+            "the operator changes or removes it there, or removes --pbx",
         ));
     }
     Ok(())

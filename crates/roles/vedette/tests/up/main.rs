@@ -10,6 +10,7 @@ mod hard_state;
 mod leavers;
 mod listeners;
 mod pbx;
+mod pbx_entry;
 mod people_ctl;
 mod phone;
 #[path = "../../../../../cluster/tests/it/ports.rs"]

@@ -10,9 +10,11 @@ use tonic::Code;
 use crate::link::Fault;
 use crate::manager::{Setup, TestManager};
 use crate::pages::Browser;
-use crate::server::{Api, TOKEN};
+use crate::server::{Api, TOKEN, nowhere};
 
 const BOB: &str = "/v1/people/bob@vedette.test";
+const PBX: &str = "/v1/pbxs/vedette.test";
+const TENANT: &str = "/v1/tenants/initech";
 const LIST: &str = "/v1/lists/team@vedette.test";
 
 #[tokio::test]
@@ -144,6 +146,58 @@ async fn the_repeat_of_a_stored_write_succeeds_although_its_condition_has_become
         assert!((200..300).contains(&status), "{rpc}: {status}");
         assert!(is_lost.load(Ordering::Relaxed), "{rpc}");
     }
+}
+
+#[tokio::test]
+async fn a_pbx_a_connector_and_a_tenant_are_changed_only_with_their_present_etags() {
+    let (_manager, api) = Api::with_manager().await;
+    let server = nowhere().await;
+    let port = server.rsplit(':').next().unwrap();
+    let pbx = |name| json!({"server": server, "always": [name]});
+    // The guard refuses the address of this name, so nothing is sent.
+    let connector = |path| json!({"kind": "http", "url": format!("https://localhost:{port}/{path}")});
+    for (method, path, [first, second]) in [
+        (Method::PUT, PBX, ["701", "702"].map(pbx)),
+        (Method::PUT, "/v1/connectors/doors", ["a", "b"].map(connector)),
+        (Method::PATCH, TENANT, ["a.test", "b.test"].map(tenant)),
+    ] {
+        assert_eq!(send(&api, method.clone(), path, ("if-match", "*"), &first).await.0, 412, "{path}");
+        let (status, made) = send(&api, method.clone(), path, ("if-none-match", "*"), &first).await;
+        assert_eq!((status, &made), (200, &etag(&api, path).await), "{path}");
+
+        let (status, changed) = send(&api, method.clone(), path, ("if-match", &made), &second).await;
+
+        assert_eq!(status, 200, "{path}");
+        for method in [method, Method::DELETE] {
+            assert_eq!(send(&api, method, path, ("if-match", &made), &first).await.0, 412, "{path}");
+        }
+        assert_eq!(send(&api, Method::DELETE, path, ("if-match", &changed), &first).await.0, 204, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn the_repeat_of_a_new_pbx_or_tenant_succeeds_although_it_exists() {
+    let managers = TestManager::pair().await;
+    let api = Api::start(&[&managers[0].address, &managers[1].address]).await;
+    for (rpc, method, path, body) in [
+        ("Pbxs/Set", Method::PUT, PBX, json!({"server": nowhere().await})),
+        ("People/SetTenant", Method::PATCH, TENANT, tenant("a.test")),
+    ] {
+        let is_lost = Arc::new(AtomicBool::new(false));
+        for manager in &managers {
+            manager.catch_up().await;
+            manager.link.fail(rpc, Fault::LoseFirstAnswer(is_lost.clone()));
+        }
+
+        let (status, _) = send(&api, method, path, ("if-none-match", "*"), &body).await;
+
+        assert_eq!(status, 200, "{rpc}");
+        assert!(is_lost.load(Ordering::Relaxed), "{rpc}");
+    }
+}
+
+fn tenant(domain: &str) -> Value {
+    json!({"domains": [domain]})
 }
 
 fn list(entry: &str) -> Value {

@@ -111,6 +111,34 @@ async fn at_the_limit_a_pbx_is_changed_but_not_added() {
     api.operate(Method::PUT, "/v1/pbxs/vedette.test", json!({ "server": nowhere().await })).await;
 }
 
+#[tokio::test]
+async fn a_tenant_neither_sees_nor_checks_nor_leaves_the_operators_switch() {
+    let (_manager, api) = Api::with_setup(Setup::with_globex()).await;
+    let server = nowhere().await;
+    let own = json!({ "server": server });
+    let (status, refusal) = api.ask(Method::POST, "/v1/pbxs/vedette.test/check", TENANT, &own).await;
+    assert!(status == 400 && refusal.to_string().contains("pbx_networks"), "{refusal}");
+
+    for path in ["/v1/pbxs/vedette.test", "/v1/pbxs/globex.test"] {
+        api.operate(Method::PUT, path, json!({ "server": server, "upstream": true, "domains": ["*"] })).await;
+
+        assert_eq!(api.ask(Method::GET, "/v1/pbxs", TENANT, &Value::Null).await.1["pbxs"], json!([]));
+        assert_eq!(api.ask(Method::POST, "/v1/pbxs/vedette.test/check", TENANT, &json!({})).await.0, 403);
+        assert_eq!(api.ask(Method::PUT, "/v1/pbxs/vedette.test", TENANT, &own).await.0, 403);
+        api.operate(Method::DELETE, path, Value::Null).await;
+    }
+}
+
+#[tokio::test]
+async fn a_pbx_gets_no_field_that_level_3_cannot_read() {
+    let (_manager, api) = Api::with_setup(Setup::at_level(3)).await;
+    let sent = json!({ "server": nowhere().await, "kind": "asterisk" });
+
+    let (status, refusal) = api.ask(Method::PUT, "/v1/pbxs/vedette.test", TOKEN, &sent).await;
+
+    assert!(status == 409 && refusal.to_string().contains("level 4"), "{refusal}");
+}
+
 /// Also returns the settings of a webhook on this machine, which only the operator may store.
 async fn with_webhook() -> (TestManager, Api, Value) {
     let (manager, api) = Api::with_setup(Setup { adjust: allow_loopback, ..Setup::default() }).await;
