@@ -19,6 +19,8 @@ pub struct ClientAccount {
 pub struct Challenge<'a> {
     /// The password was right, and only the nonce has expired.
     pub is_stale: bool,
+    /// The number of requests with this nonce, including the next request; at first 1.
+    pub nonce_count: u32,
     /// The header of the answer.
     header: Name,
     realm: Cow<'a, str>,
@@ -43,8 +45,14 @@ impl<'a> Challenge<'a> {
         &self.realm
     }
 
+    /// Returns whether both challenges ask for the same credentials (RFC 3261 section 22.3).
+    pub fn has_realm_of(&self, other: &Challenge<'_>) -> bool {
+        self.header == other.header && self.realm == other.realm
+    }
+
     /// Returns the name and the value of the header for a request.
     pub fn answer(&self, account: &ClientAccount, method: &str, uri: &str, cnonce: &str) -> (Name, String) {
+        let nonce_count = format!("{:08x}", self.nonce_count);
         let credentials = Credentials {
             username: account.username.as_str().into(),
             realm: self.realm.clone(),
@@ -53,7 +61,7 @@ impl<'a> Challenge<'a> {
             response: "".into(),
             algorithm: self.algorithm,
             qop: self.has_qop.then_some("auth"),
-            nc: Some(NONCE_COUNT),
+            nc: Some(&nonce_count),
             cnonce: Some(cnonce),
         };
         let ha1 = ha1(self.algorithm, &account.username, &self.realm, &account.password);
@@ -70,7 +78,7 @@ impl<'a> Challenge<'a> {
             value += &format!(", {name}=\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
         }
         if self.has_qop {
-            value += &format!(", qop=auth, nc={NONCE_COUNT}");
+            value += &format!(", qop=auth, nc={nonce_count}");
         }
         (self.header, value)
     }
@@ -88,6 +96,7 @@ impl<'a> Challenge<'a> {
         let offers_auth = |qop: &str| qop.split(',').any(|one| one.trim().eq_ignore_ascii_case("auth"));
         (scheme.eq_ignore_ascii_case("Digest") && qop.is_none_or(offers_auth)).then_some(Challenge {
             is_stale: parameters.plain("stale").is_some_and(|stale| stale.eq_ignore_ascii_case("true")),
+            nonce_count: 1,
             header,
             realm: parameters.text("realm")?,
             nonce: parameters.text("nonce")?,
@@ -97,9 +106,6 @@ impl<'a> Challenge<'a> {
         })
     }
 }
-
-/// Each nonce is used once.
-const NONCE_COUNT: &str = "00000001";
 
 impl fmt::Debug for ClientAccount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -19,6 +19,7 @@ use tonic::{Code, Status};
 use crate::config::LinkLimits;
 use crate::groups::addresses;
 use crate::groups::documents;
+use crate::groups::ruled_domains::RuledDomains;
 use crate::links::billing::AuthLink;
 use crate::links::integrations::Integrations;
 use crate::links::pbx_client::PbxClient;
@@ -44,7 +45,7 @@ const SPLIT_WAIT: Duration = Duration::from_secs(3);
 
 /// Clones share their state. Before the manager is a member of a cluster, every call is answered UNAVAILABLE.
 #[derive(Clone, Default)]
-pub struct ApiLink(OnceJoined<Api>);
+pub struct ApiLink(OnceJoined<Api>, RuledDomains);
 
 /// A value that exists once the manager is a member of a cluster. Clones share the value.
 pub struct OnceJoined<T>(Arc<OnceLock<T>>);
@@ -74,6 +75,10 @@ pub struct Api {
 impl ApiLink {
     pub fn open(&self, api: Api) {
         self.0.set(api);
+    }
+
+    pub(crate) fn ruled_domains(&self) -> &RuledDomains {
+        &self.1
     }
 
     pub(crate) fn api(&self) -> Result<&Api, Status> {

@@ -95,9 +95,12 @@ impl People for PeopleService {
 
     async fn follow_domains(
         &self,
-        _: Request<v1::FollowDomainsRequest>,
+        request: Request<v1::FollowDomainsRequest>,
     ) -> Answer<Self::FollowDomainsStream> {
-        Ok(Response::new(domains::follow(self.link.api()?)))
+        let api = self.link.api()?;
+        let served = api.domains().unwrap_or_default();
+        self.link.ruled_domains().add_upstreams(&request.get_ref().upstream_domains, &served);
+        Ok(Response::new(domains::follow(api)))
     }
 
     async fn find_passes(&self, request: Request<v1::FindPassesRequest>) -> Answer<v1::FoundPasses> {

@@ -129,6 +129,9 @@ fn of_tenant(
                     format!("issuer: {}", tenant.issuer.as_ref().map_or("none", |issuer| &issuer.url))
                 }),
             );
+            if let Some(shows) = request.shows_other_parties {
+                details.push(format!("other parties: {}", if shows { "shown" } else { "hidden" }));
+            }
             let is_new = domains.is_empty();
             domains.extend_from_slice(&tenant.domains);
             if is_new { "tenant added" } else { "tenant changed" }

@@ -1,4 +1,4 @@
-//! The options of a tenant: the limits of forwards and the OpenID provider. Operators also add and remove tenants and their domains.
+//! The options of a tenant: the limits of forwards, other parties and the OpenID provider. Operators also add and remove tenants and their domains.
 
 use askama::Template;
 use proto::{Precondition, v1};
@@ -102,6 +102,7 @@ impl Editor for TenantEditor {
                 client_id: fields.get("client_id").to_owned(),
                 client_secret: fields.get("client_secret").to_owned(),
             }),
+            shows_other_parties: text("other_parties").map(|choice| choice == "shown"),
             is_removal: action == "remove",
         };
         service.tenants.set(caller, request, Precondition::NONE).await?;
