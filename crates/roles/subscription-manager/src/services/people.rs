@@ -98,8 +98,9 @@ impl People for PeopleService {
         request: Request<v1::FollowDomainsRequest>,
     ) -> Answer<Self::FollowDomainsStream> {
         let api = self.link.api()?;
-        let served = api.domains().unwrap_or_default();
-        self.link.ruled_domains().add_upstreams(&request.get_ref().upstream_domains, &served);
+        for domain in &request.get_ref().upstream_domains {
+            self.link.ruled_domains().add(domain);
+        }
         Ok(Response::new(domains::follow(api)))
     }
 
