@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use limits::Cache;
 use placement::PresentityKey;
+use sip::control::PbxVouch;
 use sip::{Contacts, Instant, Message, Name, NameAddr, Uri};
 
 use crate::branch::Key;
@@ -28,6 +29,8 @@ pub struct Asked {
     pub flow: Flow,
     /// The request has the header [`CALLS`].
     pub asks_about_calls: bool,
+    /// What the request proves if the PBX accepts it.
+    pub vouch: Option<PbxVouch>,
     /// Each Contact with whether it is removed.
     contacts: Vec<(String, bool)>,
 }
@@ -79,7 +82,7 @@ impl Registrations {
     }
 
     /// Handles a REGISTER.
-    pub fn ask(&mut self, key: Key, request: &Message, from: &Flow) {
+    pub fn ask(&mut self, key: Key, request: &Message, from: &Flow, vouch: Option<PbxVouch>) {
         let user = request.to().ok().and_then(|to| PresentityKey::of(to.uri));
         let size: usize = request.values(Name::Contact).map(|contact| contact.len() + 32).sum();
         let (Some(user), Ok(contacts), ..=MAX_CONTACTS) = (user, request.contacts(), size) else { return };
@@ -92,7 +95,7 @@ impl Registrations {
         };
         let (flow, asks_about_calls) =
             (forward::listening(request, from), request.extension(CALLS).is_some());
-        self.asked.insert(key, Asked { user, flow, asks_about_calls, contacts });
+        self.asked.insert(key, Asked { user, flow, asks_about_calls, vouch, contacts });
     }
 
     /// Returns the REGISTER of a 200.

@@ -1,28 +1,38 @@
 //! Which user a phone belongs to, learnt from the REGISTERs that pass.
 
+mod findings;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use limits::Cache;
 use placement::PresentityKey;
+use sip::control::{PbxVouch, VouchFlaw};
 use sip::header::{Contacts, NameAddr};
-use sip::{Instant, Message, Uri, digest};
+use sip::{Instant, Message, digest};
 
+use self::findings::FlowState;
+use super::listing::Listing;
 use super::removals::Removals;
 use super::{ObservedChange, ObserverReport};
 use crate::branch::Key;
+use crate::contact::{is_same, push_id};
 use crate::local_addresses::Flow;
 use crate::settings::ProxyLimits;
 use crate::upstream::relay;
+use crate::vouching::is_proxied;
 
 pub struct Phones {
     max_bindings: usize,
     known: BTreeMap<BindingKey, Binding>,
     /// When each binding is due.
     timers: BTreeSet<(Instant, BindingKey)>,
-    /// The contacts in REGISTERs without a response yet, and whether they are removed. The response has those of other phones too.
-    asked: Cache<Key, Vec<(String, bool)>>,
+    asked: Cache<Key, OpenRegister>,
+    /// The last list of each user, by the name that the managers know.
+    listings: Cache<PresentityKey, Listing>,
+    /// The OPTIONS that phones have not answered yet.
+    probes: Cache<Key, Phone>,
     /// The users of calls whose first INVITE has no final response yet.
     invited: Cache<Key, PresentityKey>,
     /// The bindings whose report has no response yet.
@@ -30,6 +40,14 @@ pub struct Phones {
     changed: BTreeSet<BindingKey>,
     removals: Removals,
     refused: u64,
+}
+
+/// A REGISTER without a response yet.
+struct OpenRegister {
+    /// Each with whether it is removed. The response has the contacts of other phones too.
+    contacts: Vec<(String, bool)>,
+    is_proxied: bool,
+    vouch: Option<PbxVouch>,
 }
 
 /// The remote end of a flow.
@@ -49,6 +67,7 @@ pub struct BindingKey {
 
 #[derive(Debug)]
 struct Binding {
+    registered_at: Instant,
     expires_at: Instant,
     /// The upstream keeps the binding, so the managers must learn it.
     is_upstream: bool,
@@ -61,6 +80,10 @@ struct Binding {
     /// The CSeq up to which all requests with this Call-ID have passed here, challenged ones too.
     seen: u32,
     flow: Flow,
+    flow_state: FlowState,
+    /// When the flow counts as dead, unless the phone answers or registers.
+    dead_at: Option<Instant>,
+    vouch: Option<PbxVouch>,
     due: Instant,
 }
 
@@ -73,6 +96,10 @@ const LONGEST_CALL_ID: usize = 256;
 /// Managers keep a binding for longer than the upstream, so that phones which register every minute to keep their flow open
 /// cause few reports. When the binding ends at the upstream, it is removed.
 const LONGER: Duration = Duration::from_secs(600);
+/// The same at a PBX that vouches, because the vouch must end in time without this dispatcher too. Each refresh is reported.
+const LONGER_WITH_VOUCH: Duration = Duration::from_secs(10);
+/// The lists that wait for the response to their report.
+const MAX_LISTINGS: usize = 4_096;
 /// Wait after the managers failed to record a binding.
 const RETRY: Duration = Duration::from_secs(40);
 /// The contact of a REGISTER that removes all contacts.
@@ -85,6 +112,8 @@ impl Phones {
             known: BTreeMap::new(),
             timers: BTreeSet::new(),
             asked: Cache::new(ASKED),
+            listings: Cache::new(MAX_LISTINGS),
+            probes: Cache::new(limits.observed_phones),
             invited: Cache::new(limits.observed_calls),
             sent: Cache::new(ASKED),
             changed: BTreeSet::new(),
@@ -111,7 +140,24 @@ impl Phones {
             Ok(Contacts::Star) => [(ALL.to_owned(), true)].into(),
             Err(_) => return,
         };
-        self.asked.insert(key, contacts);
+        self.asked.insert(key, OpenRegister { contacts, is_proxied: is_proxied(request), vouch: None });
+    }
+
+    /// Takes what the upstream's 200 shows besides the lifetimes. Call it before [`Self::answered`].
+    pub fn accepted(
+        &mut self,
+        key: Key,
+        user: PresentityKey,
+        listing: Option<Listing>,
+        vouch: Option<PbxVouch>,
+    ) {
+        if let Some(asked) = self.asked.get(&key) {
+            asked.vouch = vouch;
+        }
+        match listing {
+            Some(listing) => self.listings.insert(user, listing),
+            None => _ = self.listings.remove(&user),
+        }
     }
 
     /// Handles the response to a REGISTER.
@@ -123,7 +169,7 @@ impl Phones {
         let granted = if let Contacts::List(granted) = &granted { granted.as_slice() } else { &[] };
         let (phone, default) = (Phone::of(flow), response.expires().ok().flatten().unwrap_or(3_600));
         let (call_id, cseq) = (response.call_id(), response.cseq().map_or(0, |cseq| cseq.number));
-        for (contact, is_removed) in asked.iter() {
+        for (contact, is_removed) in &asked.contacts {
             let key = BindingKey { phone, user: user.clone(), contact: contact.clone() };
             if status != 200 {
                 let challenged =
@@ -131,14 +177,24 @@ impl Phones {
                 challenged.into_iter().for_each(|binding| binding.seen = cseq);
                 continue;
             }
-            let seconds = match granted.iter().find(|granted| is_same(granted.uri, contact)) {
+            let listed = granted.iter().find(|granted| is_same(granted.uri, contact));
+            let seconds = match listed {
                 _ if contact == ALL => 0,
                 Some(granted) => expires(granted).unwrap_or(default),
                 None if *is_removed => 0,
                 // Some registrars answer with another address, or with none.
                 None => granted.iter().filter_map(expires).max().unwrap_or(default),
             };
+            let vouch = match listed {
+                Some(_) => asked.vouch,
+                None => asked.vouch.map(|vouch| PbxVouch { flaw: Some(VouchFlaw::Unlisted), ..vouch }),
+            };
+            let needs_no_flow = asked.is_proxied || push_id(contact).is_some();
             let binding = Binding {
+                registered_at: now,
+                flow_state: if needs_no_flow { FlowState::Unneeded } else { FlowState::Alive },
+                dead_at: None,
+                vouch,
                 expires_at: now + Duration::from_secs(seconds.into()),
                 is_upstream,
                 reported_until: now,
@@ -218,6 +274,9 @@ impl Phones {
                 binding.reported_until = now;
                 self.changed.insert(key.clone());
             }
+            if binding.dead_at.take_if(|dead_at| *dead_at <= now).is_some() {
+                self.set_flow_state(&key, FlowState::Dead, now);
+            }
             self.schedule(&key, now);
         }
     }
@@ -229,7 +288,8 @@ impl Phones {
         }
         while let Some(key) = self.changed.pop_first() {
             let Some(binding) = self.known.get_mut(&key) else { continue };
-            let expires = binding.expires_at - now + LONGER;
+            let longer = if binding.vouch.is_some() { LONGER_WITH_VOUCH } else { LONGER };
+            let expires = binding.expires_at - now + longer;
             (binding.reported_until, binding.retry_at) = (now + expires, Some(now + RETRY));
             let change = binding.change(&key.contact, expires, false);
             self.schedule(&key, now);
@@ -247,12 +307,12 @@ impl Phones {
         }
     }
 
-    /// A removal is reported again after `wait`.
+    /// A removal or a vouch is reported again after `wait`.
     pub fn failed(&mut self, report: Key, wait: Duration, now: Instant) {
         self.removals.failed(report, now + wait);
         let Some(key) = self.sent.remove(&report) else { return };
         if let Some(binding) = self.known.get_mut(&key) {
-            binding.retry_at = Some(now + RETRY);
+            binding.retry_at = Some(now + if binding.vouch.is_some() { wait } else { RETRY });
             self.schedule(&key, now);
         }
     }
@@ -290,8 +350,11 @@ impl Phones {
         }
         if let Some(previous) = previous {
             (binding.due, binding.retry_at) = (previous.due, previous.retry_at);
-            // Otherwise the phone may have logged out over another flow meanwhile.
-            if previous.is_followed_by(&binding.call_id, binding.cseq) {
+            let has_news = previous.vouch.is_some()
+                || binding.vouch.is_some()
+                || previous.flow_state != binding.flow_state;
+            // After a gap in the CSeqs the phone may have logged out over another flow.
+            if !has_news && previous.is_followed_by(&binding.call_id, binding.cseq) {
                 binding.reported_until = previous.reported_until;
             }
         }
@@ -340,7 +403,11 @@ impl Phones {
 
     fn schedule(&mut self, key: &BindingKey, now: Instant) {
         let Some(binding) = self.known.get_mut(key) else { return };
-        let due = binding.retry_at.map_or(binding.expires_at, |at| at.min(binding.expires_at)).max(now);
+        let due = [binding.retry_at, binding.dead_at]
+            .into_iter()
+            .flatten()
+            .fold(binding.expires_at, Instant::min)
+            .max(now);
         self.timers.remove(&(binding.due, key.clone()));
         binding.due = due;
         self.timers.insert((due, key.clone()));
@@ -367,6 +434,7 @@ impl Binding {
             cseq: self.cseq,
             phone: self.flow,
             is_log_out,
+            vouch: self.vouch.filter(|_| !expires.is_zero()),
         }
     }
 }
@@ -382,10 +450,4 @@ pub fn authenticated(invite: &Message) -> Option<PresentityKey> {
 
 fn expires(contact: &NameAddr<'_>) -> Option<u32> {
     contact.param("expires").flatten()?.trim_matches('"').parse().ok()
-}
-
-/// Compares user, host and port: registrars rewrite the parameters.
-fn is_same(one: &str, other: &str) -> bool {
-    let parts = |uri| Uri::parse(uri).ok().map(|uri| (uri.user, uri.host, uri.port));
-    one == other || parts(one).is_some_and(|one| Some(one) == parts(other))
 }

@@ -1,4 +1,5 @@
-//! The removals of bindings that no manager has confirmed. Without its report a user would stay available until the binding expires.
+//! The removals of bindings, and the findings about them, that no manager has confirmed.
+//! Without its report a user would stay available until the binding expires.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -36,6 +37,11 @@ impl Removals {
     pub fn add(&mut self, removed: Removed, change: ObservedChange, now: Instant) {
         self.cancel(&removed);
         self.schedule(removed, Removal { change, due: now, sent: None, gives_up_at: now + MAX_AGE });
+    }
+
+    /// Returns whether the open report about a contact is a removal and no finding.
+    pub fn removes(&self, removed: &Removed) -> bool {
+        self.open.get(removed).is_some_and(|removal| matches!(removal.change, ObservedChange::Binding { .. }))
     }
 
     /// Drops a removal, because the contact is registered again.

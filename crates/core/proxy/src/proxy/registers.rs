@@ -1,15 +1,25 @@
 //! REGISTERs and their responses, whether the managers or the upstream keep the bindings.
 
+use sip::control::StoredBinding;
 use sip::{Edit, Instant, Message};
 
 use super::{Proxy, udp_flow};
 use crate::branch::Key;
 use crate::local_addresses::Flow;
 use crate::network::Network;
+use crate::observer::listing::Listing;
+use crate::observer::phones::Phones;
 use crate::registrations::{Asked, CALLS, Way};
 use crate::{contact, forward};
 
 impl Proxy {
+    /// Handles the end of a phone's connection. Call [`Proxy::poll_timeout`] afterwards.
+    pub fn handle_flow_closed(&mut self, flow: &Flow, now: Instant) {
+        if let Some(observer) = &mut self.observer {
+            observer.change_phones(now, |phones| phones.suspect(flow, now));
+        }
+    }
+
     /// Records a REGISTER. Its response has the same key.
     pub(super) fn register(
         &mut self,
@@ -19,7 +29,8 @@ impl Proxy {
         now: Instant,
         network: &mut dyn Network,
     ) {
-        self.registrations.ask(key, request, from);
+        let vouch = self.judge_register(request, from);
+        self.registrations.ask(key, request, from, vouch);
         self.observe(now, network, |observer| observer.register(key, request));
     }
 
@@ -34,6 +45,7 @@ impl Proxy {
         network: &mut dyn Network,
     ) {
         let asked = self.registrations.accepted(key, received);
+        let may_vouch = upstream.is_some_and(|upstream| self.note_registrar(received, upstream));
         let contacts = asked.as_ref().map(Asked::contacts).unwrap_or_default();
         let restored = upstream.and_then(|_| contact::without_tokens(received, &contacts));
         let restored = restored.and_then(|bytes| self.parse(bytes));
@@ -53,14 +65,40 @@ impl Proxy {
             if let Some(upstream) = upstream {
                 let way = asked.way(received, &self.local);
                 self.registrations.record(asked, response, way, now);
+                let user = self.local.canonical(asked.user.clone());
+                let listing = Listing::of(asked, received, may_vouch, now);
+                let vouch = asked.vouch.filter(|_| may_vouch);
+                self.observe_phones(now, network, |phones| phones.accepted(key, user, listing, vouch));
                 if !lifetime.is_zero() {
                     self.upstreams[upstream].registered(way, now);
                 }
             }
         }
+        // The response of a manager has the port of the Via, which need not be that of the connection.
+        let phone =
+            asked.as_ref().map(|asked| &asked.flow).filter(|flow| flow.connection != 0).unwrap_or(phone);
         self.observe(now, network, |observer| {
             observer.registered(key, response, phone, upstream.is_some(), now)
         });
+    }
+
+    /// Compares the bindings in a manager's response to a report with those that the upstream has listed. The report comes first, so that
+    /// the subscriptions of a phone can follow it from its old binding.
+    pub(super) fn remove_unlisted(&mut self, response: &Message, now: Instant, network: &mut dyn Network) {
+        let Some(user) = response.to().ok().and_then(|to| self.local.user_of(to.uri)) else { return };
+        for stored in StoredBinding::all_of(response) {
+            let Some(flow) = stored.flow().map(|token| self.local.observed_flow(&token)) else { continue };
+            self.observe_phones(now, network, |phones| phones.remove_if_unlisted(&user, stored, flow, now));
+        }
+    }
+
+    pub(super) fn observe_phones(
+        &mut self,
+        now: Instant,
+        network: &mut dyn Network,
+        change: impl FnOnce(&mut Phones),
+    ) {
+        self.observe(now, network, |observer| observer.change_phones(now, change));
     }
 
     /// Returns the value of [`CALLS`], which `vedette ctl probe` reads.

@@ -1,0 +1,224 @@
+//! Finds the bindings that have ended without a request of their phone: the upstream does not list them, or their flow is dead.
+
+use std::time::Duration;
+
+use placement::PresentityKey;
+use sip::Instant;
+use sip::control::{BindingFinding, StoredBinding};
+
+use super::{BindingKey, Phone, Phones};
+use crate::branch::Key;
+use crate::local_addresses::Flow;
+use crate::observer::ObservedChange;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FlowState {
+    Alive,
+    Dead,
+    /// Alive again. The managers may not know that yet, so the next REGISTER is reported.
+    Revived,
+    /// A push wakes the phone (RFC 8599), or the flow is that of a proxy.
+    Unneeded,
+}
+
+/// The time in which a phone reconnects, or answers a retransmission (Timer F).
+const GRACE: Duration = Duration::from_secs(32);
+/// After this time a list may lack a refresh that another dispatcher has not reported.
+const MAX_LISTING_AGE: Duration = Duration::from_secs(60);
+
+impl Phones {
+    /// Reports the end of a binding that the managers have, if the upstream has sent a list without it after the binding was made.
+    pub fn remove_if_unlisted(
+        &mut self,
+        user: &PresentityKey,
+        stored: StoredBinding,
+        flow: Flow,
+        now: Instant,
+    ) {
+        let Some(listing) = self.listings.peek(user) else { return };
+        let listing_age = now - listing.at;
+        if listing_age > MAX_LISTING_AGE || listing.has(&stored.contact) {
+            return;
+        }
+        let key = BindingKey { phone: Phone::of(&flow), user: listing.user.clone(), contact: stored.contact };
+        let is_older = match self.known.get(&key).filter(|known| known.cseq >= stored.cseq) {
+            Some(known) => known.registered_at <= listing.at,
+            None => stored.age > listing_age,
+        };
+        if is_older {
+            self.take(&key);
+            self.report_finding(&key, stored.cseq, flow, BindingFinding::Unlisted, now);
+        }
+    }
+
+    /// Begins the grace for the bindings of a flow that may be dead.
+    pub fn suspect(&mut self, flow: &Flow, now: Instant) {
+        for key in self.keys_of(Phone::of(flow)) {
+            let Some(binding) = self.known.get_mut(&key) else { continue };
+            if matches!(binding.flow_state, FlowState::Alive | FlowState::Revived) {
+                binding.dead_at.get_or_insert(now + GRACE);
+                self.schedule(&key, now);
+            }
+        }
+    }
+
+    /// Handles OPTIONS for a phone. The response has the same key, and may come from another port.
+    pub fn probed(&mut self, probe: Key, flow: &Flow, now: Instant) {
+        self.probes.insert(probe, Phone::of(flow));
+        self.suspect(flow, now);
+    }
+
+    pub fn answered_probe(&mut self, probe: Key, now: Instant) {
+        let Some(phone) = self.probes.remove(&probe) else { return };
+        for key in self.keys_of(phone) {
+            let Some(binding) = self.known.get_mut(&key) else { continue };
+            binding.dead_at = None;
+            if binding.flow_state == FlowState::Dead {
+                self.set_flow_state(&key, FlowState::Revived, now);
+            }
+            self.schedule(&key, now);
+        }
+    }
+
+    pub(super) fn set_flow_state(&mut self, key: &BindingKey, state: FlowState, now: Instant) {
+        let Some(binding) = self.known.get_mut(key) else { return };
+        binding.flow_state = state;
+        let cseq = binding.cseq;
+        let flow = binding.flow;
+        let finding =
+            if state == FlowState::Dead { BindingFinding::FlowDead } else { BindingFinding::FlowAlive };
+        self.report_finding(key, cseq, flow, finding, now);
+    }
+
+    fn report_finding(
+        &mut self,
+        key: &BindingKey,
+        cseq: u32,
+        phone: Flow,
+        finding: BindingFinding,
+        now: Instant,
+    ) {
+        // The finding would take the place of the removal.
+        if !self.removals.removes(&(key.user.clone(), key.contact.clone())) {
+            self.report_removal(
+                key,
+                ObservedChange::Finding { contact: key.contact.clone(), cseq, phone, finding },
+                now,
+            );
+        }
+    }
+
+    fn keys_of(&self, phone: Phone) -> Vec<BindingKey> {
+        self.bindings(phone).cloned().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sip::{Message, MessageLimits, Transport};
+
+    use super::*;
+    use crate::observer::listing::Listing;
+    use crate::registrations::Registrations;
+    use crate::settings::ProxyLimits;
+
+    const DESK: &str = "sip:alice@192.0.2.7:5062";
+    const LAPTOP: &str = "sip:alice@192.0.2.8:5062";
+    const START: Instant = Instant(1_000);
+
+    #[test]
+    fn a_phone_that_answers_no_options_is_dead_after_the_grace_and_alive_with_its_next_answer() {
+        let mut phones = registered(DESK, 600, &[DESK]);
+
+        phones.probed(Key(1), &flow(), START);
+        phones.answered_probe(Key(1), START);
+        assert_eq!(finding_at(&mut phones, START + GRACE), None);
+
+        phones.probed(Key(2), &flow(), START + GRACE);
+        assert_eq!(finding_at(&mut phones, START + 2 * GRACE), Some(BindingFinding::FlowDead));
+
+        phones.answered_probe(Key(2), START + 2 * GRACE);
+        assert_eq!(finding_at(&mut phones, START + 2 * GRACE), Some(BindingFinding::FlowAlive));
+    }
+
+    #[test]
+    fn a_closed_connection_is_dead_unless_a_push_wakes_the_phone() {
+        for (contact, finding) in
+            [(DESK, Some(BindingFinding::FlowDead)), ("sip:alice@192.0.2.7;pn-prid=1", None)]
+        {
+            let mut phones = registered(contact, 600, &[contact]);
+
+            phones.suspect(&flow(), START);
+
+            assert_eq!(finding_at(&mut phones, START + GRACE / 2), None);
+            assert_eq!(finding_at(&mut phones, START + GRACE), finding, "{contact}");
+        }
+    }
+
+    #[test]
+    fn a_binding_ends_only_if_a_complete_and_later_list_lacks_it() {
+        let other = "sip:alice@192.0.2.9";
+        for (case, expires, listed, age, ends) in [
+            ("a log-out leaves no binding", 0, &[][..], 60, true),
+            ("a refresh lists other phones", 600, &[DESK, other], 60, true),
+            ("the binding is listed", 600, &[DESK, LAPTOP], 60, false),
+            ("the binding is newer than the list", 0, &[], 0, false),
+            ("the registrar repeats the Contact", 600, &[DESK], 60, false),
+            ("the registrar may have rewritten the address", 0, &[other], 60, false),
+        ] {
+            let mut phones = registered(DESK, expires, listed);
+            let stored = StoredBinding {
+                age: Duration::from_secs(age),
+                cseq: 1,
+                token: String::new(),
+                contact: LAPTOP.into(),
+            };
+
+            phones.remove_if_unlisted(&PresentityKey::restored("alice@lab.test"), stored, flow(), START);
+
+            assert_eq!(finding_at(&mut phones, START), ends.then_some(BindingFinding::Unlisted), "{case}");
+        }
+    }
+
+    fn flow() -> Flow {
+        Flow {
+            transport: Transport::Tcp,
+            listener: 0,
+            remote: "192.0.2.7:5062".parse().unwrap(),
+            connection: 1,
+        }
+    }
+
+    /// Returns the phones after a REGISTER whose report is confirmed.
+    fn registered(contact: &str, expires: u32, listed: &[&str]) -> Phones {
+        let parse = |text: String| {
+            Message::parse(text.replace('\n', "\r\n").into(), &MessageLimits::default()).unwrap()
+        };
+        let head = "Via: SIP/2.0/TCP 192.0.2.7\nTo: <sip:alice@lab.test>\nCall-ID: c\nCSeq: 1 REGISTER\n";
+        let request = parse(format!(
+            "REGISTER sip:lab.test SIP/2.0\n{head}Contact: <{contact}>\nExpires: {expires}\n\n"
+        ));
+        let listed: Vec<_> =
+            listed.iter().map(|contact| format!("Contact: <{contact}>;expires=600\n")).collect();
+        let response = parse(format!("SIP/2.0 200 OK\n{head}{}\n", listed.concat()));
+        let mut registrations = Registrations::new(8);
+        registrations.ask(Key(7), &request, &flow(), None);
+        let asked = registrations.accepted(Key(7), &response).unwrap();
+
+        let mut phones = Phones::new(&ProxyLimits::default());
+        phones.asked(Key(7), &request);
+        phones.accepted(Key(7), asked.user.clone(), Listing::of(&asked, &response, false, START), None);
+        phones.answered(Key(7), &response, &flow(), true, START);
+        phones.poll_report(Key(8), START).expect("the report of the REGISTER");
+        phones.confirmed(Key(8));
+        phones
+    }
+
+    fn finding_at(phones: &mut Phones, now: Instant) -> Option<BindingFinding> {
+        phones.handle_timeout(now);
+        let report = phones.poll_report(Key(9), now)?;
+        phones.confirmed(Key(9));
+        let ObservedChange::Finding { finding, .. } = report.change else { panic!("{report:?}") };
+        Some(finding)
+    }
+}
