@@ -143,7 +143,7 @@ impl Server {
 
     /// Makes the sender of a flow a trusted peer.
     pub fn trust(&mut self, flow: &Flow) {
-        self.forwarder = Forwarder::new(&config(false).secret, &[flow.remote.ip().into()]);
+        self.forwarder = Forwarder::new(&Secret::new(SECRET), &[flow.remote.ip().into()]);
     }
 
     /// Passes a request of a dispatcher, signed with this secret, to the server.

@@ -67,10 +67,22 @@ impl Forwarder {
         offer: Option<Offer>,
         local: &LocalAddresses,
     ) -> Result<Forwarded, ProxyRefusal> {
+        self.request_with_parameter(request, from, offer, "", local)
+    }
+
+    /// `parameter` is added to this proxy's Via.
+    pub(crate) fn request_with_parameter(
+        &self,
+        request: &Message,
+        from: &Flow,
+        offer: Option<Offer>,
+        parameter: &str,
+        local: &LocalAddresses,
+    ) -> Result<Forwarded, ProxyRefusal> {
         let (checked, hops) = check(request)?;
         let branch = InnerBranch::of(request, &checked, from);
         let source = self.reported_source(request, from).map(ReportedSource::parameter).unwrap_or_default();
-        let via = [local.inner_via(), &branch.text(), &source, offer.map_or("", Offer::parameter)];
+        let via = [local.inner_via(), &branch.text(), &source, parameter, offer.map_or("", Offer::parameter)];
         let edit = Edit::new(request).note_source(from.remote).max_forwards(hops).push_via(&via);
         let edit = self.pop_own_routes(request, false, local, edit);
         let edit = self.strip_claims(request, from, edit);

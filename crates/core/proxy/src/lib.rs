@@ -27,6 +27,7 @@ mod registrations;
 mod settings;
 pub mod throttle;
 pub mod upstream;
+mod vouching;
 
 pub use network::{DropReason, Network, ProxyEvent, Queue, ServerAddress, Unsent};
 pub use proxy::Proxy;

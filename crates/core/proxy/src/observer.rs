@@ -8,6 +8,7 @@
 //! the next one of a call follows when a manager has confirmed the last, so a later state is never overtaken.
 
 mod call;
+pub mod listing;
 pub mod phones;
 mod removals;
 mod sdp;
@@ -21,6 +22,7 @@ use limits::Cache;
 use phones::{Phone, Phones};
 use placement::PresentityKey;
 use presence::format::dialog_info::Direction;
+use sip::control::{BindingFinding, PbxVouch};
 use sip::{Instant, Message, Method, Name};
 
 use crate::branch::Key;
@@ -71,7 +73,11 @@ pub enum ObservedChange {
         phone: Flow,
         /// The phone has asked for the removal. Otherwise the binding has expired here, and may have been renewed elsewhere.
         is_log_out: bool,
+        /// `None` unless the operator lets the upstream vouch.
+        vouch: Option<PbxVouch>,
     },
+    /// What has become of the binding that this REGISTER has made.
+    Finding { contact: String, cseq: u32, phone: Flow, finding: BindingFinding },
 }
 
 /// Offers within calls that wait for a response at most.
@@ -124,6 +130,12 @@ impl Observer {
         self.report_bindings(now);
     }
 
+    /// Changes what is known about bindings, and reports the result.
+    pub(crate) fn change_phones(&mut self, now: Instant, change: impl FnOnce(&mut Phones)) {
+        change(&mut self.phones);
+        self.report_bindings(now);
+    }
+
     /// Returns the user whose phone the upstream calls.
     pub fn called_user(&self, invite: &Message, phone: &Flow) -> Option<PresentityKey> {
         self.phones.called_user(invite, phone)
@@ -138,6 +150,7 @@ impl Observer {
                 self.offers.insert(key, by_phone.then(|| sdp::holds(request)).flatten());
             }
             Method::Bye => self.hang_up(key, request, phone, by_phone, now),
+            Method::Options if !by_phone => self.phones.probed(key, phone, now),
             Method::Cancel if !by_phone => self.cancel(request.call_id(), Phone::of(phone), now),
             _ => {}
         }

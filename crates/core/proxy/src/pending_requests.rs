@@ -142,6 +142,20 @@ impl PendingRequests {
         self.entries.get_mut(&key)?.original.take()
     }
 
+    /// Sends a request again after a pause, unless the request is `max_age` old. Returns whether the request waits. Such requests are
+    /// not authenticated, so they wait only while half of the room is free.
+    pub fn postpone(&mut self, key: Key, max_age: Duration, now: Instant) -> bool {
+        if self.entries.len() > self.limits.window / 2 || self.bytes > self.limits.window_bytes / 2 {
+            return false;
+        }
+        let Some(entry) = self.entries.get_mut(&key) else { return false };
+        let Some(pause) = entry.postpone(max_age, now) else { return false };
+        self.timers.remove(&(entry.due, key));
+        entry.due = now + pause;
+        self.timers.insert((entry.due, key));
+        true
+    }
+
     /// Removes a request that got its final response. Returns whether it was pending.
     pub fn answered(&mut self, key: Key, now: Instant) -> bool {
         self.answered.add(key, now);

@@ -36,6 +36,7 @@ use crate::upstream::passwords::PasswordAttempts;
 use crate::upstream::relay::Relay;
 use crate::upstream::routing_policy::RoutingPolicy;
 use crate::upstream::set::Upstreams;
+use crate::vouching::Vouching;
 
 mod called_users;
 mod contacts;
@@ -54,6 +55,7 @@ mod start;
 mod trying;
 mod undelivered;
 mod upstream_side;
+mod vouches;
 
 /// Routes SIP messages between phones, managers and the upstream. It has no socket, clock or lock.
 ///
@@ -84,6 +86,7 @@ pub struct Proxy {
     policy: RoutingPolicy,
     relay: Relay,
     registrations: Registrations,
+    vouching: Vouching,
     registering: Registering,
     passwords: PasswordAttempts,
     locator: Locator,
@@ -145,6 +148,7 @@ impl Proxy {
                 settings.wrong_passwords,
                 limits.observed_phones.max(limits.relayed),
             ),
+            vouching: Vouching::new(secret, limits.observed_phones),
             locator: Locator::new(limits.relayed, limits.relayed_ways),
             passed: PassedSubscriptions::new(),
             tryings: Tryings::new(),
@@ -321,10 +325,12 @@ impl Proxy {
         network: &mut dyn Network,
     ) {
         let offer = self.offer(request, from).filter(|_| sender != Sender::RefusedByUpstream);
-        let mut forwarded = match self.forwarder.request_with_offer(request, from, offer, &self.local) {
-            Ok(forwarded) => forwarded,
-            Err(refusal) => return self.refuse(request, from, refusal, network),
-        };
+        let flow = self.flow_parameter(request, from).unwrap_or_default();
+        let mut forwarded =
+            match self.forwarder.request_with_parameter(request, from, offer, &flow, &self.local) {
+                Ok(forwarded) => forwarded,
+                Err(refusal) => return self.refuse(request, from, refusal, network),
+            };
         forwarded.bytes = self.with_domain(request, from, forwarded.bytes);
         if let Some(vouched) = self.vouched(&forwarded.bytes, &sender) {
             forwarded.bytes = vouched;

@@ -110,6 +110,17 @@ impl PendingRequest {
         wait
     }
 
+    /// Ends a round early. Returns the pause before the next round, which grows with the age; `None` from `max_age` on.
+    pub fn postpone(&mut self, max_age: Duration, now: Instant) -> Option<Duration> {
+        let age = now - self.arrived_at;
+        if age >= max_age {
+            return None;
+        }
+        self.at = None;
+        self.tried = Positions::default();
+        Some(age.clamp(max_age / 20, max_age / 4).min(max_age - age))
+    }
+
     /// Allows all managers to be tried again after a wait, except if all have refused: those are not asked twice.
     pub fn begin_round(&mut self) {
         if self.is_resting() && !self.is_refused() {

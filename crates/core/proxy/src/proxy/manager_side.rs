@@ -110,6 +110,9 @@ impl Proxy {
             Ok(back) => back,
             Err(reason) => return network.note(ProxyEvent::Dropped(reason)),
         };
+        if self.handles_unvouched(back.key, response, now, network) {
+            return;
+        }
         if let Some(onward) = Onward::of(response) {
             return self.send_onward(back.key, onward, now, network);
         }

@@ -178,6 +178,9 @@ impl Proxy {
         now: Instant,
         network: &mut dyn Network,
     ) {
+        if response.method() == Method::Options {
+            self.observe_phones(now, network, |phones| phones.answered_probe(branch.key, now));
+        }
         let is_direct = branch.towards == Towards::OtherPhone;
         if !self.answers_instead(branch.key, response, now, network) {
             let status = Some(480).filter(|_| is_direct && matches!(response.status(), Some(430 | 503)));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use presence::registration::LOG_OUT;
-use sip::control::{CallDecision, Onward, RequestOrigin};
+use sip::control::{BindingFinding, CallDecision, Onward, PbxVouch, RequestOrigin};
 use sip::{Instant, Message, Method, Name};
 
 use super::{Proxy, full};
@@ -18,6 +18,8 @@ use crate::pending_requests::RequestPriority;
 const FAILED: Duration = Duration::from_secs(2);
 /// From this level of the cluster on, managers know these reports.
 const RECORDS_CALLS: u32 = 2;
+/// From this level on, managers know findings. An older manager would take a finding for a removal.
+const RECORDS_FINDINGS: u32 = 4;
 /// The level until a manager has reported it.
 const UNKNOWN: u32 = 0;
 
@@ -36,6 +38,11 @@ impl Proxy {
                 // The upstream may accept a phone before any manager has answered this proxy.
                 (UNKNOWN, Some(observer)) => observer.failed(report.key, FAILED, now),
                 (..RECORDS_CALLS, Some(observer)) => observer.confirmed(report.key, now),
+                (..RECORDS_FINDINGS, Some(observer))
+                    if matches!(report.change, ObservedChange::Finding { .. }) =>
+                {
+                    observer.confirmed(report.key, now)
+                }
                 _ => self.send_report(&report, now, network),
             }
         }
@@ -77,6 +84,9 @@ impl Proxy {
                 408 | 480 | 501.. => observer.failed(key, wait.max(FAILED), now),
                 _ => observer.confirmed(key, now),
             });
+            if response.method() == Method::Register {
+                self.remove_unlisted(response, now, network);
+            }
         }
         true
     }
@@ -120,11 +130,20 @@ impl Proxy {
             ObservedChange::Call { source, document, expires } => {
                 origin.call_report(&uri, source, document.as_deref(), *expires)
             }
-            ObservedChange::Binding { contact, expires, call_id, cseq, phone, is_log_out } => {
-                let report = origin
+            ObservedChange::Finding { contact, cseq, phone, finding } => origin
+                .binding_report(&uri, user.domain(), contact, finding.name(), *cseq)
+                .header("Path", self.forwarder.route_to(phone, &self.local))
+                .header("Expires", 0)
+                .header(BindingFinding::HEADER, finding.name())
+                .finish(),
+            ObservedChange::Binding { contact, expires, call_id, cseq, phone, is_log_out, vouch } => {
+                let mut report = origin
                     .binding_report(&uri, user.domain(), contact, call_id, *cseq)
                     .header("Path", self.forwarder.route_to(phone, &self.local))
                     .header("Expires", expires.as_secs());
+                if let Some(vouch) = vouch {
+                    report = report.header(PbxVouch::HEADER, vouch);
+                }
                 if *is_log_out { report.header(LOG_OUT, "yes") } else { report }.finish()
             }
         };

@@ -94,6 +94,12 @@ pub fn key(request: &Message, flow: &Flow) -> Key {
             _ => request.method_text(),
         };
         (request.cseq().map(|cseq| cseq.number).ok(), method).hash(&mut hasher);
+        // A vouch follows from the request with the key of the 200, so a request with other credentials is no retransmission.
+        if request.method() == Method::Register {
+            for name in [Name::To, Name::Contact, Name::Authorization, Name::ProxyAuthorization] {
+                request.headers(name).for_each(|line| (name, line).hash(&mut hasher));
+            }
+        }
         u128::from(hasher.finish())
     });
     Key(halves[0] << 64 | halves[1])

@@ -220,6 +220,16 @@ impl Upstreams {
         self.upstreams.iter().position(|upstream| upstream.failover.next_hop(key).is_some())
     }
 
+    /// Returns whether several entries name the server of this entry.
+    pub fn is_shared(&self, entry: &AddedUpstream) -> bool {
+        self.entries.iter().filter(|(_, other)| other.server == entry.server).nth(1).is_some()
+    }
+
+    /// Returns whether any PBX vouches for phones.
+    pub fn has_vouching(&self) -> bool {
+        self.entries.iter().any(|(_, entry)| entry.vouches)
+    }
+
     /// Returns the entry of a domain if its server is the upstream at this position. The settings may name the same server.
     pub fn entry(&self, position: usize, domain: &str) -> Option<&AddedUpstream> {
         let (own, entry) = &self.entries[*self.entry_by_domain.get(&normalised(domain))?];
