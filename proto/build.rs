@@ -3,7 +3,7 @@
 #[path = "generate/operations.rs"]
 mod operations;
 
-const FILES: [&str; 21] = [
+const FILES: [&str; 22] = [
     "auth",
     "presence",
     "call_policy",
@@ -12,6 +12,7 @@ const FILES: [&str; 21] = [
     "record",
     "connectors",
     "pbxs",
+    "pbx_links",
     "roster",
     "catalogue",
     "people",

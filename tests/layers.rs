@@ -49,7 +49,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("crates/support/sheets", &["notation", "address", "proto", "settings"]),
     ("crates/core/router", &["limits", "people", "placement", "presence-agent", "proto", "sip"]),
     ("crates/core/proxy", &["limits", "presence", "sip", "placement"]),
-    ("crates/roles/dispatcher", &["proxy", "sip", "placement", "proto", "tls", "traces"]),
+    ("crates/roles/dispatcher", &["dns", "proxy", "sip", "placement", "proto", "tls", "traces"]),
     (
         "crates/roles/subscription-manager",
         &[
@@ -59,7 +59,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "calendar",
             "call-rules",
             "connectors",
-            "ami",
+            "control-link",
             "pbx",
             "facts",
             "limits",
@@ -102,11 +102,12 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("crates/protocol/call-rules", &["notation", "presence", "sip", "address"]),
     ("crates/protocol/calendar", &["presence"]),
     ("crates/features/connectors", &["http-client", "presence", "sip", "placement", "settings", "tls"]),
-    ("crates/protocol/ami", &["notation", "address", "presence", "sip"]),
+    ("crates/protocol/control-link", &["notation", "address", "presence", "sip"]),
     (
         "crates/features/pbx",
-        &["ami", "connectors", "placement", "presence", "proxy", "settings", "sip", "tls"],
+        &["control-link", "connectors", "dns", "placement", "presence", "proxy", "settings", "sip", "tls"],
     ),
+    ("crates/features/dns", &["proxy", "sip"]),
     ("crates/features/history", &[]),
     ("crates/features/logins", &["connectors", "http-client", "limits", "people", "placement", "proto"]),
     (
@@ -149,7 +150,7 @@ const PURE: &[&str] = &[
     "crates/protocol/xcap",
     "crates/protocol/call-rules",
     "crates/protocol/calendar",
-    "crates/protocol/ami",
+    "crates/protocol/control-link",
 ];
 
 /// Dependencies that a pure crate must not have.
@@ -191,7 +192,7 @@ const USERS: &[(&str, &str)] = &[
     ("nix::sys::prctl", "crates/support/allocator/"),
     ("nix::sys::statvfs", "cluster/src/disk_space.rs"),
     ("nix::sys::resource", "crates/roles/vedette/src/descriptors.rs crates/roles/vedette/src/metrics.rs"),
-    ("hickory_resolver::", "crates/roles/dispatcher/src/upstream/dns.rs"),
+    ("hickory_resolver::", "crates/features/dns/src/client.rs"),
 ];
 
 #[test]

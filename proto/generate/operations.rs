@@ -20,6 +20,7 @@ const BETWEEN_SERVERS: &[&str] = &[
     "Directory",
     "Groups",
     "Membership",
+    "PbxLinks",
     "Raft",
     "Routing",
     "TraceService",

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use control_link::{ControlSession, SessionOutput};
 use placement::PresentityKey;
 use presence::compositor::{self, Contribution};
 use presence::format::pidf;
@@ -25,7 +26,7 @@ pub mod exercise;
 pub type Target = fn(&[u8]);
 
 /// The targets by name.
-pub const ALL: [(&str, Target); 10] = [
+pub const ALL: [(&str, Target); 11] = [
     ("message", exercise::exercise),
     ("framing", framing),
     ("uri", uri),
@@ -34,6 +35,7 @@ pub const ALL: [(&str, Target); 10] = [
     ("document", document),
     ("sdp", sdp),
     ("ami", ami),
+    ("event_socket", event_socket),
     ("challenge", challenge),
     ("remote", remote),
 ];
@@ -164,10 +166,11 @@ pub fn sdp(input: &[u8]) {
 pub fn ami(input: &[u8]) {
     let Some((&cut, stream)) = input.split_first() else { return };
     let run = |size: usize| {
-        let (mut session, now) = (ami::Session::new(ami_settings().into()), sip::Instant(0));
+        let (mut session, now) = (control_link::AmiSession::new(ami_settings().into()), sip::Instant(0));
         let note = Some(String::from_utf8_lossy(&stream[stream.len().saturating_sub(60)..]).into_owned());
-        session.set_wish(ami::Wish {
+        session.set_wish(control_link::Wish {
             user: "a".into(),
+            domain: "lab.test".into(),
             names: vec!["101".into()],
             status: presence::status::Status::DoNotDisturb,
             note,
@@ -186,7 +189,7 @@ pub fn ami(input: &[u8]) {
     assert_eq!(outputs, run(stream.len().max(1)));
     for output in outputs {
         match output {
-            ami::SessionOutput::Send(action) => {
+            SessionOutput::Send(action) => {
                 let lines = action.strip_suffix("\r\n\r\n").expect("an action is complete").split("\r\n");
                 let keys =
                     ["Action", "ActionID", "AuthType", "Username", "Key", "Events", "Variable", "Value"];
@@ -200,7 +203,66 @@ pub fn ami(input: &[u8]) {
                     );
                 }
             }
-            ami::SessionOutput::State { address, package, document } if !document.is_empty() => {
+            SessionOutput::State { address, package, document } if !document.is_empty() => {
+                assert_eq!(address.domain(), "lab.test");
+                package::find(package)
+                    .expect("the package exists")
+                    .check_body(&document, None)
+                    .expect("the document is valid");
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Segmentation does not change the outputs, every document is valid, and no text of the switch adds a line or an argument to a command.
+///
+/// The first byte is the segment size minus one. Each part of the rest, up to a `~`, becomes a frame, so that a mutation needs no new length: an
+/// event after `E`, a reply after `R`, and otherwise the bytes as they are.
+pub fn event_socket(input: &[u8]) {
+    let Some((&cut, rest)) = input.split_first() else { return };
+    let mut stream = b"Content-Type: auth/request\n\n".to_vec();
+    stream.extend(b"Content-Type: command/reply\nReply-Text: +OK\n\n".repeat(2));
+    for part in rest.split(|byte| *byte == b'~') {
+        let (kind, body) = match part {
+            [b'E', body @ ..] => ("text/event-json", body),
+            [b'R', body @ ..] => ("api/response", body),
+            _ => {
+                stream.extend(part);
+                continue;
+            }
+        };
+        stream.extend(format!("Content-Length: {}\nContent-Type: {kind}\n\n", body.len()).bytes());
+        stream.extend(body);
+    }
+    let run = |size: usize| {
+        let settings = control_link::SwitchSettings {
+            password: "pw".into(),
+            asked: Vec::new(),
+            lamps: Vec::new(),
+            calls: None,
+            max_names: 3,
+        };
+        let mut session = control_link::SwitchSession::new(settings.into());
+        let now = sip::Instant(0);
+        session.set_hosts([("lab.test".to_owned(), "lab.test".to_owned())].into(), now);
+        session.connect(now);
+        let loss = stream.chunks(size).find_map(|piece| session.handle_bytes(piece, now).err());
+        (std::iter::from_fn(|| session.poll_output()).collect::<Vec<_>>(), loss)
+    };
+    let result = run(usize::from(cut) + 1);
+    assert_eq!(result, run(stream.len()));
+    for output in result.0 {
+        match output {
+            SessionOutput::Send(command) => {
+                let line = command.strip_suffix("\n\n").expect("a command is complete");
+                assert!(
+                    line.bytes().all(|byte| byte.is_ascii_alphanumeric() || b" *#+-_.:/@|".contains(&byte)),
+                    "{line}"
+                );
+                assert!(!line.contains('@') || line.split(' ').count() == 3, "{line}");
+            }
+            SessionOutput::State { address, package, document } if !document.is_empty() => {
                 assert_eq!(address.domain(), "lab.test");
                 package::find(package)
                     .expect("the package exists")
@@ -233,15 +295,19 @@ pub fn remote(input: &[u8]) {
     }
 }
 
-fn ami_settings() -> ami::SessionSettings {
-    let dnd = ami::NameTemplate::parse("Custom:DND{user}").expect("the template is valid");
+fn ami_settings() -> control_link::AmiSessionSettings {
+    let dnd = control_link::NameTemplate::parse("Custom:DND{user}").expect("the template is valid");
     let statuses = vec![presence::status::Status::DoNotDisturb];
-    ami::SessionSettings {
+    control_link::AmiSessionSettings {
         domain: "lab.test".into(),
         account: ClientAccount { username: "vedette".into(), password: "secret".into() },
         contexts: Vec::new(),
         mailbox_context: "default".into(),
-        lamps: Some(ami::LampSettings { device: Some(dnd.clone()), statuses, writes_presence: true }),
+        lamps: Some(control_link::LampSettings {
+            device: Some(dnd.clone()),
+            statuses,
+            writes_presence: true,
+        }),
         dnd,
         asked: Vec::new(),
         calls: None,

@@ -32,6 +32,8 @@ use crate::links::billing::AuthLink;
 use crate::links::dispatchers::{LIMITS, Links};
 use crate::links::integrations::Integrations;
 use crate::links::managers::{GroupsService, ManagerLinks};
+use crate::links::pbx_client::PbxClient;
+use crate::links::pbxs::{PbxHubs, PbxLinksService};
 use crate::routing::boards::Boards;
 use crate::routing::demux::{Demux, DemuxConfig};
 use crate::services::ManagerServices;
@@ -45,6 +47,7 @@ pub struct Manager {
     services: ManagerServices,
     demux: Arc<OnceLock<Demux>>,
     groups: GroupsService,
+    pbx_links: PbxLinksService,
     members: Arc<OnceLock<Members>>,
     /// Bound to reserve the port. It listens once the manager can answer.
     sip: TcpSocket,
@@ -88,6 +91,7 @@ impl Manager {
         let services = ManagerServices::new(&config, &api);
         Ok(Manager {
             groups: GroupsService::default(),
+            pbx_links: PbxLinksService::default(),
             config,
             startup,
             auth,
@@ -161,6 +165,7 @@ impl Manager {
         let connections = CancellationToken::new();
         let routes = self.services.add_to(self.startup.routes());
         let routes = self.groups.add_to(routes);
+        let routes = self.pbx_links.add_to(routes);
         let incoming = self.config.node.internal_tls.accept(self.grpc, Protocol::Grpc);
         let grpc = tokio::spawn(serve_grpc(incoming, routes, connections.clone(), shutdown.clone()));
         let entered = tokio::select! {
@@ -181,6 +186,7 @@ impl Manager {
                     services: self.services,
                     demux,
                     groups: self.groups,
+                    pbx_links: self.pbx_links,
                     node,
                 };
                 let sip = self.sip.listen(BACKLOG)?;
@@ -202,6 +208,7 @@ struct ActiveManager {
     services: ManagerServices,
     demux: Demux,
     groups: GroupsService,
+    pbx_links: PbxLinksService,
     node: Node,
 }
 
@@ -239,8 +246,12 @@ impl ActiveManager {
             demux: self.demux.clone(),
             splits: self.node.splits(),
             integrations: integrations.clone(),
+            pbx_client: PbxClient::new(links.clone(), &self.config),
             work,
         });
+        tokio::spawn(
+            connections.clone().run_until_cancelled_owned(crate::tasks::pbx_kinds::run(self.api.clone())),
+        );
         let (supplied, supply) = watch::channel(None);
         let supplying = self
             .auth
@@ -282,7 +293,16 @@ impl ActiveManager {
             links.reached(),
             shortage.clone(),
         ));
+        let pbx_hubs = PbxHubs {
+            system: self.node.system(),
+            members: self.node.members(),
+            topology: self.node.topology(),
+            integrations: integrations.clone(),
+            service: self.pbx_links.clone(),
+        };
+        tokio::spawn(connections.clone().run_until_cancelled_owned(pbx_hubs.clone().hold_while_leading()));
         let neighbours = Neighbours {
+            pbx_hubs,
             topology: self.node.topology(),
             system: self.node.system(),
             links: links.clone(),
@@ -409,6 +429,7 @@ impl ActiveManager {
             secret: config.secret.clone(),
             open: matches!(config.auth, Auth::Open),
             has_accounts: matches!(config.auth, Auth::Directory),
+            max_people: config.limits.people,
             sent_by: config.node.sip.clone(),
             settings: config.agent.clone(),
             limits: config.agent_limits,

@@ -33,7 +33,7 @@ use crate::links::billing::AuthLink;
 use crate::links::dispatchers::Links;
 use crate::links::integrations::Integrations;
 use crate::links::jobs::JobLink;
-use crate::links::pbxs::PbxLink;
+use crate::links::pbxs::{PbxHubs, PbxLink};
 use crate::links::spans::Tracer;
 use crate::metrics::{Gauges, Meters};
 use crate::routing::boards::Boards;
@@ -93,6 +93,7 @@ pub struct Neighbours {
     pub auth: Option<AuthLink>,
     pub demux: Demux,
     pub integrations: Integrations,
+    pub pbx_hubs: PbxHubs,
     pub recorder: Option<Recorder>,
     pub catalogues: watch::Sender<Option<CatalogueState>>,
     pub boards: Boards,
@@ -128,6 +129,7 @@ impl Driver {
             auth,
             demux,
             integrations,
+            pbx_hubs,
             recorder,
             catalogues,
             boards,
@@ -151,7 +153,7 @@ impl Driver {
         let shell = ManagerShell {
             clock,
             jobs: JobLink::new(group.clone(), integrations.clone()),
-            pbxs: PbxLink::new(group.clone(), &known.slots, integrations.clone(), own.inputs.clone()),
+            pbxs: PbxLink::new(group.clone(), &known.slots, pbx_hubs, own.inputs.clone()),
             integrations,
             group,
             routes: known,
@@ -479,9 +481,9 @@ impl Driver {
                 self.agent.handle(driver::Input::Api(self.last_ticket, request), now);
             }
             Input::Deliveries(reply) => drop(reply.send(self.shell.jobs.delivered())),
-            Input::Ami(event) => {
-                if let Some(input) = self.shell.pbxs.handle_ami(event) {
-                    self.agent.handle(driver::Input::Job(input), now);
+            Input::PbxHub { run, event } => {
+                for input in self.shell.pbxs.handle_hub(run, event) {
+                    self.agent.handle(input, now);
                 }
             }
             Input::CalendarsHealth(reply) => drop(reply.send(self.agent.calendars_health())),

@@ -68,7 +68,7 @@ impl JobLink {
                 }
             }
             // See `PbxLink`.
-            JobOutput::PbxHealth { .. } => {}
+            JobOutput::PbxHealth { .. } | JobOutput::PbxLogin { .. } => {}
             JobOutput::Waiting { connector, states } => {
                 self.running.get_mut(&connector).into_iter().for_each(|running| running.in_agent = states);
             }
@@ -180,13 +180,14 @@ fn health(outcomes: &Outcomes, last_delivery: Timestamp) -> Health {
 }
 
 fn state(
-    ConnectorReport { presentity, name, status, note, position, at, origin }: ConnectorReport,
+    ConnectorReport { presentity, name, status, note, calls, position, at, origin }: ConnectorReport,
 ) -> ReportedState {
     ReportedState {
         presentity: presentity.uri(),
         name,
         status,
         note,
+        calls,
         position: position.to_string(),
         at,
         origin,

@@ -1,89 +1,113 @@
-//! The I/O of the job of PBXs for one group: passes the known PBXs to the agent, and runs their AMI connections at the leader.
+//! The I/O of the job of PBXs for one group: passes the known PBXs to the agent, and at the leader follows the *hub*.
+//!
+//! The hub runs at one manager. It holds the control links of all PBXs, and decides when a group may log in by SIP.
+//!
+//! | file | what |
+//! |---|---|
+//! | `hubs` | which manager has the hub, and its gRPC service |
+//! | `hub` | the control links, the budgets of log-ins, and the streams of the groups |
+//! | `feed` | the states of one link, what a group lacks of them, and what its agent has |
+//! | `stream` | the task that connects the leader of a group to the hub |
+//! | `codec` | values as messages |
+
+mod codec;
+mod feed;
+mod hub;
+mod hubs;
+mod stream;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ami::{CallRefusal, Wish};
 use cluster::Group;
-use metrics::{counter, gauge};
+use control_link::CallRefusal;
+use metrics::gauge;
 use pbx::metrics::{DOWN, SUBSCRIPTIONS};
-use pbx::{AmiEvent, AmiLink, CallOrder, CheckedPbx, Resolved};
+use pbx::{CallOrder, Resolved};
 use placement::{PresentityKey, Slot, SlotTable};
-use presence_agent::Agent;
-use presence_agent::jobs::{JobInput, JobOutput, Pbx, RemoteHealth, RemoteService, Room};
+use presence_agent::jobs::{JobInput, JobOutput, LoginReport, Pbx, RemoteHealth, RemoteService, Room};
+use presence_agent::{Agent, driver};
 use proto::v1;
+use proto::v1::to_pbx_hub::Kind;
 use tls::LogLimit;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tracing::{info, warn};
 
-use crate::links::integrations::{IntegrationEntries, Integrations, LocatedPbx};
-use crate::metrics::FULL;
-use crate::routing::input::{FromAmi, Input, PbxHealth};
+use self::feed::ReportedNames;
+pub use self::hubs::{PbxHubs, PbxLinksService};
+use self::stream::HubStream;
+use crate::links::integrations::{IntegrationEntries, LocatedPbx};
+use crate::routing::input::{HubEvent, Input, PbxHealth};
 use crate::wall_clock;
 
 /// Pass [`Self::inputs`] to the agent whenever all its outputs are performed.
 pub struct PbxLink {
     group: Group,
-    /// The number of this group's slots. The groups share the rate of requests to a PBX by their slots.
+    /// The number of this group's slots. The groups share the rate of requests to a server by their slots.
     slots: u32,
     /// The agent does not know the present share yet.
     has_new_share: bool,
     driver: mpsc::Sender<Input>,
-    integrations: Integrations,
+    hubs: PbxHubs,
     changes: watch::Receiver<Arc<IntegrationEntries>>,
     /// The term in which this manager leads.
     term: Option<u64>,
-    /// The PBXs that the agent knows, by domain.
+    /// The PBXs that the agent knows, by each of their domains.
     used: BTreeMap<String, Used>,
-    /// The domain of each connector with which the job of reports passes statuses to an AMI connection.
-    connectors: BTreeMap<String, String>,
-    /// The connectors whose whole room the agent does not know. Only these are read after each input.
+    /// Only at the leader, and only if there is a PBX.
+    stream: Option<HubStream>,
+    /// Counts the terms.
+    run: u64,
+    /// The control links that the leader follows, by entry.
+    controls: BTreeMap<String, Followed>,
+    /// The entries whose whole room for wishes the agent does not know. Only these are read after each input.
     short_of_room: BTreeSet<String>,
-    last_run: u64,
     /// This group's part of the gauges, by label.
-    gauged: BTreeMap<String, [f64; 4]>,
+    gauged: BTreeMap<String, [f64; 5]>,
 }
 
 struct Used {
-    checked: Arc<CheckedPbx>,
+    pbx: LocatedPbx,
     resolved: Arc<Resolved>,
     sip: RemoteHealth,
-    /// Only at the leader.
-    ami: Option<RunningAmi>,
-    /// Of the SIP link and the AMI link.
+    /// The agent waits for its turn to log in.
+    wants_login: bool,
+    /// Of the SIP link and the control link.
     history: [v1::Health; 2],
 }
 
-struct RunningAmi {
-    link: AmiLink,
-    /// Tells its events from those of an earlier link that are still in the driver's queue.
-    run: u64,
+struct Followed {
+    pbx: LocatedPbx,
+    reported: ReportedNames,
     health: v1::PbxLink,
+    /// A permit for each wish that may wait for the stream.
+    permits: Arc<Semaphore>,
     /// The room as the agent knows it.
     room: Room,
 }
 
+/// The wishes for one PBX that wait for the stream. The others wait in the agent.
+const MAX_WISHES: usize = 256;
+/// The job of reports passes statuses to a control link as to a connector. No other connector has a name with a colon.
+const CONNECTOR_PREFIX: &str = "pbx:";
+
 impl PbxLink {
-    pub fn new(
-        group: Group,
-        slots: &SlotTable,
-        integrations: Integrations,
-        driver: mpsc::Sender<Input>,
-    ) -> PbxLink {
-        let mut changes = integrations.changes();
+    pub fn new(group: Group, slots: &SlotTable, hubs: PbxHubs, driver: mpsc::Sender<Input>) -> PbxLink {
+        let mut changes = hubs.integrations.changes();
         changes.mark_changed();
         PbxLink {
             slots: slots.slots_of(group.id()).count() as u32,
             has_new_share: false,
             group,
             driver,
-            integrations,
+            hubs,
             changes,
             term: None,
             used: BTreeMap::new(),
-            connectors: BTreeMap::new(),
+            stream: None,
+            run: 0,
+            controls: BTreeMap::new(),
             short_of_room: BTreeSet::new(),
-            last_run: 0,
             gauged: BTreeMap::new(),
         }
     }
@@ -99,48 +123,24 @@ impl PbxLink {
         match output {
             JobOutput::Term(term) => {
                 self.term = *term;
-                self.connectors.clear();
-                self.used
-                    .values_mut()
-                    .for_each(|used| (used.sip, used.ami, used.history) = Default::default());
+                self.run += 1;
+                self.stream = None;
+                self.controls.clear();
+                for used in self.used.values_mut() {
+                    (used.sip, used.wants_login, used.history) = Default::default();
+                }
                 self.changes.mark_changed();
             }
-            JobOutput::PbxHealth { domain, health } => {
+            JobOutput::PbxHealth { domain, health } => self.set_sip_health(domain, health),
+            JobOutput::PbxLogin { domain, report } => {
                 if let Some(used) = self.used.get_mut(domain) {
-                    let before = used.sip_health();
-                    used.sip = health.clone();
-                    let mut after = used.sip_health();
-                    // One of several groups may well have only users without an extension.
-                    if self.slots < Slot::COUNT.into()
-                        && after.down == 0
-                        && after.active == 0
-                        && health.absent > 0
-                    {
-                        let group = self.group.id();
-                        let reason = std::mem::take(&mut after.error);
-                        if before.error.is_empty() && !reason.is_empty() {
-                            info!(%group, domain, reason, "A PBX has accepted no subscription of this group");
-                        }
-                    }
-                    log_change(&self.group, domain, "sip", &before, &after);
+                    used.wants_login = *report == LoginReport::Wanted;
                 }
+                self.send(codec::login_report(domain, report));
             }
             JobOutput::Report { connector, report } => {
-                if let Some(ami) =
-                    self.connectors.get(connector).and_then(|domain| self.used.get_mut(domain)?.ami.as_mut())
-                {
-                    let own = agent.own_status(&report.presentity);
-                    let user = &report.presentity;
-                    let wish = Wish {
-                        user: user.to_string(),
-                        names: names_in(user.domain(), &own.addresses),
-                        status: own.status,
-                        note: own.note,
-                    };
-                    ami.room.reports = ami.room.reports.saturating_sub(1);
-                    // The agent keeps to the room.
-                    let _ = ami.link.wishes.try_send(wish);
-                    self.short_of_room.insert(connector.clone());
+                if let Some(entry) = connector.strip_prefix(CONNECTOR_PREFIX) {
+                    self.send_wish(entry, &report.presentity, agent);
                 }
             }
             _ => {}
@@ -151,57 +151,38 @@ impl PbxLink {
     pub fn inputs(&mut self) -> Vec<JobInput> {
         let mut inputs = Vec::new();
         if std::mem::take(&mut self.has_new_share) {
-            inputs.extend(self.used.iter().map(|(domain, used)| JobInput::SetPbx {
-                domain: domain.clone(),
-                pbx: Some(Arc::new(self.for_job(&used.checked, &used.resolved))),
-            }));
+            inputs.extend(self.used.iter().map(|(domain, used)| self.set_pbx(domain, used)));
         }
         if self.changes.has_changed().unwrap_or_default() {
             self.follow_pbxs(&mut inputs);
+            self.follow_controls(&mut inputs);
         }
-        self.short_of_room.retain(|connector| {
-            let Some(ami) =
-                self.connectors.get(connector).and_then(|domain| self.used.get_mut(domain)?.ami.as_mut())
-            else {
-                return false;
-            };
-            let room = Room { reports: ami.link.wishes.capacity(), is_idle: true };
-            if std::mem::replace(&mut ami.room, room) != room {
-                inputs.push(JobInput::Room { connector: connector.clone(), room });
+        self.short_of_room.retain(|entry| {
+            let Some(control) = self.controls.get_mut(entry) else { return false };
+            let room = Room { reports: control.permits.available_permits(), is_idle: true };
+            if std::mem::replace(&mut control.room, room) != room {
+                inputs.push(JobInput::Room { connector: connector_name(entry), room });
             }
-            room.reports < ami.link.wishes.max_capacity()
+            room.reports < MAX_WISHES
         });
         inputs
     }
 
-    pub fn handle_ami(&mut self, FromAmi { domain, run, event }: FromAmi) -> Option<JobInput> {
-        let ami = self.used.get_mut(&*domain)?.ami.as_mut().filter(|ami| ami.run == run)?;
-        let (health, input) = match event {
-            AmiEvent::State { address, package, document } => {
-                return Some(JobInput::PbxReported { address, package, document });
+    pub fn handle_hub(&mut self, run: u64, event: HubEvent) -> Vec<driver::Input> {
+        match event {
+            _ if run != self.run => Vec::new(),
+            HubEvent::Connected => {
+                for entry in self.controls.keys() {
+                    self.send(Kind::Watch(entry.clone()));
+                }
+                for (domain, _) in self.used.iter().filter(|(_, used)| used.wants_login) {
+                    self.send(codec::login_report(domain, &LoginReport::Wanted));
+                }
+                Vec::new()
             }
-            AmiEvent::Full(bound) => {
-                counter!(FULL, "bound" => bound).increment(1);
-                return None;
-            }
-            AmiEvent::Up { extensions, warning } => {
-                let error = warning.unwrap_or_default();
-                (
-                    v1::PbxLink { up: 1, extensions: extensions as u64, error, ..v1::PbxLink::default() },
-                    Some(JobInput::PbxReportedAll(domain.to_string())),
-                )
-            }
-            AmiEvent::Down(error) => {
-                let was_up = ami.health.up > 0;
-                (
-                    v1::PbxLink { down: 1, error, ..v1::PbxLink::default() },
-                    was_up.then(|| JobInput::PbxUnreported(domain.to_string())),
-                )
-            }
-        };
-        log_change(&self.group, &domain, "ami", &ami.health, &health);
-        ami.health = health;
-        input
+            HubEvent::Permit(permit) => vec![driver::Input::Job(codec::login_input(permit))],
+            HubEvent::Update(update) => self.handle_update(*update),
+        }
     }
 
     /// Passes a call to the PBX of a domain. Returns false, and does nothing, unless this manager leads.
@@ -209,29 +190,37 @@ impl PbxLink {
         if !self.term.is_some_and(|term| self.group.leads_with_lease(term)) {
             return false;
         }
-        match self.used.get(domain).and_then(|used| used.ami.as_ref()) {
-            Some(ami) => ami.link.call(order),
+        let has_control = self.used.get(domain).is_some_and(|used| used.pbx.checked.has_control());
+        match self.stream.as_ref().filter(|_| has_control) {
+            Some(stream) => stream.call(domain.to_owned(), order),
             None => drop(order.reply.send(Err(CallRefusal::Disabled))),
         }
         true
     }
 
+    /// A control link counts only for the domain that names its entry.
     pub fn health(&self) -> PbxHealth {
-        self.used.iter().map(|(domain, used)| (domain.clone(), used.health())).collect()
+        self.used
+            .iter()
+            .map(|(domain, used)| (domain.clone(), used.health(self.controls.get(domain))))
+            .collect()
     }
 
     /// Several groups and PBXs share a label, so only changes are added.
     pub fn show_gauges(&mut self) {
-        let mut values: BTreeMap<String, [f64; 4]> =
-            self.gauged.keys().map(|label| (label.clone(), [0.0; 4])).collect();
-        for used in self.used.values_mut() {
-            let [sip, ami] = used.health();
-            used.history = [&sip, &ami].map(|link| link.health.clone().unwrap_or_default());
-            let sums = values.entry(used.checked.label().to_owned()).or_default();
-            for (sum, value) in
-                sums.iter_mut().zip([sip.down.into(), ami.down.into(), sip.wanted, sip.active])
-            {
-                *sum += value as f64;
+        let mut values: BTreeMap<String, [f64; 5]> =
+            self.gauged.keys().map(|label| (label.clone(), [0.0; 5])).collect();
+        let mut down_entries = BTreeSet::new();
+        for (domain, used) in &mut self.used {
+            let [sip, control] = used.health(self.controls.get(domain));
+            used.history = [&sip, &control].map(|link| link.health.clone().unwrap_or_default());
+            let pbx = &used.pbx.checked;
+            let is_first_down = sip.down > 0 && down_entries.insert(pbx.settings.domain.clone());
+            let (ami, event_socket) = if pbx.has_ami() { (control.down, 0) } else { (0, control.down) };
+            let parts: [u64; 5] =
+                [is_first_down.into(), ami.into(), event_socket.into(), sip.wanted, sip.active];
+            for (sum, part) in values.entry(pbx.label().to_owned()).or_default().iter_mut().zip(parts) {
+                *sum += part as f64;
             }
         }
         for (label, values) in values {
@@ -242,6 +231,7 @@ impl PbxLink {
             let names = [
                 (DOWN, "link", "sip"),
                 (DOWN, "link", "ami"),
+                (DOWN, "link", "event_socket"),
                 (SUBSCRIPTIONS, "state", "wanted"),
                 (SUBSCRIPTIONS, "state", "active"),
             ];
@@ -253,104 +243,171 @@ impl PbxLink {
         }
     }
 
+    fn set_sip_health(&mut self, domain: &str, health: &RemoteHealth) {
+        let Some(used) = self.used.get_mut(domain) else { return };
+        let before = used.sip_health();
+        used.sip = health.clone();
+        let mut after = used.sip_health();
+        // One of several groups may well have only users without an extension.
+        if self.slots < Slot::COUNT.into() && after.down == 0 && after.active == 0 && health.absent > 0 {
+            let group = self.group.id();
+            let reason = std::mem::take(&mut after.error);
+            if before.error.is_empty() && !reason.is_empty() {
+                info!(%group, domain, reason, "A PBX has accepted no subscription of this group");
+            }
+        }
+        log_change(&self.group, domain, "sip", &before, &after);
+    }
+
+    fn send(&self, message: Kind) {
+        if let Some(stream) = &self.stream {
+            stream.send(message, None);
+        }
+    }
+
+    fn send_wish(&mut self, entry: &str, user: &PresentityKey, agent: &mut Agent) {
+        let Some((stream, control)) = self.stream.as_ref().zip(self.controls.get_mut(entry)) else { return };
+        let own = agent.own_status(user);
+        let wish = v1::PbxLampWish {
+            entry: entry.to_owned(),
+            user: user.to_string(),
+            names: names_in(user.domain(), &own.addresses),
+            status: own.status.name().to_owned(),
+            note: own.note,
+        };
+        control.room.reports = control.room.reports.saturating_sub(1);
+        // The agent keeps to the room.
+        stream.send(Kind::Wish(wish), control.permits.clone().try_acquire_owned().ok());
+        self.short_of_room.insert(entry.to_owned());
+    }
+
+    fn handle_update(&mut self, update: v1::PbxLinkUpdate) -> Vec<driver::Input> {
+        let Some(control) = self.controls.get_mut(&update.entry) else { return Vec::new() };
+        let LocatedPbx { checked, domains, .. } = &control.pbx;
+        let mut inputs: Vec<_> =
+            control.reported.apply(&update, domains).into_iter().map(driver::Input::Job).collect();
+        if update.needs_wishes && checked.writes_lamps() {
+            // A connector that is set again gets all statuses again, and begins without room.
+            let name = connector_name(&update.entry);
+            inputs.push(driver::Input::Job(JobInput::SetConnector {
+                name,
+                domains: domains.iter().cloned().collect(),
+            }));
+            control.room = Room::default();
+            self.short_of_room.insert(update.entry.clone());
+        }
+        let users: BTreeSet<_> = update.users.iter().map(|user| PresentityKey::restored(user)).collect();
+        if let Some(domain) = users.first().and_then(|user| domains.get(user.domain())) {
+            inputs.push(driver::Input::PbxUsers { domain: domain.clone(), users: Arc::new(users) });
+        }
+        if let Some(health) = update.health {
+            let link = if checked.has_ami() { "ami" } else { "event_socket" };
+            log_change(&self.group, &update.entry, link, &control.health, &health);
+            control.health = health;
+        }
+        inputs
+    }
+
     /// Changed settings take effect when their first lookup has ended.
     fn follow_pbxs(&mut self, inputs: &mut Vec<JobInput>) {
         let entries = self.changes.borrow_and_update().clone();
-        let is_gone = |domain: &&String| entries.pbx(domain).is_none();
-        for domain in self.used.keys().filter(is_gone).cloned().collect::<Vec<_>>() {
-            self.stop_ami(&domain, inputs);
-            self.used.remove(&domain);
+        for (domain, _) in self.used.extract_if(.., |domain, _| entries.located(domain).is_none()) {
             inputs.push(JobInput::SetPbx { domain, pbx: None });
         }
-        for (domain, entry) in entries.pbxs.iter() {
-            let Ok(LocatedPbx { checked, resolved: Some(resolved), .. }) = entry.runnable.clone() else {
-                continue;
-            };
-            let before = self.used.get(domain);
-            if before.is_none_or(|used| !Arc::ptr_eq(&used.checked, &checked) || used.resolved != resolved) {
-                if before.is_some_and(|used| !used.checked.has_same_ami(&checked)) {
-                    self.stop_ami(domain, inputs);
-                }
-                inputs.push(JobInput::SetPbx {
-                    domain: domain.clone(),
-                    pbx: Some(Arc::new(self.for_job(&checked, &resolved))),
+        for pbx in entries.pbxs.iter().filter_map(|(_, entry)| entry.runnable.as_ref().ok()) {
+            let Some(resolved) = &pbx.resolved else { continue };
+            for domain in pbx.domains.iter() {
+                let before = self.used.remove(domain);
+                let is_same = before.as_ref().is_some_and(|used| {
+                    Arc::ptr_eq(&used.pbx.checked, &pbx.checked)
+                        && used.resolved == *resolved
+                        && used.pbx.kind == pbx.kind
                 });
-                let (sip, ami, history) = self
-                    .used
-                    .remove(domain)
-                    .map(|used| (used.sip, used.ami, used.history))
-                    .unwrap_or_default();
-                let sip = if checked.server.is_some() { sip } else { RemoteHealth::default() };
-                self.used.insert(domain.clone(), Used { checked, resolved, sip, ami, history });
+                let (sip, wants_login, history) =
+                    before.map(|used| (used.sip, used.wants_login, used.history)).unwrap_or_default();
+                let sip = if pbx.checked.is_subscribed() { sip } else { RemoteHealth::default() };
+                let used = Used { pbx: pbx.clone(), resolved: resolved.clone(), sip, wants_login, history };
+                if !is_same {
+                    inputs.push(self.set_pbx(domain, &used));
+                }
+                self.used.insert(domain.clone(), used);
             }
-            self.start_ami(domain, inputs);
         }
     }
 
-    fn for_job(&self, pbx: &CheckedPbx, resolved: &Resolved) -> Pbx {
-        let limits = &self.integrations.pbx_settings.limits;
-        let remote = pbx.server.as_ref().map(|_| RemoteService {
-            servers: resolved.servers.clone(),
-            from: pbx.from.clone(),
-            account: pbx.account.clone(),
+    fn set_pbx(&self, domain: &str, used: &Used) -> JobInput {
+        let limits = &self.hubs.integrations.pbx_settings.limits;
+        let checked = &used.pbx.checked;
+        let remote = checked.is_subscribed().then(|| RemoteService {
+            servers: used.resolved.servers.clone(),
+            from: checked.uri_in(domain),
+            account: checked.account.clone(),
             per_second: (limits.requests_per_second.saturating_mul(self.slots) / u32::from(Slot::COUNT))
                 .max(1),
         });
-        Pbx {
-            domain: pbx.settings.domain.clone(),
-            host: pbx.host.clone(),
+        let pbx = Pbx {
+            domain: domain.to_owned(),
+            host: checked.host_in(domain),
+            kind: used.pbx.kind,
+            is_upstream: checked.settings.upstream,
+            vouches: checked.settings.vouches,
+            has_control_link: checked.has_control(),
             remote,
-            listed: pbx.always.clone(),
+            listed: checked.always_in(domain),
             max_subscriptions: limits.subscriptions,
-        }
-    }
-
-    fn start_ami(&mut self, domain: &str, inputs: &mut Vec<JobInput>) {
-        let (Some(term), Some(used)) =
-            (self.term, self.used.get_mut(domain).filter(|used| used.ami.is_none()))
-        else {
-            return;
         };
-        self.last_run += 1;
-        let group = self.group.clone();
-        let run = self.last_run;
-        let name = Arc::<str>::from(domain);
-        let wrap = move |event| Input::Ami(FromAmi { domain: name.clone(), run, event });
-        let link = AmiLink::start(
-            used.checked.clone(),
-            &self.integrations.pbx_settings,
-            move || group.leads_with_lease(term),
-            self.driver.clone(),
-            wrap,
-        );
-        used.ami =
-            link.map(|link| RunningAmi { link, run, health: v1::PbxLink::default(), room: Room::default() });
-        if used.checked.writes_lamps() {
-            self.connectors.insert(connector_name(domain), domain.to_owned());
-            self.short_of_room.insert(connector_name(domain));
-            inputs.push(JobInput::SetConnector {
-                name: connector_name(domain),
-                domains: vec![domain.to_owned()],
-            });
-        }
+        JobInput::SetPbx { domain: domain.to_owned(), pbx: Some(Arc::new(pbx)) }
     }
 
-    fn stop_ami(&mut self, domain: &str, inputs: &mut Vec<JobInput>) {
-        if self.used.get_mut(domain).and_then(|used| used.ami.take()).is_some() {
-            inputs.push(JobInput::PbxUnreported(domain.to_owned()));
+    /// Asks for the states of a link only when the agent knows its domains, because the agent drops the states of other domains.
+    fn follow_controls(&mut self, inputs: &mut Vec<JobInput>) {
+        if let Some(term) = self.term.filter(|_| self.stream.is_none() && !self.used.is_empty()) {
+            self.stream = Some(HubStream::start(
+                self.hubs.clone(),
+                self.group.clone(),
+                term,
+                self.driver.clone(),
+                self.run,
+            ));
         }
-        inputs.extend(
-            self.connectors
-                .remove_entry(&connector_name(domain))
-                .map(|(name, _)| JobInput::RemoveConnector(name)),
-        );
+        let Some(stream) = &self.stream else { return };
+        let names_control = |domain: &String, pbx: &LocatedPbx| {
+            pbx.checked.settings.domain == *domain && pbx.checked.has_control()
+        };
+        let is_replaced = |entry: &String, control: &mut Followed| {
+            let pbx = self.used.get(entry).map(|used| &used.pbx);
+            !pbx.is_some_and(|pbx| {
+                names_control(entry, pbx) && pbx.checked.has_same_control(&control.pbx.checked)
+            })
+        };
+        for (entry, control) in self.controls.extract_if(.., is_replaced) {
+            inputs.extend(control.pbx.domains.iter().cloned().map(JobInput::PbxUnreported));
+            inputs.push(JobInput::RemoveConnector(connector_name(&entry)));
+            stream.send(Kind::Unwatch(entry), None);
+        }
+        for (entry, Used { pbx, .. }) in
+            self.used.iter().filter(|(domain, used)| names_control(domain, &used.pbx))
+        {
+            if self.controls.get(entry).is_none_or(|control| control.pbx.domains != pbx.domains) {
+                stream.send(Kind::Watch(entry.clone()), None);
+            }
+            let control = self.controls.entry(entry.clone()).or_insert_with(|| Followed {
+                pbx: pbx.clone(),
+                reported: ReportedNames::default(),
+                health: v1::PbxLink::default(),
+                permits: Arc::new(Semaphore::new(MAX_WISHES)),
+                room: Room::default(),
+            });
+            inputs.extend(control.pbx.domains.difference(&pbx.domains).cloned().map(JobInput::PbxUnreported));
+            control.pbx = pbx.clone();
+        }
     }
 }
 
 impl Used {
-    fn health(&self) -> [v1::PbxLink; 2] {
+    fn health(&self, control: Option<&Followed>) -> [v1::PbxLink; 2] {
         let mut links =
-            [self.sip_health(), self.ami.as_ref().map(|ami| ami.health.clone()).unwrap_or_default()];
+            [self.sip_health(), control.map(|control| control.health.clone()).unwrap_or_default()];
         for (link, mut health) in links.iter_mut().zip(self.history.clone()) {
             if link.down > 0 {
                 health.failed(wall_clock::now(), link.error.clone());
@@ -388,9 +445,8 @@ pub fn names_in(domain: &str, addresses: &[PresentityKey]) -> Vec<String> {
         .collect()
 }
 
-/// No other connector has a name with a colon.
-fn connector_name(domain: &str) -> String {
-    facts::pbx_key(domain).to_string()
+fn connector_name(entry: &str) -> String {
+    format!("{CONNECTOR_PREFIX}{entry}")
 }
 
 fn log_change(group: &Group, domain: &str, link: &str, before: &v1::PbxLink, after: &v1::PbxLink) {

@@ -1,9 +1,7 @@
 //! What the other tasks of a manager send to the driver of a group, and what they get back.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use pbx::AmiEvent;
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiRequest};
 use presence_agent::driver;
@@ -20,7 +18,11 @@ pub enum Input {
     Deliveries(oneshot::Sender<BTreeMap<String, Delivered>>),
     /// Asks how the calendars at URLs are doing.
     CalendarsHealth(oneshot::Sender<presence_agent::jobs::CalendarsHealth>),
-    Ami(FromAmi),
+    /// `run` distinguishes the events of an earlier term that are still in the queue.
+    PbxHub {
+        run: u64,
+        event: HubEvent,
+    },
     /// Asks for the state of each PBX.
     PbxHealth(oneshot::Sender<PbxHealth>),
     /// Starts a call at the PBX of a domain. The reply is whether this manager leads; otherwise nothing is done.
@@ -48,12 +50,13 @@ pub struct Delivered {
     pub health: Health,
 }
 
-/// An event of an AMI connection.
-pub struct FromAmi {
-    pub domain: Arc<str>,
-    pub run: u64,
-    pub event: AmiEvent,
+/// An event of the stream to the manager that holds the links to PBXs.
+pub enum HubEvent {
+    /// A new stream begins. The hub knows nothing that was sent before.
+    Connected,
+    Update(Box<v1::PbxLinkUpdate>),
+    Permit(v1::PbxLoginPermit),
 }
 
-/// The state of the SIP link and the AMI link of each PBX.
+/// The state of the SIP link and the control link of each PBX.
 pub type PbxHealth = BTreeMap<String, [v1::PbxLink; 2]>;

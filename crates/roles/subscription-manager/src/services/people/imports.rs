@@ -48,7 +48,7 @@ pub async fn import(
     let mut rows = match source {
         ImportSource::Rows => request.rows,
         ImportSource::Accounts => of_accounts(api, &served, &rights).await?,
-        ImportSource::Pbx => of_pbx(api, &served, &rights, &request.domain).await?,
+        ImportSource::Pbx => of_pbx(api, &served, &rights, &request.domain, &mut warnings).await?,
     };
     if !api.has_accounts
         && source == ImportSource::Rows
@@ -198,6 +198,7 @@ async fn of_pbx(
     served: &Served,
     rights: &ConnectorRights,
     domain: &str,
+    warnings: &mut Vec<String>,
 ) -> Result<Vec<ImportRow>, Status> {
     let wanted = connectors::normalized(domain.trim());
     let is_meant =
@@ -227,8 +228,9 @@ async fn of_pbx(
             "correct that, or import the export of the PBX",
         ))
     })?;
+    warnings.extend(listed.warnings);
     // The caller id of an alias does not rename its user.
-    let fields = listed.into_iter().map(|(extension, name)| {
+    let fields = listed.names.into_iter().map(|(extension, name)| {
         let address = format!("{extension}@{domain}");
         let is_named = served
             .catalogue

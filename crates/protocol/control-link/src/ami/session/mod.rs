@@ -7,71 +7,30 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use address::PresentityKey;
-use bytes::Bytes;
 use md5::{Digest, Md5};
+use sip::Instant;
+use sip::control::OWN_CALL;
 use sip::digest::ClientAccount;
-use sip::{Instant, Rate, RateLimiter};
 
-use crate::calls::{CallKind, CallRefusal};
-use crate::extensions::Extensions;
-use crate::lamps::{Lamps, Wish};
-use crate::message::{Action, AmiFramer, AmiMessage};
-use crate::{SessionSettings, shortened};
+use super::AmiSessionSettings;
+use super::extensions::Extensions;
+use super::lamps::Lamps;
+use super::message::{Action, AmiFramer, AmiMessage};
+use crate::calls::{CallKind, CallRates, CallRefusal, CallSettings, RING_SECONDS};
+use crate::names::{address_of, is_name, shortened};
+use crate::session::{
+    ANSWER_TIME, ActionId, ControlSession, Loss, MAX_REASON, PING_EVERY, PbxHosts, SessionOutput,
+    too_many_names,
+};
+use crate::wishes::Wish;
 
-/// Outlasts its connections, because it has the statuses for the lamps and the rates of calls.
-///
-/// Call [`Self::connect`] for each new connection, then [`Self::handle_bytes`] and [`Self::handle_timeout`] until one of them returns
-/// a [`Loss`], and then [`Self::disconnect`]; all states are unknown from then on. Only [`Self::write_lamps`] and [`Self::call`] change
-/// anything at the PBX, so the caller needs its lease for these. Read [`Self::poll_output`] after each call.
-pub struct Session {
-    settings: Arc<SessionSettings>,
+pub struct AmiSession {
+    settings: Arc<AmiSessionSettings>,
     connection: Option<Connection>,
     lamps: Lamps,
-    calls_of_user: RateLimiter<String>,
-    all_calls: RateLimiter<()>,
+    rates: CallRates,
     last_action: u64,
     outputs: VecDeque<SessionOutput>,
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub enum SessionOutput {
-    Send(String),
-    /// An empty document is no state.
-    State {
-        address: PresentityKey,
-        package: &'static str,
-        document: Bytes,
-    },
-    /// All states have been output. `warning` is an action that has failed since the previous list, or a setting that has no effect.
-    Listed {
-        extensions: usize,
-        warning: Option<String>,
-    },
-    /// The PBX has answered [`Session::call`]. Without this output the result is unknown.
-    Called(ActionId, Result<(), CallRefusal>),
-    /// A name was dropped at `max_names`.
-    TooManyNames,
-    /// A message was skipped at `max_message`.
-    Oversize,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ActionId(u64);
-
-/// Why the connection must be closed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Loss {
-    #[error("the server does not greet as AMI does; check the port, and whether it needs tls://")]
-    NotAmi,
-    #[error("the PBX refuses the login ({0}); check user and password, and `permit` in manager.conf")]
-    WrongAccount(String),
-    #[error(
-        "the PBX refuses ExtensionStateList ({0}); unless it is shutting down, add `reporting` to `write` of the user in manager.conf"
-    )]
-    NoList(String),
-    #[error("the PBX has not answered for {} s", ANSWER_TIME.as_secs())]
-    Silent,
 }
 
 struct Connection {
@@ -94,6 +53,8 @@ struct Connection {
     warning: Option<String>,
     /// Whether an event has arrived outside a list.
     has_events: bool,
+    /// A hint or a mailbox was dropped since the last list with mailboxes began.
+    is_full: bool,
     /// Whether a list has shown a change that no event had reported.
     has_missed_change: bool,
     /// The last call that the PBX has accepted, and when.
@@ -116,8 +77,6 @@ enum Purpose {
 }
 
 const GREETING: &[u8] = b"Asterisk Call Manager";
-const PING_EVERY: Duration = Duration::from_secs(10);
-const ANSWER_TIME: Duration = Duration::from_secs(20);
 /// Asterisk accepts logins before it has loaded its dialplan, and no event reports a new hint. So the list is repeated.
 const EARLY_LISTS: u32 = 3;
 /// Among so many first lists, one without hints or devices counts as a sign that the PBX is still loading its modules.
@@ -139,27 +98,16 @@ const MAX_ASKED_CONTEXTS: usize = 8;
 const BUSY: &str = "5";
 /// A call that fails later was declined by a person, for which Asterisk gives the same reason as for a missing phone.
 const DECLINED_AFTER: Duration = Duration::from_millis(500);
-/// The characters of a PBX's message that operators see.
-const MAX_REASON: usize = 80;
 
-impl Session {
-    pub fn new(settings: Arc<SessionSettings>) -> Session {
-        let per_minute = |calls: u32| Rate { per_second: f64::from(calls) / 60.0, burst: calls };
-        let (of_user, all) =
-            settings.calls.as_ref().map_or((1, 1), |calls| (calls.per_minute, calls.all_per_minute));
-        Session {
-            connection: None,
-            lamps: Lamps::default(),
-            calls_of_user: RateLimiter::new(per_minute(of_user), 2 * settings.max_names),
-            all_calls: RateLimiter::new(per_minute(all), 2),
-            last_action: 0,
-            outputs: VecDeque::new(),
-            settings,
-        }
+impl ControlSession for AmiSession {
+    /// The names of Asterisk have no host.
+    fn set_hosts(&mut self, _: PbxHosts, _: Instant) {}
+
+    fn is_ready(&self) -> bool {
+        self.connection.as_ref().is_some_and(|connection| connection.lists > 0)
     }
 
-    /// Sends nothing before the greeting, so another kind of server gets no bytes.
-    pub fn connect(&mut self, now: Instant) {
+    fn connect(&mut self, now: Instant) {
         self.connection = Some(Connection {
             greeted: 0,
             framer: AmiFramer::new(self.settings.max_message),
@@ -174,19 +122,18 @@ impl Session {
             mailbox_lists: 0,
             warning: None,
             has_events: false,
+            is_full: false,
             has_missed_change: false,
             last_call: None,
         });
     }
 
-    /// Also drops the outputs, so that no action is sent on the next connection.
-    pub fn disconnect(&mut self) {
+    fn disconnect(&mut self) {
         self.connection = None;
         self.outputs.retain(|output| matches!(output, SessionOutput::Called(..)));
     }
 
-    /// Returns the number of complete messages.
-    pub fn handle_bytes(&mut self, bytes: &[u8], now: Instant) -> Result<usize, Loss> {
+    fn handle_bytes(&mut self, bytes: &[u8], now: Instant) -> Result<usize, Loss> {
         let Some(connection) = &mut self.connection else { return Ok(0) };
         if connection.greeted < GREETING.len() {
             if bytes.iter().zip(&GREETING[connection.greeted..]).any(|(byte, expected)| byte != expected) {
@@ -216,13 +163,13 @@ impl Session {
         Ok(count)
     }
 
-    pub fn poll_timeout(&self) -> Option<Instant> {
+    fn poll_timeout(&self) -> Option<Instant> {
         let connection = self.connection.as_ref()?;
         let next = if connection.is_waiting() { connection.answer_by } else { connection.ping_at };
         Some(connection.list_at.map_or(next, |at| at.min(next)))
     }
 
-    pub fn handle_timeout(&mut self, now: Instant) -> Result<(), Loss> {
+    fn handle_timeout(&mut self, now: Instant) -> Result<(), Loss> {
         let Some(connection) = &mut self.connection else { return Ok(()) };
         if connection.is_waiting() && connection.answer_by <= now {
             return Err(Loss::Silent);
@@ -236,20 +183,24 @@ impl Session {
         Ok(())
     }
 
-    pub fn set_wish(&mut self, wish: Wish) {
-        if self.settings.lamps.is_some() && self.lamps.set(wish, self.settings.max_names).is_err() {
+    fn set_wish(&mut self, wish: Wish) {
+        if self.settings.lamps.is_none() || wish.domain != self.settings.domain {
+            return;
+        }
+        let names = wish.names.iter().filter(|name| is_name(name)).cloned().collect();
+        if self.lamps.wishes.set(wish, names, self.settings.max_names).is_err() {
             self.outputs.push_back(SessionOutput::TooManyNames);
         }
     }
 
-    /// Returns whether [`Self::write_lamps`] has work. During a list the state of a device may be unknown.
-    pub fn has_lamps_due(&self) -> bool {
+    /// During a list the state of a device may be unknown.
+    fn has_lamps_due(&self) -> bool {
         let has_room =
             |connection: &Connection| connection.list_at.is_some() && connection.open.len() < MAX_OPEN;
-        self.lamps.is_due() && self.connection.as_ref().is_some_and(has_room)
+        self.lamps.wishes.is_due() && self.connection.as_ref().is_some_and(has_room)
     }
 
-    pub fn write_lamps(&mut self, now: Instant) {
+    fn write_lamps(&mut self, now: Instant) {
         while self.has_lamps_due()
             && let (Some(connection), Some(settings)) = (&self.connection, &self.settings.lamps)
             && let Some(actions) = self.lamps.poll_actions(&connection.extensions, settings)
@@ -260,15 +211,20 @@ impl Session {
         }
     }
 
-    /// Starts a call of the user with these names, of which the first is the main one. The action is never repeated.
-    pub fn call(
+    fn call(
         &mut self,
+        domain: &str,
         names: &[String],
         kind: CallKind,
         number: &str,
         now: Instant,
     ) -> Result<ActionId, CallRefusal> {
-        let calls = self.settings.calls.as_ref().ok_or(CallRefusal::Disabled)?;
+        let calls = self
+            .settings
+            .calls
+            .as_ref()
+            .filter(|_| domain == self.settings.domain)
+            .ok_or(CallRefusal::Disabled)?;
         let dialled = calls.dialled(kind, number)?;
         let is_ready = |connection: &&Connection| {
             connection.lists > 0 && connection.open.len() < MAX_OPEN + MAX_OPEN_CALLS
@@ -276,18 +232,25 @@ impl Session {
         let connection = self.connection.as_ref().filter(is_ready).ok_or(CallRefusal::NotConnected)?;
         let extension =
             names.iter().find(|name| connection.extensions.has(name)).ok_or(CallRefusal::NoExtension)?;
-        self.calls_of_user
-            .admit(extension.clone(), now)
-            .map_err(|limit| CallRefusal::TooOften(limit.retry_after))?;
-        if let Err(limit) = self.all_calls.admit((), now) {
-            self.calls_of_user.refund(extension.clone(), now);
-            return Err(CallRefusal::TooOften(limit.retry_after));
-        }
-        Ok(self.send(Purpose::Call, calls.originate(extension, &dialled), now))
+        self.rates.admit(extension, domain, now)?;
+        Ok(self.send(Purpose::Call, originate(calls, extension, &dialled), now))
     }
 
-    pub fn poll_output(&mut self) -> Option<SessionOutput> {
+    fn poll_output(&mut self) -> Option<SessionOutput> {
         self.outputs.pop_front()
+    }
+}
+
+impl AmiSession {
+    pub fn new(settings: Arc<AmiSessionSettings>) -> AmiSession {
+        AmiSession {
+            connection: None,
+            lamps: Lamps::default(),
+            rates: CallRates::new(settings.calls.as_ref()),
+            last_action: 0,
+            outputs: VecDeque::new(),
+            settings,
+        }
     }
 
     fn handle_message(&mut self, message: &AmiMessage, now: Instant) -> Result<(), Loss> {
@@ -304,6 +267,7 @@ impl Session {
             connection.list_at = connection.list_at.map(|at| at.min(now + LIST_AT_BOOT));
         }
         if is_event && connection.extensions.handle_event(message, &self.settings).is_err() {
+            connection.is_full = true;
             self.outputs.push_back(SessionOutput::TooManyNames);
         }
         let is_complete = if is_event {
@@ -315,7 +279,7 @@ impl Session {
         let Some((id, purpose)) = id.and_then(|id| connection.open.remove_entry(&id)) else { return Ok(()) };
         (connection.answer_by, connection.ping_at) = (now + ANSWER_TIME, now + PING_EVERY);
 
-        let is_refused = message.get("Response").eq_ignore_ascii_case("error");
+        let is_refused = message.get("Response").eq_ignore_ascii_case("error") && !message.reports_no_hints();
         let refusal = is_refused.then(|| shortened(message.get("Message"), MAX_REASON));
         match (purpose, refusal) {
             (Purpose::Challenge | Purpose::Login, Some(reason)) => return Err(Loss::WrongAccount(reason)),
@@ -342,6 +306,12 @@ impl Session {
                 let warning =
                     connection.warning.take().or(refusal).or_else(|| connection.diagnose(&self.settings));
                 let extensions = connection.extensions.count();
+                if connection.complete_lists >= EARLY_LISTS && extensions > 0 && !connection.is_full {
+                    let domain = self.settings.domain.clone();
+                    let users =
+                        connection.extensions.names().filter_map(|name| address_of(name, &domain)).collect();
+                    self.outputs.push_back(SessionOutput::Users { domain, users });
+                }
                 self.show_changes();
                 self.outputs.push_back(SessionOutput::Listed { extensions, warning });
                 self.lamps.check_all();
@@ -369,9 +339,7 @@ impl Session {
             return;
         };
         for name in connection.extensions.take_changed() {
-            if let Some(address) =
-                PresentityKey::of(&format!("sip:{}@{}", name.replace('#', "%23"), self.settings.domain))
-            {
+            if let Some(address) = address_of(&name, &self.settings.domain) {
                 let documents = connection.extensions.show(&name, &address, &self.settings);
                 let state = |(package, document)| SessionOutput::State {
                     address: address.clone(),
@@ -380,7 +348,7 @@ impl Session {
                 };
                 self.outputs.extend(documents.into_iter().map(state));
             }
-            self.lamps.check(name);
+            self.lamps.wishes.check(name);
         }
     }
 
@@ -442,7 +410,10 @@ impl Connection {
     }
 
     /// Returns why the connection has no effect, if the lists show a cause.
-    fn diagnose(&self, settings: &SessionSettings) -> Option<String> {
+    fn diagnose(&self, settings: &AmiSessionSettings) -> Option<String> {
+        if self.is_full {
+            return Some(too_many_names(settings.max_names));
+        }
         let lamp = settings.lamps.as_ref().and_then(|lamps| lamps.device.as_ref());
         let warning = if self.has_missed_change && !self.has_events {
             "the PBX sends no events, so changes take up to a minute; add `call` to `read` of the user in manager.conf"
@@ -460,7 +431,7 @@ impl Connection {
 
     /// A hint with a pattern exists for a number only after `ExtensionState` has asked for that number. Asterisk performs actions in
     /// their order, so the list has these hints, and the devices follow the hints that they concern.
-    fn begin_list(&mut self, settings: &SessionSettings) {
+    fn begin_list(&mut self, settings: &AmiSessionSettings) {
         self.list_at = None;
         let contexts = match settings.contexts.is_empty() {
             true => self.extensions.contexts().into_iter().take(MAX_ASKED_CONTEXTS).collect::<Vec<_>>(),
@@ -474,6 +445,7 @@ impl Connection {
         }
         self.waiting.push_back((Purpose::Hints, Action::new("ExtensionStateList")));
         if self.mailbox_lists < EARLY_MAILBOX_LISTS || self.complete_lists.is_multiple_of(MAILBOXES_EVERY) {
+            self.is_full = false;
             self.waiting.push_back((Purpose::Mailboxes, Action::new("VoicemailUsersList")));
         }
         self.waiting.push_back((Purpose::Providers, Action::new("PresenceStateList")));
@@ -485,4 +457,18 @@ impl Connection {
 pub(crate) fn login(account: &ClientAccount, challenge: &AmiMessage) -> Action {
     let key = sip::hex(&Md5::digest(format!("{}{}", challenge.get("Challenge"), account.password)));
     Action::new("Login").with("AuthType", "MD5").with("Username", &account.username).with("Key", &key)
+}
+
+fn originate(calls: &CallSettings, extension: &str, dialled: &str) -> Action {
+    Action::new("Originate")
+        .with("Channel", &calls.channel.of(extension))
+        .with("Context", &calls.context)
+        .with("Exten", dialled)
+        .with("Priority", "1")
+        // The called party sees it too, and dialplans derive the rights of a caller from it.
+        .with("CallerID", &format!("<{extension}>"))
+        // A dispatcher in front of the PBX would apply the user's forwards to this call.
+        .with("Variable", &format!("PJSIP_HEADER(add,{OWN_CALL})=yes"))
+        .with("Timeout", &(RING_SECONDS * 1_000).to_string())
+        .with("Async", "true")
 }

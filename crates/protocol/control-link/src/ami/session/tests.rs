@@ -4,7 +4,9 @@ use presence::status::Status;
 use sip::digest::ClientAccount;
 
 use super::*;
-use crate::{CallSettings, LampSettings, NameTemplate, Numbers};
+use crate::ami::LampSettings;
+use crate::calls::Numbers;
+use crate::names::NameTemplate;
 
 #[test]
 fn the_login_proves_the_password_without_sending_it() {
@@ -18,7 +20,7 @@ fn the_login_proves_the_password_without_sending_it() {
 
 #[test]
 fn another_kind_of_server_gets_no_bytes() {
-    let mut session = Session::new(Arc::new(settings()));
+    let mut session = AmiSession::new(Arc::new(settings()));
     session.connect(Instant(0));
 
     assert_eq!(session.handle_bytes(b"Aster", Instant(0)), Ok(0));
@@ -77,8 +79,8 @@ fn a_name_that_matches_no_hint_is_reported() {
     let device = NameTemplate::parse("Custom:Lamp{user}");
     let lamps = with_lamps().lamps.map(|lamps| LampSettings { device, ..lamps });
     for (settings, named) in [
-        (SessionSettings { contexts: vec!["phone".into()], ..settings() }, Some("`ami.contexts`")),
-        (SessionSettings { lamps, ..settings() }, Some("`ami.lamps.device`")),
+        (AmiSessionSettings { contexts: vec!["phone".into()], ..settings() }, Some("`ami.contexts`")),
+        (AmiSessionSettings { lamps, ..settings() }, Some("`ami.lamps.device`")),
         (with_lamps(), None),
     ] {
         let mut pbx = Pbx::connected(settings);
@@ -219,7 +221,7 @@ fn hints_that_come_and_go_without_an_event_are_found_by_the_next_list() {
 fn a_hint_with_a_pattern_is_asked_for_by_its_number() {
     for contexts in [vec![], vec!["phones".to_owned()]] {
         let mut pbx =
-            Pbx::connected(SessionSettings { asked: vec!["*76101".into()], contexts, ..settings() });
+            Pbx::connected(AmiSessionSettings { asked: vec!["*76101".into()], contexts, ..settings() });
 
         pbx.pass(100);
 
@@ -231,7 +233,7 @@ fn a_hint_with_a_pattern_is_asked_for_by_its_number() {
 #[test]
 fn only_the_configured_contexts_count() {
     let mut pbx =
-        Pbx::connected(SessionSettings { contexts: vec!["phones".into(), "parked".into()], ..settings() });
+        Pbx::connected(AmiSessionSettings { contexts: vec!["phones".into(), "parked".into()], ..settings() });
     let busy = |name, context| {
         format!("Event: ExtensionStatus\nExten: {name}\nContext: {context}\nHint: Custom:x\nStatus: 1")
     };
@@ -264,7 +266,7 @@ fn a_change_of_a_mailbox_without_an_event_is_found_within_one_minute_at_first_an
 
 #[test]
 fn names_beyond_the_limit_are_dropped() {
-    let mut pbx = Pbx::connected(SessionSettings { max_names: 3, ..settings() });
+    let mut pbx = Pbx::connected(AmiSessionSettings { max_names: 3, ..settings() });
 
     for name in 200..210 {
         pbx.event(&hint(&name.to_string(), 0));
@@ -324,7 +326,7 @@ fn lamps_are_corrected_after_a_restart_of_either_side() {
     pbx.connect();
     assert_eq!(pbx.devices["Custom:DND101"], "INUSE");
 
-    pbx.session = Session::new(Arc::new(with_lamps()));
+    pbx.session = AmiSession::new(Arc::new(with_lamps()));
     pbx.connect();
     assert_eq!(pbx.devices["Custom:DND101"], "INUSE", "the user may be in another group");
     pbx.wish(Status::Available, "");
@@ -338,6 +340,7 @@ fn the_lamp_of_a_number_that_the_user_has_lost_goes_dark() {
 
     pbx.session.set_wish(Wish {
         user: "alice".into(),
+        domain: "lab.test".into(),
         names: vec!["alice".into()],
         status: Status::DoNotDisturb,
         note: None,
@@ -368,7 +371,7 @@ fn a_call_rings_the_own_phone_and_dials_only_allowed_numbers() {
     for number in ["", "030&PJSIP/0900", "030\r\nContext: other", "030${X}", "030@other", "030,1"] {
         assert_eq!(pbx.call(CallKind::Dial, number), Err(CallRefusal::BadNumber), "{number}");
     }
-    let stranger = pbx.session.call(&["0900".into()], CallKind::Dial, "102", Instant(0));
+    let stranger = pbx.session.call("lab.test", &["0900".into()], CallKind::Dial, "102", Instant(0));
     let id = pbx.call(CallKind::Dial, "(030) 12-34").unwrap();
     pbx.call(CallKind::PickUp, "102").unwrap();
 
@@ -385,7 +388,7 @@ fn a_call_rings_the_own_phone_and_dials_only_allowed_numbers() {
 fn calls_are_limited_and_never_sent_on_a_later_connection() {
     let mut pbx = Pbx::connected(with_calls());
 
-    pbx.session.call(&["101".into()], CallKind::Dial, "102", Instant(0)).unwrap();
+    pbx.session.call("lab.test", &["101".into()], CallKind::Dial, "102", Instant(0)).unwrap();
     pbx.session.disconnect();
     assert_eq!(pbx.call(CallKind::Dial, "102"), Err(CallRefusal::NotConnected));
     pbx.connect();
@@ -423,9 +426,47 @@ fn the_events_of_a_real_asterisk_give_calls_and_mailboxes() {
         && document.contains("yes")));
 }
 
+#[test]
+fn too_many_hints_and_no_hints_are_warnings() {
+    for (count, warning) in [(5, "`limits.pbx_subscriptions`"), (0, "has no hints")] {
+        let hints = (0..count).map(|number: u32| number.to_string()).collect();
+        let mut pbx = Pbx { hints, ..Pbx::new(AmiSessionSettings { max_names: 3, ..settings() }) };
+
+        pbx.connect();
+        pbx.pass(10);
+
+        assert_eq!(pbx.loss, None);
+        assert!(pbx.warning().contains(warning), "{}", pbx.warning());
+    }
+}
+
+#[test]
+fn a_note_loses_the_escapes_of_asterisk() {
+    let mut pbx = Pbx::connected(settings());
+
+    pbx.set_device("CustomPresence:101", r"away,,Lunch\?\nA\\B");
+
+    assert!(pbx.last("101", package::PRESENCE).contains(r"Lunch? A\B"));
+}
+
+#[test]
+fn the_lamp_of_a_virtual_extension_is_no_call_in_any_order_of_events() {
+    let mut pbx = Pbx::connected(with_lamps());
+    let hint = |status: u8| {
+        format!("Event: ExtensionStatus\nExten: 901\nContext: phones\nHint: &Custom:DND901\nStatus: {status}")
+    };
+
+    pbx.event(&hint(1));
+    pbx.set_device("Custom:DND901", "INUSE");
+    pbx.set_device("Custom:DND901", "UNAVAILABLE");
+    pbx.event(&hint(4));
+
+    assert_eq!(pbx.statuses("901"), [Some(Status::Unreachable), None]);
+}
+
 /// Plays Asterisk.
 struct Pbx {
-    session: Session,
+    session: AmiSession,
     now: Instant,
     hints: Vec<String>,
     devices: BTreeMap<String, String>,
@@ -439,9 +480,9 @@ struct Pbx {
 }
 
 impl Pbx {
-    fn new(settings: SessionSettings) -> Pbx {
+    fn new(settings: AmiSessionSettings) -> Pbx {
         Pbx {
-            session: Session::new(Arc::new(settings)),
+            session: AmiSession::new(Arc::new(settings)),
             now: Instant(0),
             hints: vec!["101".into()],
             devices: [("PJSIP/101".into(), "NOT_INUSE".into())].into(),
@@ -454,7 +495,7 @@ impl Pbx {
         }
     }
 
-    fn connected(settings: SessionSettings) -> Pbx {
+    fn connected(settings: AmiSessionSettings) -> Pbx {
         let mut pbx = Pbx::new(settings);
         pbx.connect();
         pbx
@@ -488,12 +529,18 @@ impl Pbx {
 
     fn wish(&mut self, status: Status, note: &str) {
         let names = vec!["alice".into(), "101".into()];
-        self.session.set_wish(Wish { user: "alice".into(), names, status, note: Some(note.into()) });
+        self.session.set_wish(Wish {
+            user: "alice".into(),
+            domain: "lab.test".into(),
+            names,
+            status,
+            note: Some(note.into()),
+        });
         self.run();
     }
 
     fn call(&mut self, kind: CallKind, number: &str) -> Result<ActionId, CallRefusal> {
-        let result = self.session.call(&["alice".into(), "101".into()], kind, number, self.now);
+        let result = self.session.call("lab.test", &["alice".into(), "101".into()], kind, number, self.now);
         self.run();
         result
     }
@@ -553,6 +600,11 @@ impl Pbx {
     fn answer(&mut self, action: AmiMessage) {
         self.received.push(action.clone());
         let (name, id) = (action.get("Action"), action.get("ActionID"));
+        if name == "ExtensionStateList" && self.hints.is_empty() {
+            return self.write(&format!(
+                "Response: Error\nActionID: {id}\nMessage: No dialplan hints are available"
+            ));
+        }
         if name == self.refuses {
             return self.write(&format!("Response: Error\nActionID: {id}\nMessage: Permission denied"));
         }
@@ -611,8 +663,8 @@ fn device(name: &str, state: &str) -> String {
     )
 }
 
-fn settings() -> SessionSettings {
-    SessionSettings {
+fn settings() -> AmiSessionSettings {
+    AmiSessionSettings {
         domain: "lab.test".into(),
         account: ClientAccount { username: "vedette".into(), password: "secret".into() },
         contexts: Vec::new(),
@@ -626,13 +678,13 @@ fn settings() -> SessionSettings {
     }
 }
 
-fn with_lamps() -> SessionSettings {
+fn with_lamps() -> AmiSessionSettings {
     let statuses = vec![Status::DoNotDisturb, Status::InConference];
     let lamps = LampSettings { device: Some(settings().dnd), statuses, writes_presence: true };
-    SessionSettings { lamps: Some(lamps), ..settings() }
+    AmiSessionSettings { lamps: Some(lamps), ..settings() }
 }
 
-fn with_calls() -> SessionSettings {
+fn with_calls() -> AmiSessionSettings {
     let mut allowed = Numbers::default();
     ["_1XX", "_030.", "600"].into_iter().for_each(|text| allowed.add(text).unwrap());
     let calls = CallSettings {
@@ -643,5 +695,5 @@ fn with_calls() -> SessionSettings {
         per_minute: 2,
         all_per_minute: 60,
     };
-    SessionSettings { calls: Some(calls), ..settings() }
+    AmiSessionSettings { calls: Some(calls), ..settings() }
 }

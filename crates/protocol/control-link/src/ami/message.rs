@@ -1,8 +1,10 @@
 //! The messages of AMI: lines of the form `Key: value`, and an empty line after the last one.
 
+use crate::names::decoded;
+
 /// Splits the bytes of a connection into messages. Its memory is limited by the longest message and the last [`Self::push`].
 #[derive(Debug)]
-pub struct AmiFramer {
+pub(crate) struct AmiFramer {
     buffer: Vec<u8>,
     /// Where the next message begins, and up to where its end was searched.
     start: usize,
@@ -15,11 +17,11 @@ pub struct AmiFramer {
 
 /// An event or a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AmiMessage(String);
+pub(crate) struct AmiMessage(String);
 
 /// A message beyond the limit, which was skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Oversize;
+pub(crate) struct Oversize;
 
 /// A request to the PBX. No value can end its line.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,12 +48,12 @@ impl AmiFramer {
             match byte {
                 b'\r' => {}
                 b'\n' if std::mem::take(&mut self.line) == 0 => {
-                    let text = String::from_utf8_lossy(&self.buffer[self.start..self.searched]);
+                    let text = decoded(&self.buffer[self.start..self.searched]);
                     self.start = self.searched;
                     if std::mem::take(&mut self.is_oversize) {
                         return Some(Err(Oversize));
                     } else if !text.trim().is_empty() {
-                        return Some(Ok(AmiMessage(text.into_owned())));
+                        return Some(Ok(AmiMessage(text)));
                     }
                 }
                 b'\n' => {}
@@ -67,6 +69,11 @@ impl AmiMessage {
     pub fn get(&self, key: &str) -> &str {
         let mut fields = self.0.lines().filter_map(|line| line.split_once(':'));
         fields.find(|(name, _)| name.eq_ignore_ascii_case(key)).map_or("", |(_, value)| value.trim())
+    }
+
+    /// Returns whether this response to `ExtensionStateList` stands for an empty list. Some releases send that as an error.
+    pub fn reports_no_hints(&self) -> bool {
+        self.get("Message").starts_with("No dialplan hints")
     }
 }
 
@@ -86,6 +93,25 @@ impl Action {
     pub fn finish(self, id: u64) -> String {
         self.with("ActionID", &id.to_string()).0 + "\r\n"
     }
+}
+
+/// Reverses the escapes of C, with which Asterisk writes notes and caller ids. An escaped control character becomes a space.
+pub(crate) fn unescaped(text: &str) -> String {
+    let mut plain = String::with_capacity(text.len());
+    let mut characters = text.chars();
+    while let Some(character) = characters.next() {
+        if character != '\\' {
+            plain.push(character);
+            continue;
+        }
+        match characters.next() {
+            Some('a' | 'b' | 'f' | 'n' | 'r' | 't' | 'v') => plain.push(' '),
+            Some(escaped @ ('\\' | '\'' | '"' | '?')) => plain.push(escaped),
+            Some(other) => plain.extend(['\\', other]),
+            None => plain.push('\\'),
+        }
+    }
+    plain
 }
 
 #[cfg(test)]

@@ -1,10 +1,9 @@
 //! The calls that a user starts through the API. The user's own phone rings first; when it is answered, the PBX dials the number.
 
 use notation::{BadInput, ListedParty, Party, Pattern, is_separator};
-use sip::control::OWN_CALL;
+use sip::{Instant, Rate, RateLimiter};
 
-use crate::message::Action;
-use crate::{MAX_NAME, NameTemplate};
+use crate::names::{MAX_NAME, NameTemplate};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct CallSettings {
@@ -15,7 +14,7 @@ pub struct CallSettings {
     pub allowed: Numbers,
     /// The prefix of directed pickup; `None` disables pickup.
     pub pickup: Option<String>,
-    /// The most calls of one user per minute, and of all users.
+    /// The most calls of one user per minute, and of all users of a domain.
     pub per_minute: u32,
     pub all_per_minute: u32,
 }
@@ -34,31 +33,41 @@ pub enum CallKind {
     PickUp,
 }
 
+/// Limits the calls per minute.
+pub(crate) struct CallRates {
+    of_user: RateLimiter<String>,
+    of_domain: RateLimiter<String>,
+}
+
 /// Why no call was started.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallRefusal {
-    #[error("the PBX of this domain has no `ami.calls`")]
+    #[error("the PBX of this domain has no `ami.calls` or `event_socket.calls`")]
     Disabled,
-    #[error("the PBX of this domain has no `ami.calls.pickup`")]
+    #[error("the control link of the PBX has no `calls.pickup`")]
     PickupDisabled,
     #[error("the number is empty, too long, or has other characters than digits, letters, `*`, `#` and `+`")]
     BadNumber,
     #[error("{0}")]
-    UnclearNumber(BadInput),
-    #[error("{0} is not in `ami.calls.allowed` of the PBX")]
+    UnclearNumber(String),
+    #[error("{0} is not in `calls.allowed` of the PBX's control link")]
     NotAllowed(String),
-    #[error("no address of this user is an extension with a hint at the PBX")]
+    #[error(
+        "no address of this user is an extension with a hint (AMI) or a registered phone (event socket) at the PBX"
+    )]
     NoExtension,
     #[error("too many calls were started in the last minute; the next is possible in {0} s")]
     TooOften(u64),
-    #[error("there is no AMI connection to the PBX, or it has too many open actions")]
+    #[error("the control link of the PBX is down, or has too many open actions")]
     NotConnected,
     #[error("the PBX refuses the call: {0}")]
     Refused(String),
 }
 
 /// How long the user's own phone rings.
-const RING_MILLISECONDS: &str = "30000";
+pub(crate) const RING_SECONDS: u32 = 30;
+/// The users, and the domains, whose recent calls are counted.
+const MAX_COUNTED: usize = 10_000;
 
 impl CallSettings {
     /// Returns what the PBX dials for a number as people write it.
@@ -67,25 +76,33 @@ impl CallSettings {
             CallKind::Dial => "",
             CallKind::PickUp => self.pickup.as_deref().ok_or(CallRefusal::PickupDisabled)?,
         };
-        let digits = notation::number(typed).map_err(CallRefusal::UnclearNumber)?;
+        let digits = notation::number(typed).map_err(|bad| CallRefusal::UnclearNumber(bad.to_string()))?;
         let number = number(digits.as_deref().unwrap_or(typed)).ok_or(CallRefusal::BadNumber)?;
         let is_allowed = self.allowed.exact.contains(&number)
             || self.allowed.patterns.iter().any(|pattern| pattern.matches(&number));
         if is_allowed { Ok(format!("{prefix}{number}")) } else { Err(CallRefusal::NotAllowed(number)) }
     }
+}
 
-    pub(crate) fn originate(&self, extension: &str, dialled: &str) -> Action {
-        Action::new("Originate")
-            .with("Channel", &self.channel.of(extension))
-            .with("Context", &self.context)
-            .with("Exten", dialled)
-            .with("Priority", "1")
-            // The called party sees it too, and dialplans derive the rights of a caller from it.
-            .with("CallerID", &format!("<{extension}>"))
-            // A dispatcher in front of the PBX would apply the user's forwards to this call.
-            .with("Variable", &format!("PJSIP_HEADER(add,{OWN_CALL})=yes"))
-            .with("Timeout", RING_MILLISECONDS)
-            .with("Async", "true")
+impl CallRates {
+    pub fn new(settings: Option<&CallSettings>) -> CallRates {
+        let limiter = |calls: u32| {
+            RateLimiter::new(Rate { per_second: f64::from(calls) / 60.0, burst: calls }, MAX_COUNTED)
+        };
+        CallRates {
+            of_user: limiter(settings.map_or(1, |calls| calls.per_minute)),
+            of_domain: limiter(settings.map_or(1, |calls| calls.all_per_minute)),
+        }
+    }
+
+    pub fn admit(&mut self, extension: &str, domain: &str, now: Instant) -> Result<(), CallRefusal> {
+        let user = format!("{extension}@{domain}");
+        self.of_user.admit(user.clone(), now).map_err(|limit| CallRefusal::TooOften(limit.retry_after))?;
+        if let Err(limit) = self.of_domain.admit(domain.to_owned(), now) {
+            self.of_user.refund(user, now);
+            return Err(CallRefusal::TooOften(limit.retry_after));
+        }
+        Ok(())
     }
 }
 

@@ -12,8 +12,10 @@ use presence::format::message_summary::MessageSummary;
 use presence::package;
 use presence::status::Status;
 
-use crate::message::AmiMessage;
-use crate::{NameTemplate, SessionSettings, is_name, shortened};
+use super::AmiSessionSettings;
+use super::message::{AmiMessage, unescaped};
+use crate::names::{NameTemplate, is_name, shortened};
+use crate::wishes::Full;
 
 #[derive(Debug, Default)]
 pub(crate) struct Extensions {
@@ -54,6 +56,8 @@ enum Phone {
     #[default]
     Unregistered,
     Idle,
+    /// A call waits in this parking slot.
+    Parked,
     Held,
     Talking,
     Ringing,
@@ -67,9 +71,6 @@ struct State {
     mailbox: Option<(u32, u32)>,
 }
 
-/// A limit of names was reached.
-pub(crate) struct Full;
-
 const MAX_DEVICES: usize = 32;
 const MAX_DEVICE_NAME: usize = 160;
 const MAX_MESSAGE: usize = 200;
@@ -78,7 +79,7 @@ pub(crate) const LIT: &str = "INUSE";
 pub(crate) const OWN_SUBTYPE: &str = "Vedette";
 
 impl Extensions {
-    pub fn handle_event(&mut self, event: &AmiMessage, settings: &SessionSettings) -> Result<(), Full> {
+    pub fn handle_event(&mut self, event: &AmiMessage, settings: &AmiSessionSettings) -> Result<(), Full> {
         let count = |key| event.get(key).parse::<u32>().ok();
         match event.get("Event") {
             "ExtensionStatus" => return self.set_hint(event, settings),
@@ -91,7 +92,7 @@ impl Extensions {
                 if let Some(provider) = self.change(event.get("Presentity")) {
                     provider.state = shortened(event.get("Status"), 16).to_ascii_lowercase();
                     provider.is_own = event.get("Subtype") == OWN_SUBTYPE;
-                    provider.message = shortened(event.get("Message"), MAX_MESSAGE);
+                    provider.message = shortened(&unescaped(event.get("Message")), MAX_MESSAGE);
                 }
             }
             "MessageWaiting" => {
@@ -117,7 +118,7 @@ impl Extensions {
     }
 
     /// Removes the hints that no event has named since the last call.
-    pub fn remove_unlisted(&mut self, settings: &SessionSettings) {
+    pub fn remove_unlisted(&mut self, settings: &AmiSessionSettings) {
         let unlisted = self
             .hints
             .iter_mut()
@@ -137,7 +138,7 @@ impl Extensions {
         &mut self,
         name: &str,
         address: &PresentityKey,
-        settings: &SessionSettings,
+        settings: &AmiSessionSettings,
     ) -> Vec<(&'static str, Bytes)> {
         let state = State { mailbox: self.mailboxes.get(name).copied(), ..self.state(name, settings) };
         let (before, entity, mut documents) =
@@ -168,6 +169,10 @@ impl Extensions {
         self.hints.len()
     }
 
+    pub fn names(&self) -> impl Iterator<Item = &String> {
+        self.hints.keys()
+    }
+
     pub fn has(&self, name: &str) -> bool {
         self.hints.contains_key(name)
     }
@@ -191,7 +196,7 @@ impl Extensions {
         self.hints.get(name)?.provider.as_deref()
     }
 
-    fn set_hint(&mut self, event: &AmiMessage, settings: &SessionSettings) -> Result<(), Full> {
+    fn set_hint(&mut self, event: &AmiMessage, settings: &AmiSessionSettings) -> Result<(), Full> {
         let (name, context) = (event.get("Exten"), event.get("Context"));
         // Of the hints of one name in several contexts the first one counts.
         let place = |context: &str| settings.contexts.iter().position(|listed| listed == context);
@@ -231,7 +236,7 @@ impl Extensions {
         Ok(())
     }
 
-    fn replace_hint(&mut self, name: &str, hint: Option<Hint>, settings: &SessionSettings) {
+    fn replace_hint(&mut self, name: &str, hint: Option<Hint>, settings: &AmiSessionSettings) {
         let devices = |hint: Option<&Hint>| -> BTreeSet<String> {
             let of_hint = |hint: &Hint| {
                 [
@@ -277,7 +282,7 @@ impl Extensions {
         &mut self,
         (name, context): (&str, &str),
         (new, old): (Option<u32>, Option<u32>),
-        settings: &SessionSettings,
+        settings: &AmiSessionSettings,
     ) -> Result<(), Full> {
         if !is_name(name) || context != settings.mailbox_context {
             return Ok(());
@@ -293,7 +298,7 @@ impl Extensions {
         Ok(())
     }
 
-    fn state(&self, name: &str, settings: &SessionSettings) -> State {
+    fn state(&self, name: &str, settings: &AmiSessionSettings) -> State {
         let Some(hint) = self.hints.get(name) else { return State::default() };
         let phone = self.phone(name, hint, settings);
         let provider = hint
@@ -312,7 +317,7 @@ impl Extensions {
             (_, Some((Status::DoNotDisturb, note))) => Some((Status::DoNotDisturb, note)),
             _ if has_dnd => Some((Status::DoNotDisturb, String::new())),
             (Phone::Ringing, _) => Some((Status::Ringing, String::new())),
-            (Phone::Talking | Phone::Held, _) => Some((Status::OnThePhone, String::new())),
+            (Phone::Talking | Phone::Held | Phone::Parked, _) => Some((Status::OnThePhone, String::new())),
             (Phone::Idle, chosen) => chosen.or(Some((Status::Available, String::new()))),
             // Without a state the lamp that Vedette has lit would count as it arrives over SIP: as a call.
             (Phone::Unregistered, _) if self.has_lit_lamp(name, settings) => {
@@ -322,15 +327,19 @@ impl Extensions {
         };
         // A lamp follows the status. A dialog would hide the one from a subscription, which names the caller.
         let is_hidden = phone > Phone::Idle && matches!(status, Some((Status::DoNotDisturb, _)));
-        State { status, dialog: (is_hidden || phone == Phone::Held).then_some(phone), mailbox: None }
+        State {
+            status,
+            dialog: (is_hidden || matches!(phone, Phone::Held | Phone::Parked)).then_some(phone),
+            mailbox: None,
+        }
     }
 
-    fn has_lit_lamp(&self, name: &str, settings: &SessionSettings) -> bool {
+    fn has_lit_lamp(&self, name: &str, settings: &AmiSessionSettings) -> bool {
         let lamp = settings.lamps.as_ref().and_then(|lamps| lamps.device.as_ref());
         lamp.and_then(|lamp| self.device(&lamp.of(name))).is_some_and(|device| device.state == LIT)
     }
 
-    fn phone(&self, name: &str, hint: &Hint, settings: &SessionSettings) -> Phone {
+    fn phone(&self, name: &str, hint: &Hint, settings: &AmiSessionSettings) -> Phone {
         let (masked, others): (Vec<_>, Vec<_>) = {
             let names = masked(name, settings);
             hint.devices.iter().partition(|device| names.contains(device))
@@ -338,8 +347,12 @@ impl Extensions {
         let greatest = |devices: &[&String]| {
             devices.iter().filter_map(|device| Phone::of_device(&self.devices.get(*device)?.state)).max()
         };
+        let is_slot = others.iter().any(|device| device.starts_with("park:"));
         match greatest(&others) {
-            _ if masked.is_empty() || others.is_empty() => hint.phone,
+            _ if is_slot && hint.phone == Phone::Talking => Phone::Parked,
+            _ if masked.is_empty() => hint.phone,
+            // A virtual extension has no phone, and so no call. The event of its hint may arrive before that of its device.
+            _ if others.is_empty() && hint.phone > Phone::Idle => Phone::Unregistered,
             Some(phone) => phone,
             // The list has no state of a device that Asterisk does not cache.
             None if greatest(&masked) > Some(Phone::Idle) => Phone::Unregistered,
@@ -378,13 +391,14 @@ impl Phone {
             direction: is_ringing.then_some(Direction::Recipient),
             state: if is_ringing { DialogState::Early } else { DialogState::Confirmed },
             is_held: self == Phone::Held,
+            is_parked: self == Phone::Parked,
             remote: dialog_info::RemoteParty::default(),
         }
     }
 }
 
 /// Returns the devices of an extension that are no phones, in lower case.
-fn masked(name: &str, settings: &SessionSettings) -> Vec<String> {
+fn masked(name: &str, settings: &AmiSessionSettings) -> Vec<String> {
     let lamp = settings.lamps.as_ref().and_then(|lamps| lamps.device.as_ref());
     [&settings.dnd].into_iter().chain(lamp).map(|device| device.of(name).to_ascii_lowercase()).collect()
 }

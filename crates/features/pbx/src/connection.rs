@@ -1,39 +1,46 @@
-//! The task that keeps an AMI connection to a PBX.
+//! The task that keeps the connection of a control link, and the single connections of a check and of an import.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ami::{ActionId, CallKind, CallRefusal, Listing, Loss, Session, SessionOutput, Wish};
 use bytes::Bytes;
+use control_link::{
+    ActionId, CallKind, CallRefusal, ControlSession, ListedExtensions, Listing, Loss, PbxHosts,
+    SessionOutput, Wish,
+};
 use metrics::counter;
 use placement::PresentityKey;
 use sip::Instant;
 use tls::Protocol;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant as Clock, sleep, sleep_until, timeout};
 
-use crate::checked::{Ami, CheckedPbx};
+use crate::checked::CheckedPbx;
+use crate::control_settings::{Control, ControlProtocol};
 use crate::metrics::{AMI_MESSAGES, CALLS};
 use crate::pbxs::Pbxs;
 
 /// The connection ends when this is dropped.
-pub struct AmiLink {
-    pub wishes: mpsc::Sender<Wish>,
-    calls: mpsc::Sender<CallOrder>,
+pub struct ControlTask {
+    pbx: Arc<CheckedPbx>,
+    news: watch::Sender<News>,
+    calls: mpsc::Sender<(String, CallOrder)>,
     task: AbortHandle,
 }
 
 #[derive(Debug)]
-pub enum AmiEvent {
+pub enum ControlEvent {
     /// An empty document is no state.
     State { address: PresentityKey, package: &'static str, document: Bytes },
     /// All states have been reported.
     Up { extensions: usize, warning: Option<String> },
+    /// All extensions of a domain.
+    Users { domain: String, users: BTreeSet<PresentityKey> },
     /// All states are unknown.
     Down(String),
     /// The limit with this name was reached.
@@ -53,17 +60,33 @@ pub struct CallOrder {
     pub reply: oneshot::Sender<Result<(), CallRefusal>>,
 }
 
+/// Why [`try_control`] has failed.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ControlFailure {
+    pub reason: String,
+    pub is_login_refused: bool,
+}
+
+/// What the task has not taken yet. Only the newest values wait, so a slow PBX delays no sender.
+#[derive(Default)]
+struct News {
+    hosts: Option<PbxHosts>,
+    /// By user.
+    wishes: BTreeMap<String, Wish>,
+}
+
 struct Task<T> {
-    session: Session,
+    session: Box<dyn ControlSession>,
     label: String,
     messages_per_second: u32,
     start: Clock,
     has_lease: Box<dyn Fn() -> bool + Send + Sync>,
-    wishes: mpsc::Receiver<Wish>,
-    calls: mpsc::Receiver<CallOrder>,
+    news: watch::Sender<News>,
+    has_news: watch::Receiver<News>,
+    calls: mpsc::Receiver<(String, CallOrder)>,
     replies: BTreeMap<ActionId, oneshot::Sender<Result<(), CallRefusal>>>,
     events: mpsc::Sender<T>,
-    wrap: Box<dyn Fn(AmiEvent) -> T + Send + Sync>,
+    wrap: Box<dyn Fn(ControlEvent) -> T + Send + Sync>,
     /// Failures in a row, and the refused logins among them.
     failures: u32,
     wrong_accounts: usize,
@@ -80,42 +103,46 @@ enum Failure {
     Session(#[from] Loss),
     #[error("the connection failed: {0}")]
     Socket(#[from] std::io::Error),
-    #[error("the PBX has closed the connection")]
-    Closed,
     #[error("{0}")]
     Unreachable(String),
 }
 
+const NO_CONTROL: &str = "the PBX has no control link";
 const QUEUE: usize = 256;
 const READ_BYTES: usize = 16 * 1024;
 /// The addresses of one host that are tried, and the time for each connection and each write.
 const MAX_ADDRESSES: usize = 3;
 const SOCKET_TIME: Duration = Duration::from_secs(5);
 const LISTING_TIME: Duration = Duration::from_secs(120);
+const TRIAL_TIME: Duration = Duration::from_millis(2_500);
 const LEASE_CHECK: Duration = Duration::from_millis(50);
 /// The pause after a failure doubles up to this one.
-const MAX_PAUSE: Duration = Duration::from_secs(8);
+const MAX_PAUSE: Duration = Duration::from_secs(4);
 /// The seconds after a wrong password. PBXs often ban an address after five failed logins in ten minutes.
 const AFTER_WRONG_ACCOUNT: [u64; 3] = [60, 180, 300];
 
-impl AmiLink {
-    /// Returns `None` for a PBX without AMI. Nothing is written to the PBX unless `has_lease` returns true.
+impl ControlTask {
+    /// Returns `None` for a PBX without a control link. Nothing is written to the PBX unless `has_lease` returns true.
     pub fn start<T: Send + 'static>(
         pbx: Arc<CheckedPbx>,
+        domains: &BTreeSet<String>,
         all: &Pbxs,
         has_lease: impl Fn() -> bool + Send + Sync + 'static,
         events: mpsc::Sender<T>,
-        wrap: impl Fn(AmiEvent) -> T + Send + Sync + 'static,
-    ) -> Option<AmiLink> {
-        let ami = pbx.ami.clone()?;
-        let ((wishes, wished), (calls, called)) = (mpsc::channel(QUEUE), mpsc::channel(QUEUE));
+        wrap: impl Fn(ControlEvent) -> T + Send + Sync + 'static,
+    ) -> Option<ControlTask> {
+        let mut session = pbx.control.as_ref()?.session();
+        session.set_hosts(pbx.hosts(domains), Instant(0));
+        let (news, has_news) = watch::channel(News::default());
+        let (calls, called) = mpsc::channel(QUEUE);
         let task = Task {
-            session: Session::new(ami.session.clone()),
+            session,
             label: pbx.label().to_owned(),
             messages_per_second: all.limits.ami_messages_per_second,
             start: Clock::now(),
             has_lease: Box::new(has_lease),
-            wishes: wished,
+            news: news.clone(),
+            has_news,
             calls: called,
             replies: BTreeMap::new(),
             events,
@@ -123,20 +150,69 @@ impl AmiLink {
             failures: 0,
             wrong_accounts: 0,
         };
-        let (resolver, tls) = (all.resolver.clone(), all.tls.clone());
-        let task =
-            tokio::spawn(task.run(move || connect(ami.clone(), pbx.clone(), resolver.clone(), tls.clone())));
-        Some(AmiLink { wishes, calls, task: task.abort_handle() })
+        let resolver = all.resolver.clone();
+        let tls = all.tls.clone();
+        let target = pbx.clone();
+        let task = tokio::spawn(task.run(move || connect(target.clone(), resolver.clone(), tls.clone())));
+        Some(ControlTask { pbx, news, calls, task: task.abort_handle() })
     }
 
-    pub fn call(&self, order: CallOrder) {
-        if let Err(full) = self.calls.try_send(order) {
-            let _ = full.into_inner().reply.send(Err(CallRefusal::NotConnected));
+    /// Returns whether this connection serves these settings too.
+    pub fn serves(&self, pbx: &CheckedPbx) -> bool {
+        self.pbx.has_same_control(pbx)
+    }
+
+    pub fn set_domains(&self, domains: &BTreeSet<String>) {
+        self.news.send_modify(|news| news.hosts = Some(self.pbx.hosts(domains)));
+    }
+
+    pub fn set_wish(&self, wish: Wish) {
+        self.news.send_modify(|news| drop(news.wishes.insert(wish.user.clone(), wish)));
+    }
+
+    pub fn call(&self, domain: String, order: CallOrder) {
+        if let Err(full) = self.calls.try_send((domain, order)) {
+            let (_, order) = full.into_inner();
+            let _ = order.reply.send(Err(CallRefusal::NotConnected));
         }
     }
 }
 
-impl Drop for AmiLink {
+impl CheckedPbx {
+    pub fn has_ami(&self) -> bool {
+        self.settings.ami.is_some()
+    }
+
+    pub fn has_control(&self) -> bool {
+        self.control.is_some()
+    }
+
+    pub fn writes_lamps(&self) -> bool {
+        self.control.as_ref().is_some_and(Control::writes_lamps)
+    }
+
+    pub fn has_same_control(&self, other: &CheckedPbx) -> bool {
+        let domain = &self.settings.domain;
+        let has_same_host = self.has_ami() || self.host_in(domain) == other.host_in(domain);
+        self.control == other.control && self.label() == other.label() && has_same_host
+    }
+
+    /// A switch with one domain may call that domain by its own address.
+    fn hosts(&self, domains: &BTreeSet<String>) -> PbxHosts {
+        let own = &self.settings.domain;
+        let mut hosts = PbxHosts::from([(self.host_in(own), own.clone())]);
+        hosts.extend(domains.iter().map(|domain| (domain.clone(), domain.clone())));
+        hosts
+    }
+}
+
+impl Failure {
+    fn is_login_refused(&self) -> bool {
+        matches!(self, Failure::Session(Loss::WrongAccount(_) | Loss::WrongPassword))
+    }
+}
+
+impl Drop for ControlTask {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -155,7 +231,7 @@ impl<T: Send> Task<T> {
                 .increment(self.replies.len() as u64);
             self.replies.clear();
             let pause = self.pause_after(&failure);
-            self.report(AmiEvent::Down(failure.to_string())).await;
+            self.report(ControlEvent::Down(failure.to_string())).await;
             self.unconnected(sleep(pause)).await;
         }
     }
@@ -166,8 +242,8 @@ impl<T: Send> Task<T> {
         loop {
             tokio::select! {
                 result = &mut work => return result,
-                Some(wish) = self.wishes.recv() => self.session.set_wish(wish),
-                Some(order) = self.calls.recv() => self.handle_call(order),
+                Ok(()) = self.has_news.changed() => self.take_news(),
+                Some((domain, order)) = self.calls.recv() => self.handle_call(&domain, order),
             }
             let _ = self.perform(&mut tokio::io::empty()).await;
         }
@@ -204,19 +280,19 @@ impl<T: Send> Task<T> {
         let wake_at = others.into_iter().flatten().chain(timeout).min().unwrap_or(now + second);
         tokio::select! {
             length = socket.read(buffer), if !is_paused => {
-                let length = Some(length?).filter(|length| *length > 0).ok_or(Failure::Closed)?;
+                let length = Some(length?).filter(|length| *length > 0).ok_or(Loss::Closed)?;
                 let count = self.session.handle_bytes(&buffer[..length], self.now())?;
                 counter!(AMI_MESSAGES, "pbx" => self.label.clone(), "direction" => "received").increment(count as u64);
                 // Bytes that end no message count too.
-                let used = count.max(length.div_ceil(1024)) as u32;
+                let used = count.max(length.div_ceil(4096)) as u32;
                 *read_at = (*read_at).max(Clock::now()) + second * used / self.messages_per_second.max(1);
                 if *read_at > Clock::now() + second {
-                    self.report(AmiEvent::Full("ami_messages")).await;
+                    self.report(ControlEvent::Full("ami_messages")).await;
                 }
             }
-            Some(wish) = self.wishes.recv() => self.session.set_wish(wish),
-            Some(order) = self.calls.recv() => {
-                self.handle_call(order);
+            Ok(()) = self.has_news.changed() => self.take_news(),
+            Some((domain, order)) = self.calls.recv() => {
+                self.handle_call(&domain, order);
                 self.perform(socket).await?;
             }
             () = sleep_until(wake_at) => {}
@@ -224,10 +300,25 @@ impl<T: Send> Task<T> {
         Ok(())
     }
 
-    fn handle_call(&mut self, CallOrder { names, kind, number, deadline, reply }: CallOrder) {
-        let started = match (self.has_lease)() && Clock::now() < deadline && !reply.is_closed() {
-            true => self.session.call(&names, kind, &number, self.now()),
-            false => Err(CallRefusal::NotConnected),
+    fn take_news(&mut self) {
+        let mut news = News::default();
+        self.news.send_if_modified(|waiting| {
+            std::mem::swap(waiting, &mut news);
+            false
+        });
+        if let Some(hosts) = news.hosts {
+            self.session.set_hosts(hosts, self.now());
+        }
+        for wish in news.wishes.into_values() {
+            self.session.set_wish(wish);
+        }
+    }
+
+    fn handle_call(&mut self, domain: &str, CallOrder { names, kind, number, deadline, reply }: CallOrder) {
+        let started = if (self.has_lease)() && Clock::now() < deadline && !reply.is_closed() {
+            self.session.call(domain, &names, kind, &number, self.now())
+        } else {
+            Err(CallRefusal::NotConnected)
         };
         match started {
             Ok(id) => drop(self.replies.insert(id, reply)),
@@ -249,14 +340,15 @@ impl<T: Send> Task<T> {
                     continue;
                 }
                 SessionOutput::State { address, package, document } => {
-                    AmiEvent::State { address, package, document }
+                    ControlEvent::State { address, package, document }
                 }
                 SessionOutput::Listed { extensions, warning } => {
                     (self.failures, self.wrong_accounts) = (0, 0);
-                    AmiEvent::Up { extensions, warning }
+                    ControlEvent::Up { extensions, warning }
                 }
-                SessionOutput::TooManyNames => AmiEvent::Full("pbx_subscriptions"),
-                SessionOutput::Oversize => AmiEvent::Full("ami_message"),
+                SessionOutput::Users { domain, users } => ControlEvent::Users { domain, users },
+                SessionOutput::TooManyNames => ControlEvent::Full("pbx_subscriptions"),
+                SessionOutput::Oversize => ControlEvent::Full("ami_message"),
             };
             self.report(event).await;
         }
@@ -269,13 +361,13 @@ impl<T: Send> Task<T> {
         let _ = reply.send(result);
     }
 
-    async fn report(&mut self, event: AmiEvent) {
+    async fn report(&mut self, event: ControlEvent) {
         // The receiver ends this task before it goes.
         let _ = self.events.send((self.wrap)(event)).await;
     }
 
     fn pause_after(&mut self, failure: &Failure) -> Duration {
-        if let Failure::Session(Loss::WrongAccount(_)) = failure {
+        if failure.is_login_refused() {
             self.wrong_accounts = (self.wrong_accounts + 1).min(AFTER_WRONG_ACCOUNT.len());
             return Duration::from_secs(AFTER_WRONG_ACCOUNT[self.wrong_accounts - 1]);
         }
@@ -288,15 +380,60 @@ impl<T: Send> Task<T> {
     }
 }
 
+/// Logs in once and lists the states, without changing anything at the PBX. Returns the warning of the link, if there is any.
+pub async fn try_control(pbx: Arc<CheckedPbx>, all: &Pbxs) -> Result<Option<String>, ControlFailure> {
+    let failed = |reason: String| ControlFailure { reason, is_login_refused: false };
+    let mut session = pbx.control.as_ref().ok_or_else(|| failed(NO_CONTROL.to_owned()))?.session();
+    let now = Instant(0);
+    // The warning about phones in other domains needs all domains of the entry, which only a running link has.
+    let knows_all_domains = !pbx.has_several_domains();
+    session.set_hosts(pbx.hosts(&[pbx.settings.domain.clone()].into()), now);
+    session.connect(now);
+    let trial = async {
+        let mut buffer = vec![0; READ_BYTES];
+        let mut socket = connect(pbx, all.resolver.clone(), all.tls.clone()).await?;
+        while knows_all_domains || !session.is_ready() {
+            let length =
+                Some(socket.read(&mut buffer).await?).filter(|length| *length > 0).ok_or(Loss::Closed)?;
+            session.handle_bytes(&buffer[..length], now)?;
+            while let Some(output) = session.poll_output() {
+                match output {
+                    SessionOutput::Send(text) => {
+                        socket.write_all(text.as_bytes()).await.and(socket.flush().await)?
+                    }
+                    SessionOutput::Listed { warning, .. } => return Ok(warning),
+                    _ => {}
+                }
+            }
+        }
+        Ok::<_, Failure>(None)
+    };
+    let result = timeout(TRIAL_TIME, trial).await;
+    match result {
+        Ok(Ok(warning)) => Ok(warning),
+        Ok(Err(failure)) => {
+            Err(ControlFailure { reason: failure.to_string(), is_login_refused: failure.is_login_refused() })
+        }
+        // Counting many mailboxes takes longer.
+        Err(_) if session.is_ready() => Ok(None),
+        Err(_) => Err(failed(
+            "the PBX has not answered in time; check the address, the port and the firewall".to_owned(),
+        )),
+    }
+}
+
 /// Returns the names of the PBX's extensions, or why it does not list them.
-pub async fn list_extensions(pbx: Arc<CheckedPbx>, all: &Pbxs) -> Result<BTreeMap<String, String>, String> {
-    let ami = pbx.ami.clone().ok_or("it has no AMI")?;
+pub async fn list_extensions(pbx: Arc<CheckedPbx>, all: &Pbxs) -> Result<ListedExtensions, String> {
+    let Some(Control { protocol: ControlProtocol::Ami(settings), .. }) = pbx.control.clone() else {
+        return Err("it has no AMI".to_owned());
+    };
     let list = async {
-        let (mut listing, mut buffer) = (Listing::new(ami.session.clone()), vec![0; READ_BYTES]);
-        let mut socket = connect(ami, pbx, all.resolver.clone(), all.tls.clone()).await?;
+        let mut listing = Listing::new(settings);
+        let mut buffer = vec![0; READ_BYTES];
+        let mut socket = connect(pbx, all.resolver.clone(), all.tls.clone()).await?;
         loop {
             let length =
-                Some(socket.read(&mut buffer).await?).filter(|length| *length > 0).ok_or(Failure::Closed)?;
+                Some(socket.read(&mut buffer).await?).filter(|length| *length > 0).ok_or(Loss::Closed)?;
             if let Some(names) = listing.handle_bytes(&buffer[..length])? {
                 return Ok(names);
             }
@@ -314,18 +451,18 @@ pub async fn list_extensions(pbx: Arc<CheckedPbx>, all: &Pbxs) -> Result<BTreeMa
 
 /// Looks the host up for each connection, and connects to the checked addresses.
 async fn connect(
-    ami: Ami,
     pbx: Arc<CheckedPbx>,
     resolver: crate::Resolver,
     tls: Option<Arc<tls::ExternalTls>>,
 ) -> Result<Box<dyn Socket>, Failure> {
-    let found = resolver.resolve(&ami.server, pbx.guard.as_ref()).await;
+    let control = pbx.control.as_ref().ok_or_else(|| Failure::Unreachable(NO_CONTROL.to_owned()))?;
+    let found = resolver.resolve(&control.server, pbx.guard.as_ref()).await;
     let mut problem = found.problem;
     for server in found.servers.iter().take(MAX_ADDRESSES) {
         let opened = timeout(SOCKET_TIME, async {
             let socket = TcpStream::connect(server.address).await?;
             socket.set_nodelay(true)?;
-            Ok::<Box<dyn Socket>, std::io::Error>(match (ami.server.over_tls(), &tls) {
+            Ok::<Box<dyn Socket>, std::io::Error>(match (control.server.over_tls(), &tls) {
                 (false, _) => Box::new(socket),
                 (true, Some(tls)) => Box::new(tls.open(socket, &server.host, Protocol::Sip).await?),
                 (true, None) => {

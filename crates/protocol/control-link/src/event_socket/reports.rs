@@ -1,0 +1,242 @@
+//! Reads the events and lists of FreeSWITCH into values of limited size.
+
+use std::collections::BTreeSet;
+
+use presence::format::dialog_info::Direction;
+use presence::format::message_summary::MessageSummary;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::commands::{Account, OWN_JOB};
+use crate::names::{is_name, shortened};
+use crate::session::MAX_REASON;
+
+pub(super) enum Report {
+    Channel(Leg),
+    /// The channel has entered this slot, or has left its slot.
+    Parking(Leg, Option<ParkingSlot>),
+    Registered(Account),
+    /// One of the user's phones is gone.
+    Unregistered(Account),
+    Mailbox(Account, MessageSummary),
+    /// A script has lit the key of a feature, or made it dark.
+    Key(Account, bool),
+    /// A phone has subscribed to this user at the switch.
+    Probed(Account),
+    /// The cause for which the user's own phone did not ring.
+    CallFailed(String),
+}
+
+/// A channel: the connection between the switch and one phone or trunk.
+#[derive(Clone, Debug)]
+pub(super) struct Leg {
+    pub id: String,
+    /// Orders the events, which several threads of the switch deliver. 0 in a list.
+    pub sequence: u64,
+    /// From `presence_id`.
+    pub account: Option<Account>,
+    /// As the phone sees it.
+    pub direction: Direction,
+    pub state: LegState,
+    pub caller: Option<Party>,
+    pub callee: Option<Party>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum LegState {
+    Early,
+    Talking,
+    Held,
+    Ended,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Party {
+    pub number: String,
+    pub name: Option<String>,
+}
+
+pub(super) struct ParkingSlot {
+    /// As a key names the slot: `park+*5901`.
+    pub name: String,
+    /// `None`: the default domain of the switch.
+    pub host: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Table<Row> {
+    /// Absent from an empty table.
+    rows: Option<Vec<Row>>,
+}
+
+#[derive(Deserialize)]
+struct ChannelRow {
+    uuid: String,
+    direction: String,
+    callstate: String,
+    presence_id: String,
+    cid_num: String,
+    cid_name: String,
+    dest: String,
+    #[serde(default)]
+    callee_num: String,
+    #[serde(default)]
+    callee_name: String,
+}
+
+#[derive(Deserialize)]
+struct RegistrationRow {
+    reg_user: String,
+    realm: String,
+}
+
+const MAX_DISPLAY_NAME: usize = 64;
+const MAX_LOT: usize = 160;
+/// The prefixes of the keys that the scripts of FusionPBX light.
+const FEATURES: [&str; 5] = ["flow", "dnd", "forward", "agent", "voicemail"];
+/// The causes of a call that rang, or whose phone was busy.
+const ORDINARY_CAUSES: [&str; 5] =
+    ["USER_BUSY", "NO_ANSWER", "NO_USER_RESPONSE", "CALL_REJECTED", "NORMAL_CLEARING"];
+
+/// Returns `None` for an event that does not concern presence.
+pub(super) fn event(text: &str) -> Option<Report> {
+    let event: Value = serde_json::from_str(text).ok()?;
+    let get = |name: &str| header(&event, name);
+    match (get("Event-Name"), get("Event-Subclass")) {
+        ("PRESENCE_IN", _) if FEATURES.contains(&get("proto")) => {
+            let (user, host) = get("from").split_once('@')?;
+            let user = user.split_once('+').map_or(user, |(_, user)| user);
+            let key = Account::new(&format!("{}+{user}", get("proto")), host)?;
+            Some(Report::Key(key, get("answer-state") == "confirmed"))
+        }
+        ("CHANNEL_CALLSTATE" | "CALL_UPDATE" | "PRESENCE_IN", _) => leg(&event).map(Report::Channel),
+        ("CUSTOM", "valet_parking::info") => {
+            let slot = (get("Action") == "hold").then(|| slot(get("Valet-Lot-Name"), get("Valet-Extension")));
+            Some(Report::Parking(leg(&event)?, slot))
+        }
+        ("CUSTOM", "sofia::register") => {
+            Account::new(get("from-user"), get("from-host")).map(Report::Registered)
+        }
+        ("CUSTOM", "sofia::unregister") => {
+            Account::new(get("from-user"), get("from-host")).map(Report::Unregistered)
+        }
+        ("CUSTOM", "sofia::expire") => Account::new(get("user"), get("host")).map(Report::Unregistered),
+        ("MESSAGE_WAITING", _) => {
+            let is_waiting = get("MWI-Messages-Waiting").eq_ignore_ascii_case("yes");
+            let summary = MessageSummary { is_waiting, voice: counts(get("MWI-Voice-Message")) };
+            Some(Report::Mailbox(Account::parse(get("MWI-Message-Account"))?, summary))
+        }
+        ("PRESENCE_PROBE", _) => Account::parse(get("to")).map(Report::Probed),
+        ("BACKGROUND_JOB", _) if get("Job-UUID") == OWN_JOB => {
+            let cause = get("_body").strip_prefix("-ERR")?.trim();
+            (!ORDINARY_CAUSES.contains(&cause)).then(|| Report::CallFailed(shortened(cause, MAX_REASON)))
+        }
+        _ => None,
+    }
+}
+
+pub(super) fn channels(text: &str) -> Option<Vec<Leg>> {
+    let leg = |row: ChannelRow| Leg {
+        sequence: 0,
+        account: Account::parse(&row.presence_id),
+        direction: direction(&row.direction),
+        state: leg_state(&row.callstate, ""),
+        caller: party(&row.cid_num, &row.cid_name),
+        callee: party(&row.callee_num, &row.callee_name).or_else(|| party(&row.dest, "")),
+        id: row.uuid,
+    };
+    Some(rows(text)?.into_iter().map(leg).filter(|leg| is_name(&leg.id)).collect())
+}
+
+pub(super) fn registrations(text: &str) -> Option<Vec<Account>> {
+    let account = |row: RegistrationRow| Account::new(&row.reg_user, &row.realm);
+    Some(rows(text)?.into_iter().filter_map(account).collect())
+}
+
+/// Returns the users in the directory of a host, from lines that begin with `user|context|host|`.
+pub(super) fn users(text: &str, host: &str) -> BTreeSet<Account> {
+    let account = |line: &str| {
+        let mut columns = line.split('|');
+        Account::new(columns.next()?, columns.nth(1).filter(|listed| listed.eq_ignore_ascii_case(host))?)
+    };
+    text.lines().filter_map(account).collect()
+}
+
+/// Returns the parked channels. The answer looks like XML, but has one element in each line and no escapes.
+pub(super) fn parked(text: &str) -> Vec<(&str, ParkingSlot)> {
+    let mut lot = "";
+    let mut parked = Vec::new();
+    for line in text.lines().map(str::trim) {
+        if let Some(name) = line.strip_prefix("<lot name=\"") {
+            lot = name.trim_end_matches("\">");
+        } else if let Some(rest) = line.strip_prefix("<extension uuid=\"")
+            && let Some((id, extension)) = rest.trim_end_matches("</extension>").split_once("\">")
+            && is_name(id)
+            && lot.len() <= MAX_LOT
+        {
+            parked.push((id, slot(lot, extension)));
+        }
+    }
+    parked
+}
+
+/// Reads the new and the old messages from `1/2 (0/0)` or `1:2:0:0`.
+pub(super) fn counts(text: &str) -> Option<(u32, u32)> {
+    let mut numbers = text.trim().split(['/', ':', ' ']);
+    Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
+}
+
+fn rows<Row: DeserializeOwned>(text: &str) -> Option<Vec<Row>> {
+    Some(serde_json::from_str::<Table<Row>>(text).ok()?.rows.unwrap_or_default())
+}
+
+fn header<'a>(event: &'a Value, name: &str) -> &'a str {
+    event.get(name).and_then(Value::as_str).unwrap_or_default()
+}
+
+/// Returns `None` for an event without a channel, such as that of a lamp which a script or Vedette has lit.
+fn leg(event: &Value) -> Option<Leg> {
+    let get = |name: &str| header(event, name);
+    if !is_name(get("Unique-ID")) || get("Channel-Call-State").is_empty() {
+        return None;
+    }
+    let is_anonymous = get("Caller-Privacy-Hide-Number") == "true";
+    let callee = party(get("Caller-Callee-ID-Number"), get("Caller-Callee-ID-Name"));
+    Some(Leg {
+        id: get("Unique-ID").to_owned(),
+        sequence: get("Event-Sequence").parse().unwrap_or_default(),
+        account: Account::parse(get("Channel-Presence-ID")),
+        direction: direction(get("Call-Direction")),
+        state: leg_state(get("Channel-Call-State"), get("Answer-State")),
+        caller: party(get("Caller-Caller-ID-Number"), get("Caller-Caller-ID-Name")).filter(|_| !is_anonymous),
+        callee: callee.or_else(|| party(get("Caller-Destination-Number"), "")),
+    })
+}
+
+fn direction(at_switch: &str) -> Direction {
+    if at_switch == "outbound" { Direction::Recipient } else { Direction::Initiator }
+}
+
+/// A transfer makes an answered channel RINGING again, so the answer counts too.
+fn leg_state(call: &str, answer: &str) -> LegState {
+    match (call, answer) {
+        ("HANGUP", _) | (_, "hangup") => LegState::Ended,
+        ("HELD", _) => LegState::Held,
+        ("ACTIVE" | "UNHELD" | "RING_WAIT", "") | (_, "answered") => LegState::Talking,
+        _ => LegState::Early,
+    }
+}
+
+fn party(number: &str, name: &str) -> Option<Party> {
+    let has_name = !["", "Outbound Call", number].contains(&name);
+    let name = has_name.then(|| shortened(name, MAX_DISPLAY_NAME));
+    is_name(number).then(|| Party { number: number.to_owned(), name })
+}
+
+fn slot(lot: &str, extension: &str) -> ParkingSlot {
+    ParkingSlot {
+        name: format!("park+{extension}"),
+        host: lot.split_once('@').map(|(_, host)| host.to_owned()),
+    }
+}

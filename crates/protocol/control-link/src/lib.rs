@@ -1,0 +1,23 @@
+//! The control links of PBXs, without I/O: Asterisk's AMI and FreeSWITCH's event socket behind one interface, [`ControlSession`].
+//!
+//! | module | what |
+//! |---|---|
+//! | `session` | the interface |
+//! | `calls` | which calls a user may start, and how often |
+//! | `wishes` | the statuses that the lamps of the PBX should show |
+//! | `names` | the texts that are safe in a command |
+//! | `ami`, `event_socket` | the two protocols |
+
+mod ami;
+mod calls;
+mod event_socket;
+mod names;
+mod session;
+mod wishes;
+
+pub use ami::{AmiSession, AmiSessionSettings, LampSettings, ListedExtensions, Listing};
+pub use calls::{CallKind, CallRefusal, CallSettings, Numbers};
+pub use event_socket::{SwitchSession, SwitchSettings};
+pub use names::{NameTemplate, is_name};
+pub use session::{ActionId, ControlSession, Loss, PbxHosts, SessionOutput};
+pub use wishes::Wish;
