@@ -334,7 +334,9 @@ fn of_pbx() -> Vec<Door> {
         call("/v1/calls/{uri}", OWNER, r#"{"to": "202"}"#),
         call("/v1/calls/{uri}", OWNERS_NUMBER, r#"{"to": "202"}"#),
         call("/v1/calls/{uri}/pickup", OWNER, r#"{"of": "202"}"#),
-        // The guard refuses the address of this host, so nothing is sent.
+        // The guard refuses the address of this host, so nothing is sent for a tenant.
+        api("POST", "/v1/pbxs/{domain=vedette.test}/check", "", r#"{"server": "localhost:{pbx}"}"#, &[]).for_writers(&[ADMINS]),
+        api("POST", "/v1/pbxs/{domain=vedette.test}/check", "", "{}", &[]).for_writers(&[&[Operator]]).about("the operator's PBX"),
         write("PUT", r#"{"server": "localhost:{pbx}", "host": "intrusion"}"#),
         form("/admin/pbx?domain=vedette.test", "do=remove").for_writers(&[ADMINS]),
         write("PUT", r#"{"server": "localhost:{pbx}"}"#).about("a new PBX"),
@@ -355,6 +357,7 @@ fn of_people() -> Vec<Door> {
         get("/v1/names/{name=marker-nam}", &[Name]).refusing(),
         get("/v1/names/{name=201}", &[]),
         get("/v1/tenants", &[TenantOptions]),
+        get("/v1/tenants/{name=acme}", &[TenantOptions]),
         get("/v1/tokens", &[TokenName]),
         get("/v1/audit?limit=0", &[AuditLog]),
         get("/v1/audit?format=csv", &[AuditLog]),
