@@ -49,7 +49,10 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("crates/support/sheets", &["notation", "address", "proto", "settings"]),
     ("crates/core/router", &["limits", "people", "placement", "presence-agent", "proto", "sip"]),
     ("crates/core/proxy", &["limits", "presence", "sip", "placement"]),
-    ("crates/roles/dispatcher", &["dns", "proxy", "sip", "placement", "proto", "tls", "traces"]),
+    (
+        "crates/roles/dispatcher",
+        &["dns", "http-client", "proxy", "sip", "placement", "proto", "tls", "traces"],
+    ),
     (
         "crates/roles/subscription-manager",
         &[
@@ -94,6 +97,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "tls",
             "xcap",
             "http-api",
+            "http-client",
             "people",
             "sheets",
         ],
