@@ -1,10 +1,12 @@
 //! RFC 3261 section 10.3: the checks of a REGISTER, in their order, and its answer.
 
+use presence_agent::AgentConfig;
 use sip::Name;
+use sip::control::{RequestOrigin, USER_IS_OFF};
 use sip::digest::Algorithm;
 
 use crate::phone::{PHONE, authorization, header, nonce};
-use crate::server::{Server, udp};
+use crate::server::{SECRET, Server, config, udp};
 
 const URI: &str = "sip:lab.test";
 
@@ -90,6 +92,24 @@ fn the_answer_to_a_register_repeats_the_path_of_the_proxies_before_the_dispatche
     let answer = Server::open().answer_to(&udp(PHONE), &register(1, "on", &headers));
 
     assert_eq!(answer.values(Name::Path).collect::<Vec<_>>(), [b"<sip:edge.lab.test;lr>"]);
+}
+
+#[test]
+fn a_user_is_off_only_after_a_registration_through_a_dispatcher_has_ended() {
+    let mut server = Server::with(AgentConfig { level: 4, ..config(false) });
+    let is_off = |server: &mut Server| {
+        let origin = RequestOrigin { via: "SIP/2.0/TCP 10.0.0.1:7000;branch=z9hG4bKq".into(), number: 1 };
+        let question = origin.phones_question("sip:alice@lab.test", "c");
+        let question = String::from_utf8_lossy(&question).replace('\r', "");
+        server.receive_report(&question, SECRET)[0].extension(USER_IS_OFF).is_some()
+    };
+    assert!(!is_off(&mut server));
+
+    server.receive_report(&register(1, "on", &contact(600)), SECRET);
+    assert!(!is_off(&mut server));
+
+    server.receive_report(&register(2, "off", &contact(0)), SECRET);
+    assert!(is_off(&mut server));
 }
 
 #[test]

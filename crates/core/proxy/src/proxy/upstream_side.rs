@@ -244,7 +244,7 @@ impl Proxy {
             let refusal = if is_sips { ProxyRefusal::NoTls } else { self.unavailable() };
             return self.refuse(request, from, refusal, network);
         }
-        if next_hop.is_none() && self.settings.limit_wrong_passwords.unwrap_or(self.is_founded_at_4) {
+        if self.settings.limit_wrong_passwords.unwrap_or(self.is_founded_at_4) {
             let phone =
                 self.forwarder.reported_source(request, from).map_or(from.remote, |reported| reported.0);
             let admission = self.passwords.admit(key, request, at, phone, now);

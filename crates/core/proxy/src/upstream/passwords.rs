@@ -25,6 +25,8 @@ pub(crate) struct PasswordAttempts {
     registered: Cache<(AccountHash, SocketAddr), u32>,
     /// The requests without a response.
     open: Cache<Key, Attempt>,
+    /// A hash of the digests of each admitted request. A retransmission with other digests is another attempt.
+    admitted: Cache<Key, u64>,
 }
 
 /// The hash of the upstream's position, the user name and the realm.
@@ -38,19 +40,23 @@ struct Attempt {
     phone: SocketAddr,
 }
 
+/// An older request is not refunded, and its retransmission counts again.
+const MAX_REQUESTS: usize = 65_536;
+
 impl PasswordAttempts {
-    /// Each table has `max_entries` at most.
+    /// Each table of sources or phones has `max_entries` at most.
     pub fn new(rate: Rate, max_entries: usize) -> PasswordAttempts {
         PasswordAttempts {
             burst: rate.burst,
             counts: RateLimiter::new(rate, max_entries),
             refused: Cache::new(max_entries),
             registered: Cache::new(max_entries),
-            open: Cache::new(max_entries),
+            open: Cache::new(MAX_REQUESTS),
+            admitted: Cache::new(MAX_REQUESTS),
         }
     }
 
-    /// Counts a new request for the upstream with this position, and returns whether it is admitted.
+    /// Counts a request for the upstream with this position, and returns whether it is admitted.
     pub fn admit(
         &mut self,
         key: Key,
@@ -64,7 +70,8 @@ impl PasswordAttempts {
             return Admission::Pass;
         }
         let accounts = accounts_of(request, upstream);
-        if accounts.is_empty() {
+        let fingerprint = placement::hash(&digests(request).collect::<Vec<_>>().concat());
+        if accounts.is_empty() || self.admitted.peek(&key) == Some(&fingerprint) {
             return Admission::Pass;
         }
         let source = SourceNetwork::of(phone.ip());
@@ -81,6 +88,7 @@ impl PasswordAttempts {
             let was_refused = self.refused.peek(&(*account, source)).is_some();
             return if was_refused { Admission::Refuse } else { Admission::Drop };
         }
+        self.admitted.insert(key, fingerprint);
         self.open.insert(key, Attempt { accounts, counted, phone });
         Admission::Pass
     }
@@ -129,7 +137,7 @@ impl PasswordAttempts {
 /// Returns the accounts in the digests of a request. All digests that cannot be parsed count as one account.
 fn accounts_of(request: &Message, upstream: usize) -> SmallVec<[AccountHash; 1]> {
     let mut accounts = SmallVec::<[AccountHash; 1]>::new();
-    for line in request.headers(Name::Authorization).chain(request.headers(Name::ProxyAuthorization)) {
+    for line in digests(request) {
         let name =
             Credentials::parse(line).map(|digest| format!("{upstream} {} {}", digest.username, digest.realm));
         let account = placement::hash(name.unwrap_or_default().to_ascii_lowercase().as_bytes());
@@ -138,6 +146,10 @@ fn accounts_of(request: &Message, upstream: usize) -> SmallVec<[AccountHash; 1]>
         }
     }
     accounts
+}
+
+fn digests(request: &Message) -> impl Iterator<Item = &[u8]> {
+    request.headers(Name::Authorization).chain(request.headers(Name::ProxyAuthorization))
 }
 
 /// Returns whether a challenge refuses only the nonce (RFC 7616 section 3.3).

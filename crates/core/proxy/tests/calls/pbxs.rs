@@ -211,10 +211,11 @@ fn a_message_that_the_pbx_accepts_goes_to_the_managers_only_if_the_user_is_off()
         lab.answer_as_upstream(202);
         let question = lab.sent.to_managers.pop().unwrap();
 
+        let phones = Onward { user: "bob@lab.test".into(), phones: vec![] };
         lab.answer_as_manager(if is_off {
-            Onward::response_for_off("bob@lab.test", &question, "m")
+            phones.response_for_off(&question, "m")
         } else {
-            Onward { user: "bob@lab.test".into(), phones: vec![] }.response(&question, "m")
+            phones.response(&question, "m")
         });
 
         assert_eq!(lab.sent.to_managers.pop().map(|kept| kept.method()), is_off.then_some(Method::Message));
@@ -311,6 +312,33 @@ fn passwords_without_a_response_count_until_the_upstream_accepts_them() {
     lab.sent.to_servers.clear();
 
     assert_eq!(lab.server_for(&with_password("alice", 29)), server(PBX));
+}
+
+#[test]
+fn a_retransmission_counts_as_another_password_only_with_another_digest() {
+    for (step, expected) in [(0, 20), (1, 10)] {
+        let mut lab = Lab::with_entry(1, entry(PBX));
+        lab.proxy.set_founded_at_4();
+        let mut relayed = 0;
+
+        for number in 0..20 {
+            let digest =
+                format!("Authorization: Digest username=\"alice\", response=\"{}\"\r\n", number * step);
+            let message = request("MESSAGE", "sip:bob@lab.test", "alice@lab.test", &digest);
+            lab.proxy.handle_phone_message(
+                &message,
+                &udp(PHONE),
+                Instant(NOW.0 + 250 * number),
+                &mut lab.sent,
+            );
+            if !lab.sent.to_servers.is_empty() {
+                relayed += 1;
+                lab.answer_as_upstream(401);
+            }
+        }
+
+        assert_eq!(relayed, expected);
+    }
 }
 
 impl Lab {
