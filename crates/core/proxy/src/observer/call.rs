@@ -261,6 +261,7 @@ impl Call {
         };
         let Shown { state, is_held } = self.shown;
         let dialog = CallDialog {
+            is_parked: false,
             id: (&*source).into(),
             identifiers: Some(identifiers),
             direction: self.direction,

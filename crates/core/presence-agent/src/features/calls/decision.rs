@@ -129,7 +129,7 @@ impl Decisions {
     fn proceed(&mut self, cx: &mut Context<'_>, id: QuestionId, question: Question) {
         let Question { called, caller, topic, .. } = &question;
         if let (Topic::Phones, Asker::Dispatcher { link, request, to_tag }) = (topic, &question.asker) {
-            let bytes = onward::phones(cx, called).response(request, to_tag);
+            let bytes = onward::phones_response(cx, called, request, to_tag);
             return cx.outbox.push(AgentOutput::Respond { link: *link, bytes });
         }
         // Under another address the caller may ring through, or be the target of a forward.

@@ -3,7 +3,9 @@
 //! A call without an upstream goes to the phone that registered last. A user may call those whom it may watch. The dispatcher then asks
 //! for the call rules as it does for a call of the upstream. A SUBSCRIBE for a name that nothing here knows goes to the upstream.
 
+use bytes::Bytes;
 use placement::PresentityKey;
+use presence::format::pidf::{Basic, Document, DocumentLimits};
 use presence::package;
 use sip::control::{Location, Offer, Onward};
 use sip::{Message, Name};
@@ -15,6 +17,7 @@ use crate::requests::responses::Refusal;
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
 use crate::shard::{Presentity, WatcherStatus, route_flow};
 use crate::values::jobs::Pbx;
+use crate::values::jobs::is_pbx_source;
 
 /// The phones among which the dispatcher takes the first whose connection is not closed.
 const MAX_CANDIDATES: usize = 4;
@@ -51,6 +54,31 @@ impl CallRequest {
         onward.phones.truncate(MAX_CANDIDATES);
         onward
     }
+}
+
+/// Answers the question of a dispatcher about the phones of a user.
+pub(crate) fn phones_response(
+    cx: &Context<'_>,
+    user: &PresentityKey,
+    question: &Message,
+    to_tag: &str,
+) -> Bytes {
+    let onward = phones(cx, user);
+    if cx.shard.presentity(user).is_some_and(is_off) {
+        onward.response_for_off(question, to_tag)
+    } else {
+        onward.response(question, to_tag)
+    }
+}
+
+/// Returns whether a user has last registered through a dispatcher, and has no phone here or at the PBX.
+fn is_off(user: &Presentity) -> bool {
+    let of_pbx = user.sources.iter().filter(|(name, _)| is_pbx_source(name));
+    let mut documents =
+        of_pbx.filter_map(|(_, source)| Document::parse(&source.document, &DocumentLimits::default()).ok());
+    user.registers_here_until.is_some()
+        && !user.is_reachable()
+        && !documents.any(|document| document.tuples().any(|tuple| tuple.basic() == Some(Basic::Open)))
 }
 
 /// Returns the phones of a user that a dispatcher can reach.
