@@ -55,7 +55,7 @@ impl Party {
         }
         match text.strip_prefix('*') {
             Some(name) => domain(text, name),
-            None if text.contains('*') => Err(wildcard(text)),
+            None if text.contains('*') && !is_feature_code(text) => Err(wildcard(text)),
             None if text.contains(':') => address(text).map(Party::Address),
             None => user_in(text, "example.com").map(|_| Party::Name(text.to_owned())),
         }
@@ -85,13 +85,11 @@ fn with_domain(text: &str) -> Result<Party, BadInput> {
         _ => {}
     }
     let address = address(text)?;
-    // Feature codes such as *97 are users at some PBXs.
     let user = address.user();
-    let is_code = crate::normalise_number(&user).is_some() && prefix_of(&user).is_none();
     let is_pattern =
         user.contains(['X', '.', '!', '[']) && Pattern::parse(&user).is_ok_and(|one| one.is_of_digits());
     let is_range = matches!(NumberRange::read(&user), Ok(Some(_)));
-    if user.contains('*') && !is_code || is_pattern {
+    if user.contains('*') && !is_feature_code(&user) || is_pattern {
         Err(wildcard(text))
     } else if (is_range || lacks_underscore(&user)) && without_scheme(text, SIP_SCHEMES).is_none() {
         let remedy = format!("write a range without the domain, or {} for one user", address.uri());
@@ -137,6 +135,15 @@ fn pattern(text: &str, pattern: &str) -> Result<Party, BadInput> {
         let (reason, remedy) = error.split_once("; ").unwrap_or((error, "write for example _2XX"));
         BadInput::new(text, reason, remedy)
     })
+}
+
+/// Recognises the codes that are users at some PBXs: `*97`, and FreeSWITCH's keys such as `park+*5901`.
+fn is_feature_code(user: &str) -> bool {
+    let code = match user.split_once('+') {
+        Some((feature, code)) if !feature.is_empty() && !feature.contains('*') && code != "*" => code,
+        _ => user,
+    };
+    crate::normalise_number(code).is_some() && prefix_of(code).is_none()
 }
 
 /// Returns the digits of `+43*`. `+*` stands for all international numbers.
@@ -190,6 +197,8 @@ mod tests {
             (&["*@partner.test", "sip:*@Partner.test", "@partner.test.", "*partner.test"], "*@partner.test"),
             (&["bob@LAB.test", "sips:bob@lab.test:5061;transport=tls"], "sip:bob@lab.test"),
             (&["*97@lab.test"], "sip:*97@lab.test"),
+            (&["park+*5901@lab.test"], "sip:park+*5901@lab.test"),
+            (&["park+*5901"], "park+*5901"),
             (&["+43 (0)1 234", "tel:+43-1-234;ext=5"], "+431234"),
             (&["*97"], "*97"),
             (&["+43*", "+43 *", "_+43!"], "_+43!"),
@@ -209,6 +218,8 @@ mod tests {
             ("10*@lab.test", "wildcard"),
             ("_1XX@lab.test", "wildcard"),
             ("bob@*", "wildcard"),
+            ("park+*@lab.test", "wildcard"),
+            ("park+59*", "wildcard"),
             ("bo*", "wildcard"),
             ("*@*.partner.test", "wildcard"),
             ("*.partner.test", "wildcard"),
