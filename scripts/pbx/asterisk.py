@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from lab import DOMAIN, EXTENSIONS, PBX, Failed, Process, password, program, require, run, snippet
+from lab import CERTIFICATE, DOMAIN, EXTENSIONS, KEY, PBX, Failed, Process, password, program, require, run, snippet
 from softphones import Softphone
 
 MODULES = [
@@ -16,22 +16,33 @@ MODULES = [
     *(f"res_pjsip_{name}_body_generator" for name in ("dialog_info", "pidf", "mwi")),
     *(f"app_{name}" for name in ("dial", "stack", "exec", "voicemail", "directed_pickup")),
     *(f"func_{name}" for name in ("callerid", "devstate", "presencestate", "logic", "curl", "json", "uri", "strings", "cut")),
-    "func_pjsip_endpoint",
+    *("func_pjsip_endpoint", "func_channel", "app_read", "app_playback", "res_pjsip_dtmf_info"),
 ]
 
 DIALPLAN = """
 [from-internal]
+include => from-internal-custom
 include => ext-local
 include => parkedcalls
 exten => _*1XX,1,VoiceMail(${EXTEN:1}@default,s)
 exten => _**1XX,1,PickupChan(PJSIP/${EXTEN:2},p)
 exten => *280,hint,Custom:DAYNIGHT0
+exten => *76103,hint,Custom:DEVDND103
+exten => 600,1,Dial(PJSIP/102&PJSIP/103,60)
 [ext-local]
 exten => _1XX,1,NoOp()
 %s
  same => n,Dial(PJSIP/${EXTEN},60)
  same => n,Hangup()
 """
+
+# FreePBX dials from the extension `s`, and has the called number in DEXTEN.
+HOOK = " same => n,Set(DEXTEN=${EXTEN})\n same => n,Gosub(macro-dialout-one-predial-hook,s,1)"
+# The devices that FreePBX sets for a feature key, each with its state for on and for off.
+FEATURES = {
+    "*280": [("DAYNIGHT0", "INUSE", "NOT_INUSE")],
+    "*76103": [("DND103", "BUSY", "UNAVAILABLE"), ("DEVDND103", "BUSY", "NOT_INUSE")],
+}
 
 EXTENSION = """
 [{user}]
@@ -64,10 +75,15 @@ class Asterisk:
         folder.mkdir()
         modules = next(path for pattern in ("usr/lib*/asterisk/modules", "usr/lib/*/asterisk/modules") for path in root.glob(pattern))
         data = next(path for name in ("usr/share/asterisk", "var/lib/asterisk") if (path := root / name).joinpath("documentation").exists())
+        (folder / "documentation").symlink_to(data / "documentation")
+        (folder / "sounds/custom").mkdir(parents=True)
+        (folder / "sounds/custom/vedette-menu.ulaw").write_bytes(b"\xff" * 32000)
+        (folder / "sounds/en").symlink_to(next(data.glob("sounds/en*/beep.gsm")).parent)
+        question = HOOK if is_freepbx else snippet("asterisk-gosub")
         asks = way in ("beside", "publishes")
-        own = "".join(f"ast{name}dir = {folder}\n" for name in ("etc", "varlib", "db", "key", "spool", "run", "log"))
+        own = "".join(f"ast{name}dir = {folder}\n" for name in ("etc", "varlib", "db", "key", "spool", "run", "log", "data"))
         files = {
-            "asterisk": f"[directories]\n{own}astmoddir = {modules}\nastdatadir = {data}\n[options]\nverbose = 3\n",
+            "asterisk": f"[directories]\n{own}astmoddir = {modules}\n[options]\nverbose = 3\n",
             "modules": "[modules]\nautoload = no\n" + "".join(f"load = {module}.so\n" for module in MODULES),
             "logger": "[logfiles]\nconsole = notice,warning,error,verbose\n",
             "features": "[general]\n",
@@ -75,7 +91,7 @@ class Asterisk:
             "voicemail": f"[general]\nformat = gsm\n{voicemail}\n[default]\n",
             "manager": manager_conf,
             "pjsip": "".join(f"[{name}]\ntype = transport\nprotocol = {name}\nbind = {PBX}:5060\n" for name in ("udp", "tcp")),
-            "extensions": DIALPLAN % (snippet("asterisk-gosub") if asks else ""),
+            "extensions": DIALPLAN % (question if asks else ""),
         }
         aor = "qualify_frequency = 60" if is_freepbx else snippet("asterisk-front") if way == "front" else ""
         endpoint = "rewrite_contact = yes\nrtp_symmetric = yes\nforce_rport = yes\ntrust_id_inbound = yes" if is_freepbx else ""
@@ -88,7 +104,11 @@ class Asterisk:
         if way != "front":
             files["pjsip"] += snippet("asterisk-publishes" if way == "publishes" else "asterisk-beside")
         if asks:
-            files["extensions"] += snippet("asterisk-decision")
+            files["extensions"] += snippet("asterisk-decision") + snippet("freepbx-hook")
+        files["extensions"] += snippet("asterisk-menu")
+        if CERTIFICATE.exists():
+            files["pjsip"] += f"[tls]\ntype = transport\nprotocol = tls\nbind = {PBX}:5061\nmethod = tlsv1_2\n"
+            files["pjsip"] += f"cert_file = {CERTIFICATE.resolve()}\npriv_key_file = {KEY.resolve()}\n"
         for name, text in files.items():
             (folder / f"{name}.conf").write_text(text)
 
@@ -128,7 +148,22 @@ class Asterisk:
         require(f"{user}@{DOMAIN} has a recording", lambda: any(file.stat().st_size for file in recordings.glob("*.gsm")), phone, 30)
         phone.hang_up()
 
-    def delete_message_files(self, user: str) -> None:
+    def set_lamp(self, name: str, is_lit: bool) -> None:
+        for device, on, off in FEATURES[name]:
+            self.cli(f"devstate change Custom:{device} {on if is_lit else off}")
+
+    def set_password(self, user: str, secret: str) -> None:
+        file = Path("asterisk/pjsip.conf")
+        file.write_text(file.read_text().replace(password(user), secret))
+        self.cli("module reload res_pjsip.so")
+
+    def store_message(self, user: str) -> None:
+        """Asterisk finds the file only with `pollmailboxes`."""
+        inbox = Path(f"asterisk/voicemail/default/{user}/INBOX")
+        inbox.mkdir(parents=True, exist_ok=True)
+        (inbox / "msg0000.txt").write_text("[message]\n")
+
+    def empty_mailbox(self, user: str) -> None:
         for file in Path(f"asterisk/voicemail/default/{user}/INBOX").glob("msg*"):
             file.unlink()
 

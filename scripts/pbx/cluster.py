@@ -7,48 +7,59 @@ import tomllib
 import urllib.error
 import urllib.request
 from collections.abc import Sequence
+from itertools import product
 from pathlib import Path
 from typing import Any
 
-from lab import DOMAIN, EXTENSIONS, SECOND_DISPATCHER, START, VEDETTE, Failed, Process, password, require, run
+from lab import CERTIFICATE, DOMAIN, EXTENSIONS, KEY, SECOND_DISPATCHER, START, VEDETTE, Failed, Process, password, require, run
 
 TOKEN = "the-token-of-the-operator"
 MANAGERS = {f"manager-{number}": f"127.0.0.1:720{number}" for number in (1, 2, 3)}
 
 
 class Cluster:
-    """Three managers, an auth-adapter, the API on port 8080 of the first address, and a dispatcher on port 5060 of each address."""
+    """Three managers, an auth-adapter, the API on port 8080 of the first address, and a dispatcher on port 5060 of each address.
+
+    `accounts` are added to those of the extensions. With None there are no accounts and no auth-adapter.
+    """
 
     def __init__(
         self,
         *recipes: str,
-        accounts: str = "",
+        accounts: str | None = "",
         domain: str = DOMAIN,
         host: str = "vedette",
         addresses: Sequence[str] = (VEDETTE, SECOND_DISPATCHER),
     ) -> None:
         self.domain, self.url = domain, f"http://{addresses[0]}:8080"
-        for user in EXTENSIONS:
-            accounts += f'\n[[account]]\nuri = "sip:{user}@{domain}"\npassword = "{password(user)}"\n'
-        Path(f"{host}-accounts.toml").write_text(accounts)
         members = [{"name": name, "grpc": grpc} for name, grpc in MANAGERS.items()]
-        shared = {
+        shared: dict[str, Any] = {
             "domains": [domain],
             "secret": f"the secret of the cluster at {host}",
-            "auth": {"listen": "127.0.0.1:7300", "accounts": f"{host}-accounts.toml"},
-            "manager": {"members": members, "auth": "http://127.0.0.1:7300"},
+            "manager": {"members": members, "auth": "directory"},
             "dispatcher": {"directory": list(MANAGERS.values())},
         }
         for recipe in recipes:
             shared = merged(shared, tomllib.loads(recipe))
 
-        roles: dict[str, dict[str, Any]] = {"auth": {}}
+        roles: dict[str, dict[str, Any]] = {}
+        if accounts is not None:
+            for served, user in product(shared["domains"], EXTENSIONS):
+                accounts += f'\n[[account]]\nuri = "sip:{user}@{served}"\npassword = "{password(user)}"\n'
+            Path(f"{host}-accounts.toml").write_text(accounts)
+            shared["auth"] = {"listen": "127.0.0.1:7300", "accounts": f"{host}-accounts.toml"}
+            shared["manager"]["auth"] = "http://127.0.0.1:7300"
+            roles["auth"] = {}
+        if CERTIFICATE.exists():
+            shared["dispatcher"] |= {"cert": str(CERTIFICATE), "key": str(KEY), "upstream_ca": str(CERTIFICATE)}
         roles["http"] = {"http": {"listen": f"{addresses[0]}:8080", "managers": list(MANAGERS.values()), "token": TOKEN}}
         for number, (name, grpc) in enumerate(MANAGERS.items(), 1):
             roles[name] = {"manager": {"name": name, "sip": f"127.0.0.1:710{number}", "grpc": grpc, "data": f"{host}-{name}"}}
         for number, address in enumerate(addresses, 1):
             roles[f"dispatcher-{number}"] = {"dispatcher": {"listen": [f"{address}:5060"], "inner": f"127.0.0.1:700{number}"}}
-        self.probes = {name: f"{addresses[0]}:{port}" for port, name in enumerate(roles, 8079)}
+            if CERTIFICATE.exists():
+                roles[f"dispatcher-{number}"]["dispatcher"]["listeners"] = [{"transport": "tls", "bind": f"{address}:5061"}]
+        self.probes = {name: f"{addresses[0]}:{port}" for port, name in enumerate(roles, 8080 - list(roles).index("http"))}
         self.processes: dict[str, Process] = {}
         for name, own in roles.items():
             settings = merged(merged(shared, {"http": {"listen": self.probes[name]}}), own)

@@ -2,13 +2,13 @@
 
 import queue
 import re
-import socket
-import threading
 import time
 from collections.abc import Sequence
+from urllib.parse import unquote
 from xml.etree import ElementTree
 
 import sip
+from flow import Address, Flow
 from lab import DOMAIN, PHONES, Failed, password
 
 ACCEPT = {"dialog": "dialog-info+xml", "presence": "pidf+xml", "message-summary": "simple-message-summary"}
@@ -20,18 +20,30 @@ class Key:
 
     def __init__(self, name: str) -> None:
         self.name, self.body, self.state, self.cseq, self.changed_at = name, "", "", -1, 0.0
+        # The keys of a list, by name.
+        self.entries: dict[str, Key] = {}
 
     def take(self, notify: sip.Message) -> None:
         if notify.cseq() >= self.cseq:
             self.cseq, self.state = notify.cseq(), notify.value("Subscription-State")
             self.changed_at, self.body = time.monotonic(), notify.body
+            if self.entries:
+                self.take_entries()
+
+    def take_entries(self) -> None:
+        """Gives each entry its part of the body (RFC 4662). A full state darkens the entries that it leaves out."""
+        parts = re.findall(r'(<dialog-info[^>]*entity="sip:([^@]*)@[^>]*?(?:/>|>.*?</dialog-info>))', self.body, re.S)
+        documents = {unquote(name): document for document, name in parts}
+        for name, entry in self.entries.items():
+            entry.state = self.state
+            entry.body = documents.get(name, "" if self.has('fullState="true"') else entry.body)
 
     def has(self, text: str) -> bool:
         return text in self.body
 
     def dialogs(self, state: str) -> list[ElementTree.Element]:
         dialogs = ElementTree.fromstring(self.body).findall("{*}dialog") if self.body else []
-        return [dialog for dialog in dialogs if dialog.findtext("{*}state", "").strip() == state]
+        return [dialog for dialog in dialogs if dialog.findtext("{*}state", "").strip().lower() == state]
 
     def blinks(self) -> bool:
         return any(dialog.get("direction") == "recipient" for dialog in self.dialogs("early"))
@@ -42,30 +54,49 @@ class Key:
     def is_dark(self) -> bool:
         return self.state.startswith("active") and not any(map(self.dialogs, ("trying", "proceeding", "early", "confirmed")))
 
+    def pickup(self) -> tuple[str, str]:
+        """Returns the target and the Replaces header that pick up the ringing call (RFC 3891)."""
+        for ringing in self.dialogs("early"):
+            target = ringing.find("{*}remote/{*}target")
+            if target is not None and ringing.get("call-id"):
+                tags = f"to-tag={ringing.get('remote-tag')};from-tag={ringing.get('local-tag')}"
+                return target.attrib["uri"], f"Replaces: {ringing.get('call-id')};{tags}"
+        raise Failed(f"the lamp has no Call-ID or no target: {self}")
+
     def __repr__(self) -> str:
         content = " ".join(re.sub(r"<\?xml.*?>|</?dialog-info[^>]*>", "", self.body).split())
         return f"the key {self.name} is {self.state or 'not notified'}: {content}"
 
 
 class DeskPhone:
-    """A phone on UDP that does not register. All its requests go to `proxy`."""
+    """A phone that does not register. All its requests go to `proxy`."""
 
-    def __init__(self, user: str, proxy: str, domain: str = DOMAIN) -> None:
-        self.user, self.domain, self.proxy = user, domain, (proxy, 5060)
-        self.socket = socket.socket(type=socket.SOCK_DGRAM)
-        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 22)
-        self.socket.bind((PHONES, 0))
-        self.address = f"{PHONES}:{self.socket.getsockname()[1]}"
+    def __init__(self, user: str, proxy: str, domain: str = DOMAIN, transport: str = "udp") -> None:
+        self.user, self.domain, self.password = user, domain, password(user)
         self.keys: dict[str, Key] = {}
         self.answers: dict[str, queue.Queue[sip.Message]] = {}
         self.tags: dict[tuple[str, str], str] = {}
-        threading.Thread(target=self.read, daemon=True).start()
+        # The branch of the last request, by Call-ID, and the branches that have a provisional response.
+        self.branches: dict[str, str] = {}
+        self.proceeding: set[str] = set()
+        self.flow = Flow(proxy, transport, self.receive)
+        self.address = self.flow.address
+        parameter = "" if transport == "udp" else f";transport={transport}"
+        self.contact = f"Contact: <sip:{user}@{self.address}{parameter}>"
 
     def watch(self, name: str, event: str = "dialog") -> Key:
         dialog = self.dialog(name)
         key = self.keys[dialog.call_id] = Key(name)
         self.succeed(dialog, "SUBSCRIBE", [f"Event: {event}", f"Accept: application/{ACCEPT[event]}", "Expires: 3600"])
         return key
+
+    def watch_list(self, name: str, entries: Sequence[str]) -> dict[str, Key]:
+        dialog = self.dialog(name)
+        key = self.keys[dialog.call_id] = Key(name)
+        key.entries = {entry: Key(entry) for entry in entries}
+        accept = "Accept: application/dialog-info+xml, application/rlmi+xml, multipart/related"
+        self.succeed(dialog, "SUBSCRIBE", ["Event: dialog", "Supported: eventlist", accept, "Expires: 3600"])
+        return key.entries
 
     def publish(self, name: str, event: str, body: str) -> None:
         lines = [f"Event: {event}", f"Content-Type: application/{ACCEPT[event]}", "Expires: 3600"]
@@ -74,12 +105,8 @@ class DeskPhone:
 
     def pick_up(self, key: Key) -> sip.Dialog:
         """Sends an INVITE with Replaces to the target of a blinking lamp (RFC 3891). Returns the answered call."""
-        ringing = key.dialogs("early")[0]
-        target = ringing.find("{*}remote/{*}target")
-        if target is None or not ringing.get("call-id"):
-            raise Failed(f"the lamp has no Call-ID or no target: {key}")
-        call = sip.Dialog(f"sip:{self.user}@{self.domain}", target.get("uri"))
-        replaces = f"Replaces: {ringing.get('call-id')};to-tag={ringing.get('remote-tag')};from-tag={ringing.get('local-tag')}"
+        target, replaces = key.pickup()
+        call = sip.Dialog(f"sip:{self.user}@{self.domain}", target)
         call.established(self.succeed(call, "INVITE", [replaces, "Content-Type: application/sdp"], OFFER))
         self.acknowledge(call, sip.new_branch(), call.to_line)
         return call
@@ -103,15 +130,17 @@ class DeskPhone:
             prefix, header = ("", "WWW-Authenticate") if answer.status == 401 else ("Proxy-", "Proxy-Authenticate")
             challenge = dict(re.findall(r'(\w+)="([^"]*)"', answer.value(header)))
             realm, nonce = challenge["realm"], challenge["nonce"]
-            credentials[prefix, realm] = prefix + sip.authorization(self.user, realm, password(self.user), nonce, method, dialog.target)
+            credentials[prefix, realm] = prefix + sip.authorization(self.user, realm, self.password, nonce, method, dialog.target)
         return answer
 
     def transact(self, dialog: sip.Dialog, method: str, lines: Sequence[str], body: str) -> sip.Message:
-        branch = sip.new_branch()
+        branch = self.branches[dialog.call_id] = sip.new_branch()
         answers = self.answers[branch] = queue.Queue()
-        lines = [*dialog.routes, *dialog.lines(method), f"Contact: <sip:{self.user}@{self.address}>", *lines]
-        for pause in sip.TIMER_E:
-            self.socket.sendto(sip.request(method, dialog.target, f"UDP {self.address}", branch, lines, body), self.proxy)
+        lines = [*dialog.routes, *dialog.lines(method), self.contact, *lines]
+        for number, pause in enumerate(sip.TIMER_E):
+            is_ringing = method == "INVITE" and branch in self.proceeding
+            if number == 0 or (self.flow.transport == "udp" and not is_ringing):
+                self.send(method, dialog.target, branch, lines, body)
             try:
                 answer = answers.get(timeout=pause)
             except queue.Empty:
@@ -123,22 +152,28 @@ class DeskPhone:
 
     def acknowledge(self, call: sip.Dialog, branch: str, to_line: str) -> None:
         lines = [*call.routes, call.from_line, to_line, f"Call-ID: {call.call_id}", f"CSeq: {call.cseq} ACK"]
-        self.socket.sendto(sip.request("ACK", call.target, f"UDP {self.address}", branch, lines), self.proxy)
+        self.send("ACK", call.target, branch, lines)
 
-    def read(self) -> None:
-        while True:
-            data, source = self.socket.recvfrom(65535)
-            if not data.strip() or data.startswith(b"ACK"):
-                continue
-            message = sip.Message(data)
-            if message.status is None:
-                if key := self.keys.get(message.value("Call-ID")):
-                    key.take(message)
-                self.socket.sendto(message.answer(), source)
-                continue
-            branch = re.search(r"branch=([^;,]+)", message.value("Via"))
-            if message.status >= 200 and branch and branch[1] in self.answers:
-                self.answers[branch[1]].put(message)
+    def send(self, method: str, target: str, branch: str, lines: Sequence[str], body: str = "") -> None:
+        self.flow.send(sip.request(method, target, f"{self.flow.transport.upper()} {self.address}", branch, lines, body))
+
+    def receive(self, message: sip.Message, source: Address) -> None:
+        if message.status is None:
+            self.serve(message, source)
+            return
+        branch = re.search(r"branch=([^;,]+)", message.value("Via"))
+        if not branch or branch[1] not in self.answers or message.value("CSeq").endswith("CANCEL"):
+            return
+        if message.status < 200:
+            self.proceeding.add(branch[1])
+        else:
+            self.answers[branch[1]].put(message)
+
+    def serve(self, request: sip.Message, source: Address) -> None:
+        if key := self.keys.get(request.value("Call-ID")):
+            key.take(request)
+        if not request.value("CSeq").endswith("ACK"):
+            self.flow.send(request.answer(), source)
 
 
 def is_success(answer: sip.Message) -> bool:

@@ -15,11 +15,14 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 HERE = Path(__file__).resolve().parent
-DOMAIN = "acme.example"
+DOMAIN, SECOND_DOMAIN = "acme.example", "globex.example"
 VEDETTE, SECOND_DISPATCHER, PBX, PHONES = "192.0.2.10", "192.0.2.11", "192.0.2.20", "192.0.2.30"
 EXTENSIONS = ("100", "101", "102", "103", "104", "105")
 # In seconds: the longest time for what should happen at once, and for the start of a program.
 SOON, START = 15, 90
+# The servers of a scenario listen for TLS if these files exist.
+CERTIFICATE, KEY = Path("lab.crt"), Path("lab.key")
+RECIPE_PAGES = ("pbx.md", "pbx-asterisk.md", "pbx-freeswitch.md", "pbx-kamailio.md", "pbx-opensips.md", "pbx-special.md")
 
 
 class Failed(Exception):
@@ -74,6 +77,13 @@ def create_network() -> None:
         Process("dumpcap", None, ["dumpcap", "-i", "lan", "-w", "trace.pcapng"]).await_start(Path("trace.pcapng").exists)
 
 
+def create_certificate() -> None:
+    """Creates one self-signed certificate for the PBX and the dispatchers."""
+    names = ",".join(f"IP:{address}" for address in (VEDETTE, SECOND_DISPATCHER, PBX))
+    subject = ["-subj", f"/CN={DOMAIN}", "-addext", f"subjectAltName={names}"]
+    run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", *subject, "-keyout", KEY, "-out", CERTIFICATE)
+
+
 def on(host: str | None) -> list[str]:
     return ["nsenter", f"--net=/run/netns/{host}"] if host else []
 
@@ -97,7 +107,7 @@ def blocks(page: str) -> list[tuple[str, str]]:
 
 
 def snippet(name: str) -> str:
-    return dict(blocks("pbx.md"))[name]
+    return dict(block for page in RECIPE_PAGES for block in blocks(page))[name]
 
 
 def password(user: str) -> str:

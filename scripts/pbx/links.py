@@ -105,7 +105,7 @@ def polled_mailbox() -> None:
         before = dialogs()
         change_leader(str(cluster.leader()))
         require("the next leader is subscribed", lambda: dialogs() - before, dialogs, 60)
-        pbx.delete_message_files("102")
+        pbx.empty_mailbox("102")
         check(f"after {event}, the lamp of a mailbox that another program empties goes dark", lambda: lamp.has("Waiting: no"), lamp, 80)
 
     empty_after("a drain of the leader", partial(cluster.ctl, "member", "drain"))

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the recipes of docs/pbx.md, docs/federation.md and docs/tutorial.md against real PBXs and softphones."""
+"""Runs the recipes of docs/pbx*.md, docs/federation.md and docs/tutorial.md against real PBXs and softphones."""
 
 import os
 import shutil
@@ -16,10 +16,12 @@ sys.path.insert(1, os.path.join(os.path.dirname(__file__), ".."))
 
 # ruff: noqa: E402
 import asterisk
+import day
 import federation
 import lab
 import links
 import office
+import recipes
 import tutorial
 
 USAGE = """Usage: run.py [SCENARIO[:STEP,...]]...
@@ -32,12 +34,19 @@ network of its own with the manual's addresses; that needs Linux with user names
 The steps of the first ten (in kill-dispatcher the caller hangs up, in kill-dispatcher-2 the called phone):
   {steps}
 
+A scenario `table-*` prints each cell that differs, and fails unless differences.py has a reason for it. With KEEP=1 its folder has the
+whole table in table.md. Its steps, where the PBX has the feature:
+  {day}
+
 From the environment:
   BIN=FILE              the vedette binary [built by cargo build --release]; `speed` needs an optimised one and an idle machine
   ASTERISK, KAMAILIO, BARESIP, LINPHONEC=FILE
                         the programs [from PATH]. In Debian 12: baresip-core linphone-cli openssl kamailio
                         kamailio-{{presence,sqlite,tls,utils,json}}-modules
   ASTERISK_ROOT=FOLDER  in place of ASTERISK: the folder of unpack-asterisk.sh, for systems without an Asterisk package
+  FREESWITCH, OPENSIPS=FILE
+                        the installed programs [from PATH]; without them their scenarios are reported as not run. freeswitch.xml,
+                        opensips-pbx.cfg and the manual name the modules
   KEEP=1                keep the folder with configurations and logs also after success
   TRACE=1               capture the network into that folder; needs dumpcap
 
@@ -55,10 +64,22 @@ class Scenario(NamedTuple):
 
 def play_office(product: str, way: str, steps: list[str]) -> bool:
     people = office.Office(product, way)
+    return play_steps(steps, lambda name: office.STEPS[name](people), people.reset)
+
+
+def play_day(product: str, variant: str, steps: list[str]) -> bool:
+    has_control_link = variant == "link"
+    people = day.Day(product, "udp" if has_control_link else variant, has_control_link)
+    has_passed = play_steps(steps, lambda name: day.STEPS[name](people), people.reset)
+    people.table.write()
+    return has_passed and not people.table.has_failed
+
+
+def play_steps(steps: list[str], play_step: Callable[[str], None], reset: Callable[[], None]) -> bool:
     has_passed = True
     for done, name in enumerate(steps, 1):
-        has_passed &= attempt(partial(office.STEPS[name], people), f"the step {name} ends here")
-        if not attempt(people.reset, f"after the step {name}; not run: {', '.join(steps[done:]) or 'nothing'}"):
+        has_passed &= attempt(partial(play_step, name), f"the step {name} ends here")
+        if not attempt(reset, f"after the step {name}; not run: {', '.join(steps[done:]) or 'nothing'}"):
             return False
     return has_passed
 
@@ -102,7 +123,35 @@ SCENARIOS = {
     "federation": single("two clusters watch each other over mutual TLS", federation.two_clusters, "openssl"),
     "federation-kamailio": single("the same with Kamailio's presence server", federation.with_kamailio, "openssl", "kamailio"),
     "tutorial": single("docs/tutorial.md, typed into four terminals", tutorial.follow, "baresip"),
+    "tutorial-pbx": single("the four steps of docs/pbx.md, typed into terminals", tutorial.add_to_pbx, "asterisk", "baresip"),
+    "freeswitch-asks": single("FreeSWITCH asks for decisions, and plays the voice menu", recipes.freeswitch_asks, "freeswitch"),
+    "opensips-publishes": single("OpenSIPS publishes for two tenants, and asks for decisions", recipes.opensips_publishes, "opensips"),
 }
+TABLES = {"freepbx": "udp tcp tls link", "kamailio": "udp tcp tls", "freeswitch": "udp tcp tls link", "opensips": "udp tcp"}
+SCENARIOS |= {
+    f"table-{product}-{variant}": Scenario(
+        "every key at Vedette and at the PBX, " + ("with a control link" if variant == "link" else f"over {variant.upper()}"),
+        (day.PRODUCTS[product].program, "openssl"),
+        partial(play_day, product, variant),
+        day.steps_of(product),
+    )
+    for product, variants in TABLES.items()
+    for variant in variants.split()
+}
+# Debian has no packages of these programs.
+OPTIONAL = ("freeswitch", "opensips")
+
+
+def default_scenarios() -> list[str]:
+    """Returns all scenarios but those whose optional program is missing, and reports those."""
+    names = []
+    for name, scenario in SCENARIOS.items():
+        missing = [need for need in scenario.needs if need in OPTIONAL and not lab.program(need)]
+        if missing:
+            print(f"not run: {name}; it needs {missing[0].upper()}=FILE", file=sys.stderr)
+        else:
+            names.append(name)
+    return names
 
 
 def main(arguments: list[str]) -> int:
@@ -110,9 +159,9 @@ def main(arguments: list[str]) -> int:
         return play(arguments[1])
     if {"-h", "--help"} & set(arguments):
         lines = [f"  {name:21} {scenario.summary} [{', '.join(scenario.needs)}]" for name, scenario in SCENARIOS.items()]
-        print(USAGE.format(scenarios="\n".join(lines), steps=", ".join(office.STEPS)), end="", flush=True)
+        print(USAGE.format(scenarios="\n".join(lines), steps=", ".join(office.STEPS), day=", ".join(day.STEPS)), end="", flush=True)
         return 0
-    chosen = arguments or list(SCENARIOS)
+    chosen = arguments or default_scenarios()
     if problem := find_problem(chosen):
         print(f"run.py: {problem}; see --help", file=sys.stderr)
         return 2
@@ -156,7 +205,7 @@ def prepare_environment() -> dict[str, str]:
         subprocess.run(["cargo", "build", "--release", "--locked"], cwd=lab.ROOT, check=True)
         os.environ["BIN"] = str(lab.ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "release/vedette")
     paths = {name: os.path.abspath(os.environ[name]) for name in ("BIN", "ASTERISK_ROOT") if name in os.environ}
-    paths |= {name.upper(): path for name in ("asterisk", "kamailio", "baresip", "linphonec") if (path := lab.program(name))}
+    paths |= {name.upper(): path for name in ("asterisk", "kamailio", "baresip", "linphonec", *OPTIONAL) if (path := lab.program(name))}
     unwanted = [name for name in os.environ if name.startswith("VEDETTE_") and name != "VEDETTE_LOG" or name.lower().endswith("_proxy")]
     return {name: value for name, value in os.environ.items() if name not in unwanted} | paths
 

@@ -1,0 +1,30 @@
+"""The cells of the table of keys that may differ, each with its reason. docs/pbx.md lists the same differences."""
+
+import re
+from typing import NamedTuple
+
+from table import Cell
+
+
+class Difference(NamedTuple):
+    """All fields but the reason are patterns. `states` matches the state at Vedette, a slash, and the state at the PBX."""
+
+    product: str
+    moment: str
+    key: str
+    states: str
+    reason: str
+
+
+KNOWN = [
+    Difference("kamailio|opensips", "", "buddy", "busy/available", "the proxy's presence shows no calls"),
+    Difference("kamailio", "", "buddy", "(available|busy)/offline", "Kamailio loses a publication in memory when it is refreshed"),
+]
+
+
+def explain(product: str, cell: Cell) -> str | None:
+    values = (product, cell.moment, cell.key, f"{cell.at_vedette}/{cell.at_pbx}")
+    for *patterns, reason in KNOWN:
+        if all(map(re.search, patterns, values)):
+            return reason
+    return None
