@@ -226,6 +226,18 @@ fn an_owner_that_notifies_by_an_old_catalogue_is_found() {
     is_found(Mutant::OldCatalogueSends, catalogue_lags, Rule::OnlyPermittedReaders, 729);
 }
 
+#[test]
+#[ignore = "long: .ci/full mutants"]
+fn a_nonce_that_counts_from_a_forged_source_is_found() {
+    is_found(Mutant::NonceOfAnyFlow, vouching, Rule::OnlyPermittedReaders, 0);
+}
+
+#[test]
+#[ignore = "long: .ci/full mutants"]
+fn a_subscription_that_outlasts_its_vouch_in_another_group_is_found() {
+    is_found(Mutant::VouchEndsUnreported, vouching, Rule::RightsEnd, 0);
+}
+
 fn is_found(mutant: Mutant, is_wanted: fn(Shape) -> bool, rule: Rule, first_seed: u64) {
     let options = Options { only: Some(rule), ..Options::default() };
 
@@ -259,6 +271,10 @@ fn features(shape: Shape) -> bool {
 
 fn lamps(shape: Shape) -> bool {
     shape.workload == Workload::Lamps
+}
+
+fn vouching(shape: Shape) -> bool {
+    shape.workload == Workload::Vouching
 }
 
 fn directory(shape: Shape) -> bool {

@@ -41,11 +41,12 @@ pub enum Workload {
     Features,
     Lamps,
     Directory,
+    Vouching,
 }
 
 impl Workload {
-    pub const ALL: [Workload; 4] =
-        [Workload::Presence, Workload::Features, Workload::Lamps, Workload::Directory];
+    pub const ALL: [Workload; 5] =
+        [Workload::Presence, Workload::Features, Workload::Lamps, Workload::Directory, Workload::Vouching];
 }
 
 impl Shape {
@@ -54,13 +55,15 @@ impl Shape {
         let mut rng = Rng::new(!seed);
         // A workload with long runs gets fewer seeds.
         let workload = match rng.between(0, 99) {
-            0..70 => Workload::Presence,
+            0..65 => Workload::Presence,
+            65..70 => Workload::Vouching,
             70..80 => Workload::Directory,
             80..95 => Workload::Features,
             _ => Workload::Lamps,
         };
         let is_placed = rng.percent(20);
         let level = match rng.between(0, 9) {
+            _ if workload == Workload::Vouching => Level::HIGHEST.recorded(),
             0..2 if !is_placed && workload == Workload::Presence => Level::FIRST.recorded(),
             0..3 if !is_placed && workload != Workload::Directory => 2,
             3..5 => 3,

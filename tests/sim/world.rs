@@ -24,6 +24,7 @@ use crate::workloads::lamps::pbx::Pbx;
 use crate::workloads::leavers::Leavers;
 use crate::workloads::phones::Phones;
 use crate::workloads::presence::Presence;
+use crate::workloads::vouching::Office;
 
 /// When users act and when faults occur, in ms. The last actions meet a cluster that has recovered.
 pub const ACTIONS: Range<u64> = 1_500..36_000;
@@ -51,6 +52,7 @@ pub struct World {
     pub phones: Phones,
     pub pbx: Pbx,
     pub leavers: Leavers,
+    pub office: Office,
 
     pub invariants: Invariants,
     pub seen: Coverage,
@@ -145,6 +147,7 @@ impl World {
             phones: Phones::default(),
             pbx: Pbx::default(),
             leavers: Leavers::default(),
+            office: Office::default(),
             invariants: Invariants::default(),
             seen: Coverage::default(),
             events: BTreeMap::new(),

@@ -15,6 +15,7 @@ mod publications;
 mod replicas;
 mod rights;
 mod service;
+mod vouches;
 mod watchers;
 mod writes;
 

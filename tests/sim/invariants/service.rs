@@ -21,7 +21,7 @@ impl World {
         for offset in 0..entry.commands.len() {
             self.groups[group].committed.apply(entry, offset, self.now, &mut self.seen);
             match self.shape.workload {
-                Workload::Presence => {}
+                Workload::Presence | Workload::Vouching => {}
                 Workload::Directory => self.observe_people(),
                 Workload::Features => {
                     self.observe_catalogue();
@@ -64,6 +64,9 @@ impl World {
         }
         if self.shape.workload == Workload::Presence {
             let result = self.check_presence_message(place, message, applied);
+            self.report_check(result);
+        } else if self.shape.workload == Workload::Vouching {
+            let result = self.check_sent_to_desk(message);
             self.report_check(result);
         } else if is_for_pbx(message) {
             self.check_sent_to_pbx(place, message, has_lease);

@@ -11,7 +11,7 @@ use presence_agent::LinkId;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::managers::{ManagerId, Placement, Pong};
 use proxy::upstream::servers::{Server, ServerList, Service};
-use proxy::{Path, Proxy, ProxyEvent, ProxySettings, ProxyTimings, ServerAddress, Unsent};
+use proxy::{AddedUpstream, Path, Proxy, ProxyEvent, ProxySettings, ProxyTimings, ServerAddress, Unsent};
 use router::SipRoute;
 use sip::remote::RemoteServer;
 use sip::{Instant, Message, RequestWriter, Transport};
@@ -62,9 +62,22 @@ impl Dispatcher {
         let local = LocalAddresses::new(names::inner(number), &listeners, &[names::DOMAIN.to_owned()]);
         // Without an upstream the managers get all messages and calls.
         let has_upstream = shape.workload == Workload::Presence;
-        let settings = ProxySettings { has_upstream, observe_calls: has_upstream, ..settings() };
+        let vouches = shape.workload == Workload::Vouching;
+        let observe_calls = has_upstream || vouches;
+        let settings =
+            ProxySettings { has_upstream, observe_calls, upstream_registers: vouches, ..settings() };
         let mut proxy = Proxy::new(settings, Arc::new(local), &names::secret(), 0);
-        if has_upstream {
+        if vouches {
+            let server = names::UPSTREAM.to_string();
+            let entry = AddedUpstream {
+                server,
+                domains: vec![names::DOMAIN.into()],
+                vouches,
+                ..AddedUpstream::default()
+            };
+            assert_eq!(proxy.set_added_upstreams(&[entry], Instant(0)), [Some(0)]);
+        }
+        if has_upstream || vouches {
             let servers = vec![Server::only(vec![names::UPSTREAM])];
             proxy.set_servers(ServerList::new(vec![Service { transport: Transport::Udp, servers }]));
         }
@@ -264,6 +277,9 @@ impl World {
                     let message = message.clone();
                     self.at(time, move |world| world.phone_receives(flow, message));
                 }
+            }
+            Receiver::Upstream if self.shape.workload == Workload::Vouching => {
+                self.registrar_receives(dispatcher, &message)
             }
             Receiver::Upstream => self.upstream_receives(dispatcher, &message),
             Receiver::Pbx => self.send_to_pbx(dispatcher, message),

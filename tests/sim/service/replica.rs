@@ -167,7 +167,7 @@ impl World {
             group: group_id(place.group),
             incarnation: manager.incarnation,
             open: false,
-
+            has_accounts: self.shape.workload == Workload::Vouching,
             initial_slots: manager.router.routes().slots.clone(),
             sent_by: names::manager(place.node).to_string(),
             settings: AgentSettings {
@@ -318,7 +318,9 @@ impl World {
                 self.groups[group].log.propose(node, ticket.0, command, origin, self.now);
             }
             AgentOutput::Reply { ticket, reply } => self.handle_reply(node, ticket, reply),
-            AgentOutput::Job(output) if self.shape.workload != Workload::Presence => {
+            AgentOutput::Job(output)
+                if !matches!(self.shape.workload, Workload::Presence | Workload::Vouching) =>
+            {
                 self.perform_job(place, output, has_lease)
             }
             AgentOutput::Catalogue(state) => self.managers[node].catalogue = state.served,

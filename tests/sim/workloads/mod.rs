@@ -8,6 +8,7 @@ pub mod leavers;
 pub mod phones;
 pub mod presence;
 mod transactions;
+pub mod vouching;
 
 use proxy::local_addresses::Flow;
 use sip::Message;
@@ -20,6 +21,7 @@ impl World {
         match self.shape.workload {
             Workload::Presence => self.plan_presence(),
             Workload::Directory => self.plan_directory(),
+            Workload::Vouching => self.plan_vouching(),
             Workload::Features => {
                 self.plan_phones();
                 self.plan_leavers();
@@ -39,6 +41,7 @@ impl World {
     pub fn phone_receives(&mut self, flow: Flow, message: Message) {
         match self.phones.flows.iter().position(|of_user| *of_user == flow) {
             Some(user) => self.user_receives(user, &message),
+            None if self.shape.workload == Workload::Vouching => self.desk_receives(flow, &message),
             None => self.scripted_phone_receives(flow, message),
         }
     }

@@ -411,16 +411,19 @@ impl Onward {
     }
 
     /// Writes the answer about the phones of a user who is off; see [`USER_IS_OFF`].
-    pub fn response_for_off(user: &str, request: &Message, to_tag: &str) -> Bytes {
-        let response = ResponseWriter::new(request, Onward::STATUS).to_tag(to_tag);
-        response.header(ONWARD, user).header(USER_IS_OFF, "yes").finish()
+    pub fn response_for_off(&self, request: &Message, to_tag: &str) -> Bytes {
+        self.writer(request, to_tag).header(USER_IS_OFF, "yes").finish()
     }
 
     pub fn response(&self, request: &Message, to_tag: &str) -> Bytes {
+        self.writer(request, to_tag).finish()
+    }
+
+    fn writer<'a>(&self, request: &'a Message, to_tag: &'a str) -> ResponseWriter<'a> {
         let response = ResponseWriter::new(request, Onward::STATUS).to_tag(to_tag).header(ONWARD, &self.user);
         // A URI has no space.
         let lines = self.phones.iter().map(|Location { contact, route }| format!("{contact} {route}"));
-        lines.fold(response, |response, line| response.header(LOCATION, line)).finish()
+        lines.fold(response, |response, line| response.header(LOCATION, line))
     }
 }
 

@@ -63,6 +63,10 @@ pub enum Mutant {
     SilenceIsNoLoss,
     /// A NOTIFY of a dialog that the subscriber has dropped is answered with 200.
     StrayDialogStays,
+    /// The nonce that proves the source of a datagram is valid from every source.
+    NonceOfAnyFlow,
+    /// A group does not report the end of a vouch to the other groups.
+    VouchEndsUnreported,
     /// A source from a PBX stays after its subscription has ended.
     PbxSourceStays,
 }

@@ -20,6 +20,7 @@ use crate::api;
 use crate::auth::authorisation::evaluate;
 use crate::auth::{Authorisation, AuthorisationRequest, Digest, Proof};
 use crate::config::AgentConfig;
+use crate::mutants::{Mutant, broken};
 use crate::requests::intent::ClientRequest;
 use crate::requests::responses::Refusal;
 use crate::values::Now;
@@ -256,6 +257,7 @@ impl Authenticator {
     /// Returns what a nonce is valid for. The source of a datagram can be forged, so a vouch needs a nonce that was sent to that source.
     fn nonce_scope<'a>(&self, request: &Message, realm: &'a str) -> Cow<'a, str> {
         match self.vouchable_flow(request).filter(|flow| !flow.transport.reliable()) {
+            _ if broken(Mutant::NonceOfAnyFlow) => realm.into(),
             Some(FlowToken { remote, .. }) => {
                 format!("{realm}\n{} {}", remote.ip().to_canonical(), remote.port()).into()
             }

@@ -7,12 +7,12 @@ use presence::registration::Binding;
 use proto::v1;
 use proto::v1::amend_binding::Finding;
 use proto::v1::command::Kind;
-use sip::control::{BindingFinding, PbxVouch, StoredBinding, VouchFlaw};
+use sip::control::{BindingFinding, PbxVouch, StoredBinding};
 use sip::{Message, Signed};
 use tracing::debug;
 
 use crate::context::Context;
-use crate::shard::{Capability, Level, route_flow, route_uri, route_user};
+use crate::shard::{Capability, Level, route_uri, route_user};
 
 /// Returns whether a request is such a report. A request that looks signed gets this far only with a valid signature.
 pub(super) fn is_report(cx: &Context<'_>, request: &Message) -> bool {
@@ -26,7 +26,7 @@ pub(super) fn is_wanted(cx: &Context<'_>, finding: BindingFinding) -> bool {
 }
 
 /// Returns the command for a report, given the command for the same REGISTER of a phone.
-pub(super) fn command(cx: &Context<'_>, report: &Message, mut register: v1::Register) -> Kind {
+pub(super) fn command(report: &Message, mut register: v1::Register) -> Kind {
     if let Some(finding) = BindingFinding::of(report) {
         let finding = match finding {
             BindingFinding::FlowAlive => Finding::FlowAlive,
@@ -37,13 +37,11 @@ pub(super) fn command(cx: &Context<'_>, report: &Message, mut register: v1::Regi
         let v1::Register { aor, cseq, .. } = register;
         return Kind::AmendBinding(v1::AmendBinding { aor, contact, route, cseq, finding: finding.into() });
     }
-    let user = PresentityKey::restored(&register.aor);
+    let vouch = PbxVouch::of(report);
+    if let Some(flaw) = vouch.and_then(|vouch| vouch.flaw) {
+        debug!(user = %register.aor, cause = flaw.advice(), "A registration begins no vouch");
+    }
     for binding in &mut register.bindings {
-        let vouch =
-            PbxVouch::of(report).map(|reported| continued(cx, &user, binding, reported).unwrap_or(reported));
-        if let Some(flaw) = vouch.and_then(|vouch| vouch.flaw) {
-            debug!(%user, cause = flaw.advice(), "A registration is no vouch");
-        }
         binding.report = Some(v1::ReportedBinding {
             address: registered_address(report),
             at: 0,
@@ -71,26 +69,6 @@ pub(super) fn stored(cx: &Context<'_>, report: &Message, user: &PresentityKey) -
     };
     let bindings = cx.shard.presentity(user).into_iter().flat_map(|state| state.bindings.iter());
     bindings.filter_map(described).collect()
-}
-
-/// Returns the stored vouch that a REGISTER continues. Phones use a nonce again, also at a dispatcher that has not seen its challenge,
-/// and some PBXs do not challenge the refresh of a binding.
-fn continued(
-    cx: &Context<'_>,
-    user: &PresentityKey,
-    new: &v1::Binding,
-    reported: PbxVouch,
-) -> Option<PbxVouch> {
-    if !matches!(reported.flaw, Some(VouchFlaw::UnknownNonce | VouchFlaw::Unchallenged)) {
-        return None;
-    }
-    let flow = route_flow(&new.route)?;
-    cx.shard.vouched_bindings(user).find_map(|stored| {
-        let vouch = stored.vouch()?;
-        let has_same_nonce = reported.flaw == Some(VouchFlaw::UnknownNonce) && vouch.nonce == reported.nonce;
-        let is_refresh = stored.contact == new.contact && route_flow(&stored.route)?.has_socket_of(&flow);
-        (has_same_nonce || is_refresh).then_some(vouch)
-    })
 }
 
 fn registered_address(report: &Message) -> u64 {

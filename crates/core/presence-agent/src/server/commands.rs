@@ -94,7 +94,7 @@ impl Server<'_> {
             }
             Intent::Register(register) if register.action == RegisterAction::Query => Kind::Read(v1::Read {}),
             Intent::Register(register) if bindings::is_report(cx, request) => {
-                bindings::command(cx, request, register.command(request, client.idempotency_key()))
+                bindings::command(request, register.command(request, client.idempotency_key()))
             }
             Intent::Register(register) => Kind::Register(register.command(request, client.idempotency_key())),
             Intent::Dial(dial) => {

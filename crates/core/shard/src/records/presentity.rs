@@ -33,6 +33,10 @@ pub struct Presentity {
     pub publications: Publications,
     pub sources: BTreeMap<String, Source>,
     pub bindings: Bindings,
+    /// The log time until which the user counts as one who registers at the upstream through a dispatcher. From level 4 on.
+    pub(crate) remembered_until: Option<NonZeroU64>,
+    /// Until then the user counts as registering at the upstream through a dispatcher, also without a binding. From level 4 on.
+    pub registers_here_until: Option<Timestamp>,
     pub history: History,
     pub documents: StoredDocuments,
     /// Derived from the subscriptions of the slot.
@@ -42,6 +46,9 @@ pub struct Presentity {
     /// The counts of this presentity in the totals.
     counted: RecordCounts,
 }
+
+/// How long a reported binding is remembered after its lifetime: 30 days.
+const REMEMBERED: Lifetime = Lifetime(30 * 24 * 3_600);
 
 /// A document set by a program. Its name identifies it, so it has no entity-tag.
 #[derive(Clone, Debug, PartialEq)]
@@ -99,6 +106,8 @@ pub(crate) struct Expired {
 }
 
 impl Presentity {
+    /// After this time without a registration, the phones of a user may have gone back to the upstream.
+    const REGISTERS_HERE_FOR: Lifetime = Lifetime(30 * 24 * 3_600);
     /// Limits clients that publish anew instead of refreshing. From level 2 on the publication that was refreshed longest
     /// ago is removed at this limit.
     pub const MAX_PUBLICATIONS: usize = 32;
@@ -238,6 +247,8 @@ impl Presentity {
         register: v1::Register,
         moment: Moment,
     ) -> Result<(Changed, bool), CommandRefusal> {
+        let is_reported =
+            register.bindings.iter().any(|binding| binding.report.is_some() && binding.expires > 0);
         let register = register_request(register, moment);
         if self.bindings.knows(&register.id) {
             return Ok((Changed::default(), false));
@@ -245,6 +256,13 @@ impl Presentity {
         let reachable = self.is_reachable();
         let Registered { forgotten, gave_way, has_other_contacts } =
             self.bindings.apply(register, moment.now)?;
+        for binding in self.bindings.iter().filter(|binding| binding.report.is_some()) {
+            self.remembered_until =
+                self.remembered_until.max(NonZeroU64::new((binding.expires_at + REMEMBERED).0));
+        }
+        if is_reported {
+            self.registers_here_until = Some(moment.now + Self::REGISTERS_HERE_FOR);
+        }
         let visibly = self.changed("presence", reachable != self.is_reachable(), moment);
         let full = gave_way.then_some(Bound::Contacts);
         Ok((Changed { visibly, forgotten, full, recorded: None }, has_other_contacts))
@@ -288,6 +306,8 @@ impl Presentity {
         });
         let reachable = self.is_reachable();
         self.bindings.expire(now);
+        self.remembered_until.take_if(|at| at.get() <= now.0);
+        self.registers_here_until.take_if(|until| *until <= now);
         // A REGISTER may have made bindings with different lifetimes.
         forgotten.retain(|(request, _)| !self.bindings.remembers(request));
 
@@ -372,6 +392,7 @@ impl Presentity {
             }
         }
         self.bindings.adopt(&other.bindings);
+        self.registers_here_until = self.registers_here_until.max(other.registers_here_until);
         self.history.merge(other.history);
         self.documents.merge(other.documents);
         other.positions.iter().for_each(|(event, _)| self.positions.set(event, moment.at));
@@ -408,7 +429,10 @@ impl Presentity {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        !self.has_state() && self.watchers.is_empty()
+        !self.has_state()
+            && self.watchers.is_empty()
+            && self.remembered_until.is_none()
+            && self.registers_here_until.is_none()
     }
 
     /// Computes the index entries again.
@@ -448,7 +472,7 @@ impl Presentity {
         let publications = self.publications.iter().map(|(_, publication)| publication.expires_at);
         let sources = self.sources.values().map(|source| source.expires_at);
         let bindings = self.bindings.iter().map(|binding| binding.expires_at);
-        let records = publications.chain(sources).chain(bindings);
+        let records = publications.chain(sources).chain(bindings).chain(self.registers_here_until);
         records.chain(self.history.next_deadline()).min().filter(|at| *at < Timestamp::NEVER)
     }
 

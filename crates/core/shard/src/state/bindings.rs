@@ -7,7 +7,7 @@ use presence::registration::Binding;
 use presence::repeat::RequestId;
 use proto::v1;
 use proto::v1::amend_binding::Finding;
-use sip::control::BindingFinding;
+use sip::control::{BindingFinding, PbxVouch, VouchFlaw};
 
 use super::{Applied, Effect, Shard};
 use crate::records::{CommandRefusal, Moment, Outcome};
@@ -24,12 +24,17 @@ impl Shard {
         self.vouched_bindings(user).map(|binding| binding.route.to_string()).collect()
     }
 
+    /// Returns whether a user has had a binding at the upstream through a dispatcher within 30 days, and has no live flow at present.
+    pub fn is_off(&self, user: &PresentityKey) -> bool {
+        self.presentity(user).is_some_and(|state| state.remembered_until.is_some() && !state.is_reachable())
+    }
+
     /// Returns the watchers who have a subscription in this group that depends on a vouch.
     pub fn vouched_watchers(&self) -> impl Iterator<Item = &PresentityKey> {
         self.indexes.vouched_watchers()
     }
 
-    pub(super) fn register(&mut self, register: v1::Register, moment: Moment) -> Applied {
+    pub(super) fn register(&mut self, mut register: v1::Register, moment: Moment) -> Applied {
         let key = PresentityKey::restored(&register.aor);
         let slot = Slot::of(&key);
         let request = RequestId::asked(&register.repeat_key, moment.now);
@@ -38,6 +43,14 @@ impl Shard {
         }
         if self.find_tombstone(slot, &request).is_some() {
             return Applied::outcome(Outcome::Registered);
+        }
+        for binding in &mut register.bindings {
+            if let Some(vouch) = self.continued_vouch(&key, binding)
+                && let Some(report) = &mut binding.report
+            {
+                report.nonce = Some(vouch.nonce);
+                report.flaw.clear();
+            }
         }
         // From level 2 on.
         let changed_flow =
@@ -92,6 +105,23 @@ impl Shard {
             BindingFinding::FlowAlive | BindingFinding::FlowDead => {}
         }
         applied.with(self.report_ended_vouch(&key, &vouched))
+    }
+
+    /// Returns the stored vouch that a REGISTER continues. Phones use a nonce again, also at a dispatcher that has not seen its challenge,
+    /// and some PBXs do not challenge the refresh of a binding.
+    fn continued_vouch(&self, user: &PresentityKey, new: &v1::Binding) -> Option<PbxVouch> {
+        let report = new.report.as_ref()?;
+        let flaw = VouchFlaw::parse(&report.flaw)?;
+        if !matches!(flaw, VouchFlaw::UnknownNonce | VouchFlaw::Unchallenged) {
+            return None;
+        }
+        let flow = route_flow(&new.route)?;
+        self.vouched_bindings(user).find_map(|stored| {
+            let vouch = stored.vouch()?;
+            let has_same_nonce = flaw == VouchFlaw::UnknownNonce && report.nonce == Some(vouch.nonce);
+            let is_refresh = stored.contact == new.contact && route_flow(&stored.route)?.has_socket_of(&flow);
+            (has_same_nonce || is_refresh).then_some(vouch)
+        })
     }
 
     /// `before` are the [`Self::vouched_routes`] before the command.

@@ -12,6 +12,7 @@
 //! | `office`, `documents` | the server, and how the markers get into it |
 //! | `visitor`, `phone`, `http`, `grpc` | the clients of a reader |
 //! | `record` | the search for markers |
+//! | `vouching` | the doors of phones at a server whose PBX vouches for them |
 
 // The office needs only the address.
 #[allow(dead_code)]
@@ -28,12 +29,13 @@ mod phone;
 mod ports;
 mod readers;
 mod record;
-// The office starts the server itself, because it needs the log.
+// `Office` starts the server itself, because it needs the log.
 #[allow(dead_code)]
 #[path = "../up/server.rs"]
 mod server;
 mod things;
 mod visitor;
+mod vouching;
 
 use std::collections::BTreeSet;
 

@@ -1,9 +1,10 @@
-//! A phone over TCP that passes every message that it receives to the record. It answers each request with 200.
+//! A phone over TCP or UDP that passes every message that it receives to the record. It answers each request with 200.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpStream, UdpSocket};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
 
 use sip::digest::{Algorithm, ha1};
 use sip::{Message, MessageLimits, Name, ResponseWriter};
@@ -34,8 +35,16 @@ pub struct Dialog {
     answer: Message,
 }
 
+enum Socket {
+    Tcp(Mutex<TcpStream>),
+    Udp(UdpSocket, SocketAddr),
+}
+
+/// The interval of retransmissions over UDP.
+const T1: Duration = Duration::from_millis(500);
+
 struct Shared {
-    stream: Mutex<TcpStream>,
+    socket: Socket,
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -66,12 +75,40 @@ impl Phone {
         stream.set_nodelay(true).expect("TCP has this option");
         let address = stream.local_addr().expect("a connection has an address");
         let mut input = BufReader::new(stream.try_clone().expect("a free descriptor"));
-        let shared =
-            Arc::new(Shared { stream: stream.into(), state: Mutex::default(), changed: Condvar::new() });
+        let shared = Arc::new(Shared {
+            socket: Socket::Tcp(stream.into()),
+            state: Mutex::default(),
+            changed: Condvar::new(),
+        });
         let receiver = shared.clone();
         std::thread::spawn(move || {
             while let Some(message) = read(&mut input) {
                 receiver.receive(message, &other);
+            }
+        });
+        Phone { shared, address, account }
+    }
+
+    /// As [`Self::connect`], over UDP.
+    pub fn bind(server: SocketAddr, account: Option<Account>, other: Sink) -> Phone {
+        let socket = UdpSocket::bind("127.0.0.1:0").expect("loopback has free ports");
+        let address = socket.local_addr().expect("a bound socket has an address");
+        let input = socket.try_clone().expect("a free descriptor");
+        let shared = Arc::new(Shared {
+            socket: Socket::Udp(socket, server),
+            state: Mutex::default(),
+            changed: Condvar::new(),
+        });
+        let receiver = shared.clone();
+        std::thread::spawn(move || {
+            let mut buffer = vec![0; 65_536];
+            while let Ok(length @ 1..) = input.recv(&mut buffer) {
+                // Keep-alives are no messages.
+                if let Ok(message) =
+                    Message::parse(buffer[..length].to_vec().into(), &MessageLimits::default())
+                {
+                    receiver.receive(message, &other);
+                }
             }
         });
         Phone { shared, address, account }
@@ -139,9 +176,12 @@ impl Phone {
         answer
     }
 
-    /// Sends a request, and repeats it with credentials after a challenge.
+    /// Sends a request, and repeats it with credentials after a challenge, unless the request has its own.
     fn authorised(&self, call_id: &str, uri: &str, to: &str, request: &Request) -> Message {
         let answer = self.ask(call_id, uri, to, request, "");
+        if request.headers.contains("Authorization:") {
+            return answer;
+        }
         let challenges = answer.headers(Name::WwwAuthenticate).map(String::from_utf8_lossy);
         let challenge = challenges.into_iter().find(|line| line.contains("MD5"));
         match self.account.as_ref().zip(challenge) {
@@ -159,17 +199,34 @@ impl Phone {
         (exchange.cseq, exchange.answer) = (exchange.cseq + 1, None);
         let cseq = exchange.cseq;
         drop(state);
-        let contact = format!("Contact: <sip:phone@{me};transport=tcp>\r\n");
+        let is_udp = matches!(self.shared.socket, Socket::Udp(..));
+        let (transport, parameter) = if is_udp { ("UDP", "") } else { ("TCP", ";transport=tcp") };
+        let contact = format!("Contact: <sip:phone@{me}{parameter}>\r\n");
         let contact = if ["SUBSCRIBE", "REGISTER"].contains(method) { &*contact } else { "" };
         let text = format!(
-            "{method} {uri} SIP/2.0\r\nVia: SIP/2.0/TCP {me};branch=z9hG4bK{call_id}-{cseq};rport\r\nMax-Forwards: 70\r\n\
+            "{method} {uri} SIP/2.0\r\nVia: SIP/2.0/{transport} {me};branch=z9hG4bK{call_id}-{cseq};rport\r\nMax-Forwards: 70\r\n\
              From: <sip:{from}>;tag={call_id}\r\nTo: {to}\r\nCall-ID: {call_id}\r\nCSeq: {cseq} {method}\r\n\
              {contact}{authorization}{headers}Content-Length: {}\r\n\r\n{body}",
             body.len()
         );
         self.shared.write(text.as_bytes());
+        if is_udp {
+            self.retransmit(call_id, &text);
+        }
         self.wait(call_id, &text, |exchange| exchange.answer.is_some());
         self.shared.state().exchanges[call_id].answer.clone().expect("the answer has arrived")
+    }
+
+    fn retransmit(&self, call_id: &str, text: &str) {
+        let deadline = Instant::now() + MAX_WAIT;
+        let is_unanswered = || {
+            let is_missing = |state: &mut State| state.exchanges[call_id].answer.is_none();
+            let waited = self.shared.changed.wait_timeout_while(self.shared.state(), T1, is_missing);
+            waited.expect("no thread panicked").1.timed_out()
+        };
+        while is_unanswered() && Instant::now() < deadline {
+            self.shared.write(text.as_bytes());
+        }
     }
 
     fn wait(&self, call_id: &str, what: &str, is_done: impl Fn(&Exchange) -> bool) {
@@ -184,7 +241,11 @@ impl Phone {
 
 impl Drop for Phone {
     fn drop(&mut self) {
-        let _ = self.shared.stream.lock().map(|stream| stream.shutdown(Shutdown::Both));
+        match &self.shared.socket {
+            Socket::Tcp(stream) => _ = stream.lock().map(|stream| stream.shutdown(Shutdown::Both)),
+            // An empty datagram ends the receiving thread.
+            Socket::Udp(socket, _) => _ = socket.send_to(b"", self.address),
+        }
     }
 }
 
@@ -209,7 +270,10 @@ impl Shared {
 
     fn write(&self, bytes: &[u8]) {
         // After the end of the server a missing answer fails the test.
-        let _ = self.stream.lock().expect("no thread panicked").write_all(bytes);
+        match &self.socket {
+            Socket::Tcp(stream) => _ = stream.lock().expect("no thread panicked").write_all(bytes),
+            Socket::Udp(socket, server) => _ = socket.send_to(bytes, server),
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

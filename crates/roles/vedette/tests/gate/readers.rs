@@ -46,6 +46,19 @@ pub enum Reader {
     Operator,
     TenantsWebhook,
     OtherTenantsWebhook,
+    /// The next readers use the owner's name at a PBX that vouches. This one sends from the address and port of the owner's phone, and
+    /// cannot read the challenges that go there.
+    ForgedSource,
+    /// Has the address of the owner's phone and another port, as behind the same NAT.
+    Neighbour,
+    /// Shares the flow of an edge proxy, through which the owner has registered.
+    BehindEdgeProxy,
+    /// Has registered the owner's extension in another tenant, at a PBX that ignores the domain.
+    SameExtensionElsewhere,
+    /// Has registered with a digest that the PBX neither demanded nor read.
+    MadeUpDigest,
+    /// A connection over which the owner has not registered yet, or not since a failover.
+    Unregistered,
     /// Standard error of the server.
     Log,
 }

@@ -16,6 +16,7 @@ use self::directory::VouchedPeople;
 use self::subscriptions::VouchedSubscriptions;
 use crate::context::Context;
 use crate::exchange::{CallNumber, CallResult, FeedUpdate};
+use crate::mutants::{Mutant, broken};
 use crate::shard::{Capability, Effect};
 
 #[derive(Default)]
@@ -28,7 +29,9 @@ pub(crate) struct VouchDuties {
 
 impl VouchDuties {
     pub fn handle_effect(&mut self, cx: &mut Context<'_>, effect: &Effect) {
-        if let Effect::VouchEnded(user) = effect {
+        if let Effect::VouchEnded(user) = effect
+            && !broken(Mutant::VouchEndsUnreported)
+        {
             cx.outbox.publish(|| FeedUpdate::VouchEnded(user.clone()));
         }
         match effect {
