@@ -21,12 +21,14 @@ macro_rules! seen {
 
 seen! {
     Presence | Features | Lamps | Directory => {
+        Upgraded => "upgrades to the highest level",
+    }
+    Presence | Features | Lamps | Directory | Vouching => {
         Killed => "nodes killed",
         Paused => "nodes paused",
         LogCut => "log streams cut",
         LinkSlow => "links made slow",
         Lagging => "nodes made to lag",
-        Upgraded => "upgrades to the highest level",
         Split => "groups split",
         ReplicaMoved => "replicas moved to another manager",
         Joined => "nodes joined",
@@ -145,6 +147,13 @@ seen! {
         OwnStatusCompared => "statuses compared with the person who has their address",
         ErasureCameFirst => "writes refused because of an erasure since their admission",
     }
+    Vouching => {
+        VouchAccepted => "SUBSCRIBEs accepted by a vouch",
+        VouchAwaited => "SUBSCRIBEs accepted after they had waited for a REGISTER",
+        VouchMissing => "SUBSCRIBEs without a vouch that the PBX got",
+        VouchEnded => "subscriptions that ended with their vouch",
+        SourceForged => "SUBSCRIBEs with a forged source and the nonce of a neighbour",
+    }
     Lamps => {
         PbxRepeatedCSeq => "NOTIFYs with a repeated CSeq after a restart of the PBX",
         PbxForgot => "restarts of the PBX without its dialogs",
@@ -193,6 +202,8 @@ const RARE: &[Seen] = &[
     Seen::PbxSentNoBody,
     Seen::PbxSentNoNotify,
     Seen::PbxGaveUp,
+    Seen::VouchAccepted,
+    Seen::VouchEnded,
 ];
 
 #[derive(Clone, Debug, PartialEq)]
