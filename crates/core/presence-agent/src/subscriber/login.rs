@@ -21,6 +21,7 @@ pub(super) enum Login {
     Unasked,
     /// The link sends nothing until it has a permit.
     Waiting {
+        since: Instant,
         ask_at: Instant,
     },
     /// One request may have the password.
@@ -35,6 +36,8 @@ pub(super) enum Login {
 }
 
 const ASK_EVERY: Duration = Duration::from_secs(5);
+/// A link that waits cannot confirm its states, so they are removed after this time.
+const MAX_WAIT: Duration = Duration::from_secs(45);
 /// Two proxies, the notifier, and one stale nonce.
 const MAX_CHALLENGES: usize = 4;
 
@@ -55,7 +58,7 @@ impl<K: Clone + Ord> Subscriber<K> {
                 let is_known = is_waiting && link.health.is_up == Some(false);
                 link.set_down(failure, now);
                 if !is_known {
-                    link.login = Login::Waiting { ask_at: now };
+                    link.login = Login::Waiting { since: now, ask_at: now };
                     self.end_dialogs(name, Some(RemoteEvent::Lost), now);
                 }
             }
@@ -76,8 +79,12 @@ impl<K: Clone + Ord> Subscriber<K> {
             Login::Waiting { .. } if link.subscriptions.is_empty() || link.is_removed => {
                 (Login::Unasked, None)
             }
-            Login::Waiting { ask_at } if ask_at <= now => {
-                (Login::Waiting { ask_at: now + ASK_EVERY }, Some(LoginReport::Wanted))
+            Login::Waiting { since, .. } if since + MAX_WAIT <= now && link.health.is_up != Some(false) => {
+                let failure = "the log-in waits for its turn at the leader of the system group; check `vedette ctl status`";
+                return self.set_permit(name, LoginPermit::Wait(Some(failure.into())), now);
+            }
+            Login::Waiting { since, ask_at } if ask_at <= now => {
+                (Login::Waiting { since, ask_at: now + ASK_EVERY }, Some(LoginReport::Wanted))
             }
             Login::Granted if is_idle && link.subscriptions.is_empty() => {
                 (Login::Unasked, Some(LoginReport::Unused))
@@ -104,7 +111,7 @@ impl<K: Clone + Ord> Subscriber<K> {
             // The dialog ends with the 481 to its next NOTIFY.
             _ if wanted.purpose == Purpose::Unsubscribe => self.remove(number),
             Login::Unasked => {
-                link.login = Login::Waiting { ask_at: now };
+                link.login = Login::Waiting { since: now, ask_at: now };
                 let name = wanted.link.clone();
                 self.refresh(number, now);
                 self.tick_login(&name, now);
@@ -148,7 +155,7 @@ impl<K: Clone + Ord> Subscriber<K> {
             _ => 1,
         };
         link.set_down(failure.clone(), now);
-        link.login = Login::Waiting { ask_at: now };
+        link.login = Login::Waiting { since: now, ask_at: now };
         link.needs_probe = true;
         self.logins.extend(std::iter::repeat_n((name.clone(), LoginReport::Refused(failure)), failures));
         self.end_dialogs(&name, Some(RemoteEvent::Lost), now);

@@ -33,8 +33,6 @@ pub struct Presentity {
     pub publications: Publications,
     pub sources: BTreeMap<String, Source>,
     pub bindings: Bindings,
-    /// The log time until which the user counts as one who registers at the upstream through a dispatcher. From level 4 on.
-    pub(crate) remembered_until: Option<NonZeroU64>,
     /// Until then the user counts as registering at the upstream through a dispatcher, also without a binding. From level 4 on.
     pub registers_here_until: Option<Timestamp>,
     pub history: History,
@@ -46,9 +44,6 @@ pub struct Presentity {
     /// The counts of this presentity in the totals.
     counted: RecordCounts,
 }
-
-/// How long a reported binding is remembered after its lifetime: 30 days.
-const REMEMBERED: Lifetime = Lifetime(30 * 24 * 3_600);
 
 /// A document set by a program. Its name identifies it, so it has no entity-tag.
 #[derive(Clone, Debug, PartialEq)]
@@ -256,10 +251,6 @@ impl Presentity {
         let reachable = self.is_reachable();
         let Registered { forgotten, gave_way, has_other_contacts } =
             self.bindings.apply(register, moment.now)?;
-        for binding in self.bindings.iter().filter(|binding| binding.report.is_some()) {
-            self.remembered_until =
-                self.remembered_until.max(NonZeroU64::new((binding.expires_at + REMEMBERED).0));
-        }
         if is_reported {
             self.registers_here_until = Some(moment.now + Self::REGISTERS_HERE_FOR);
         }
@@ -306,7 +297,6 @@ impl Presentity {
         });
         let reachable = self.is_reachable();
         self.bindings.expire(now);
-        self.remembered_until.take_if(|at| at.get() <= now.0);
         self.registers_here_until.take_if(|until| *until <= now);
         // A REGISTER may have made bindings with different lifetimes.
         forgotten.retain(|(request, _)| !self.bindings.remembers(request));
@@ -429,10 +419,7 @@ impl Presentity {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        !self.has_state()
-            && self.watchers.is_empty()
-            && self.remembered_until.is_none()
-            && self.registers_here_until.is_none()
+        !self.has_state() && self.watchers.is_empty() && self.registers_here_until.is_none()
     }
 
     /// Computes the index entries again.

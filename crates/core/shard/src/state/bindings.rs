@@ -24,11 +24,6 @@ impl Shard {
         self.vouched_bindings(user).map(|binding| binding.route.to_string()).collect()
     }
 
-    /// Returns whether a user has had a binding at the upstream through a dispatcher within 30 days, and has no live flow at present.
-    pub fn is_off(&self, user: &PresentityKey) -> bool {
-        self.presentity(user).is_some_and(|state| state.remembered_until.is_some() && !state.is_reachable())
-    }
-
     /// Returns the watchers who have a subscription in this group that depends on a vouch.
     pub fn vouched_watchers(&self) -> impl Iterator<Item = &PresentityKey> {
         self.indexes.vouched_watchers()

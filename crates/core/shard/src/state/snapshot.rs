@@ -3,7 +3,6 @@
 //! A chunk holds at most about [`CHUNK`] bytes, so that slots of any size can be sent as messages of limited size.
 
 use std::net::SocketAddr;
-use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -297,7 +296,6 @@ pub(super) fn presentity_record(key: &PresentityKey, presentity: &Presentity) ->
         publications: publications.collect(),
         sources: sources.collect(),
         bindings: presentity.bindings.iter().map(binding_record).collect(),
-        remembered_until: presentity.remembered_until.map_or(0, NonZeroU64::get),
         positions: positions.collect(),
         documents: documents.collect(),
         registers_here_until: presentity.registers_here_until.map(|until| until.0),
@@ -341,7 +339,6 @@ pub(super) fn restore_presentity(presentity: &mut Presentity, record: v1::Presen
     presentity.publications = record.publications.into_iter().map(publication).collect();
     presentity.history = History::read(record.keep, record.history, record.actions);
     presentity.bindings = record.bindings.into_iter().map(binding).collect();
-    presentity.remembered_until = NonZeroU64::new(record.remembered_until);
     presentity.sources = record
         .sources
         .into_iter()

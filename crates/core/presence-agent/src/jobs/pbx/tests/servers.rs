@@ -80,6 +80,20 @@ fn a_failed_log_in_of_another_group_stops_this_group_until_its_permit() {
 }
 
 #[test]
+fn no_lamp_stays_lit_while_a_permit_does_not_come() {
+    let (mut office, lamp) = with_lit_lamp();
+    office.failed_logins.push("lab.test".into());
+
+    office
+        .input(Input::Job(JobInput::PbxLogin { domain: "lab.test".into(), permit: LoginPermit::Wait(None) }));
+    office.wait(30_000);
+    assert!(office.is_lit(&lamp));
+
+    office.wait(30_000);
+    assert_eq!((office.is_lit(&lamp), office.health.is_up), (false, Some(false)));
+}
+
+#[test]
 fn two_refusals_lead_to_the_next_server_and_the_return_changes_no_lamp() {
     let (mut office, lamp) = with_lit_lamp();
     let mut remote = remote(Some("pw"));
