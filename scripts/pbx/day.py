@@ -45,12 +45,27 @@ PRODUCTS = {
 }
 
 
+class Variant(NamedTuple):
+    summary: str
+    transport: str = "udp"
+    has_account: bool = True
+    has_control_link: bool = False
+
+
+VARIANTS = {transport: Variant(f"with an account, over {transport.upper()}", transport) for transport in SERVERS} | {
+    "link": Variant("with a control link alone", has_account=False, has_control_link=True),
+    "both": Variant("with an account and a control link", has_control_link=True),
+}
+
+
 class Day:
     """101 and 102 use the first dispatcher, 103 the second, and 104 only the PBX. The receptionist 100 has two phones with the same keys:
-    one at the second dispatcher, one at the PBX. `transport` is that of both sides of the dispatchers; phones at the PBX use UDP.
+    one at the second dispatcher, one at the PBX. The transport is that of both sides of the dispatchers; phones at the PBX use UDP.
     """
 
-    def __init__(self, name: str, transport: str, has_control_link: bool) -> None:
+    def __init__(self, name: str, variant: Variant) -> None:
+        self.variant = variant
+        transport = variant.transport
         self.product = product = PRODUCTS[name]
         if transport == "tls":
             create_certificate()
@@ -60,26 +75,28 @@ class Day:
             settings.append(snippet("proxy-pickup"))
         domains = [DOMAIN, SECOND_DOMAIN] if product.has_tenants else [DOMAIN]
         self.cluster = Cluster(*settings, f"domains = {domains}", accounts=None)
-        self.add_pbx(transport, has_control_link)
+        self.add_pbx()
 
         self.phones: list[Handset] = []
         self.p101 = self.plug_in("101", VEDETTE, DOMAIN, transport)
         self.p102 = self.plug_in("102", VEDETTE, DOMAIN, transport)
         self.p103 = self.plug_in("103", SECOND_DISPATCHER, DOMAIN, transport)
         self.p104 = self.plug_in("104", PBX, DOMAIN, "udp")
-        self.table = Table(partial(differences.explain, name))
+        self.table = Table(partial(differences.explain, f"{name} {variant.summary}"))
         self.reception, self.direct = self.add_panels(DOMAIN, transport, USERS, product.slot, product.night, product.dnd)
         if product.has_tenants:
             self.neighbours = [self.plug_in(user, VEDETTE, SECOND_DOMAIN, transport) for user in USERS[:2]]
             self.add_panels(SECOND_DOMAIN, transport, USERS[:2])
         self.table.compare("the phones have registered", {f"buddy {user}": "available" for user in USERS})
 
-    def add_pbx(self, transport: str, has_control_link: bool) -> None:
+    def add_pbx(self) -> None:
         for account in ("199", "ami", "socket"):
             Path(f"{account}.txt").write_text(password(account) + "\n")
         arguments = shlex.split(snippet(f"{self.product.program}-add"))[2:]
-        arguments[arguments.index(PBX)] = SERVERS[transport]
-        if has_control_link:
+        arguments[arguments.index(PBX)] = SERVERS[self.variant.transport]
+        if not self.variant.has_account:
+            del arguments[arguments.index("--user") :]
+        if self.variant.has_control_link:
             arguments += shlex.split(snippet(f"{self.product.program}-add-link"))
         output = self.cluster.ctl(*arguments)
         Path("pbx-add.log").write_text(output)
@@ -202,11 +219,13 @@ class Day:
         check("a message reaches a phone at the other dispatcher", lambda: self.p103.texts == ["Lunch?"], self.p103.texts)
 
     def log_out(self) -> None:
+        # FreeSWITCH reports a registration to a subscriber only at its next refresh.
+        is_late = isinstance(self.pbx, FreeSwitch) and not self.variant.has_control_link
         for phone in (self.p103, self.p104):
             phone.register(0)
-            self.table.compare(f"{phone.user} logs out", {f"buddy {phone.user}": "offline"})
+            self.table.compare(f"{phone.user} logs out", {} if is_late else {f"buddy {phone.user}": "offline"})
             phone.register()
-            self.table.compare(f"{phone.user} logs in", {f"buddy {phone.user}": "available"})
+            self.table.compare(f"{phone.user} logs in", {} if is_late else {f"buddy {phone.user}": "available"})
 
     def reconnect(self) -> None:
         self.p102.reconnect()
@@ -280,7 +299,7 @@ class Day:
 
 def register_soon(phone: Handset) -> None:
     """Repeats the REGISTER, because a dispatcher needs a moment to find a PBX that is new or has restarted."""
-    statuses = []
+    statuses: list[int | None] = []
 
     def is_registered() -> bool:
         if statuses:

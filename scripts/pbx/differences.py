@@ -19,6 +19,8 @@ class Difference(NamedTuple):
 KNOWN = [
     Difference("kamailio|opensips", "", "buddy", "busy/available", "the proxy's presence shows no calls"),
     Difference("kamailio", "", "buddy", "(available|busy)/offline", "Kamailio loses a publication in memory when it is refreshed"),
+    Difference("freeswitch", "logs", "buddy 10[34]", "offline/available", "FreeSWITCH notifies a registration only at a refresh"),
+    Difference("freeswitch", "holds", "102", "held/blinking", "FreeSWITCH reports a held call as ringing"),
 ]
 
 

@@ -9,7 +9,7 @@ from enum import Enum, auto
 import sip
 from flow import Address, Flow
 from keys import OFFER, DeskPhone, is_success
-from lab import DOMAIN, Failed, require
+from lab import DOMAIN, Failed, require, wait
 
 SDP = "Content-Type: application/sdp"
 
@@ -184,7 +184,10 @@ def accept(caller: Handset, called: Handset) -> None:
 
 def end_calls(*phones: Handset) -> None:
     for phone in phones:
-        phone.hang_up()
+        if not phone.is_idle():
+            phone.hang_up()
+            # FreeSWITCH does not answer a BYE that crosses its own.
+            wait(lambda: all(other.is_idle() for other in phones), 2)
     require("all calls end", lambda: all(phone.is_idle() for phone in phones), phones)
 
 

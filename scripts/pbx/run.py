@@ -68,8 +68,7 @@ def play_office(product: str, way: str, steps: list[str]) -> bool:
 
 
 def play_day(product: str, variant: str, steps: list[str]) -> bool:
-    has_control_link = variant == "link"
-    people = day.Day(product, "udp" if has_control_link else variant, has_control_link)
+    people = day.Day(product, day.VARIANTS[variant])
     has_passed = play_steps(steps, lambda name: day.STEPS[name](people), people.reset)
     people.table.write()
     return has_passed and not people.table.has_failed
@@ -127,10 +126,10 @@ SCENARIOS = {
     "freeswitch-asks": single("FreeSWITCH asks for decisions, and plays the voice menu", recipes.freeswitch_asks, "freeswitch"),
     "opensips-publishes": single("OpenSIPS publishes for two tenants, and asks for decisions", recipes.opensips_publishes, "opensips"),
 }
-TABLES = {"freepbx": "udp tcp tls link", "kamailio": "udp tcp tls", "freeswitch": "udp tcp tls link", "opensips": "udp tcp"}
+TABLES = {"freepbx": "udp tcp tls link both", "kamailio": "udp tcp tls", "freeswitch": "udp tcp tls link both", "opensips": "udp tcp"}
 SCENARIOS |= {
     f"table-{product}-{variant}": Scenario(
-        "every key at Vedette and at the PBX, " + ("with a control link" if variant == "link" else f"over {variant.upper()}"),
+        f"every key at Vedette and at the PBX, {day.VARIANTS[variant].summary}",
         (day.PRODUCTS[product].program, "openssl"),
         partial(play_day, product, variant),
         day.steps_of(product),

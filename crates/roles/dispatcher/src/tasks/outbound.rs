@@ -3,21 +3,27 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use proxy::ServerAddress;
 use proxy::local_addresses::Flow;
 use sip::Transport;
 use socket2::SockRef;
 use tls::LogLimit;
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use tracing::warn;
+use tracing::{debug, warn};
 
 use crate::receiver::Receiver;
 use crate::tasks::phone::Phone;
 use crate::tasks::tcp;
 use crate::transport::bind::keep_alive;
 use crate::transport::outbound_connections::ConnectRequest;
+use crate::virtual_addresses::may_be_virtual;
+
+/// The time to connect from the address of a listener. It allows for one lost SYN.
+const FROM_LISTENER: Duration = Duration::from_secs(2);
 
 /// Opens the connection and runs it until it ends.
 pub async fn serve(request: ConnectRequest, receiver: Arc<Receiver>, closing: CancellationToken) {
@@ -30,11 +36,13 @@ pub async fn serve(request: ConnectRequest, receiver: Arc<Receiver>, closing: Ca
     if let Some(listener) = receiver.local.listener_for(target.address, target.transport) {
         let transport = target.transport;
         let remote = target.address;
+        let bound = receiver.config.listeners[listener].endpoint.bind;
         let flow = Flow { transport, listener, remote, connection: number };
         let phone = Phone::new(flow, connection, receiver.clone(), closing);
         reached = match transport {
             Transport::Tls => {
-                match phone.handshake(logged(target, secure(remote, host.as_deref(), &receiver))).await {
+                match phone.handshake(logged(target, secure(bound, remote, host.as_deref(), &receiver))).await
+                {
                     Some(stream) => {
                         warn_of_plain_requests(&flow, &receiver);
                         // A peer may send its own SUBSCRIBEs over this connection.
@@ -48,7 +56,7 @@ pub async fn serve(request: ConnectRequest, receiver: Arc<Receiver>, closing: Ca
                     None => false,
                 }
             }
-            _ => match phone.handshake(logged(target, TcpStream::connect(remote))).await {
+            _ => match phone.handshake(logged(target, connect(bound, remote))).await {
                 Some(socket) => {
                     let _ = socket.set_nodelay(true);
                     let _ = keep_alive(&SockRef::from(&socket));
@@ -61,6 +69,24 @@ pub async fn serve(request: ConnectRequest, receiver: Arc<Receiver>, closing: Ca
     }
     receiver.connections.close(number);
     receiver.connection_ended(target, number, (!reached).then(|| outbox.unsent()));
+}
+
+/// Connects from the address to which the listener is `bound`, because Via and Contact name that address: OpenSIPS sends its requests
+/// only over a connection from there. If the server cannot be reached from that address, the system chooses the source.
+async fn connect(bound: SocketAddr, remote: SocketAddr) -> io::Result<TcpStream> {
+    // A connection from a virtual address would hang after the address has moved.
+    if !bound.ip().is_unspecified() && !may_be_virtual(&bound) {
+        let from_listener = async {
+            let socket = if bound.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+            socket.bind(SocketAddr::new(bound.ip(), 0))?;
+            timeout(FROM_LISTENER, socket.connect(remote)).await?
+        };
+        match from_listener.await {
+            Ok(stream) => return Ok(stream),
+            Err(error) => debug!(%bound, %remote, %error, "Cannot connect from the address of the listener"),
+        }
+    }
+    TcpStream::connect(remote).await
 }
 
 /// Logs why a connection cannot be opened.
@@ -86,8 +112,13 @@ fn warn_of_plain_requests(flow: &Flow, receiver: &Receiver) {
 }
 
 /// `host` is the name of a PBX or a peer; `None` for an upstream.
-async fn secure(remote: SocketAddr, host: Option<&str>, receiver: &Receiver) -> io::Result<tls::Stream> {
-    let socket = TcpStream::connect(remote).await?;
+async fn secure(
+    bound: SocketAddr,
+    remote: SocketAddr,
+    host: Option<&str>,
+    receiver: &Receiver,
+) -> io::Result<tls::Stream> {
+    let socket = connect(bound, remote).await?;
     let _ = keep_alive(&SockRef::from(&socket));
     if let Some(peer) = receiver.config.peers.iter().find(|peer| Some(&*peer.host) == host) {
         return peer.client.open(socket, &peer.host, tls::Protocol::Sip).await;
@@ -102,5 +133,23 @@ async fn secure(remote: SocketAddr, host: Option<&str>, receiver: &Receiver) -> 
         (Some(upstream), _) => upstream.secure(socket).await,
         (None, Some((host, tls))) => tls.open(socket, host, tls::Protocol::Sip).await,
         (None, None) => Err(io::Error::other("no CA is trusted; set `dispatcher.upstream_ca`")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_connection_comes_from_the_address_of_the_listener_if_that_reaches_the_server() {
+        let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+
+        for (bound, source) in [("127.0.0.2:5060", "127.0.0.2"), ("[::1]:5060", "127.0.0.1")] {
+            let stream = connect(bound.parse().unwrap(), server.local_addr().unwrap()).await.unwrap();
+
+            assert_eq!(stream.local_addr().unwrap().ip().to_string(), source);
+        }
     }
 }
