@@ -1,4 +1,5 @@
 mod authorisation;
+mod bindings;
 mod calendar_time;
 mod founding;
 mod levels;
