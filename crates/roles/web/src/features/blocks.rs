@@ -73,7 +73,10 @@ impl PeopleApi {
         if people::is_blocked(person) {
             return Some(format!("{} is blocked", person.address));
         }
-        if details.has_accounts && person.login_needs_account && !shown.has_sip_password {
+        if person.is_missing && person.vouching.is_some() {
+            return Some(format!("{} is hidden until a phone registers", person.address));
+        }
+        if details.has_accounts && people::has_lost_account(person) && !shown.has_sip_password {
             return Some(format!("the account of {} was removed", person.address));
         }
         self.denial_by_billing(details).await
