@@ -150,8 +150,6 @@ pub struct Pbx {
     pub kind: Option<PbxKind>,
     /// Its entry makes dispatchers relay to it.
     pub is_upstream: bool,
-    /// A phone that it has registered needs no account here.
-    pub vouches: bool,
     pub has_control_link: bool,
 }
 

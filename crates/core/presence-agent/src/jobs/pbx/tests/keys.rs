@@ -14,7 +14,6 @@ fn a_single_key_is_relayed_if_the_managers_cannot_know_its_state() {
     for (entry, expected) in [
         (None, [HERE, HERE, HERE, RELAYED]),
         (Some(address.clone()), [HERE, HERE, RELAYED, RELAYED]),
-        (Some(Pbx { vouches: true, ..address.clone() }), [HERE, HERE, HERE, RELAYED]),
         (Some(Pbx { has_control_link: true, ..address }), [HERE, HERE, HERE, RELAYED]),
         (Some(Pbx { is_upstream: true, ..pbx() }), [HERE; 4]),
         (Some(Pbx { remote: None, has_control_link: true, ..pbx() }), [HERE; 4]),
