@@ -350,7 +350,6 @@ impl PbxLink {
             host: checked.host_in(domain),
             kind: used.pbx.kind,
             is_upstream: checked.settings.upstream,
-            vouches: checked.settings.vouches,
             has_control_link: checked.has_control(),
             remote,
             listed: checked.always_in(domain),

@@ -106,9 +106,14 @@ pub(crate) fn is_for_upstream(
         // The managers subscribe there themselves.
         Some(pbx) if pbx.remote.is_some() || !pbx.is_upstream => false,
         _ if billing.unknown_presentity => true,
-        // The phone of an account may register directly at the PBX. Where the PBX vouches, such a user is unknown.
-        Some(pbx) => pbx.is_only_upstream() && !pbx.vouches && subscribe.package.name == package::DIALOG,
+        // The phone of an account may register directly at the PBX.
+        Some(pbx) => pbx.is_only_upstream() && subscribe.package.name == package::DIALOG,
         None => false,
+    };
+    let has_lamp_here = |user: &Presentity| {
+        let has_phone =
+            user.registers_here_until.is_some() || user.is_reachable() || !user.publications.is_empty();
+        has_phone || billing.unknown_presentity && user.has_state()
     };
     let can_be_relayed = is_unknown_here
         && Offer::of(request) == Some(Offer::Upstream)
@@ -117,7 +122,7 @@ pub(crate) fn is_for_upstream(
         && !subscribe.is_list()
         // A copy of a request that was served here.
         && cx.shard.subscription_of(&subscribe.local_tag).is_none()
-        && !cx.shard.presentity(&subscribe.presentity).is_some_and(Presentity::has_state);
+        && !cx.shard.presentity(&subscribe.presentity).is_some_and(has_lamp_here);
     if !can_be_relayed || billing.unknown_presentity {
         return can_be_relayed;
     }
