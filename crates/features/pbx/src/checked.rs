@@ -111,6 +111,9 @@ impl CheckedPbx {
     pub fn is_completed_by(&self, stored: &CheckedPbx) -> bool {
         self.settings.is_of_flag
             && stored.settings.upstream
+            && (stored.settings.vouches || !self.settings.vouches)
+            && (stored.settings.has_all_domains()
+                || self.settings.domains.iter().all(|domain| stored.settings.domains.contains(domain)))
             && stored.server == self.server
             && (self.kind.is_none() || stored.kind == self.kind)
     }
@@ -364,6 +367,26 @@ mod tests {
     fn an_upstream_without_an_account_gets_no_subscriptions() {
         assert!(check(json!({ "server": "a.test" }), None).unwrap().is_subscribed());
         assert!(!check(json!({ "server": "a.test", "upstream": true }), None).unwrap().is_subscribed());
+    }
+
+    #[test]
+    fn a_stored_entry_completes_that_of_the_flag_only_if_it_keeps_all_of_it() {
+        let settings =
+            json!({ "server": "a.test", "upstream": true, "vouches": true, "domains": ["b.test"] });
+        let mut of_flag = check(settings.clone(), None).unwrap();
+        of_flag.settings.is_of_flag = true;
+        for (field, value, completes) in [
+            ("always", json!(["701"]), true),
+            ("domains", json!(["*"]), true),
+            ("domains", json!([]), false),
+            ("vouches", json!(false), false),
+            ("server", json!("other.test"), false),
+        ] {
+            let mut stored = settings.clone();
+            stored[field] = value;
+
+            assert_eq!(of_flag.is_completed_by(&check(stored, None).unwrap()), completes, "{field}");
+        }
     }
 
     fn check(settings: Value, guard: Option<Guard>) -> Result<CheckedPbx, BadPbx> {

@@ -26,7 +26,7 @@ impl CheckAllowance {
             ends.retain(|end| *end > now);
             !ends.is_empty()
         });
-        if self.attempts.len() >= MAX_SERVERS {
+        if self.attempts.len() >= MAX_SERVERS && !self.attempts.contains_key(server) {
             return Err(WINDOW);
         }
         let ends = self.attempts.entry(server.to_owned()).or_default();

@@ -124,6 +124,15 @@ impl Integrations {
         let mut sources = self.sources.lock();
         if level > sources.level {
             sources.level = level;
+            for (domain, pbx) in self.pbx_settings.in_file() {
+                if pbx.settings.needs_level_4() && !level.has(Capability::PbxEntries) {
+                    warn!(
+                        domain,
+                        reason = NEEDS_LEVEL_4,
+                        "A PBX of the settings is not used, and no phone is relayed to it"
+                    );
+                }
+            }
             self.derive(&sources);
         }
     }

@@ -237,7 +237,7 @@ fn planned(
     }
     if pbx_of_flag(api, domain).is_some_and(|of_flag| !of_flag.is_completed_by(&pbx)) {
         let error = format!("the PBX of {domain} is set by --pbx, which wins");
-        let hint = "keep its `server`, `kind` and `upstream`, or start the managers without the flag";
+        let hint = "keep its `server`, `kind`, `upstream`, `vouches` and `domains`, or start the managers without the flag";
         return Err(refused(Code::FailedPrecondition, error, hint));
     }
     let served = api.domains()?;

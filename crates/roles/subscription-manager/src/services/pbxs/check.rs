@@ -1,5 +1,6 @@
 //! Tries each part of a PBX, within the time of one request of the API and the limit of failed log-ins.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -102,9 +103,9 @@ impl PbxChecker {
             return Err(resolved.problem.unwrap_or_default());
         }
         if pbx.guard.is_some() {
-            for server in &resolved.servers {
-                let name = format!("{} {}", server.transport, server.address);
-                self.take(&self.checks_of_tenants, &name, "this PBX was checked too often")?;
+            let hosts: BTreeSet<_> = resolved.servers.iter().map(|server| server.address.ip()).collect();
+            for host in hosts {
+                self.take(&self.checks_of_tenants, &host.to_string(), "this PBX was checked too often")?;
             }
         }
         api.pbx_client.options(pbx, &resolved.servers).await

@@ -98,7 +98,9 @@ async fn with_status(
     let mut found = matching(addresses.into_iter().map(granted).collect()).await?;
     if views.reader != BoardReader::Token {
         found.truncate(MAX_PLACES);
-        found = matching(views.admit_all(found).await?).await?;
+        // As on a board, the status of a person about whom billing has not answered is not shown.
+        let admitted = views.admit_all(found).await?.into_iter().flatten().collect();
+        found = matching(admitted).await?;
     }
     Ok(found.into_iter().collect())
 }
