@@ -64,7 +64,7 @@ impl Agent {
                 return boards::admit(cx, ticket, reader, &address, AfterAdmission::Return);
             }
             ApiRequest::Glance(reader, watches) => {
-                let glances = boards::glance(cx, &reader, &watches);
+                let glances = boards::glance(cx, &self.decisions, &reader, &watches);
                 let granted = watches.iter().zip(&glances).filter(|(_, glance)| glance.status.is_some());
                 self.jobs.note_board(cx, granted.map(|(watch, _)| &watch.main));
                 ApiReply::Glanced(glances)

@@ -77,10 +77,6 @@ impl Gate<'_> {
             return false;
         }
         let served = &self.env.served;
-        let person = served.catalogue.person(presentity.as_str());
-        if person.is_some_and(|person| !served.has(&person) || people::is_blocked(&person)) {
-            return false;
-        }
         let rules = stored_call_rules::parsed(presentity, state).unwrap_or_default();
         let rules = served.target_limits(presentity.domain()).iter().fold(rules, CallRules::within);
         let now = self.shard.calendar_time(self.now);

@@ -17,6 +17,7 @@ use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision};
 use crate::context::Context;
 use crate::context::pending::{AfterAdmission, AuthorisationPurpose};
 use crate::features::addresses;
+use crate::features::calls::decision::Decisions;
 use crate::gate::{COLLEAGUE, Reader};
 use crate::shard::{HistoryEntry, Presentity, SourceEventKind, WatcherStatus};
 
@@ -83,7 +84,12 @@ pub(crate) fn answer_admit(
     cx.outbox.reply(ticket, reply);
 }
 
-pub(crate) fn glance(cx: &mut Context<'_>, reader: &BoardReader, watches: &[BoardAdmission]) -> Vec<Glance> {
+pub(crate) fn glance(
+    cx: &mut Context<'_>,
+    decisions: &Decisions,
+    reader: &BoardReader,
+    watches: &[BoardAdmission],
+) -> Vec<Glance> {
     let mut offline = None;
     let glance = |watch: &BoardAdmission| {
         let view = View::of(reader, watch);
@@ -97,7 +103,8 @@ pub(crate) fn glance(cx: &mut Context<'_>, reader: &BoardReader, watches: &[Boar
                 let since = view.is_whole(cx).then(|| since(state, shown.status)).flatten();
                 let calls = cx.gate.calls(view.reader(), &watch.addresses, &watch.main, &shown);
                 let is_forwarded =
-                    cx.gate.shows_forward(view.reader(), &watch.addresses, &watch.main, &shown);
+                    cx.gate.shows_forward(view.reader(), &watch.addresses, &watch.main, &shown)
+                        && !decisions.denials.ends_forwards(cx, &watch.main);
                 // The history lacks the calls that are reported as dialogs.
                 let of_call = calls
                     .first()

@@ -30,6 +30,7 @@ pub fn compose(
     is_lit: bool,
 ) -> Composed {
     let reports = CallReports::parse(dialogs);
+    let foremost = reports.joined(statuses).into_iter().next();
     let statuses = sources::read(&reports.counted(statuses), &DocumentLimits::COMPOSED);
     let statuses = Sources::of(&statuses);
     let idle = CallDialog {
@@ -41,10 +42,7 @@ pub fn compose(
         is_parked: false,
         remote: RemoteParty::default(),
     };
-    let mut shown = match (
-        reports.joined().into_iter().next(),
-        statuses.for_lamp().and_then(|(status, _)| status.dialog()),
-    ) {
+    let mut shown = match (foremost, statuses.for_lamp().and_then(|(status, _)| status.dialog())) {
         (Some(call), _) => CallDialog { is_parked: false, ..call.dialog },
         (None, Some(state)) => {
             let direction = (state == DialogState::Early).then_some(Direction::Recipient);
@@ -70,9 +68,9 @@ pub fn compose(
 }
 
 /// Returns the status that dialogs cause.
-pub fn status(dialogs: &[Contribution]) -> Option<Status> {
+pub fn status(dialogs: &[Contribution], statuses: &[Contribution]) -> Option<Status> {
     let reports = CallReports::parse(dialogs);
-    let CallDialog { state, direction, .. } = reports.joined().first()?.dialog;
+    let CallDialog { state, direction, .. } = reports.joined(statuses).first()?.dialog;
     // A phone that dials is busy, too.
     let rings = state == DialogState::Early && direction != Some(Direction::Initiator);
     Some(if rings { Status::Ringing } else { Status::OnThePhone })
@@ -85,7 +83,7 @@ pub fn calls(
     time_of: impl Fn(&Contribution) -> Option<Timestamp>,
 ) -> Vec<LiveCall> {
     let reports = CallReports::parse(dialogs);
-    let joined = reports.joined();
+    let joined = reports.joined(statuses);
     if !joined.is_empty() {
         return joined.iter().map(|call| LiveCall::of(&call.dialog, call.since)).collect();
     }
@@ -198,11 +196,11 @@ mod tests {
     fn observed_calls_count_unless_a_pbx_publishes() {
         let (observed, published) = ([dialog("a", "early")], [dialog("b", "terminated")]);
         let observed = contributions(&observed, SourceOrigin::Observed);
-        assert_eq!(status(&observed), Some(Status::Ringing));
+        assert_eq!(status(&observed, &[]), Some(Status::Ringing));
 
         let both = [observed, contributions(&published, SourceOrigin::Device)].concat();
 
-        assert_eq!(status(&both), None);
+        assert_eq!(status(&both, &[]), None);
     }
 
     #[test]
@@ -224,7 +222,7 @@ mod tests {
     fn a_phone_that_dials_is_on_the_phone() {
         let dialing = [dialog("a", "early").replace("recipient", "initiator")];
 
-        assert_eq!(status(&contributions(&dialing, SourceOrigin::Device)), Some(Status::OnThePhone));
+        assert_eq!(status(&contributions(&dialing, SourceOrigin::Device), &[]), Some(Status::OnThePhone));
     }
 
     #[test]

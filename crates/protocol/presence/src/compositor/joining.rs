@@ -2,7 +2,7 @@
 //!
 //! A call may be reported in four ways at once. A PBX changes Call-IDs, so the reports cannot be matched by their identifiers. Instead
 //! the best way that has a call decides which calls there are, and the other ways add what it leaves out: the other party, the
-//! direction, and what a phone needs for a pickup. Observed calls decide only while there is no other document, not even an idle one.
+//! direction, and what a phone needs for a pickup. Observed calls decide only while no other way says that the user is idle.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -10,8 +10,10 @@ use std::collections::BTreeSet;
 use sip::Uri;
 
 use super::{CONTROL_LINK, Contribution, SourceOrigin};
+use crate::document_summary::summarize;
 use crate::format::dialog_info::{self, CallDialog, DialogInfo, DialogState, MAX_CALLS};
 use crate::format::pidf::DocumentLimits;
+use crate::status::Status;
 use crate::time::Timestamp;
 
 /// The parsed dialog-info documents of a presentity, the newest first.
@@ -41,11 +43,13 @@ impl<'a> CallReports<'a> {
         CallReports(order.into_iter().filter_map(|one| Some((*one, parse(one)?))).collect())
     }
 
-    /// Returns the calls: those that ring first, and otherwise the newest first.
-    pub fn joined(&self) -> Vec<ReportedDialog<'_>> {
+    /// Returns the calls: those that ring first, and otherwise the newest first. `statuses` are the PIDF documents.
+    pub fn joined(&self, statuses: &[Contribution<'_>]) -> Vec<ReportedDialog<'_>> {
         let mut calls = self.live();
         let Some(best) = calls.iter().map(|call| call.way).min() else { return calls };
-        if best == Way::Observation && self.0.iter().any(|(source, _)| Way::of(source) != best) {
+        if best == Way::Observation
+            && (self.0.iter().any(|(source, _)| Way::of(source) != best) || is_idle_by_link(statuses))
+        {
             return Vec::new();
         }
         let mut others: Vec<_> = calls.extract_if(.., |call| call.way != best).collect();
@@ -139,6 +143,15 @@ impl Way {
             _ => Way::Publication,
         }
     }
+}
+
+/// A control link reports an idle user by a status alone.
+fn is_idle_by_link(statuses: &[Contribution<'_>]) -> bool {
+    let mut reported = statuses.iter().filter(|source| Way::of(source) == Way::ControlLink).peekable();
+    reported.peek().is_some()
+        && !reported.any(|source| {
+            matches!(summarize(source.document).status, Some(Status::Ringing | Status::OnThePhone))
+        })
 }
 
 fn call_id<'d>(dialog: &'d CallDialog<'_>) -> Option<&'d str> {

@@ -55,7 +55,7 @@ fn view(watcher: Relation, now: Timestamp) -> View {
 fn compose(view: View, facts: &Facts<'_>) -> Composed {
     let mut contributions = facts.of("presence");
     let calls = facts.of("dialog");
-    let status = dialogs::status(&calls);
+    let status = dialogs::status(&calls, &contributions);
     let document = status.map(|status| Status::document(Some(status), facts.entity, None, &[]));
     if let Some(document) = &document {
         let newest = calls.iter().map(|call| call.newest).max().unwrap_or_default();

@@ -9,6 +9,9 @@ use super::Status;
 use crate::format::markup::{Namespace, Node};
 use crate::format::pidf::{Document, DocumentLimits, Part};
 
+/// The id of the person in every document of FreeSWITCH.
+const FREESWITCH_PERSON: &str = "p06360c4a";
+
 /// Returns the PIDF document of a PBX without the words for an idle or unregistered phone, and with our words for a call.
 pub fn without_pbx_words(document: Bytes) -> Bytes {
     if let Some(call) = translated_call(&document) {
@@ -28,11 +31,17 @@ pub fn without_pbx_words(document: Bytes) -> Bytes {
 fn translated_call(document: &[u8]) -> Option<Vec<u8>> {
     let document = Document::parse(document, &DocumentLimits::COMPOSED).ok()?;
     let mut activities = document.persons().flat_map(Part::extensions).flat_map(Node::children);
-    if !activities.any(|activity| activity.is(Namespace::Rpid, "on-the-phone")) {
+    let is_on_the_phone = activities.any(|activity| activity.is(Namespace::Rpid, "on-the-phone"));
+    let note = document.persons().flat_map(Part::notes).next()?;
+    let (word, party) = note.text.split_once(' ').unwrap_or((&*note.text, ""));
+    // FreeSWITCH may replace the activity by one that it has stored for the call, and keep the note.
+    let is_number =
+        !party.is_empty() && party.bytes().all(|byte| byte.is_ascii_digit() || b"+*#".contains(&byte));
+    let is_of_freeswitch = document.persons().any(|person| person.id().as_deref() == Some(FREESWITCH_PERSON));
+    let is_call = is_on_the_phone || is_number && is_of_freeswitch;
+    if !is_call {
         return None;
     }
-    let note = document.persons().flat_map(Part::notes).next()?;
-    let word = note.text.split_whitespace().next()?;
     let mut calls = [Status::Ringing, Status::OnThePhone].into_iter();
     let status = calls.find(|status| status.row().pbx_words.contains(&word))?;
     Some(Status::document(Some(status), &document.entity().unwrap_or_default(), None, &[]))

@@ -105,6 +105,18 @@ fn the_presence_of_a_pbx_does_not_outlast_its_dialog_on_the_lamp() {
 }
 
 #[test]
+fn an_observed_call_ends_when_the_control_link_reports_an_idle_user() {
+    let seen = info(&dialog("o", "confirmed", BOB));
+    let calls = |status| {
+        let reported = Status::document(Some(status), ENTITY, None, &[]);
+        dialogs::calls(&[observed(&seen)], &[source("vedette-ami:a:presence", &reported)], |_| None)
+    };
+
+    assert!(calls(Status::OnThePhone)[0].other_party.is_some());
+    assert!(calls(Status::Available).is_empty());
+}
+
+#[test]
 fn the_number_of_calls_is_limited() {
     let many: Vec<_> = (0..50).map(|id: u32| dialog(&id.to_string(), "confirmed", "")).collect();
 

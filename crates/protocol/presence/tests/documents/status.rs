@@ -143,6 +143,7 @@ fn the_notes_of_freeswitch_give_the_status_and_never_the_other_party() {
         ("Call 0301234", "open", in_call, Status::OnThePhone, Some("On the phone")),
         ("Talk 0301234", "open", in_call, Status::OnThePhone, Some("On the phone")),
         ("Hold 0301234", "open", in_call, Status::OnThePhone, Some("On the phone")),
+        ("Talk 0301234", "open", "", Status::OnThePhone, Some("On the phone")),
         ("Call me later", "open", "", Status::Available, Some("Call me later")),
         ("Empty", "open", "", Status::Available, None),
         ("Unregistered", "closed", "", Status::Unreachable, None),
@@ -150,7 +151,7 @@ fn the_notes_of_freeswitch_give_the_status_and_never_the_other_party() {
         let sent = format!(
             "<presence xmlns='urn:ietf:params:xml:ns:pidf' xmlns:dm='urn:ietf:params:xml:ns:pidf:data-model' \
              xmlns:rpid='urn:ietf:params:xml:ns:pidf:rpid' entity='{ENTITY}'><tuple id='t'><status><basic>{basic}</basic>\
-             </status></tuple><dm:person id='p'>{activities}<dm:note>{note}</dm:note></dm:person></presence>"
+             </status></tuple><dm:person id='p06360c4a'>{activities}<dm:note>{note}</dm:note></dm:person></presence>"
         );
 
         let stored = summarize(&without_pbx_words(sent.into()));
