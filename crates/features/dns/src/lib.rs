@@ -14,6 +14,7 @@ use proxy::upstream::locate::{Destination, Search};
 use proxy::upstream::servers::ServerList;
 use sip::Transport;
 use sip::remote::RemoteServer;
+use tracing::warn;
 
 /// Clones share their cache. The default has no name server, and finds only destinations that are addresses.
 #[derive(Clone, Default)]
@@ -61,6 +62,12 @@ impl Dns {
             let (found, valid_until) = self.run(&mut search).await;
             let is_usable = found.is_complete && !found.servers.is_empty();
             if known.as_ref() != Some(&found) {
+                if !found.is_complete && !found.servers.is_empty() {
+                    warn!(
+                        host = destination.domain(),
+                        "DNS queries for a server fail, so their last answers stay in use: check the name servers"
+                    );
+                }
                 changed(&found);
                 known = Some(found);
             }

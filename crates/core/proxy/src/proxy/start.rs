@@ -7,6 +7,7 @@ use sip::{Message, Method};
 use super::Proxy;
 use crate::local_addresses::Flow;
 use crate::network::{DropReason, Network, ProxyEvent};
+use crate::upstream::routing_policy::{Route, Side};
 
 impl Proxy {
     /// Sets whether the added upstreams are still unknown. A new proxy does not wait for them.
@@ -21,6 +22,11 @@ impl Proxy {
     /// Answers 503 to a request that may belong to an unknown upstream. Returns whether the request is such a request.
     pub(super) fn is_too_early(&self, request: &Message, from: &Flow, network: &mut dyn Network) -> bool {
         if !self.awaits_upstreams || request.method() == Method::Publish {
+            return false;
+        }
+        if self.forwarder.is_in_dialog(request)
+            && self.policy.route(request, Side::Phones, &self.local, self.relay.flow_key()) == Route::Managers
+        {
             return false;
         }
         let is_of_upstream = self.upstream_at(from.remote).is_some();

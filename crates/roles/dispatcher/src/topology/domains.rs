@@ -3,13 +3,14 @@
 //! One manager is followed at a time. After some time the next one is, because a manager that is separated from the others has
 //! an outdated list. While no manager answers, the last list stays in use.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use proto::v1::people_client::PeopleClient;
-use proto::v1::{AddedDomains, FollowDomainsRequest};
+use proto::v1::{AddedDomains, FollowDomainsRequest, UpstreamPbx};
 use tls::InternalTls;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -21,13 +22,27 @@ use crate::cluster::Cluster;
 
 /// The first level with a directory of people.
 const LEVEL: u32 = 3;
+/// The first level at which a PBX can be an upstream.
+const UPSTREAMS_LEVEL: u32 = 4;
 const TURN: Duration = Duration::from_secs(30);
 /// The time for the first list of a stream. A manager that has started without a majority sends no list.
 const FIRST_LIST: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// The first list of a manager, and its changes.
-type Opened = (AddedDomains, Streaming<AddedDomains>);
+/// The stream of a manager.
+struct Opened {
+    address: String,
+    first: AddedDomains,
+    changes: Streaming<AddedDomains>,
+}
+
+/// The lists of the newest version of the catalogue.
+#[derive(Default)]
+struct Lists {
+    cluster: u64,
+    version: u64,
+    by_manager: BTreeMap<String, Vec<UpstreamPbx>>,
+}
 
 /// Sends each different list to `listed`, which has `None` until the first list is known.
 pub async fn follow(
@@ -37,31 +52,33 @@ pub async fn follow(
     listed: watch::Sender<Option<AddedDomains>>,
 ) {
     let mut members = cluster.members();
-    let mut newest = (0, 0);
+    let mut lists = Lists::default();
     for turn in 0_usize.. {
         let mut addresses: Vec<_> = match members.wait_for(|members| !members.is_empty()).await {
             Ok(members) => members.iter().map(|member| member.grpc.clone()).collect(),
             Err(_) => return,
         };
+        lists.by_manager.retain(|address, _| addresses.contains(address));
         // Requests wait for the first list, so all managers are asked for that list.
         if listed.borrow().is_some() {
-            addresses = vec![addresses.swap_remove(turn % addresses.len())];
+            let address = addresses.swap_remove(turn % addresses.len());
+            // A manager that is down must not keep a PBX listed.
+            lists.by_manager.remove(&address);
+            addresses = vec![address];
+        } else if cluster.level() < UPSTREAMS_LEVEL {
+            listed.send_replace(Some(AddedDomains::default()));
         }
         let id = cluster.id();
-        let mut take = |added: AddedDomains| {
-            // A cluster that was restored from a backup has an older catalogue.
-            if id != newest.0 || added.version >= newest.1 {
-                newest = (id, added.version);
-                if listed.borrow().as_ref() != Some(&added) {
-                    listed.send_replace(Some(added));
-                }
-            }
-        };
-        if cluster.level() < LEVEL {
-            take(AddedDomains::default());
-        } else if let Ok(Some((first, mut changes))) =
-            timeout(FIRST_LIST, open_any(addresses, &request, &internal_tls)).await
+        if cluster.level() >= LEVEL
+            && let Ok(Some(opened)) = timeout(FIRST_LIST, open_any(addresses, &request, &internal_tls)).await
         {
+            let Opened { address, first, mut changes } = opened;
+            let mut take = |added| {
+                let merged = lists.merge(id, &address, added);
+                if merged.is_some() && *listed.borrow() != merged {
+                    listed.send_replace(merged);
+                }
+            };
             take(first);
             let end = Instant::now() + TURN;
             while let Ok(Ok(Some(added))) = timeout_at(end, changes.message()).await {
@@ -69,6 +86,30 @@ pub async fn follow(
             }
         }
         sleep(PAUSE).await;
+    }
+}
+
+impl Lists {
+    /// Returns a manager's list with the PBXs that only other managers list; `None` if the list is outdated. The settings of managers
+    /// differ during a rolling restart, and a PBX in those settings must not come and go with each turn.
+    fn merge(&mut self, cluster: u64, manager: &str, mut added: AddedDomains) -> Option<AddedDomains> {
+        // A cluster that was restored from a backup has an older catalogue.
+        if cluster != self.cluster || added.version > self.version {
+            *self = Lists { cluster, version: added.version, by_manager: BTreeMap::new() };
+        } else if added.version < self.version {
+            return None;
+        }
+        self.by_manager.remove(manager);
+        let own = added.pbxs.clone();
+        let mut domains: BTreeSet<_> = own.iter().flat_map(|pbx| &pbx.domains).collect();
+        for pbx in self.by_manager.values().flatten() {
+            if !pbx.domains.iter().any(|domain| domains.contains(domain)) {
+                domains.extend(&pbx.domains);
+                added.pbxs.push(pbx.clone());
+            }
+        }
+        self.by_manager.insert(manager.to_owned(), own);
+        Some(added)
     }
 }
 
@@ -96,5 +137,24 @@ async fn open(address: String, request: FollowDomainsRequest, internal_tls: &Int
     let channel = endpoint.connect_with_connector(internal_tls.connector()).await.ok()?;
     let mut changes = PeopleClient::new(channel).follow_domains(request).await.ok()?.into_inner();
     let first = changes.message().await.ok()??;
-    Some((first, changes))
+    Some(Opened { address, first, changes })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pbx_stays_until_no_manager_lists_it_or_the_catalogue_changes() {
+        let pbx = UpstreamPbx { domains: vec!["a.test".into()], ..UpstreamPbx::default() };
+        let mut lists = Lists::default();
+        let mut count = |manager, version, listed| {
+            let added = AddedDomains { version, pbxs: vec![pbx.clone(); listed], ..AddedDomains::default() };
+            lists.merge(7, manager, added).map(|merged| merged.pbxs.len())
+        };
+
+        assert_eq!([count("a", 1, 1), count("b", 1, 1), count("b", 1, 0)], [Some(1); 3]);
+        assert_eq!(count("a", 1, 0), Some(0));
+        assert_eq!([count("a", 2, 1), count("b", 3, 0), count("a", 2, 1)], [Some(1), Some(0), None]);
+    }
 }
