@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use connectors::{Connector, Connectors, StoredConnector};
@@ -72,8 +73,12 @@ struct Sources {
     unmoved: GroupSettings,
     served_domains: Arc<[String]>,
     level: Level,
+    /// The domains for which the settings of a dispatcher have an upstream, and when a dispatcher last named them.
+    own_upstreams: Option<(Vec<String>, Instant)>,
 }
 
+/// A dispatcher follows each manager in turn, for 30 s.
+const OWN_UPSTREAMS_VALID: Duration = Duration::from_secs(300);
 const NEWER_RELEASE: &str = "a newer release stored it; finish the upgrade";
 const NEEDS_LEVEL_4: &str = "it needs level 4; finish the upgrade with `vedette ctl upgrade finish`";
 
@@ -135,6 +140,22 @@ impl Integrations {
             }
             self.derive(&sources);
         }
+    }
+
+    /// Takes the domains for which a dispatcher's settings have an upstream; `*` is `dispatcher.upstream`.
+    pub fn set_dispatcher_upstreams(&self, domains: &[String]) {
+        // API servers follow the domains too, and name none.
+        if !domains.is_empty() {
+            self.sources.lock().own_upstreams = Some((domains.to_vec(), Instant::now()));
+        }
+    }
+
+    pub fn dispatcher_upstreams(&self) -> Vec<String> {
+        let named = self.sources.lock().own_upstreams.clone();
+        named
+            .filter(|(_, at)| at.elapsed() < OWN_UPSTREAMS_VALID)
+            .map(|(domains, _)| domains)
+            .unwrap_or_default()
     }
 
     pub fn set_detected_kind(&self, pbx: &Arc<CheckedPbx>, kind: PbxKind) {

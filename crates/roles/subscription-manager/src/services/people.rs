@@ -101,6 +101,7 @@ impl People for PeopleService {
         for domain in &request.get_ref().upstream_domains {
             self.link.ruled_domains().add(domain);
         }
+        api.integrations.set_dispatcher_upstreams(&request.get_ref().upstream_domains);
         Ok(Response::new(domains::follow(api)))
     }
 

@@ -55,7 +55,11 @@ impl PbxChecker {
         answers.control = control;
 
         let kind = answers.kind(&pbx);
-        let findings = answers.findings(&pbx, &api.domains()?).into_iter().chain(unvouched);
+        let findings = answers
+            .findings(&pbx, &api.domains()?)
+            .into_iter()
+            .chain(overridden_upstream(api, &pbx))
+            .chain(unvouched);
         let findings = findings.map(|CheckFinding { part, verdict, text }| v1::PbxFinding {
             part: part.to_owned(),
             verdict: verdict.name().to_owned(),
@@ -173,6 +177,20 @@ impl Default for PbxChecker {
             checks_of_tenants: Mutex::new(CheckAllowance::new(MAX_CHECKS_OF_TENANTS)),
         }
     }
+}
+
+/// Returns a warning if the settings of the dispatchers have an upstream for the domain of the entry.
+fn overridden_upstream(api: &Api, pbx: &CheckedPbx) -> Option<CheckFinding> {
+    let domain = &pbx.settings.domain;
+    let is_in_settings = api.known_catalogue().configured().domains.contains(domain);
+    let covers = |named: &String| named == domain || named == "*" && is_in_settings;
+    if !pbx.settings.upstream || !api.integrations.dispatcher_upstreams().iter().any(covers) {
+        return None;
+    }
+    let text = format!(
+        "--upstream or `dispatcher.upstreams` wins for {domain}; remove that setting unless it names this PBX"
+    );
+    Some(CheckFinding { part: "upstream", verdict: CheckVerdict::Warning, text })
 }
 
 /// Returns a warning for each reason for which registered phones are not vouched for, with some of their users.
