@@ -82,6 +82,6 @@ fn vouching_pbx<'a>(
     let user = local.user_of(user)?;
     let position = responder.or_else(|| upstreams.of_domain(user.domain()))?;
     let entry = upstreams.entry(position, user.domain()).filter(|entry| entry.vouches)?;
-    let has_several_domains = entry.domains.len() > 1 || upstreams.is_shared(entry);
+    let has_several_domains = entry.domains.len() > 1 || upstreams.has_several_domains(position);
     Some(VouchingPbx { server: &entry.server, has_several_domains, proxies: &entry.proxies })
 }
