@@ -32,6 +32,7 @@ pub struct Upstreams {
     sole: Option<usize>,
     /// Each with the position of its server.
     entries: Vec<(usize, AddedUpstream)>,
+    has_vouching: bool,
     /// The index in `entries` for each domain.
     entry_by_domain: BTreeMap<String, usize>,
     by_domain: BTreeMap<String, usize>,
@@ -69,6 +70,7 @@ impl Upstreams {
             default: settings.has_upstream.then_some(0),
             sole: None,
             entries: Vec::new(),
+            has_vouching: false,
             entry_by_domain: BTreeMap::new(),
             by_domain: BTreeMap::new(),
             by_server: BTreeMap::new(),
@@ -97,6 +99,7 @@ impl Upstreams {
             }
         }
         self.entries.clear();
+        self.has_vouching = added.iter().any(|entry| entry.vouches);
         let positions = added.iter().map(|entry| self.add(entry, settings)).collect();
         self.index_domains(local);
         self.index_addresses();
@@ -220,14 +223,17 @@ impl Upstreams {
         self.upstreams.iter().position(|upstream| upstream.failover.next_hop(key).is_some())
     }
 
-    /// Returns whether several entries name the server of this entry.
-    pub fn is_shared(&self, entry: &AddedUpstream) -> bool {
-        self.entries.iter().filter(|(_, other)| other.server == entry.server).nth(1).is_some()
+    /// Returns whether a server of this upstream has several served domains. Other upstreams may name the same server in another way.
+    pub fn has_several_domains(&self, position: usize) -> bool {
+        self[position].servers.addresses().any(|address| {
+            let sharing = self.at(address);
+            sharing.iter().map(|at| self[*at].served.len()).sum::<usize>() > 1
+        })
     }
 
     /// Returns whether any PBX vouches for phones.
     pub fn has_vouching(&self) -> bool {
-        self.entries.iter().any(|(_, entry)| entry.vouches)
+        self.has_vouching
     }
 
     /// Returns the entry of a domain if its server is the upstream at this position. The settings may name the same server.
