@@ -49,8 +49,8 @@ pub(crate) struct PbxSources {
     subscriber: Subscriber<Watch>,
     /// While this node leads: until when the sources of the previous leader stay.
     inherited: Option<Instant>,
-    /// The number of reported names of each domain.
-    reported: BTreeMap<String, usize>,
+    /// The reported names of each domain.
+    reported: BTreeMap<String, BTreeSet<PresentityKey>>,
     /// The domains whose states were all reported in this term.
     reported_all: BTreeSet<String>,
     /// What operators were last shown, and when that is compared next.
@@ -59,6 +59,8 @@ pub(crate) struct PbxSources {
     /// Whether the level of the group permitted the sources at the last tick.
     has_level: bool,
     woken: Vec<PresentityKey>,
+    /// The next tick wakes all names of these domains. The domains of a switch change together, and share one scan.
+    woken_domains: BTreeSet<String>,
 }
 
 /// An address in the domain of a PBX.
@@ -122,6 +124,7 @@ impl PbxSources {
             shows_at: Instant(0),
             has_level: false,
             woken: Vec::new(),
+            woken_domains: BTreeSet::new(),
         }
     }
 
@@ -177,12 +180,12 @@ impl PbxSources {
         let users =
             |pbx: &Arc<Pbx>| (pbx.host.clone(), pbx.remote.as_ref().map(|remote| remote.from.clone()));
         let of_domain = self.names.iter_mut().filter(|(key, _)| key.domain() == domain);
-        if before.as_ref().map(users) != pbx.as_ref().map(users) {
+        if before.is_some() && before.as_ref().map(users) != pbx.as_ref().map(users) {
             self.subscriber.remove_remote(&domain, now);
             self.shown.remove(&domain);
             of_domain.for_each(|(_, known)| known.subscribed.clear());
         }
-        self.woken.extend(self.names.keys().filter(|key| key.domain() == domain).cloned());
+        self.woken_domains.insert(domain.clone());
         let Some(pbx) = pbx else {
             self.forget_reported(&domain);
             // Without a PBX the changes of lists are not followed.
@@ -246,9 +249,9 @@ impl PbxSources {
         document: Bytes,
     ) {
         let Some(pbx) = self.pbxs.get(address.domain()).filter(|_| self.inherited.is_some()) else { return };
-        let count = self.reported.entry(pbx.domain.clone()).or_default();
+        let reported = self.reported.entry(pbx.domain.clone()).or_default();
         let is_new = self.names.get(&address).is_none_or(|known| known.reported.is_empty());
-        if is_new && (document.is_empty() || *count >= pbx.max_subscriptions) {
+        if is_new && (document.is_empty() || reported.len() >= pbx.max_subscriptions) {
             if !document.is_empty() {
                 cx.outbox.note_full(Bound::PbxSubscriptions);
             }
@@ -259,35 +262,40 @@ impl PbxSources {
             true => known.reported.remove(package),
             false => known.reported.insert(package, as_stored(package, document)),
         };
-        *count = *count + usize::from(is_new) - usize::from(known.reported.is_empty());
+        if known.reported.is_empty() {
+            reported.remove(&address);
+        } else if is_new {
+            reported.insert(address.clone());
+        }
         self.woken.extend(known.main.clone().into_iter().chain([address]));
     }
 
     /// Notes that the previous leader's sources from AMI need not wait for further reports.
     pub fn note_reported_all(&mut self, domain: &str) {
         if self.inherited.is_some() && self.reported_all.insert(domain.to_owned()) {
-            self.woken.extend(self.names.keys().filter(|key| key.domain() == domain).cloned());
+            self.woken_domains.insert(domain.to_owned());
         }
     }
 
     /// Drops all reported states of a domain.
     pub fn forget_reported(&mut self, domain: &str) {
-        if self.reported.remove(domain).is_none() {
-            return;
-        }
-        let mut without_call = BTreeSet::new();
-        for (key, known) in self.names.iter_mut().filter(|(key, _)| key.domain() == domain) {
-            without_call.extend(known.superseded().contains(&package::DIALOG).then(|| key.clone()));
+        for address in self.reported.remove(domain).unwrap_or_default() {
+            let Some(known) = self.names.get_mut(&address) else { continue };
+            let has_no_call = known.superseded().contains(&package::DIALOG);
             known.reported.clear();
-            self.woken.push(key.clone());
-        }
-        // A call that AMI has denied must not appear because AMI is gone.
-        let subscribed = self.names.values_mut().flat_map(|known| &mut known.subscribed);
-        for ((_, event), state) in subscribed.filter(|((address, _), _)| without_call.contains(address)) {
-            let is_call = |document: &&mut Bytes| {
-                *event == package::DIALOG || *event == package::PRESENCE && shows_call(document)
-            };
-            state.document.iter_mut().filter(is_call).for_each(Bytes::clear);
+            let main = known.main.clone().unwrap_or_else(|| address.clone());
+            // A call that the control link has denied must not appear because the link is gone.
+            if has_no_call && let Some(user) = self.names.get_mut(&main) {
+                for ((_, event), state) in
+                    user.subscribed.iter_mut().filter(|((other, _), _)| *other == address)
+                {
+                    let is_call = |document: &&mut Bytes| {
+                        *event == package::DIALOG || *event == package::PRESENCE && shows_call(document)
+                    };
+                    state.document.iter_mut().filter(is_call).for_each(Bytes::clear);
+                }
+            }
+            self.woken.extend([main, address]);
         }
     }
 
@@ -343,6 +351,10 @@ impl PbxSources {
         let has_level = cx.shard.level().has(Capability::PbxSources);
         if std::mem::replace(&mut self.has_level, has_level) != has_level {
             self.woken.extend(self.names.keys().cloned());
+        }
+        let domains = std::mem::take(&mut self.woken_domains);
+        if !domains.is_empty() {
+            self.woken.extend(self.names.keys().filter(|key| domains.contains(key.domain())).cloned());
         }
         self.boards.forget_old(cx.now.monotonic);
         self.subscriber.tick(cx);

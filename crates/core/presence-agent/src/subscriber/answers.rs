@@ -74,19 +74,32 @@ impl<K: Clone + Ord> Subscriber<K> {
         match status {
             401 | 407 if has_account => {
                 let failure = format!("it refuses the account ({}); check user and password", answer());
-                !self.handle_failed_login(number, failure, now)
+                !self.handle_failed_login(number, status, failure, now)
             }
             // FreeSWITCH answers a wrong password with 403. Other servers refuse single names so.
-            403 if has_account && (wanted.is_established() || link.health.active == 0) => {
+            403 if has_password && (!is_watch || wanted.is_established() || link.health.active == 0) => {
                 let failure =
                     format!("it answers {}; check user, password and the rights of the account", answer());
-                !self.handle_failed_login(number, failure, now)
+                !self.handle_failed_login(number, status, failure, now)
             }
-            403 if has_account => {
+            403 if has_password => {
                 self.test_account(number, now);
                 true
             }
-            300.. if wanted.purpose == Purpose::Unsubscribe => true,
+            // Without a password no log-in has failed, so the other groups and domains are not concerned.
+            403 if has_account && link.health.active == 0 => {
+                server.answered_at = Some(now);
+                link.set_down(
+                    format!("it answers {}; check that it admits this domain and the dispatchers", answer()),
+                    now,
+                );
+                link.tried_since = now + MAX_PAUSE;
+                link.needs_probe = false;
+                let name = wanted.link.clone();
+                self.end_login(&name, false);
+                true
+            }
+            408 | 430 | 503 if wanted.purpose == Purpose::Unsubscribe => true,
             // The dispatcher answers 430 if it cannot connect.
             430 => {
                 let failure = format!(

@@ -10,7 +10,7 @@ use sip::digest::Challenge;
 use sip::{Instant, Message};
 use tracing::debug;
 
-use super::{Purpose, RemoteEvent, Subscriber};
+use super::{Purpose, RemoteEvent, Subscriber, Topic};
 use crate::context::Context;
 use crate::values::jobs::{LoginPermit, LoginReport};
 
@@ -29,7 +29,7 @@ pub(super) enum Login {
     /// That request is open.
     Trying,
     Free,
-    /// The server has refused one request while other subscriptions were active. The next request shows whether the account is the cause.
+    /// The server has refused one request of an account that has worked. The next request shows whether the account is the cause.
     Suspected {
         since: Instant,
     },
@@ -135,14 +135,20 @@ impl<K: Clone + Ord> Subscriber<K> {
 
     /// Handles a response that may refuse the account. Returns whether all dialogs of the link have ended; otherwise the failure
     /// belongs to its subscription.
-    pub(super) fn handle_failed_login(&mut self, number: u64, failure: String, now: Instant) -> bool {
+    pub(super) fn handle_failed_login(
+        &mut self,
+        number: u64,
+        status: u16,
+        failure: String,
+        now: Instant,
+    ) -> bool {
         let Some((wanted, link)) = self.parts(number) else { return true };
         let name = wanted.link.clone();
         let failures = match link.login {
             // The packages of one name are refreshed together, so a request that was under way is no second opinion.
             Login::Suspected { since } if wanted.sent_at <= since => return false,
             Login::Suspected { .. } => 2,
-            Login::Free | Login::Unasked if link.health.active > 0 => {
+            Login::Free if link.health.active > 0 || status == 403 => {
                 debug!(
                     link = &*name,
                     failure, "A request was refused; another subscription tests the account"
@@ -163,7 +169,8 @@ impl<K: Clone + Ord> Subscriber<K> {
         true
     }
 
-    /// Refreshes a dialog for another name than that of a refused subscription, before all other requests of the link.
+    /// Refreshes a dialog for another name than that of a refused subscription, before all other requests of the link. Without
+    /// such a dialog the account fetches its own state.
     pub(super) fn test_account(&mut self, refused: u64, now: Instant) {
         let Some(refused) = self.subscriptions.get(&refused) else { return };
         let Some(link) = self.links.get(&refused.link) else { return };
@@ -172,8 +179,11 @@ impl<K: Clone + Ord> Subscriber<K> {
                 .get(number)
                 .is_some_and(|other| other.is_settled() && other.topic.to != refused.topic.to)
         };
-        let Some(number) = link.due.iter().map(|(_, number)| *number).find(is_other) else { return };
+        let other = link.due.iter().map(|(_, number)| *number).find(is_other);
         let first = link.urgent.first().map_or(now, |(at, _)| now.min(Instant(at.0.saturating_sub(1))));
+        let own = Topic { to: link.remote.from.clone(), ..refused.topic.clone() };
+        let name = refused.link.clone();
+        let number = other.unwrap_or_else(|| self.add(Purpose::Unsubscribe, &name, own, now));
         self.refresh(number, first);
         if let Some((_, link)) = self.parts(number) {
             link.urgent.insert((first, number));

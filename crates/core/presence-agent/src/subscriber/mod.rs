@@ -110,6 +110,7 @@ struct Wanted<K> {
 #[derive(PartialEq)]
 enum Purpose<K> {
     Watch(K),
+    /// Without a dialog this is a fetch (RFC 6665 section 4.4.3).
     Unsubscribe,
     /// OPTIONS, for a server without a dialog.
     Probe,

@@ -53,6 +53,22 @@ fn a_name_that_the_pbx_begins_to_forbid_does_not_darken_the_other_lamps() {
 }
 
 #[test]
+fn a_403_for_the_only_name_or_without_a_challenge_is_no_failed_log_in() {
+    for password in [Some("pw"), None] {
+        let mut office = beside(pbx());
+        office.server.password = password;
+        office.server.refusals.insert("102", 403);
+
+        office.watch(BOB, "102@lab.test", "dialog");
+        office.wait(120_000);
+        office.watch(BOB, DESK, "dialog");
+
+        assert!(office.failed_logins.is_empty(), "{password:?}");
+        assert_eq!(office.subscribed(), ["101 dialog", "101 presence"]);
+    }
+}
+
+#[test]
 fn the_challenges_of_a_proxy_and_of_the_notifier_are_answered_together() {
     let mut office = beside(pbx());
     office.server.has_proxy = true;
