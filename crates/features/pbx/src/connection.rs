@@ -192,17 +192,23 @@ impl CheckedPbx {
     }
 
     pub fn has_same_control(&self, other: &CheckedPbx) -> bool {
-        let domain = &self.settings.domain;
-        let has_same_host = self.has_ami() || self.host_in(domain) == other.host_in(domain);
+        let has_same_host = self.has_ami() || self.own_hosts() == other.own_hosts();
         self.control == other.control && self.label() == other.label() && has_same_host
     }
 
     /// A switch with one domain may call that domain by its own address.
     fn hosts(&self, domains: &BTreeSet<String>) -> PbxHosts {
-        let own = &self.settings.domain;
-        let mut hosts = PbxHosts::from([(self.host_in(own), own.clone())]);
+        let mut hosts = PbxHosts::new();
+        if domains.len() == 1 {
+            hosts.extend(self.own_hosts().into_iter().map(|host| (host, self.settings.domain.clone())));
+        }
         hosts.extend(domains.iter().map(|domain| (domain.clone(), domain.clone())));
         hosts
+    }
+
+    fn own_hosts(&self) -> BTreeSet<String> {
+        let servers = self.server.iter().chain(self.control.iter().map(|control| &control.server));
+        servers.map(|server| server.domain()).chain([self.host_in(&self.settings.domain)]).collect()
     }
 }
 

@@ -10,6 +10,8 @@ use placement::GroupId;
 use sip::Instant;
 use sip::digest::ClientAccount;
 
+use crate::stored::PbxAuthor;
+
 /// Read [`Self::poll_turn`] after each call, and about once a second.
 #[derive(Default)]
 pub struct LoginBudget {
@@ -42,7 +44,7 @@ struct Account {
 #[derive(PartialEq)]
 enum Standing {
     Untried,
-    /// An administrator has changed the account, and waits for the result.
+    /// The operator has changed the account, and waits for the result. A tenant's change must not exceed the budget of other tenants.
     Corrected,
     Accepted,
     Refused {
@@ -68,13 +70,13 @@ const TRIAL_TIME: Duration = Duration::from_secs(40);
 
 impl LoginBudget {
     /// Sets the accounts at this server, by domain.
-    pub fn set_accounts(&mut self, accounts: BTreeMap<String, ClientAccount>) {
+    pub fn set_accounts(&mut self, accounts: BTreeMap<String, (ClientAccount, PbxAuthor)>) {
         self.accounts.retain(|domain, _| accounts.contains_key(domain));
-        for (domain, credentials) in accounts {
+        for (domain, (credentials, author)) in accounts {
             let standing = match self.accounts.get(&domain) {
                 Some(known) if known.credentials == credentials => continue,
-                Some(_) => Standing::Corrected,
-                None => Standing::Untried,
+                Some(_) if author == PbxAuthor::Operator => Standing::Corrected,
+                _ => Standing::Untried,
             };
             self.trial.take_if(|trial| trial.domain == domain);
             self.accounts.insert(domain, Account { credentials, standing });
@@ -83,6 +85,21 @@ impl LoginBudget {
 
     pub fn has(&self, domain: &str) -> bool {
         self.accounts.contains_key(domain)
+    }
+
+    /// Returns whether the budget can be dropped.
+    pub fn is_empty(&self) -> bool {
+        self.accounts.is_empty() && self.failures.is_empty()
+    }
+
+    pub fn is_used_up(&self) -> bool {
+        self.failures.len() >= MAX_FAILURES
+    }
+
+    /// Counts a failure that concerns no running account, such as that of a check.
+    pub fn count_failure(&mut self, now: Instant) {
+        self.failures.push_front(now);
+        self.failures.truncate(MAX_FAILURES);
     }
 
     /// Asks for a turn. A group that gets none asks again after some seconds.
@@ -107,9 +124,8 @@ impl LoginBudget {
 
     pub fn handle_refused(&mut self, domain: &str, reason: String, now: Instant) {
         let was_trial = self.trial.take_if(|trial| trial.domain == domain).is_some();
+        self.count_failure(now);
         let Some(account) = self.accounts.get_mut(domain) else { return };
-        self.failures.push_front(now);
-        self.failures.truncate(MAX_FAILURES);
         let count = match account.standing {
             // The request was sent before the first refusal was known, or with the former password.
             Standing::Refused { .. } | Standing::Corrected if !was_trial => return,
@@ -159,8 +175,8 @@ impl LoginBudget {
                 {
                     LoginTurn::Wait(Some(reason.clone()))
                 }
-                Standing::Untried if self.failures.len() >= MAX_FAILURES => LoginTurn::Wait(Some(format!(
-                    "the PBX has refused {MAX_FAILURES} log-ins in ten minutes, so further ones wait; correct the accounts of its other domains"
+                Standing::Untried if self.is_used_up() => LoginTurn::Wait(Some(format!(
+                    "the PBX has refused {MAX_FAILURES} log-ins in ten minutes, so further ones wait; correct the accounts of its domains"
                 ))),
                 _ => {
                     self.trial = Some(Trial { domain: domain.clone(), group, ends_at: now + TRIAL_TIME });
@@ -226,6 +242,20 @@ mod tests {
         assert_eq!(round(&mut budget, 1, |_| false).len(), 2);
     }
 
+    #[test]
+    fn a_tenant_who_tries_many_passwords_stays_within_the_budget() {
+        let mut budget = LoginBudget::default();
+        let mut failures = 0;
+
+        for password in 0..9 {
+            let account = ClientAccount { username: "199".into(), password: password.to_string() };
+            budget.set_accounts([("a".to_owned(), (account, PbxAuthor::Tenant))].into());
+            failures += round(&mut budget, 0, |_| false).len();
+        }
+
+        assert_eq!(failures, MAX_FAILURES);
+    }
+
     /// Lets eight groups ask for all domains. Returns the domains that were tried.
     fn round(budget: &mut LoginBudget, second: u64, accepts: impl Fn(&str) -> bool) -> Vec<String> {
         let now = Instant(second * 1_000);
@@ -244,8 +274,8 @@ mod tests {
         tried
     }
 
-    fn accounts(domains: u32, password: &str) -> BTreeMap<String, ClientAccount> {
+    fn accounts(domains: u32, password: &str) -> BTreeMap<String, (ClientAccount, PbxAuthor)> {
         let account = ClientAccount { username: "199".into(), password: password.into() };
-        (0..domains).map(|domain| (domain.to_string(), account.clone())).collect()
+        (0..domains).map(|domain| (domain.to_string(), (account.clone(), PbxAuthor::Operator))).collect()
     }
 }

@@ -246,6 +246,7 @@ impl ActiveManager {
             demux: self.demux.clone(),
             splits: self.node.splits(),
             integrations: integrations.clone(),
+            pbx_links: self.pbx_links.clone(),
             pbx_client: PbxClient::new(links.clone(), &self.config),
             work,
         });

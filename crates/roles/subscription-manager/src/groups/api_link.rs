@@ -23,6 +23,7 @@ use crate::groups::ruled_domains::RuledDomains;
 use crate::links::billing::AuthLink;
 use crate::links::integrations::Integrations;
 use crate::links::pbx_client::PbxClient;
+use crate::links::pbxs::PbxLinksService;
 use crate::routing::boards::Boards;
 use crate::routing::demux::Demux;
 use crate::routing::input::Input;
@@ -69,6 +70,7 @@ pub struct Api {
     pub splits: Splits,
     pub integrations: Integrations,
     pub pbx_client: PbxClient,
+    pub pbx_links: PbxLinksService,
     pub work: watch::Receiver<Vec<proto::v1::Work>>,
 }
 

@@ -3,7 +3,7 @@
 //! Nothing here is replicated. The next hub lists the states of each PBX again, and the groups repeat their wishes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::net::SocketAddr;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use control_link::{CallKind, CallRefusal};
 use futures_util::future::{BoxFuture, FutureExt};
 use futures_util::stream::{BoxStream, FuturesUnordered, StreamExt};
 use metrics::counter;
-use pbx::{CallOrder, ControlEvent, ControlTask, LoginBudget, LoginTurn};
+use pbx::{CallOrder, ControlEvent, ControlTask, LoginBudget, LoginTurn, PbxAuthor};
 use placement::GroupId;
 use proto::v1;
 use proto::v1::pbx_login_report::Step;
@@ -29,7 +29,13 @@ use crate::metrics::FULL;
 
 /// The hub ends, with its connections and streams, when the last clone is dropped.
 #[derive(Clone)]
-pub struct Hub(mpsc::Sender<Joining>);
+pub struct Hub(mpsc::Sender<HubRequest>);
+
+enum HubRequest {
+    Join(Joining),
+    IsBudgetUsedUp(IpAddr, oneshot::Sender<bool>),
+    CountFailure(IpAddr),
+}
 
 struct Joining {
     begin: v1::PbxHubBegin,
@@ -49,7 +55,7 @@ struct HubTask {
     last_run: u64,
     events: mpsc::Sender<LinkEvent>,
     /// By the lowest address of the server.
-    budgets: BTreeMap<Option<SocketAddr>, LoginBudget>,
+    budgets: BTreeMap<Option<IpAddr>, LoginBudget>,
     leaders: BTreeMap<GroupId, GroupLeader>,
     incoming: StreamMap<GroupId, BoxStream<'static, v1::ToPbxHub>>,
     /// Each ends with a group whose full stream has room again.
@@ -94,7 +100,7 @@ const MAX_CALL_WAIT: Duration = Duration::from_secs(60);
 impl Hub {
     /// Nothing is written to a PBX unless this manager leads the group of `lease` in that term.
     pub fn start(integrations: Integrations, system: Group, lease: (Group, u64)) -> Hub {
-        let (hub, joining) = mpsc::channel(MAX_EVENTS);
+        let (hub, requests) = mpsc::channel(MAX_EVENTS);
         let (events, received) = mpsc::channel(MAX_EVENTS);
         let task = HubTask {
             integrations,
@@ -109,7 +115,7 @@ impl Hub {
             incoming: StreamMap::new(),
             drains: FuturesUnordered::new(),
         };
-        tokio::spawn(task.run(joining, received));
+        tokio::spawn(task.run(requests, received));
         Hub(hub)
     }
 
@@ -120,13 +126,25 @@ impl Hub {
         incoming: BoxStream<'static, v1::ToPbxHub>,
     ) -> mpsc::Receiver<v1::FromPbxHub> {
         let (outgoing, messages) = mpsc::channel(QUEUE);
-        let _ = self.0.try_send(Joining { begin, incoming, outgoing });
+        let _ = self.0.try_send(HubRequest::Join(Joining { begin, incoming, outgoing }));
         messages
+    }
+
+    pub async fn is_budget_used_up(&self, server: IpAddr) -> bool {
+        let (reply, answer) = oneshot::channel();
+        // The task runs as long as this exists.
+        let _ = self.0.send(HubRequest::IsBudgetUsedUp(server, reply)).await;
+        answer.await.unwrap_or_default()
+    }
+
+    /// Counts a failed log-in of a check.
+    pub async fn count_failure(&self, server: IpAddr) {
+        let _ = self.0.send(HubRequest::CountFailure(server)).await;
     }
 }
 
 impl HubTask {
-    async fn run(mut self, mut joining: mpsc::Receiver<Joining>, mut events: mpsc::Receiver<LinkEvent>) {
+    async fn run(mut self, mut requests: mpsc::Receiver<HubRequest>, mut events: mpsc::Receiver<LinkEvent>) {
         let mut changes = self.integrations.changes();
         changes.mark_changed();
         let mut ticks = tokio::time::interval(TICK);
@@ -140,8 +158,8 @@ impl HubTask {
                     self.follow_links(&entries);
                     self.follow_accounts(&entries);
                 }
-                joined = joining.recv() => match joined {
-                    Some(joined) => self.join(joined),
+                request = requests.recv() => match request {
+                    Some(request) => self.handle_request(request),
                     None => return,
                 },
                 _ = ticks.tick() => self.tick(),
@@ -200,20 +218,34 @@ impl HubTask {
     }
 
     fn follow_accounts(&mut self, entries: &IntegrationEntries) {
-        let mut servers: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+        let mut servers: BTreeMap<_, _> =
+            self.budgets.keys().map(|server| (*server, BTreeMap::new())).collect();
         for pbx in entries.pbxs.iter().filter_map(|(_, entry)| entry.runnable.as_ref().ok()) {
             let Some(account) = &pbx.checked.account else { continue };
             let addresses =
-                pbx.resolved.iter().flat_map(|resolved| &resolved.servers).map(|server| server.address);
+                pbx.resolved.iter().flat_map(|resolved| &resolved.servers).map(|server| server.address.ip());
             // A changed entry has no address until its next lookup, and must not lose its budget meanwhile.
             let former =
                 || *self.budgets.iter().find(|(_, budget)| budget.has(&pbx.checked.settings.domain))?.0;
-            let accounts = pbx.domains.iter().map(|domain| (domain.clone(), account.clone()));
+            let author = if pbx.checked.guard.is_some() { PbxAuthor::Tenant } else { PbxAuthor::Operator };
+            let accounts = pbx.domains.iter().map(|domain| (domain.clone(), (account.clone(), author)));
             servers.entry(addresses.min().or_else(former)).or_default().extend(accounts);
         }
-        self.budgets.retain(|server, _| servers.contains_key(server));
         for (server, accounts) in servers {
             self.budgets.entry(server).or_default().set_accounts(accounts);
+        }
+    }
+
+    fn handle_request(&mut self, request: HubRequest) {
+        let now = self.now();
+        match request {
+            HubRequest::Join(joining) => self.join(joining),
+            HubRequest::IsBudgetUsedUp(server, reply) => {
+                let _ = reply.send(self.budgets.get(&Some(server)).is_some_and(LoginBudget::is_used_up));
+            }
+            HubRequest::CountFailure(server) => {
+                self.budgets.entry(Some(server)).or_default().count_failure(now)
+            }
         }
     }
 
@@ -244,6 +276,7 @@ impl HubTask {
     }
 
     fn tick(&mut self) {
+        self.budgets.retain(|_, budget| !budget.is_empty());
         let max_lag = self.integrations.pbx_settings.limits.subscriptions.saturating_mul(MAX_LAG);
         for group in self.leaders.keys().copied().collect::<Vec<_>>() {
             let is_lagging = self.links.values().any(|link| link.feed.lag(group) > max_lag);

@@ -107,6 +107,11 @@ impl PbxLinksService {
         routes.add_service(PbxLinksServer::new(self.clone()))
     }
 
+    /// Returns the hub if this manager holds it.
+    pub fn held(&self) -> Option<Hub> {
+        self.0.lock().as_ref().map(|(_, hub)| hub.clone())
+    }
+
     pub(super) fn hub(&self, cluster: u64) -> Result<Hub, Status> {
         match &*self.0.lock() {
             Some((own, hub)) if *own == cluster => Ok(hub.clone()),

@@ -123,10 +123,17 @@ impl PbxChecker {
         server: &RemoteServer,
     ) -> Result<PbxResponse, String> {
         let name = format!("sip {}", server.address.ip());
+        if let Some(hub) = api.pbx_links.held()
+            && hub.is_budget_used_up(server.address.ip()).await
+        {
+            return Err("not tried: the last log-ins have failed, and the PBX might ban Vedette; check again in ten minutes".to_owned());
+        }
         self.take_login(&name)?;
         let response = api.pbx_client.subscribe(pbx, server).await?;
         if pbx.account.is_none() || !response.refuses_login() {
             self.failed_logins.lock().refund(&name);
+        } else if let Some(hub) = api.pbx_links.held() {
+            hub.count_failure(server.address.ip()).await;
         }
         Ok(response)
     }
