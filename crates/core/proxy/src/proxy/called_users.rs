@@ -1,7 +1,7 @@
 //! Asks managers about the calls to phones; see [`crate::incoming`].
 
 use placement::PresentityKey;
-use sip::control::{Answer, CallDecision};
+use sip::control::{Answer, CallDecision, DiversionReason};
 use sip::{Instant, Message, Method};
 
 use super::{Proxy, full};
@@ -128,8 +128,11 @@ impl Proxy {
         };
         self.reply(&request.message, &request.from, answer.status(), network, |noted| Some(write(noted)));
         if let (Answer::Elsewhere { target, reason }, Some(user)) = (answer, &request.user) {
+            // Over minutes, anonymous calls are more likely those of several callers than one call in a loop.
+            let may_be_others = *reason == DiversionReason::NoAnswer
+                && request.caller_uri().to_ascii_lowercase().contains(":anonymous@");
             // All calls of a phone pass one dispatcher, which so knows the whole chain.
-            if request.caller != Caller::Phone {
+            if request.caller != Caller::Phone && !may_be_others {
                 self.repeated_forwards.record(request.parties(), request.key, target, *reason, now);
             }
             self.recent_forwards.record(request.caller_uri(), &request.history, user, now);

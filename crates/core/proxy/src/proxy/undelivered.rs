@@ -2,7 +2,9 @@
 //!
 //! Some kinds of PBX answer 202 before they look for a phone. The sender gets that 202 unless a manager knows that the user is off.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use limits::Cache;
@@ -22,6 +24,8 @@ use crate::upstream::branch::RelayBranch;
 const WAITING: usize = 2_048;
 /// The longest message that is kept, in bytes with its headers; managers keep no longer text either.
 const LONGEST: usize = 16_384;
+/// How long a 202 waits for a manager: longer than one retry.
+const RECIPIENT_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// From this level of the cluster on, managers keep messages.
 const KEEPS_MESSAGES: u32 = 2;
 
@@ -30,8 +34,8 @@ pub(super) struct Undelivered {
     sent: Cache<Key, Arc<Relayed>>,
     /// The messages whose credentials the upstream has demanded, by [`challenge_key`].
     challenged: Cache<String, ()>,
-    /// Each 202 with its flow, while a manager is asked about the recipient. The question has the key of the message.
-    accepted: Cache<Key, (Flow, Bytes)>,
+    /// Each 202 with its deadline and flow, while a manager is asked about the recipient. The question has the key of the message.
+    accepted: BTreeMap<Key, (Instant, Flow, Bytes)>,
 }
 
 /// Whether the sender of a request is authenticated.
@@ -49,11 +53,7 @@ pub(super) enum Sender {
 
 impl Undelivered {
     pub fn new() -> Undelivered {
-        Undelivered {
-            sent: Cache::new(WAITING),
-            challenged: Cache::new(WAITING),
-            accepted: Cache::new(WAITING),
-        }
+        Undelivered { sent: Cache::new(WAITING), challenged: Cache::new(WAITING), accepted: BTreeMap::new() }
     }
 }
 
@@ -94,8 +94,14 @@ impl Proxy {
         let key = branch.key;
         let recipient =
             undelivered.sent.peek(&key).and_then(|sent| self.local.user_of(sent.request.request_uri()));
-        let Some(recipient) = recipient else { return false };
-        undelivered.accepted.insert(key, (branch.back, forward::without_via(response)));
+        let Some(recipient) = recipient.filter(|_| undelivered.accepted.len() < WAITING) else {
+            return false;
+        };
+        undelivered.accepted.entry(key).or_insert((
+            now + RECIPIENT_TIMEOUT,
+            branch.back,
+            forward::without_via(response),
+        ));
         let question = self.origin(key).phones_question(&recipient.uri(), response.call_id());
         if !self.send_own_request(key, question, now, network) {
             self.finish_message(key, None, now, network);
@@ -105,7 +111,17 @@ impl Proxy {
 
     /// Returns whether this is the key of a question about the recipient of a message.
     pub(super) fn awaits_recipient(&self, key: Key) -> bool {
-        self.undelivered.as_ref().is_some_and(|undelivered| undelivered.accepted.peek(&key).is_some())
+        self.undelivered.as_ref().is_some_and(|undelivered| undelivered.accepted.contains_key(&key))
+    }
+
+    /// Sends each 202 about whose recipient no manager has answered in time.
+    pub(super) fn recipient_timeout(&mut self, now: Instant, network: &mut dyn Network) {
+        let waiting = self.undelivered.iter().flat_map(|undelivered| &undelivered.accepted);
+        let overdue: Vec<_> = waiting.filter(|(_, (due, ..))| *due <= now).map(|(key, _)| *key).collect();
+        for key in overdue {
+            self.pending.answered(key, now);
+            self.finish_message(key, None, now, network);
+        }
     }
 
     /// Continues with the answer of a manager about the recipient, or without an answer.
@@ -117,7 +133,7 @@ impl Proxy {
         network: &mut dyn Network,
     ) {
         let accepted = self.undelivered.as_mut().and_then(|undelivered| undelivered.accepted.remove(&key));
-        let Some((sender, response)) = accepted else { return };
+        let Some((_, sender, response)) = accepted else { return };
         let is_off = answer.is_some_and(|answer| answer.extension(USER_IS_OFF).is_some());
         // The message takes the way of a message that the upstream has refused.
         if !is_off || !self.is_for_managers(key, 480, now, network) {

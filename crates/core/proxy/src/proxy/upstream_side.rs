@@ -247,7 +247,8 @@ impl Proxy {
         if self.settings.limit_wrong_passwords.unwrap_or(self.is_founded_at_4) {
             let phone =
                 self.forwarder.reported_source(request, from).map_or(from.remote, |reported| reported.0);
-            let admission = self.passwords.admit(key, request, at, phone, now);
+            let admission =
+                self.passwords.admit(key, request, at, &Flow { remote: phone, ..*from }, &self.local, now);
             if !self.enforce(request, from, admission, Excess::WrongPasswords, network) {
                 return;
             }
@@ -449,6 +450,7 @@ impl Proxy {
 
     pub(super) fn upstream_timeout(&mut self, now: Instant, network: &mut dyn Network) {
         self.upstreams.expire(now);
+        self.recipient_timeout(now, network);
         for upstream in 0..self.upstreams.len() {
             self.upstreams[upstream].failover.handle_timeout(now);
             self.perform_failover(upstream, now, network);

@@ -14,11 +14,14 @@ use sip::{Instant, Message, Method, Name, Rate, RateLimiter, SourceNetwork};
 use smallvec::SmallVec;
 
 use crate::branch::Key;
+use crate::local_addresses::{Flow, LocalAddresses};
 use crate::throttle::Admission;
 
 pub(crate) struct PasswordAttempts {
     burst: u32,
     counts: RateLimiter<(AccountHash, SourceNetwork)>,
+    /// The SUBSCRIBEs that have passed beyond `counts`.
+    further_keys: RateLimiter<(AccountHash, SourceNetwork)>,
     /// The sources whose last password for an account was wrong.
     refused: Cache<(AccountHash, SourceNetwork), ()>,
     /// The phones that have registered, each with the number of its REGISTERs that were refused since.
@@ -29,7 +32,7 @@ pub(crate) struct PasswordAttempts {
     admitted: Cache<Key, u64>,
 }
 
-/// The hash of the upstream's position, the user name and the realm.
+/// The hash of the upstream's position, the user name, and the realm if that is a served domain. Some PBXs accept any realm.
 type AccountHash = u64;
 
 struct Attempt {
@@ -40,6 +43,8 @@ struct Attempt {
     phone: SocketAddr,
 }
 
+/// The keys to which a phone may subscribe at once over a connection, before the upstream has answered.
+const MAX_KEYS: u32 = 128;
 /// An older request is not refunded, and its retransmission counts again.
 const MAX_REQUESTS: usize = 65_536;
 
@@ -49,6 +54,7 @@ impl PasswordAttempts {
         PasswordAttempts {
             burst: rate.burst,
             counts: RateLimiter::new(rate, max_entries),
+            further_keys: RateLimiter::new(Rate { burst: MAX_KEYS, ..rate }, max_entries),
             refused: Cache::new(max_entries),
             registered: Cache::new(max_entries),
             open: Cache::new(MAX_REQUESTS),
@@ -62,18 +68,20 @@ impl PasswordAttempts {
         key: Key,
         request: &Message,
         upstream: usize,
-        phone: SocketAddr,
+        from: &Flow,
+        local: &LocalAddresses,
         now: Instant,
     ) -> Admission {
         // A call can always be ended.
         if matches!(request.method(), Method::Ack | Method::Cancel | Method::Bye) {
             return Admission::Pass;
         }
-        let accounts = accounts_of(request, upstream);
+        let accounts = accounts_of(request, upstream, local);
         let fingerprint = placement::hash(&digests(request).collect::<Vec<_>>().concat());
         if accounts.is_empty() || self.admitted.peek(&key) == Some(&fingerprint) {
             return Admission::Pass;
         }
+        let phone = from.remote;
         let source = SourceNetwork::of(phone.ip());
         let mut counted = accounts.clone();
         counted.retain(|account| self.registered.peek(&(*account, phone)).is_none());
@@ -86,7 +94,16 @@ impl PasswordAttempts {
             }
             // Without a refusal so far this may be a phone that subscribes to many keys at once. Its retransmission finds room.
             let was_refused = self.refused.peek(&(*account, source)).is_some();
-            return if was_refused { Admission::Refuse } else { Admission::Drop };
+            if was_refused {
+                return Admission::Refuse;
+            }
+            // Over a connection there is no retransmission.
+            let is_key =
+                from.transport.reliable() && request.method() == Method::Subscribe && counted.len() == 1;
+            if is_key && self.further_keys.admit((*account, source), now).is_ok() {
+                return Admission::Pass;
+            }
+            return Admission::Drop;
         }
         self.admitted.insert(key, fingerprint);
         self.open.insert(key, Attempt { accounts, counted, phone });
@@ -134,12 +151,16 @@ impl PasswordAttempts {
     }
 }
 
-/// Returns the accounts in the digests of a request. All digests that cannot be parsed count as one account.
-fn accounts_of(request: &Message, upstream: usize) -> SmallVec<[AccountHash; 1]> {
+/// Returns the accounts in the digests of a request. All digests that cannot be parsed, or are ambiguous, count as one account.
+fn accounts_of(request: &Message, upstream: usize, local: &LocalAddresses) -> SmallVec<[AccountHash; 1]> {
     let mut accounts = SmallVec::<[AccountHash; 1]>::new();
     for line in digests(request) {
-        let name =
-            Credentials::parse(line).map(|digest| format!("{upstream} {} {}", digest.username, digest.realm));
+        let names =
+            line.windows(b"username".len()).filter(|word| word.eq_ignore_ascii_case(b"username")).count();
+        let name = Credentials::parse(line).filter(|_| names == 1).map(|digest| {
+            let domain = if local.serves(&digest.realm) { &*digest.realm } else { "" };
+            format!("{upstream} {} {domain}", digest.username)
+        });
         let account = placement::hash(name.unwrap_or_default().to_ascii_lowercase().as_bytes());
         if !accounts.contains(&account) {
             accounts.push(account);

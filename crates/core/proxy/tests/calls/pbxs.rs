@@ -341,6 +341,34 @@ fn a_retransmission_counts_as_another_password_only_with_another_digest() {
     }
 }
 
+#[test]
+fn a_phone_subscribes_to_30_keys_at_once_over_a_connection() {
+    let mut lab = Lab::with_entry(1, entry(PBX));
+    lab.proxy.set_founded_at_4();
+    let headers = "Event: call-info\r\nAuthorization: Digest username=\"alice\"\r\n";
+    let subscribe = request("SUBSCRIBE", "sip:701@lab.test", "alice@lab.test", headers);
+
+    for number in 0..30 {
+        lab.receive(
+            &numbered(&subscribe, number),
+            Flow { transport: Transport::Tcp, connection: 7, ..udp(PHONE) },
+        );
+    }
+
+    assert_eq!(lab.sent.to_servers.len(), 30);
+}
+
+#[test]
+fn the_sender_gets_the_202_if_no_manager_answers_about_the_recipient() {
+    let mut lab = Lab::with_entry(1, freeswitch());
+    lab.receive(&request("MESSAGE", "sip:bob@lab.test", "alice@lab.test", ""), udp(PHONE));
+    lab.answer_as_upstream(202);
+
+    lab.proxy.handle_timeout(Instant(2_500), &mut lab.sent);
+
+    assert_eq!(lab.statuses(), [202]);
+}
+
 impl Lab {
     fn with_entry(number: u8, entry: AddedUpstream) -> Lab {
         let mut lab =
@@ -401,7 +429,7 @@ fn numbered(request: &Message, number: u32) -> Message {
 
 fn with_password(user: &str, number: u32) -> Message {
     let digest = format!(
-        "Authorization: Digest username=\"{user}\", realm=\"lab.test\", nonce=\"n\", uri=\"sip:lab.test\", response=\"0\"\r\n"
+        "Authorization: Digest username=\"{user}\", realm=\"invented-{number}\", nonce=\"n\", uri=\"sip:lab.test\", response=\"0\"\r\n"
     );
     numbered(&request("REGISTER", "sip:lab.test", &format!("{user}@lab.test"), &digest), number)
 }
