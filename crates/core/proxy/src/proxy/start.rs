@@ -21,7 +21,7 @@ impl Proxy {
 
     /// Answers 503 to a request that may belong to an unknown upstream. Returns whether the request is such a request.
     pub(super) fn is_too_early(&self, request: &Message, from: &Flow, network: &mut dyn Network) -> bool {
-        if !self.awaits_upstreams || request.method() == Method::Publish {
+        if !self.awaits_upstreams {
             return false;
         }
         if self.forwarder.is_in_dialog(request)
