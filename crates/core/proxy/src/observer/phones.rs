@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use limits::Cache;
 use placement::PresentityKey;
-use sip::control::{PbxVouch, VouchFlaw};
+use sip::control::{BindingFinding, PbxVouch, VouchFlaw};
 use sip::header::{Contacts, NameAddr};
 use sip::{Instant, Message, digest};
 
@@ -36,7 +36,7 @@ pub struct Phones {
     /// The users of calls whose first INVITE has no final response yet.
     invited: Cache<Key, PresentityKey>,
     /// The bindings whose report has no response yet.
-    sent: Cache<Key, BindingKey>,
+    sent: Cache<Key, SentReport>,
     changed: BTreeSet<BindingKey>,
     removals: Removals,
     refused: u64,
@@ -48,6 +48,13 @@ struct OpenRegister {
     contacts: Vec<(String, bool)>,
     is_proxied: bool,
     vouch: Option<PbxVouch>,
+}
+
+struct SentReport {
+    key: BindingKey,
+    at: Instant,
+    /// The CSeq and the flow, if the report may be a vouch.
+    vouch: Option<(u32, Flow)>,
 }
 
 /// The remote end of a flow.
@@ -292,9 +299,10 @@ impl Phones {
             let expires = binding.expires_at - now + longer;
             (binding.reported_until, binding.retry_at) = (now + expires, Some(now + RETRY));
             let change = binding.change(&key.contact, expires, false);
+            let vouch = binding.vouch.map(|_| (binding.cseq, binding.flow));
             self.schedule(&key, now);
             let user = key.user.clone();
-            self.sent.insert(report, key);
+            self.sent.insert(report, SentReport { key, at: now, vouch });
             return Some(ObserverReport { key: report, user, change });
         }
         None
@@ -302,15 +310,19 @@ impl Phones {
 
     pub fn confirmed(&mut self, report: Key) {
         self.removals.confirmed(report);
-        if let Some(binding) = self.sent.remove(&report).and_then(|key| self.known.get_mut(&key)) {
+        let Some(SentReport { key, at, vouch }) = self.sent.remove(&report) else { return };
+        if let Some(binding) = self.known.get_mut(&key) {
             binding.retry_at = None;
+        } else if let Some((cseq, flow)) = vouch {
+            // The binding has ended meanwhile, and its removal may have overtaken this report.
+            self.report_finding(&key, cseq, flow, BindingFinding::Unlisted, at);
         }
     }
 
     /// A removal or a vouch is reported again after `wait`.
     pub fn failed(&mut self, report: Key, wait: Duration, now: Instant) {
         self.removals.failed(report, now + wait);
-        let Some(key) = self.sent.remove(&report) else { return };
+        let Some(SentReport { key, .. }) = self.sent.remove(&report) else { return };
         if let Some(binding) = self.known.get_mut(&key) {
             binding.retry_at = Some(now + if binding.vouch.is_some() { wait } else { RETRY });
             self.schedule(&key, now);

@@ -90,7 +90,7 @@ impl Phones {
         self.report_finding(key, cseq, flow, finding, now);
     }
 
-    fn report_finding(
+    pub(super) fn report_finding(
         &mut self,
         key: &BindingKey,
         cseq: u32,
@@ -115,6 +115,7 @@ impl Phones {
 
 #[cfg(test)]
 mod tests {
+    use sip::control::PbxVouch;
     use sip::{Message, MessageLimits, Transport};
 
     use super::*;
@@ -180,6 +181,20 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_vouch_that_is_stored_after_its_log_out_is_removed_again() {
+        let mut phones = Phones::new(&ProxyLimits::default());
+        register(&mut phones, DESK, 600, &[DESK]);
+        phones.poll_report(Key(1), START).expect("the vouch");
+        register(&mut phones, DESK, 0, &[]);
+        phones.poll_report(Key(2), START).expect("the log-out");
+
+        phones.confirmed(Key(2));
+        phones.confirmed(Key(1));
+
+        assert_eq!(finding_at(&mut phones, START), Some(BindingFinding::Unlisted));
+    }
+
     fn flow() -> Flow {
         Flow {
             transport: Transport::Tcp,
@@ -191,6 +206,14 @@ mod tests {
 
     /// Returns the phones after a REGISTER whose report is confirmed.
     fn registered(contact: &str, expires: u32, listed: &[&str]) -> Phones {
+        let mut phones = Phones::new(&ProxyLimits::default());
+        register(&mut phones, contact, expires, listed);
+        phones.poll_report(Key(8), START).expect("the report of the REGISTER");
+        phones.confirmed(Key(8));
+        phones
+    }
+
+    fn register(phones: &mut Phones, contact: &str, expires: u32, listed: &[&str]) {
         let parse = |text: String| {
             Message::parse(text.replace('\n', "\r\n").into(), &MessageLimits::default()).unwrap()
         };
@@ -205,13 +228,10 @@ mod tests {
         registrations.ask(Key(7), &request, &flow(), None);
         let asked = registrations.accepted(Key(7), &response).unwrap();
 
-        let mut phones = Phones::new(&ProxyLimits::default());
+        let vouch = Some(PbxVouch { nonce: 7, flaw: None });
         phones.asked(Key(7), &request);
-        phones.accepted(Key(7), asked.user.clone(), Listing::of(&asked, &response, false, START), None);
+        phones.accepted(Key(7), asked.user.clone(), Listing::of(&asked, &response, false, START), vouch);
         phones.answered(Key(7), &response, &flow(), true, START);
-        phones.poll_report(Key(8), START).expect("the report of the REGISTER");
-        phones.confirmed(Key(8));
-        phones
     }
 
     fn finding_at(phones: &mut Phones, now: Instant) -> Option<BindingFinding> {
