@@ -11,8 +11,8 @@ use control_link::{
     SessionOutput, Wish,
 };
 use metrics::counter;
-use placement::PresentityKey;
-use sip::Instant;
+use placement::{GroupId, PresentityKey};
+use sip::{Instant, Rate, RateLimiter};
 use tls::Protocol;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -29,7 +29,7 @@ use crate::pbxs::Pbxs;
 pub struct ControlTask {
     pbx: Arc<CheckedPbx>,
     news: watch::Sender<News>,
-    calls: mpsc::Sender<(String, CallOrder)>,
+    calls: mpsc::Sender<(CallOrigin, CallOrder)>,
     task: AbortHandle,
 }
 
@@ -60,6 +60,9 @@ pub struct CallOrder {
     pub reply: oneshot::Sender<Result<(), CallRefusal>>,
 }
 
+/// The group and the domain of a user who starts a call.
+type CallOrigin = (GroupId, String);
+
 /// Why [`try_control`] has failed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ControlFailure {
@@ -83,7 +86,8 @@ struct Task<T> {
     has_lease: Box<dyn Fn() -> bool + Send + Sync>,
     news: watch::Sender<News>,
     has_news: watch::Receiver<News>,
-    calls: mpsc::Receiver<(String, CallOrder)>,
+    calls: mpsc::Receiver<(CallOrigin, CallOrder)>,
+    call_rates: RateLimiter<CallOrigin>,
     replies: BTreeMap<ActionId, oneshot::Sender<Result<(), CallRefusal>>>,
     events: mpsc::Sender<T>,
     wrap: Box<dyn Fn(ControlEvent) -> T + Send + Sync>,
@@ -109,6 +113,7 @@ enum Failure {
 
 const NO_CONTROL: &str = "the PBX has no control link";
 const QUEUE: usize = 256;
+const MAX_CALL_ORIGINS: usize = 10_000;
 const READ_BYTES: usize = 16 * 1024;
 /// The addresses of one host that are tried, and the time for each connection and each write.
 const MAX_ADDRESSES: usize = 3;
@@ -135,6 +140,7 @@ impl ControlTask {
         session.set_hosts(pbx.hosts(domains), Instant(0));
         let (news, has_news) = watch::channel(News::default());
         let (calls, called) = mpsc::channel(QUEUE);
+        let burst = all.limits.calls_per_minute;
         let task = Task {
             session,
             label: pbx.label().to_owned(),
@@ -144,6 +150,10 @@ impl ControlTask {
             news: news.clone(),
             has_news,
             calls: called,
+            call_rates: RateLimiter::new(
+                Rate { per_second: f64::from(burst) / 60.0, burst },
+                MAX_CALL_ORIGINS,
+            ),
             replies: BTreeMap::new(),
             events,
             wrap: Box::new(wrap),
@@ -170,8 +180,8 @@ impl ControlTask {
         self.news.send_modify(|news| drop(news.wishes.insert(wish.user.clone(), wish)));
     }
 
-    pub fn call(&self, domain: String, order: CallOrder) {
-        if let Err(full) = self.calls.try_send((domain, order)) {
+    pub fn call(&self, origin: CallOrigin, order: CallOrder) {
+        if let Err(full) = self.calls.try_send((origin, order)) {
             let (_, order) = full.into_inner();
             let _ = order.reply.send(Err(CallRefusal::NotConnected));
         }
@@ -249,7 +259,7 @@ impl<T: Send> Task<T> {
             tokio::select! {
                 result = &mut work => return result,
                 Ok(()) = self.has_news.changed() => self.take_news(),
-                Some((domain, order)) = self.calls.recv() => self.handle_call(&domain, order),
+                Some((origin, order)) = self.calls.recv() => self.handle_call(origin, order),
             }
             let _ = self.perform(&mut tokio::io::empty()).await;
         }
@@ -297,8 +307,8 @@ impl<T: Send> Task<T> {
                 }
             }
             Ok(()) = self.has_news.changed() => self.take_news(),
-            Some((domain, order)) = self.calls.recv() => {
-                self.handle_call(&domain, order);
+            Some((origin, order)) = self.calls.recv() => {
+                self.handle_call(origin, order);
                 self.perform(socket).await?;
             }
             () = sleep_until(wake_at) => {}
@@ -320,11 +330,19 @@ impl<T: Send> Task<T> {
         }
     }
 
-    fn handle_call(&mut self, domain: &str, CallOrder { names, kind, number, deadline, reply }: CallOrder) {
-        let started = if (self.has_lease)() && Clock::now() < deadline && !reply.is_closed() {
-            self.session.call(domain, &names, kind, &number, self.now())
-        } else {
+    fn handle_call(
+        &mut self,
+        origin: CallOrigin,
+        CallOrder { names, kind, number, deadline, reply }: CallOrder,
+    ) {
+        let now = self.now();
+        let started = if !(self.has_lease)() || deadline <= Clock::now() || reply.is_closed() {
             Err(CallRefusal::NotConnected)
+        } else if let Err(limit) = self.call_rates.admit(origin.clone(), now) {
+            Err(CallRefusal::TooOften(limit.retry_after))
+        } else {
+            let started = self.session.call(&origin.1, &names, kind, &number, now);
+            started.inspect_err(|_| self.call_rates.refund(origin, now))
         };
         match started {
             Ok(id) => drop(self.replies.insert(id, reply)),

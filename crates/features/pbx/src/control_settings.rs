@@ -194,7 +194,6 @@ impl Calls {
             channel: template("ami.calls.channel", &self.channel, "PJSIP/{user}")?,
             context: name("ami.calls.context", &self.context)?,
             pickup: self.pickup.as_ref().map(|prefix| name("ami.calls.pickup", prefix)).transpose()?,
-            all_per_minute: limits.calls_per_minute,
         })
     }
 }
@@ -233,7 +232,6 @@ impl EventSocketCalls {
                 .as_ref()
                 .map(|prefix| name("event_socket.calls.pickup", prefix))
                 .transpose()?,
-            all_per_minute: limits.calls_per_minute,
         })
     }
 }

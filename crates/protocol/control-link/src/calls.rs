@@ -14,9 +14,8 @@ pub struct CallSettings {
     pub allowed: Numbers,
     /// The prefix of directed pickup; `None` disables pickup.
     pub pickup: Option<String>,
-    /// The most calls of one user per minute, and of all users of a domain.
+    /// The most calls of one user per minute.
     pub per_minute: u32,
-    pub all_per_minute: u32,
 }
 
 /// Numbers, and patterns as in Asterisk's dialplan.
@@ -33,11 +32,8 @@ pub enum CallKind {
     PickUp,
 }
 
-/// Limits the calls per minute.
-pub(crate) struct CallRates {
-    of_user: RateLimiter<String>,
-    of_domain: RateLimiter<String>,
-}
+/// Limits the calls of each user.
+pub(crate) struct CallRates(RateLimiter<String>);
 
 /// Why no call was started.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -66,7 +62,7 @@ pub enum CallRefusal {
 
 /// How long the user's own phone rings.
 pub(crate) const RING_SECONDS: u32 = 30;
-/// The users, and the domains, whose recent calls are counted.
+/// The users whose recent calls are counted.
 const MAX_COUNTED: usize = 10_000;
 
 impl CallSettings {
@@ -86,23 +82,14 @@ impl CallSettings {
 
 impl CallRates {
     pub fn new(settings: Option<&CallSettings>) -> CallRates {
-        let limiter = |calls: u32| {
-            RateLimiter::new(Rate { per_second: f64::from(calls) / 60.0, burst: calls }, MAX_COUNTED)
-        };
-        CallRates {
-            of_user: limiter(settings.map_or(1, |calls| calls.per_minute)),
-            of_domain: limiter(settings.map_or(1, |calls| calls.all_per_minute)),
-        }
+        let calls = settings.map_or(1, |calls| calls.per_minute);
+        CallRates(RateLimiter::new(Rate { per_second: f64::from(calls) / 60.0, burst: calls }, MAX_COUNTED))
     }
 
     pub fn admit(&mut self, extension: &str, domain: &str, now: Instant) -> Result<(), CallRefusal> {
-        let user = format!("{extension}@{domain}");
-        self.of_user.admit(user.clone(), now).map_err(|limit| CallRefusal::TooOften(limit.retry_after))?;
-        if let Err(limit) = self.of_domain.admit(domain.to_owned(), now) {
-            self.of_user.refund(user, now);
-            return Err(CallRefusal::TooOften(limit.retry_after));
-        }
-        Ok(())
+        self.0
+            .admit(format!("{extension}@{domain}"), now)
+            .map_err(|limit| CallRefusal::TooOften(limit.retry_after))
     }
 }
 
@@ -147,8 +134,7 @@ mod tests {
         let mut allowed = Numbers::default();
         allowed.add("100-149, _2XX; 0043*, 600.0, echo").unwrap();
         let (channel, context) = (NameTemplate::parse("PJSIP/{user}").unwrap(), String::new());
-        let settings =
-            CallSettings { channel, context, allowed, pickup: None, per_minute: 1, all_per_minute: 1 };
+        let settings = CallSettings { channel, context, allowed, pickup: None, per_minute: 1 };
         let dialled = |typed| settings.dialled(CallKind::Dial, typed);
 
         let numbers = ["149", "250", "0043 (0)1 23", "600", "echo"].map(|typed| dialled(typed).unwrap());

@@ -213,14 +213,7 @@ fn a_call_rings_the_own_phone_and_no_number_adds_an_argument() {
     let mut allowed = Numbers::default();
     allowed.add("_1., undef").unwrap();
     let channel = NameTemplate::parse("user/{user}").unwrap();
-    let calls = CallSettings {
-        channel,
-        context: String::new(),
-        allowed,
-        pickup: None,
-        per_minute: 1,
-        all_per_minute: 9,
-    };
+    let calls = CallSettings { channel, context: String::new(), allowed, pickup: None, per_minute: 1 };
     let mut pbx = Pbx::connected(SwitchSettings { calls: Some(calls), ..settings() });
 
     for number in ["1\n\napi status:", "1${x}", "1'", "&echo()", "1,2", "undef", "900"] {

@@ -693,7 +693,6 @@ fn with_calls() -> AmiSessionSettings {
         allowed,
         pickup: Some("**".into()),
         per_minute: 2,
-        all_per_minute: 60,
     };
     AmiSessionSettings { calls: Some(calls), ..settings() }
 }

@@ -323,21 +323,21 @@ impl HubTask {
             }
             Some(Kind::Call(order)) => {
                 let outgoing = leader.outgoing.clone();
-                self.start_call(order, outgoing);
+                self.start_call(group, order, outgoing);
             }
             Some(Kind::Login(report)) => self.handle_login(group, report),
             Some(Kind::Begin(_)) | None => debug!(%group, "Ignored an unexpected message of a PBX stream"),
         }
     }
 
-    fn start_call(&self, order: v1::PbxCallOrder, outgoing: mpsc::Sender<v1::FromPbxHub>) {
+    fn start_call(&self, group: GroupId, order: v1::PbxCallOrder, outgoing: mpsc::Sender<v1::FromPbxHub>) {
         let v1::PbxCallOrder { id, domain, names, number, is_pickup, deadline } = order;
         let time_left = Duration::from_millis(deadline.saturating_sub(self.system.now().log));
         let deadline = Instant::now() + time_left.min(MAX_CALL_WAIT);
         let kind = if is_pickup { CallKind::PickUp } else { CallKind::Dial };
         let (reply, result) = oneshot::channel();
         match self.links.values().find(|link| link.domains.contains(&domain)) {
-            Some(link) => link.task.call(domain, CallOrder { names, kind, number, deadline, reply }),
+            Some(link) => link.task.call((group, domain), CallOrder { names, kind, number, deadline, reply }),
             None => drop(reply.send(Err(CallRefusal::NotConnected))),
         }
         tokio::spawn(async move {
