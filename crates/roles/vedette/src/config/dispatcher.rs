@@ -155,12 +155,7 @@ impl Settings {
                 None,
             ),
             domain_upstreams: problems.take(own.domain_upstreams(&self.domains), Vec::new()),
-            // Tenants name PBXs, so these get no client certificate.
-            pbx_tls: tls::ExternalTls::for_pbx(
-                "pbx",
-                tls::ExternalTlsFiles { ca: own.upstream_ca.clone(), own: None },
-            )
-            .ok(),
+            pbx_tls: tls::ExternalTls::for_pbx("pbx", own.pbx_tls_files()).ok(),
             proxy: proxy::ProxySettings {
                 trusted_peers: problems
                     .take(networks("dispatcher.trusted_peers", &own.trusted_peers), Vec::new()),
@@ -234,6 +229,16 @@ impl Dispatcher {
     pub(super) fn client_certificate(&self) -> Option<(PathBuf, PathBuf)> {
         let own = self.client_cert.clone().zip(self.client_key.clone());
         own.or_else(|| self.cert.clone().zip(self.key.clone()))
+    }
+
+    /// Returns the files for PBXs that are no upstream. Tenants can name any server as their PBX, so the client certificate goes only
+    /// to servers that the operator's own CA file admits.
+    fn pbx_tls_files(&self) -> tls::ExternalTlsFiles {
+        let own = self.client_cert.clone().zip(self.client_key.clone());
+        tls::ExternalTlsFiles {
+            ca: self.upstream_ca.clone(),
+            own: own.filter(|_| self.upstream_ca.is_some()),
+        }
     }
 
     /// Returns `None` if no CA is trusted, which matters only when a PBX with TLS is added.
@@ -372,6 +377,19 @@ mod tests {
         dispatcher.client_key = Some("b.key".into());
         assert_eq!(dispatcher.client_certificate(), Some(("b.crt".into(), "b.key".into())));
         assert!(format!("{:#}", dispatcher.added_upstream_tls().unwrap_err()).contains("b.crt"));
+    }
+
+    #[test]
+    fn a_pbx_gets_the_client_certificate_only_with_a_ca_file() {
+        let mut dispatcher = Dispatcher {
+            client_cert: Some("b.crt".into()),
+            client_key: Some("b.key".into()),
+            ..Dispatcher::default()
+        };
+        assert_eq!(dispatcher.pbx_tls_files().own, None);
+
+        dispatcher.upstream_ca = Some("ca.crt".into());
+        assert_eq!(dispatcher.pbx_tls_files().own, Some(("b.crt".into(), "b.key".into())));
     }
 
     #[test]
