@@ -72,14 +72,14 @@ impl PbxClient {
         pbx: &CheckedPbx,
         servers: &[RemoteServer],
     ) -> Result<(RemoteServer, PbxResponse), String> {
-        let mut failure = "the PBX has no address".to_owned();
+        let mut first_failure = None;
         for server in servers {
             match self.exchange(pbx, server)?.send("OPTIONS", &registrar(pbx), &[]).await {
                 Ok(response) => return Ok((server.clone(), PbxResponse::of(&response))),
-                Err(reason) => failure = reason,
+                Err(reason) => first_failure = first_failure.or(Some(reason)),
             }
         }
-        Err(failure)
+        Err(first_failure.unwrap_or_else(|| "the PBX has no address".to_owned()))
     }
 
     /// Sends a REGISTER without a Contact, which changes nothing, and does not answer its challenge.

@@ -53,7 +53,7 @@ static SECTIONS: [(&str, &[Setting]); 8] = [
     (
         "Subscriptions by SIP",
         &[
-            setting("host", "Host in its addresses", "that of the server by default", Text),
+            setting("host", "Host in its addresses", "rarely needed; the check shows the default", Text),
             setting("user", "Account at the PBX", "", Text),
             setting("password", "Password", "", Secret),
             setting("auth_user", "Name in the digest", "the account by default", Text),
