@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use calendars::Calendars;
 use facts::Fact;
-use pbx::{PbxSources, Watched};
+use pbx::PbxSources;
 use placement::{PresentityKey, Slot};
 use proto::v1::command::Kind;
 use quiet_hours::QuietHours;
@@ -275,8 +275,7 @@ impl Jobs {
     /// Reads which users are in watched lists. Call it after each [`Self::tick`].
     pub fn follow_lists(&mut self, cx: &Context<'_>, lists: &mut ListWatchers) {
         for (key, is_in_list) in lists.take_changed(std::mem::take(&mut self.needs_lists)) {
-            let mailbox = lists.has_mailbox_of(&key);
-            self.pbx.set_in_lists(key, Watched { status: is_in_list, mailbox });
+            self.pbx.set_in_list(key, is_in_list);
         }
         self.wake_pbx(cx);
     }

@@ -76,7 +76,7 @@ struct Known {
     addresses: BTreeSet<PresentityKey>,
     aliases: BTreeSet<PresentityKey>,
     watched: Watched,
-    in_lists: Watched,
+    is_in_list: bool,
     count_watchers_at: Instant,
     /// Until then a proposed command may still store a source, which a visit must find.
     proposed_until: Instant,
@@ -94,9 +94,9 @@ struct Subscribed {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Watched {
-    pub status: bool,
-    pub mailbox: bool,
+struct Watched {
+    status: bool,
+    mailbox: bool,
 }
 
 /// A subscription at a PBX: the main address of the user, the subscribed address, and the package.
@@ -190,7 +190,7 @@ impl PbxSources {
             self.forget_reported(&domain);
             // Without a PBX the changes of lists are not followed.
             let of_domain = self.names.iter_mut().filter(|(key, _)| key.domain() == domain);
-            of_domain.for_each(|(_, known)| known.in_lists = Watched::default());
+            of_domain.for_each(|(_, known)| known.is_in_list = false);
             return false;
         };
         self.begin(&pbx, now);
@@ -231,11 +231,11 @@ impl PbxSources {
         }
     }
 
-    /// Sets what the watched lists show of a user.
-    pub(super) fn set_in_lists(&mut self, key: PresentityKey, in_lists: Watched) {
+    /// Sets whether a user is an entry of any watched list.
+    pub fn set_in_list(&mut self, key: PresentityKey, is_in_list: bool) {
         if self.inherited.is_some() && self.has_pbx(key.domain()) {
             let known = self.names.entry(key.clone()).or_default();
-            known.watched.status |= std::mem::replace(&mut known.in_lists, in_lists).status;
+            known.watched.status |= std::mem::replace(&mut known.is_in_list, is_in_list);
             self.woken.push(key);
         }
     }

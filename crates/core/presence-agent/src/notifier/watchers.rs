@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use placement::PresentityKey;
 use presence::compositor::{Composed, View};
-use presence::package::{Facts, ListedWatcher, MAILBOX, Package};
+use presence::package::{Facts, ListedWatcher, Package};
 
 use super::Notifier;
 use crate::api::{ExplainedSubscription, WatcherState};
@@ -23,8 +23,6 @@ pub(crate) struct ListWatchers {
     index: BTreeMap<(PresentityKey, SubscriptionId), WatcherStatus>,
     /// The presentities whose lists have changed since [`Self::take_changed`].
     changed: BTreeSet<PresentityKey>,
-    /// The few lists whose entries are mailboxes.
-    of_mailboxes: BTreeSet<SubscriptionId>,
 }
 
 /// A watch of a presentity.
@@ -54,10 +52,6 @@ impl ListWatchers {
             keys.extend(self.index.keys().map(|(key, _)| key.clone()));
         }
         keys.into_iter().map(|key| (key.clone(), self.of(&key).next().is_some())).collect()
-    }
-
-    pub fn has_mailbox_of(&self, key: &PresentityKey) -> bool {
-        self.of_mailboxes.iter().any(|id| self.index.contains_key(&(key.clone(), *id)))
     }
 
     /// Takes the record of a subscription, `None` if it has ended. `entries` replace the recorded watches, and count as allowed by
@@ -101,11 +95,6 @@ impl ListWatchers {
             if self.index.insert((key.clone(), id), *billing) != Some(*billing) {
                 changed.push(key.clone());
             }
-        }
-        if subscription.as_ref().is_some_and(|list| list.dialog.package().name == MAILBOX) {
-            self.of_mailboxes.insert(id);
-        } else {
-            self.of_mailboxes.remove(&id);
         }
         self.changed.extend(changed.iter().cloned());
         self.lists

@@ -152,17 +152,13 @@ impl Office {
     }
 
     pub fn watch_list(&mut self, watcher: &str, users: &[&str]) -> String {
-        self.watch_list_of(watcher, users, "dialog")
-    }
-
-    pub fn watch_list_of(&mut self, watcher: &str, users: &[&str], event: &str) -> String {
         let entries: String = users.iter().map(|user| format!("<entry uri='sip:{user}'/>")).collect();
         let list = format!(
             "<resource-lists xmlns='urn:ietf:params:xml:ns:resource-lists'><list>{entries}</list></resource-lists>"
         );
-        let headers = "Expires: 3600\r\nRequire: recipient-list-subscribe\r\nSupported: eventlist\r\n\
+        let headers = "Event: dialog\r\nExpires: 3600\r\nRequire: recipient-list-subscribe\r\nSupported: eventlist\r\n\
             Content-Type: application/resource-lists+xml\r\nContent-Disposition: recipient-list\r\n";
-        let call = self.subscribe(watcher, "rls@lab.test", &format!("Event: {event}\r\n{headers}"), &list);
+        let call = self.subscribe(watcher, "rls@lab.test", headers, &list);
         self.wait(500);
         call
     }

@@ -72,7 +72,7 @@ impl Job for PbxSources {
             .is_some_and(|pbx| known.all_addresses(key).any(|one| pbx.listed.contains(one)));
         let is_needed = self.pbxs.contains_key(key.domain())
             && (is_listed
-                || known.in_lists.status
+                || known.is_in_list
                 || known.watched != Watched::default()
                 || !known.reported.is_empty()
                 || !known.aliases.is_empty());
@@ -121,8 +121,8 @@ impl PbxSources {
         cx: &mut Context<'_>,
     ) {
         let remote = pbx.and_then(|pbx| Some((pbx, pbx.remote.as_ref()?))).filter(|_| known.main.is_some());
-        let status = known.watched.status || known.in_lists.status || is_listed;
-        let mailbox = known.watched.mailbox || known.in_lists.mailbox || is_listed;
+        let status = known.watched.status || known.is_in_list || is_listed;
+        let mailbox = known.watched.mailbox || is_listed;
         let events = [(package::DIALOG, status), (package::PRESENCE, status), (package::MAILBOX, mailbox)];
         let events = events
             .into_iter()

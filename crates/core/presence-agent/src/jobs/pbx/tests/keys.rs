@@ -53,16 +53,6 @@ fn with_an_account_a_parking_key_lights_alone_and_in_a_list() {
 }
 
 #[test]
-fn a_mailbox_in_a_list_is_subscribed_to() {
-    let mut office = beside(pbx());
-
-    let list = office.watch_list_of(DESK, &[DESK], package::MAILBOX);
-    office.wait(1_000);
-
-    assert!(office.shown(&list).contains("Voice-Message: 2/0"), "{}", office.shown(&list));
-}
-
-#[test]
 fn do_not_disturb_at_an_upstream_lights_the_lamp_and_is_no_call() {
     let mut office = beside(Pbx { remote: None, is_upstream: true, has_control_link: true, ..pbx() });
     let lamp = office.watch(BOB, DESK, "dialog");

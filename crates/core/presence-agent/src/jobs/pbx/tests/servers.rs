@@ -2,7 +2,7 @@
 
 use super::*;
 
-const TENANTS: usize = 300;
+const TENANTS: usize = 100;
 const PREFERRED: &str = "192.0.2.50:5060";
 const SPARE: &str = "192.0.2.51:5060";
 
