@@ -148,7 +148,9 @@ mod tests {
                 false,
             ),
         ] {
-            let mut manager = Manager::start(config(true), None);
+            let mut config = config(true);
+            config.settings.confirm_unlisted_watchers = Some(false);
+            let mut manager = Manager::start(config, None);
             for (fact, document) in [(Fact::Rules, POLITE_BLOCK), (Fact::CallRules, rules)] {
                 manager.apply(Kind::SetDocument(v1::SetDocument {
                     presentity: ALICE.into(),

@@ -53,6 +53,8 @@ pub(super) struct Name {
 struct Channel {
     leg: Leg,
     slot: Option<Account>,
+    /// The user has started the call through an API. The switch replaces the caller id, which shows that, when the other party answers.
+    is_own_call: bool,
     /// Only a list that is asked for from this time on may correct the channel.
     settled_at: Instant,
 }
@@ -160,7 +162,13 @@ impl Switch {
             return;
         }
         let slot = known.and_then(|known| known.slot.clone());
-        self.put(Channel { leg, slot, settled_at: now + DATABASE_LAG });
+        let has_own_number = leg
+            .caller
+            .as_ref()
+            .zip(leg.account.as_ref())
+            .is_some_and(|(caller, account)| caller.number == account.user());
+        let is_own_call = known.map_or(has_own_number, |known| known.is_own_call);
+        self.put(Channel { leg, slot, is_own_call, settled_at: now + DATABASE_LAG });
     }
 
     pub fn set_slot(&mut self, id: &str, slot: Option<&ParkingSlot>) {
@@ -180,7 +188,7 @@ impl Switch {
         for leg in listed {
             unlisted.remove(&leg.id);
             let Some(mut known) = self.channels.get(&leg.id).cloned() else {
-                self.put(Channel { leg, slot: None, settled_at: asked_at });
+                self.put(Channel { leg, slot: None, is_own_call: false, settled_at: asked_at });
                 continue;
             };
             // A row says less than an event: neither whether a ringing channel was answered before, nor whether the caller is anonymous.
@@ -318,7 +326,7 @@ impl Channel {
         CallDialog {
             id: id.clone().into(),
             identifiers: None,
-            direction: Some(if is_caller && !is_parked {
+            direction: Some(if (is_caller || self.is_own_call) && !is_parked {
                 Direction::Initiator
             } else {
                 Direction::Recipient

@@ -128,6 +128,19 @@ fn a_missed_call_at_two_phones_shows_once_and_never_as_answered() {
 }
 
 #[test]
+fn a_call_that_first_rings_the_own_phone_stays_outgoing() {
+    let mut pbx = Pbx::connected(settings());
+
+    pbx.event(&json!({
+        "Event-Name": "CHANNEL_CALLSTATE", "Unique-ID": "a", "Channel-Call-State": "RINGING",
+        "Call-Direction": "outbound", "Channel-Presence-ID": ANNA, "Caller-Caller-ID-Number": "101",
+    }));
+    pbx.channel("a", "ACTIVE", "answered");
+
+    assert_eq!(pbx.calls(ANNA), ["initiator early ", "initiator confirmed sip:102@acme.example"]);
+}
+
+#[test]
 fn neither_a_late_event_nor_a_late_list_revives_a_call() {
     let mut pbx = Pbx::connected(settings());
     pbx.list_channels(&[row("a", ANNA, "ACTIVE")]);

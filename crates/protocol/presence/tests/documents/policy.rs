@@ -106,10 +106,10 @@ fn a_person_who_chats_is_closed_for_calls_and_open_for_messages() {
     let phone = tuple("phone", "open", "");
     let pager = tuple("pager", "open", "<contact>im:alice@lab.test</contact>");
 
-    shows(&composed(&[&chat, &phone], false), &[("phone", CLOSED), ("text", OPEN)]);
-    shows(&composed(&[&chat, &phone, &pager], false), &[("phone", CLOSED), ("pager", OPEN)]);
-    shows(&composed(&[&chat, &pager], false), &[("voice", CLOSED), ("pager", OPEN)]);
-    shows(&composed(&[&chat], true), &[("reachability", CLOSED), ("text", OPEN)]);
+    shows(&composed(&[&chat, &phone], false), &[("text", OPEN), ("phone", CLOSED)]);
+    shows(&composed(&[&chat, &phone, &pager], false), &[("pager", OPEN), ("phone", CLOSED)]);
+    shows(&composed(&[&chat, &pager], false), &[("pager", OPEN), ("voice", CLOSED)]);
+    shows(&composed(&[&chat], true), &[("text", OPEN), ("reachability", CLOSED)]);
     shows(&composed(&[&chat], false), &[("reachability", CLOSED)]);
     let off = tuple("phone", "closed", "");
     shows(&composed(&[&chat, &off], true), &[("phone", CLOSED)]);
