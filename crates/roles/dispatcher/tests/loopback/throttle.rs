@@ -15,7 +15,9 @@ async fn a_flood_of_one_source_does_not_reach_managers_and_does_not_affect_other
     let server = throttling(&[&manager]).await;
     let (flooder, other) = (phone("127.0.0.2").await, phone("127.0.0.3").await);
     let refusal = flood_until_refused(&flooder, &server, &mut manager).await;
-    assert_eq!((refusal.status(), refusal.extension("Retry-After")), (Some(480), Some(&b"5"[..])));
+    assert_eq!(refusal.status(), Some(480));
+    // The wait is spread by Call-ID, and a slow machine refuses a later request first.
+    assert!(matches!(refusal.retry_after(), Some(5..=10)), "{refusal:?}");
 
     for n in 0..1_000 {
         flooder.send(subscribe(&flooder, &format!("more-{n}")), server.public).await;
@@ -42,6 +44,9 @@ async fn credentials_and_dialogs_are_admitted_from_a_source_that_floods() {
     let flooder = phone("127.0.0.2").await;
     flooder.send(subscribe(&flooder, "mine"), server.public).await;
     let mine = manager.receive().await;
+    // An unanswered request would be sent to the manager again.
+    manager.answer(&mine, 200);
+    assert_eq!(flooder.receive().await.0.status(), Some(200));
     let route = std::str::from_utf8(mine.values(sip::Name::RecordRoute).next().unwrap()).unwrap();
     let refresh = subscribe(&flooder, "refresh").replace("Event:", &format!("Route: {route}\r\nEvent:"));
     let refresh = refresh.replace("To: <sip:bob@lab.test>", "To: <sip:bob@lab.test>;tag=ours");

@@ -314,7 +314,7 @@ async fn a_stalled_handshake_is_closed_and_makes_room() {
     let listeners = [(ListenerProtocol::Tls, V4), (ListenerProtocol::Ws, V4), (ListenerProtocol::Wss, V4)];
     let lab = Lab::of(&manager, &listeners, |config| {
         config.limits.connections_per_source = 1;
-        config.timings.handshake = Duration::from_millis(100);
+        config.timings.handshake = Duration::from_millis(500);
     })
     .await;
 
