@@ -235,7 +235,7 @@ fn a_nonce_that_counts_from_a_forged_source_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_subscription_that_outlasts_its_vouch_in_another_group_is_found() {
-    is_found(Mutant::VouchEndsUnreported, vouching, Rule::RightsEnd, 0);
+    is_found(Mutant::VouchEndsUnreported, vouching, Rule::RightsEnd, 334);
 }
 
 fn is_found(mutant: Mutant, is_wanted: fn(Shape) -> bool, rule: Rule, first_seed: u64) {

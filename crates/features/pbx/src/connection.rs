@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use control_link::{
-    ActionId, CallKind, CallRefusal, ControlSession, ListedExtensions, Listing, Loss, PbxHosts,
+    ActionId, AmiListing, CallKind, CallRefusal, ControlSession, ListedExtensions, Loss, PbxHosts,
     SessionOutput, Wish,
 };
 use metrics::counter;
@@ -452,7 +452,7 @@ pub async fn list_extensions(pbx: Arc<CheckedPbx>, all: &Pbxs) -> Result<ListedE
         return Err("it has no AMI".to_owned());
     };
     let list = async {
-        let mut listing = Listing::new(settings);
+        let mut listing = AmiListing::new(settings);
         let mut buffer = vec![0; READ_BYTES];
         let mut socket = connect(pbx, all.resolver.clone(), all.tls.clone()).await?;
         loop {

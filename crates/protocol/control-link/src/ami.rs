@@ -15,7 +15,7 @@ mod message;
 mod session;
 
 pub use lamps::LampSettings;
-pub use listing::{ListedExtensions, Listing};
+pub use listing::{AmiListing, ListedExtensions};
 pub use session::AmiSession;
 use sip::digest::ClientAccount;
 

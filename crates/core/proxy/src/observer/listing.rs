@@ -8,7 +8,7 @@ use sip::{Contacts, Instant, Message};
 use crate::contact::{self, ShortToken};
 use crate::registrations::{Asked, user_part};
 
-pub struct Listing {
+pub struct ListedContacts {
     /// As the phone wrote it.
     pub user: PresentityKey,
     pub at: Instant,
@@ -23,9 +23,9 @@ const MAX_BYTES: usize = 4_096;
 /// A longer Contact may have had no room for a token.
 const MAX_CONTACT_WITH_TOKEN: usize = 400;
 
-impl Listing {
+impl ListedContacts {
     /// Returns `None` if the list may be incomplete. A PBX that `vouches` must list all bindings.
-    pub fn of(asked: &Asked, response: &Message, vouches: bool, now: Instant) -> Option<Listing> {
+    pub fn of(asked: &Asked, response: &Message, vouches: bool, now: Instant) -> Option<ListedContacts> {
         let Ok(Contacts::List(listed)) = response.contacts() else { return None };
         let own = asked.contacts();
         if own.is_empty() || listed.iter().map(|contact| contact.uri.len() + 32).sum::<usize>() > MAX_BYTES {
@@ -40,7 +40,12 @@ impl Listing {
         } else {
             own_count > 0 && (vouches || own_count < contacts.len())
         };
-        is_complete.then(|| Listing { user: asked.user.clone(), at: now, contacts, is_exact: own_count > 0 })
+        is_complete.then(|| ListedContacts {
+            user: asked.user.clone(),
+            at: now,
+            contacts,
+            is_exact: own_count > 0,
+        })
     }
 
     pub fn has(&self, contact: &str) -> bool {

@@ -13,7 +13,7 @@ use sip::header::{Contacts, NameAddr};
 use sip::{Instant, Message, digest};
 
 use self::findings::FlowState;
-use super::listing::Listing;
+use super::listing::ListedContacts;
 use super::removals::Removals;
 use super::{ObservedChange, ObserverReport};
 use crate::branch::Key;
@@ -30,7 +30,7 @@ pub struct Phones {
     timers: BTreeSet<(Instant, BindingKey)>,
     asked: Cache<Key, OpenRegister>,
     /// The last list of each user, by the name that the managers know.
-    listings: Cache<PresentityKey, Listing>,
+    listings: Cache<PresentityKey, ListedContacts>,
     /// The OPTIONS that phones have not answered yet.
     probes: Cache<Key, Phone>,
     /// The users of calls whose first INVITE has no final response yet.
@@ -155,7 +155,7 @@ impl Phones {
         &mut self,
         key: Key,
         user: PresentityKey,
-        listing: Option<Listing>,
+        listing: Option<ListedContacts>,
         vouch: Option<PbxVouch>,
     ) {
         if let Some(asked) = self.asked.get(&key) {

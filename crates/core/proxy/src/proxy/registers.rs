@@ -7,7 +7,7 @@ use super::{Proxy, udp_flow};
 use crate::branch::Key;
 use crate::local_addresses::Flow;
 use crate::network::Network;
-use crate::observer::listing::Listing;
+use crate::observer::listing::ListedContacts;
 use crate::observer::phones::Phones;
 use crate::registrations::{Asked, CALLS, Way};
 use crate::{contact, forward};
@@ -66,7 +66,7 @@ impl Proxy {
                 let way = asked.way(received, &self.local);
                 self.registrations.record(asked, response, way, now);
                 let user = self.local.canonical(asked.user.clone());
-                let listing = Listing::of(asked, received, may_vouch, now);
+                let listing = ListedContacts::of(asked, received, may_vouch, now);
                 let vouch = asked.vouch.filter(|_| may_vouch);
                 self.observe_phones(now, network, |phones| phones.accepted(key, user, listing, vouch));
                 if !lifetime.is_zero() {

@@ -10,7 +10,7 @@ use crate::names::{is_name, shortened};
 use crate::session::Loss;
 
 /// Send [`Self::poll_output`] after each [`Self::handle_bytes`], until that returns the list.
-pub struct Listing {
+pub struct AmiListing {
     settings: Arc<AmiSessionSettings>,
     framer: AmiFramer,
     step: Step,
@@ -46,10 +46,10 @@ const MAX_PHONES: usize = 32;
 /// The extensions that a warning names.
 const MAX_NAMED: usize = 20;
 
-impl Listing {
-    pub fn new(settings: Arc<AmiSessionSettings>) -> Listing {
+impl AmiListing {
+    pub fn new(settings: Arc<AmiSessionSettings>) -> AmiListing {
         let framer = AmiFramer::new(settings.max_message);
-        Listing {
+        AmiListing {
             settings,
             framer,
             step: Step::Greeting,
@@ -224,7 +224,7 @@ mod tests {
 
     #[test]
     fn extensions_with_phones_are_listed_with_their_names() {
-        let mut listing = Listing::new(Arc::new(AmiSessionSettings {
+        let mut listing = AmiListing::new(Arc::new(AmiSessionSettings {
             domain: "lab.test".into(),
             account: ClientAccount { username: "vedette".into(), password: "secret".into() },
             contexts: Vec::new(),

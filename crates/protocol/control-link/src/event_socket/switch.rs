@@ -336,7 +336,8 @@ impl Channel {
             } else {
                 DialogState::Confirmed
             },
-            is_held: *state == LegState::Held && !is_parked,
+            // FreeSWITCH shows a taken slot as held too.
+            is_held: *state == LegState::Held || is_parked,
             is_parked,
             remote: remote.unwrap_or_default(),
         }

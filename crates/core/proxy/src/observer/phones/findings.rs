@@ -119,7 +119,7 @@ mod tests {
     use sip::{Message, MessageLimits, Transport};
 
     use super::*;
-    use crate::observer::listing::Listing;
+    use crate::observer::listing::ListedContacts;
     use crate::registrations::Registrations;
     use crate::settings::ProxyLimits;
 
@@ -230,7 +230,12 @@ mod tests {
 
         let vouch = Some(PbxVouch { nonce: 7, flaw: None });
         phones.asked(Key(7), &request);
-        phones.accepted(Key(7), asked.user.clone(), Listing::of(&asked, &response, false, START), vouch);
+        phones.accepted(
+            Key(7),
+            asked.user.clone(),
+            ListedContacts::of(&asked, &response, false, START),
+            vouch,
+        );
         phones.answered(Key(7), &response, &flow(), true, START);
     }
 
