@@ -157,7 +157,7 @@ impl<K: Clone + Ord> Subscriber<K> {
             debug!(server = &*link.server, "A server has forgotten a dialog; all dialogs are refreshed");
             server.doubt(now);
         }
-        if wanted.awaits_notify && previous_at.is_some() && dialog.notifies == Notifies::Unknown {
+        if wanted.awaits_notify && !wanted.topic.may_be_quiet() {
             dialog.notifies = Notifies::AfterEachRefresh;
         }
         let occasion = match wanted.active_since {

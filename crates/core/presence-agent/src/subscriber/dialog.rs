@@ -37,10 +37,9 @@ pub(super) struct RemoteDialog {
     had_two_tags: bool,
 }
 
-/// When the server sends the NOTIFYs of a dialog.
+/// When the NOTIFYs of a dialog are expected.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Notifies {
-    Unknown,
     /// As RFC 6665 section 4.2.1.2 demands.
     AfterEachRefresh,
     OnlyAtChanges,
@@ -59,7 +58,7 @@ const MAX_SERVER_BYTES: usize = 2_048;
 impl Topic {
     /// Returns whether not even the first NOTIFY can be expected. FusionPBX reports only the changes of mailboxes and of keys
     /// such as `flow+*30`.
-    fn may_be_quiet(&self) -> bool {
+    pub(super) fn may_be_quiet(&self) -> bool {
         let is_feature_key = self.to.contains('+') && !self.to.starts_with("sip:+");
         is_feature_key || self.package.name == package::MAILBOX
     }
@@ -70,7 +69,7 @@ impl RemoteDialog {
         RemoteDialog {
             tag,
             dispatcher,
-            notifies: if topic.may_be_quiet() { Notifies::OnlyAtChanges } else { Notifies::Unknown },
+            notifies: if topic.may_be_quiet() { Notifies::OnlyAtChanges } else { Notifies::AfterEachRefresh },
             expires_at: Instant(0),
             has_failed_refresh: false,
             notified_at: None,

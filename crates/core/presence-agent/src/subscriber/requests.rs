@@ -165,7 +165,7 @@ impl<K: Clone + Ord> Subscriber<K> {
                 let due = if wanted.confirmed_at < server.doubted_at { now } else { wanted.refresh_at };
                 self.set_step(number, Step::Due(due));
             }
-            Some(Notifies::Unknown) => {
+            Some(Notifies::AfterEachRefresh) => {
                 if let (Some(lost), Purpose::Watch(key)) = (lost, &wanted.purpose) {
                     link.health.failure = Some(missing_notify(&wanted.topic.to));
                     let key = key.clone();
@@ -174,7 +174,7 @@ impl<K: Clone + Ord> Subscriber<K> {
                 // The NOTIFY may have been lost in a restart.
                 self.refresh(number, now);
             }
-            Some(Notifies::AfterEachRefresh) | None => {
+            None => {
                 link.health.failure = Some(missing_notify(&wanted.topic.to));
                 self.restart(number, AFTER_END, lost, now);
             }

@@ -90,7 +90,12 @@ fn the_state_and_the_dialogs_stay_at_a_notifier_that_reports_only_changes() {
         office.set_busy(name, true, 1);
         let dialogs: Vec<_> = office.server.dialogs.keys().cloned().collect();
 
-        office.wait(700_000);
+        // Some changes follow a refresh by chance.
+        for _ in 0..20 {
+            office.wait(3_000);
+            office.set_busy(name, true, 1);
+        }
+        office.wait(320_000);
 
         assert!(office.is_lit(&lamp), "{name}");
         assert!(office.server.dialogs.keys().eq(&dialogs), "{name}");
