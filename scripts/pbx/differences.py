@@ -7,7 +7,10 @@ from table import Cell
 
 
 class Difference(NamedTuple):
-    """All fields but the reason are patterns. `states` matches the state at Vedette, a slash, and the state at the PBX."""
+    """All fields but the reason are patterns.
+
+    `product` also matches the summary of the variant. `states` matches the state at Vedette, a slash, and the state at the PBX.
+    """
 
     product: str
     moment: str
@@ -21,6 +24,9 @@ KNOWN = [
     Difference("kamailio", "", "buddy", "(available|busy)/offline", "Kamailio loses a publication in memory when it is refreshed"),
     Difference("freeswitch", "logs", "buddy 10[34]", "offline/available", "FreeSWITCH notifies a registration only at a refresh"),
     Difference("freeswitch", "holds", "102", "held/blinking", "FreeSWITCH reports a held call as ringing"),
+    Difference("freepbx.*link", "holds", "102", "held/lit", "Asterisk marks only the party that is put on hold"),
+    Difference("freepbx.*link", "disturb is on", "buddy 103", "offline/busy", "AMI reports do not disturb, whose presence is closed"),
+    Difference("freepbx", "PBX has restarted", "buddy 10[123]", "available/offline", "Asterisk has not tested the phone again yet"),
 ]
 
 

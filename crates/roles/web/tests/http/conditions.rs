@@ -7,6 +7,7 @@ use http_client::Method;
 use serde_json::{Value, json};
 use tonic::Code;
 
+use crate::connectors::allow_loopback;
 use crate::link::Fault;
 use crate::manager::{Setup, TestManager};
 use crate::pages::Browser;
@@ -150,12 +151,10 @@ async fn the_repeat_of_a_stored_write_succeeds_although_its_condition_has_become
 
 #[tokio::test]
 async fn a_pbx_a_connector_and_a_tenant_are_changed_only_with_their_present_etags() {
-    let (_manager, api) = Api::with_manager().await;
+    let (_manager, api) = Api::with_setup(Setup { adjust: allow_loopback, ..Setup::default() }).await;
     let server = nowhere().await;
-    let port = server.rsplit(':').next().unwrap();
     let pbx = |name| json!({"server": server, "always": [name]});
-    // The guard refuses the address of this name, so nothing is sent.
-    let connector = |path| json!({"kind": "http", "url": format!("https://localhost:{port}/{path}")});
+    let connector = |path| json!({"kind": "http", "url": format!("https://{server}/{path}")});
     for (method, path, [first, second]) in [
         (Method::PUT, PBX, ["701", "702"].map(pbx)),
         (Method::PUT, "/v1/connectors/doors", ["a", "b"].map(connector)),

@@ -132,6 +132,9 @@ fn assert_pbx_gets_its_password(office: &Office) {
             let sent = digest::Credentials::parse(header.as_bytes()).expect("it is a digest");
             let ha1 = digest::ha1(sent.algorithm, "199", "pbx", "pbx-key");
             assert!(digest::verify(&sent, request.method_text(), &ha1, b""), "{header}");
+            // The PBXs of the offices share a host, at which the next log-in waits for the result of this one.
+            let answer = ResponseWriter::new(&request, 404).to_tag("pbx");
+            pbx.send_to(&answer.finish(), dispatcher).expect("loopback takes datagrams");
             return;
         }
         let challenge = ResponseWriter::new(&request, 401)
