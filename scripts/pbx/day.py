@@ -218,6 +218,12 @@ class Day:
         self.p101.succeed(self.p101.dialog("103"), "MESSAGE", ["Content-Type: text/plain"], "Lunch?")
         check("a message reaches a phone at the other dispatcher", lambda: self.p103.texts == ["Lunch?"], self.p103.texts)
 
+        self.p103.register(0)
+        require("103 is offline", lambda: self.cluster.status_of("103") in ("offline", "unreachable"))
+        self.p101.succeed(self.p101.dialog("103"), "MESSAGE", ["Content-Type: text/plain"], "Later?")
+        self.p103.register()
+        check("a message for a user who is off is kept", lambda: self.p103.texts == ["Lunch?", "Later?"], self.p103.texts)
+
     def log_out(self) -> None:
         # FreeSWITCH reports a registration to a subscriber only at its next refresh.
         is_late = isinstance(self.pbx, FreeSwitch) and not self.variant.has_control_link

@@ -68,6 +68,8 @@ class Handset(DeskPhone):
     def transfer(self, number: str) -> None:
         call = self.await_call(State.TALKING)
         self.succeed(call.dialog, "REFER", [f"Refer-To: <sip:{number}@{self.domain}>"])
+        # FreeSWITCH ends the call itself.
+        wait(self.is_idle, 2)
         self.end(call)
 
     def press(self, digit: str) -> None:

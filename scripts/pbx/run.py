@@ -17,6 +17,7 @@ sys.path.insert(1, os.path.join(os.path.dirname(__file__), ".."))
 # ruff: noqa: E402
 import asterisk
 import day
+import event_socket
 import federation
 import lab
 import links
@@ -116,6 +117,7 @@ SCENARIOS = {
     ),
     "ami-reads": single("AMI alone: extensions, do not disturb, mailboxes, parking", links.ami_reads, "asterisk", "baresip"),
     "ami-writes": single("AMI's way back: the PBX's own lamps, call and pick up", links.ami_writes, "asterisk", "baresip"),
+    "event-socket": single("the event socket alone: lists, lamps, call, pickup, failover", event_socket.reads_and_writes, "freeswitch"),
     "polled-mailbox": single("another program empties a mailbox while the leader changes", links.polled_mailbox, "asterisk", "baresip"),
     "speed": single("the time from the PBX to 100 lamps; what 1,000 watchers cost the PBX", links.speed, "asterisk"),
     "hep": single("Kamailio's sipcapture reads the copies of a dispatcher", links.hep, "kamailio"),
