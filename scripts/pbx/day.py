@@ -225,9 +225,9 @@ class Day:
         check("a message for a user who is off is kept", lambda: self.p103.texts == ["Lunch?", "Later?"], self.p103.texts)
 
     def log_out(self) -> None:
-        # FreeSWITCH reports a registration to a subscriber only at its next refresh.
-        is_late = isinstance(self.pbx, FreeSwitch) and not self.variant.has_control_link
         for phone in (self.p103, self.p104):
+            # FreeSWITCH reports a registration to a subscriber only at its next refresh.
+            is_late = isinstance(self.pbx, FreeSwitch) and phone is self.p104 and not self.variant.has_control_link
             phone.register(0)
             self.table.compare(f"{phone.user} logs out", {} if is_late else {f"buddy {phone.user}": "offline"})
             phone.register()

@@ -78,6 +78,8 @@ struct Known {
     watched: Watched,
     is_in_list: bool,
     count_watchers_at: Instant,
+    /// At the last visit: whether the user had a binding, and how many addresses had a phone by the control link.
+    registered: (bool, usize),
     /// Until then a proposed command may still store a source, which a visit must find.
     proposed_until: Instant,
     /// While sources are inherited: those that this job has changed. Their positions would not tell, because a split restarts the job

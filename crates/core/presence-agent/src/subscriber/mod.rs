@@ -231,6 +231,18 @@ impl<K: Clone + Ord> Subscriber<K> {
         }
     }
 
+    /// Asks for the present state at this time. A subscription without a dialog gets that state anyway.
+    pub fn refresh_at(&mut self, key: &K, at: Instant) {
+        let Some(&number) = self.numbers.get(key) else { return };
+        let can_refresh = |wanted: &Wanted<K>| {
+            let is_due_earlier = !wanted.awaits_notify && matches!(wanted.step, Step::Due(due) if due <= at);
+            wanted.is_established() && !is_due_earlier
+        };
+        if self.subscriptions.get(&number).is_some_and(can_refresh) {
+            self.refresh(number, at);
+        }
+    }
+
     pub fn unsubscribe(&mut self, key: &K, now: Instant) {
         if let Some(number) = self.numbers.get(key) {
             self.end(*number, now);

@@ -12,7 +12,7 @@ use presence::package;
 use presence::status::Status;
 use proto::v1;
 use proto::v1::command::Kind;
-use sip::Instant;
+use sip::{Instant, PbxKind};
 
 use super::{BY_AMI, BY_SIP, Known, Pbx, PbxSources, Watched, is_lit, is_pbx_source, shows_call};
 use crate::auth::Authorisation;
@@ -28,6 +28,8 @@ use crate::values::jobs::LIGHTS_LAMP;
 const LINGER: Duration = Duration::from_secs(30);
 /// The interval at which billing is asked for the user of an address while it does not answer.
 const ASK_AGAIN: Duration = Duration::from_secs(3);
+/// The time for a PBX to store a registration that it has answered.
+const AFTER_REGISTRATION: Duration = Duration::from_secs(1);
 /// Longer than a command waits for the log.
 const COMMAND_TIME: Duration = Duration::from_secs(40);
 
@@ -82,6 +84,9 @@ impl Job for PbxSources {
         }
         let pbx = pbx.filter(|_| cx.env.holds(key) && known.main.as_ref().is_none_or(|main| main == key));
         self.subscribe(key, &mut known, pbx.as_deref(), is_listed, cx);
+        if pbx.as_ref().is_some_and(|pbx| pbx.kind == Some(PbxKind::FreeSwitch)) {
+            self.follow_registrations(key, &mut known, cx);
+        }
         self.drop_outdated_mailboxes(key, &mut known, cx);
         let correction = self.correction(key, &known, pbx.as_deref(), cx);
 
@@ -163,6 +168,21 @@ impl PbxSources {
                 self.subscriber.set_lit(&subscription, is_lit(watch.1, &stored.document));
             }
             known.subscribed.entry(watch).or_default();
+        }
+    }
+
+    /// Refreshes the presence of a user who has logged in or out. FreeSWITCH reports that only after a refresh.
+    fn follow_registrations(&mut self, key: &PresentityKey, known: &mut Known, cx: &Context<'_>) {
+        let has_binding = cx.shard.presentity(key).is_some_and(Presentity::is_reachable);
+        let addresses = known.aliases.iter().filter_map(|alias| self.names.get(alias)).chain([&*known]);
+        let reported = addresses.filter(|address| address.reported.contains_key(package::PRESENCE)).count();
+        if known.registered == (has_binding, reported) {
+            return;
+        }
+        known.registered = (has_binding, reported);
+        for address in known.all_addresses(key) {
+            let watch = (key.clone(), address.clone(), package::PRESENCE);
+            self.subscriber.refresh_at(&watch, cx.now.monotonic + AFTER_REGISTRATION);
         }
     }
 

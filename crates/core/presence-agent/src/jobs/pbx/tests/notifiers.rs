@@ -135,3 +135,31 @@ fn a_version_that_falls_to_zero_leads_to_one_refresh_of_all_dialogs() {
     assert_eq!((office.subscribed().len(), office.is_lit(&lamp)), (78, false));
     assert!(office.server.received.len() < 85, "{}", office.server.received.len());
 }
+
+#[test]
+fn freeswitch_is_asked_for_the_presence_of_a_user_who_logs_in_or_out() {
+    let mut office = beside(Pbx { kind: Some(PbxKind::FreeSwitch), ..pbx() });
+    office.server.password = None;
+    office.watch(BOB, DESK, "presence");
+    let changes: [fn(&mut Office); 3] = [
+        |office| office.register(DESK),
+        |office| report(office, Status::Available),
+        |office| {
+            let gone = JobInput::PbxReported {
+                address: key(DESK),
+                package: package::PRESENCE,
+                document: Bytes::new(),
+            };
+            office.input(Input::Job(gone));
+        },
+    ];
+
+    for change in changes {
+        office.server.received.clear();
+        change(&mut office);
+        office.wait(1_000);
+
+        let events: Vec<_> = office.server.received.iter().map(|(_, sent)| sent.text(Name::Event)).collect();
+        assert_eq!(events, [Some(package::PRESENCE)]);
+    }
+}
