@@ -42,6 +42,12 @@ impl DirectRoutes {
         edit.push_record_route(&route(from, to)).push_record_route(&route(to, from))
     }
 
+    /// Returns the flow that was recorded for the sender of a request within a call.
+    pub fn sender(&self, request: &Message) -> Option<FlowToken> {
+        let uri = route_uri(request.values(Name::Route).filter(|route| is_marked(route)).nth(1)?)?;
+        FlowToken::open(uri.user?.strip_prefix(MARK)?, &self.0.derive(request.call_id()))
+    }
+
     /// Returns the phone that a request within a call is for.
     pub fn destination(&self, request: &Message, hops: &Hops) -> Option<PhoneFlow> {
         let uri = route_uri(request.values(Name::Route).find(|route| is_marked(route))?)?;

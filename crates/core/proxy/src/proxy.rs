@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use moved_dialogs::MovedDialogs;
 use passed::PassedSubscriptions;
 use registering::Registering;
 use restart::Restart;
@@ -41,6 +42,7 @@ use crate::vouching::Vouching;
 mod called_users;
 mod contacts;
 mod manager_side;
+mod moved_dialogs;
 mod offers;
 mod passed;
 mod pbx_addresses;
@@ -91,6 +93,7 @@ pub struct Proxy {
     passwords: PasswordAttempts,
     locator: Locator,
     passed: PassedSubscriptions,
+    moved_dialogs: MovedDialogs,
     tryings: Tryings,
     /// The dispatcher that last received a response at an address which this host lacks.
     stand_in: Option<SocketAddr>,
@@ -151,6 +154,7 @@ impl Proxy {
             vouching: Vouching::new(secret, limits.observed_phones),
             locator: Locator::new(limits.relayed, limits.relayed_ways),
             passed: PassedSubscriptions::new(),
+            moved_dialogs: MovedDialogs::new(),
             tryings: Tryings::new(),
             stand_in: None,
             recent_forwards: RecentForwards::new(),

@@ -93,6 +93,7 @@ impl Proxy {
         }
         let Some(phone) = self.relay.other_phone(request) else { return false };
         let (key, message) = (branch::key(request, from), request.clone());
+        self.note_target_refresh(key, request, from);
         let request = Request {
             key,
             message,
@@ -120,7 +121,8 @@ impl Proxy {
         network: &mut dyn Network,
     ) -> Result<(), ProxyRefusal> {
         let Request { key, message, from, caller, .. } = request;
-        let phone = request.phone.as_ref().ok_or(ProxyRefusal::NoPhone)?;
+        let recorded = request.phone.ok_or(ProxyRefusal::NoPhone)?;
+        let phone = &self.moved_dialogs.present_flow(message, recorded);
         let upstream = match caller {
             Caller::Upstream(upstream) => Some(self.upstreams.parameter(*upstream)),
             Caller::Phone => None,
@@ -182,6 +184,9 @@ impl Proxy {
             self.observe_phones(now, network, |phones| phones.answered_probe(branch.key, now));
         }
         let is_direct = branch.towards == Towards::OtherPhone;
+        if is_direct {
+            self.moved_dialogs.record_response(branch.key, response);
+        }
         if !self.answers_instead(branch.key, response, now, network) {
             let status = Some(480).filter(|_| is_direct && matches!(response.status(), Some(430 | 503)));
             self.respond(&branch.back, forward::without_via_as(response, status), network);

@@ -220,6 +220,7 @@ impl Proxy {
         let is_trusted = self.forwarder.is_trusted(from.remote.ip());
         let relayed = Arc::new(Relayed { request: request.clone(), from: *from });
         self.note_message(key, &relayed);
+        self.note_target_refresh(key, request, from);
         self.prepare_trying(key, request, from);
         let upstream = &mut self.upstreams[at];
         let targets = upstream.targets(request, key, &self.local, &self.forwarder, now);
@@ -380,6 +381,7 @@ impl Proxy {
                     return self.acknowledge_refusal(at, branch.key, next_hop, &request, response, network);
                 }
             }
+            self.moved_dialogs.record_response(branch.key, response);
             self.passwords.record_response(branch.key, response, now);
             // Busy or unanswered calls (408, 480, 486, 487) do not count as refusals.
             if !matches!(status, 408 | 480 | 486 | 487) {

@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use placement::PresentityKey;
-use sip::{Contacts, Edit, Message, Method, Name, PbxKind, Scheme, Secret};
+use sip::{Contacts, Edit, FlowToken, Message, Method, Name, PbxKind, Scheme, Secret};
 
 use super::branch::{RelayBranch, Towards};
 use super::failover::NextHop;
@@ -189,6 +189,14 @@ impl Relay {
     /// Returns the phone that a request is for if it belongs to a call without an upstream.
     pub fn other_phone(&self, request: &Message) -> Option<PhoneFlow> {
         self.direct.destination(request, &self.hops)
+    }
+
+    /// Returns the flow that the route of a dialog has for the phone that has sent this request.
+    pub fn recorded_sender(&self, request: &Message) -> Option<FlowToken> {
+        let mut routes = request.values(Name::Route).filter_map(forward::route_uri);
+        self.direct
+            .sender(request)
+            .or_else(|| routes.find_map(|uri| FlowToken::open(uri.user?, &self.flow_key)))
     }
 
     /// Returns the topmost branch of a response if a dispatcher with the same listener made it.

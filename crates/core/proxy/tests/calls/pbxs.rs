@@ -369,6 +369,29 @@ fn the_sender_gets_the_202_if_no_manager_answers_about_the_recipient() {
     assert_eq!(lab.statuses(), [202]);
 }
 
+#[test]
+fn a_call_follows_its_phone_to_another_flow_if_the_pbx_accepts_the_target_refresh() {
+    let moved = Flow { transport: Transport::Tcp, connection: 8, ..udp("198.51.100.9:40001") };
+    for (method, status, expected) in [
+        ("INVITE", 200, moved),
+        ("UPDATE", 200, moved),
+        ("INVITE", 401, udp(PHONE)),
+        ("OPTIONS", 200, udp(PHONE)),
+    ] {
+        let mut lab = Lab::with_entry(1, entry(PBX));
+        lab.receive(&call_of("alice@lab.test"), udp(PHONE));
+        let (_, invite) = lab.sent.to_servers.pop().unwrap();
+        let routes: Vec<_> =
+            invite.values(Name::RecordRoute).map(|route| str::from_utf8(route).unwrap()).collect();
+
+        lab.receive(&in_dialog(method, [routes[1], routes[0]]), moved);
+        lab.answer_as_upstream(status);
+        lab.receive(&in_dialog("BYE", [routes[0], routes[1]]), udp(PBX));
+
+        assert_eq!(lab.sent.to_phones.pop().unwrap().0, expected, "{method} {status}");
+    }
+}
+
 impl Lab {
     fn with_entry(number: u8, entry: AddedUpstream) -> Lab {
         let mut lab =
