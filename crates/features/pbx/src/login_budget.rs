@@ -39,6 +39,8 @@ pub enum LoginTurn {
 struct Account {
     credentials: ClientAccount,
     standing: Standing,
+    /// The server has accepted this domain before this budget began.
+    was_accepted: bool,
 }
 
 #[derive(PartialEq)]
@@ -79,7 +81,7 @@ impl LoginBudget {
                 _ => Standing::Untried,
             };
             self.trial.take_if(|trial| trial.domain == domain);
-            self.accounts.insert(domain, Account { credentials, standing });
+            self.accounts.insert(domain, Account { credentials, standing, was_accepted: false });
         }
     }
 
@@ -119,6 +121,23 @@ impl LoginBudget {
         if let Some(account) = self.accounts.get_mut(domain).filter(|_| was_trial) {
             account.standing = Standing::Accepted;
             self.turns.push_back((domain.to_owned(), LoginTurn::Free));
+            let credentials = account.credentials.clone();
+            self.free_earlier_domains(&credentials);
+        }
+    }
+
+    /// Spares a domain its own trial once the server has accepted the same password in another domain. After an election the domains
+    /// of a large switch would otherwise wait for each other, and for domains without the account.
+    pub fn handle_accepted_earlier(&mut self, domain: &str) {
+        let Some(account) = self.accounts.get_mut(domain) else { return };
+        account.was_accepted = true;
+        let credentials = account.credentials.clone();
+        if self
+            .accounts
+            .values()
+            .any(|other| other.standing == Standing::Accepted && other.credentials == credentials)
+        {
+            self.free_earlier_domains(&credentials);
         }
     }
 
@@ -144,6 +163,7 @@ impl LoginBudget {
                 account.standing = Standing::Untried;
             }
             if is_widespread && matches!(account.standing, Standing::Accepted | Standing::Untried) {
+                account.was_accepted = false;
                 account.standing = Standing::Untried;
                 self.turns.push_back((domain.clone(), LoginTurn::Wait(None)));
             }
@@ -165,7 +185,7 @@ impl LoginBudget {
         self.trial.take_if(|trial| trial.ends_at <= now);
         self.failures.retain(|at| now < *at + WINDOW);
         while self.trial.is_none()
-            && let Some((domain, group)) = self.waiting.pop_front()
+            && let Some((domain, group)) = self.take_waiting()
         {
             let Some(account) = self.accounts.get(&domain) else { continue };
             let turn = match &account.standing {
@@ -186,6 +206,29 @@ impl LoginBudget {
             self.turns.push_back((domain, turn));
         }
         self.turns.pop_front()
+    }
+
+    /// Domains that were accepted earlier go first, so that the others cannot use up the budget before.
+    fn take_waiting(&mut self) -> Option<(String, GroupId)> {
+        let was_accepted =
+            |domain: &String| self.accounts.get(domain).is_some_and(|account| account.was_accepted);
+        let place = self.waiting.iter().position(|(domain, _)| was_accepted(domain));
+        self.waiting.remove(place.unwrap_or_default())
+    }
+
+    fn free_earlier_domains(&mut self, credentials: &ClientAccount) {
+        for (domain, account) in &mut self.accounts {
+            // A group that is free reports no result, so its trial would not end.
+            let is_tried = self.trial.as_ref().is_some_and(|trial| trial.domain == *domain);
+            if account.was_accepted
+                && account.standing == Standing::Untried
+                && account.credentials == *credentials
+                && !is_tried
+            {
+                account.standing = Standing::Accepted;
+                self.turns.push_back((domain.clone(), LoginTurn::Free));
+            }
+        }
     }
 }
 
@@ -254,6 +297,18 @@ mod tests {
         }
 
         assert_eq!(failures, MAX_FAILURES);
+    }
+
+    #[test]
+    fn after_an_election_one_trial_frees_the_earlier_domains_although_others_lack_the_account() {
+        let mut budget = LoginBudget::default();
+        budget.set_accounts(accounts(10, "right"));
+        (5..10).for_each(|domain| budget.handle_accepted_earlier(&domain.to_string()));
+
+        let tried = round(&mut budget, 0, |domain| domain >= "5");
+
+        assert_eq!(tried, ["5", "0", "1", "2", "3"]);
+        assert!(budget.accounts["9"].standing == Standing::Accepted);
     }
 
     /// Lets eight groups ask for all domains. Returns the domains that were tried.

@@ -56,6 +56,8 @@ pub struct PbxLink {
     used: BTreeMap<String, Used>,
     /// Only at the leader, and only if there is a PBX.
     stream: Option<HubStream>,
+    /// The domains with a [`LoginReport::AcceptedEarlier`] in this term, and no refusal since.
+    accepted_earlier: BTreeSet<String>,
     /// Counts the terms.
     run: u64,
     /// The control links that the leader follows, by entry.
@@ -105,6 +107,7 @@ impl PbxLink {
             term: None,
             used: BTreeMap::new(),
             stream: None,
+            accepted_earlier: BTreeSet::new(),
             run: 0,
             controls: BTreeMap::new(),
             short_of_room: BTreeSet::new(),
@@ -126,13 +129,22 @@ impl PbxLink {
                 self.run += 1;
                 self.stream = None;
                 self.controls.clear();
+                self.accepted_earlier.clear();
                 for used in self.used.values_mut() {
                     (used.sip, used.wants_login, used.history) = Default::default();
                 }
                 self.changes.mark_changed();
             }
             JobOutput::PbxHealth { domain, health } => self.set_sip_health(domain, health),
+            JobOutput::PbxLogin { domain, report: report @ LoginReport::AcceptedEarlier } => {
+                if self.accepted_earlier.insert(domain.clone()) {
+                    self.send(codec::login_report(domain, report));
+                }
+            }
             JobOutput::PbxLogin { domain, report } => {
+                if let LoginReport::Refused(_) = report {
+                    self.accepted_earlier.remove(domain);
+                }
                 if let Some(used) = self.used.get_mut(domain) {
                     used.wants_login = *report == LoginReport::Wanted;
                 }
@@ -174,6 +186,9 @@ impl PbxLink {
             HubEvent::Connected => {
                 for entry in self.controls.keys() {
                     self.send(Kind::Watch(entry.clone()));
+                }
+                for domain in &self.accepted_earlier {
+                    self.send(codec::login_report(domain, &LoginReport::AcceptedEarlier));
                 }
                 for (domain, _) in self.used.iter().filter(|(_, used)| used.wants_login) {
                     self.send(codec::login_report(domain, &LoginReport::Wanted));

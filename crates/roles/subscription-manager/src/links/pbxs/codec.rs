@@ -11,6 +11,9 @@ use proto::v1::pbx_login_permit::Turn;
 use proto::v1::pbx_login_report::Step;
 use proto::v1::to_pbx_hub::Kind;
 
+/// The reason that marks an accepted log-in as that of an earlier leader.
+pub const EARLIER: &str = "earlier";
+
 pub fn wish(v1::PbxLampWish { user, names, status, note, .. }: v1::PbxLampWish) -> Option<Wish> {
     let domain = PresentityKey::restored(&user).domain().to_owned();
     Some(Wish { user, domain, names, status: Status::parse(&status)?, note })
@@ -21,6 +24,7 @@ pub fn login_report(domain: &str, report: &LoginReport) -> Kind {
         LoginReport::Wanted => (Step::Wanted, ""),
         LoginReport::Accepted => (Step::Accepted, ""),
         LoginReport::Refused(reason) => (Step::Refused, reason.as_str()),
+        LoginReport::AcceptedEarlier => (Step::Accepted, EARLIER),
         LoginReport::Unused => (Step::Unused, ""),
     };
     Kind::Login(v1::PbxLoginReport {

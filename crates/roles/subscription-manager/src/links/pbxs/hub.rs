@@ -354,6 +354,9 @@ impl HubTask {
         };
         match report.step() {
             Step::Wanted => budget.ask(&report.domain, group),
+            Step::Accepted if report.reason == codec::EARLIER => {
+                budget.handle_accepted_earlier(&report.domain)
+            }
             Step::Accepted => budget.handle_accepted(&report.domain),
             Step::Refused => budget.handle_refused(&report.domain, report.reason, now),
             Step::Unused => budget.handle_unused(&report.domain, group),
