@@ -223,6 +223,7 @@ class Day:
         self.p101.succeed(self.p101.dialog("103"), "MESSAGE", ["Content-Type: text/plain"], "Later?")
         self.p103.register()
         check("a message for a user who is off is kept", lambda: self.p103.texts == ["Lunch?", "Later?"], self.p103.texts)
+        self.refresh_direct_keys()
 
     def log_out(self) -> None:
         for phone in (self.p103, self.p104):
@@ -232,6 +233,7 @@ class Day:
             self.table.compare(f"{phone.user} logs out", {} if is_late else {f"buddy {phone.user}": "offline"})
             phone.register()
             self.table.compare(f"{phone.user} logs in", {} if is_late else {f"buddy {phone.user}": "available"})
+        self.refresh_direct_keys()
 
     def reconnect(self) -> None:
         self.p102.reconnect()
@@ -279,6 +281,11 @@ class Day:
         self.expect_lit("the PBX has restarted during a call, and the phones hang up", seconds=RECOVERY)
         self.call_again("the PBX has restarted", RECOVERY)
         report("figure", f"from the restart of the PBX to the end of these rows: {time.monotonic() - restarted:.0f} s")
+
+    def refresh_direct_keys(self) -> None:
+        """FreeSWITCH shows a log-in to its own watchers only when they subscribe again."""
+        if isinstance(self.pbx, FreeSwitch):
+            self.direct.subscribe()
 
     def places(self) -> dict[str, Panel]:
         return {"Vedette": self.reception, "the PBX": self.direct}

@@ -22,7 +22,7 @@ class Difference(NamedTuple):
 KNOWN = [
     Difference("kamailio|opensips", "", "buddy", "busy/available", "the proxy's presence shows no calls"),
     Difference("kamailio", "", "buddy", "(available|busy)/offline", "Kamailio loses a publication in memory when it is refreshed"),
-    Difference("freeswitch", "logs", "buddy 10[34]", "offline/available", "FreeSWITCH notifies a registration only at a refresh"),
+    Difference("freeswitch", "logs", "buddy 10[34]", "offline/available|available/offline", "FreeSWITCH notifies registrations late"),
     Difference("freeswitch", "holds", "102", "held/blinking", "FreeSWITCH reports a held call as ringing"),
     Difference("freepbx.*link", "holds", "102", "held/lit", "Asterisk marks only the party that is put on hold"),
     Difference("freepbx.*link", "disturb is on", "buddy 103", "offline/busy", "AMI reports do not disturb, whose presence is closed"),
