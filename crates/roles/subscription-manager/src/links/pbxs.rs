@@ -28,6 +28,7 @@ use placement::{PresentityKey, Slot, SlotTable};
 use presence_agent::jobs::{JobInput, JobOutput, LoginReport, Pbx, RemoteHealth, RemoteService, Room};
 use presence_agent::{Agent, driver};
 use proto::v1;
+use proto::v1::pbx_login_permit::Turn;
 use proto::v1::to_pbx_hub::Kind;
 use tls::LogLimit;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -195,7 +196,14 @@ impl PbxLink {
                 }
                 Vec::new()
             }
-            HubEvent::Permit(permit) => vec![driver::Input::Job(codec::login_input(permit))],
+            HubEvent::Permit(permit) => {
+                // The next hub would otherwise give a turn to a domain that has no request to send.
+                if let Some(used) = self.used.get_mut(&permit.domain).filter(|_| permit.turn() != Turn::Wait)
+                {
+                    used.wants_login = false;
+                }
+                vec![driver::Input::Job(codec::login_input(permit))]
+            }
             HubEvent::Update(update) => self.handle_update(*update),
         }
     }
