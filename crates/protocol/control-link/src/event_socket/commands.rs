@@ -22,7 +22,9 @@ pub(super) struct Account {
 pub(super) const PING: &str = "api uptime";
 pub(super) const CHANNELS: &str = "api show channels as json";
 pub(super) const PARKED: &str = "api valet_info";
-pub(super) const REGISTRATIONS: &str = "api show registrations as json";
+pub(super) const PROFILES: &str = "api sofia status";
+/// Marks the events of our lamps.
+pub(super) const OWN_LOGIN: &str = "vedette";
 /// Marks the results of our calls among those of all clients.
 pub(super) const OWN_JOB: &str = "vedette-call";
 
@@ -71,6 +73,11 @@ pub(super) fn contacts(account: &Account) -> String {
     format!("api sofia_contact */{account}")
 }
 
+/// `show registrations` would read a table of the core, which keeps a flushed phone and loses all phones of a user with one of them.
+pub(super) fn registrations(profile: &str) -> Option<String> {
+    is_name(profile).then(|| format!("api sofia status profile {profile} reg"))
+}
+
 pub(super) fn users(host: &str) -> Option<String> {
     is_name(host).then(|| format!("api list_users domain {host}"))
 }
@@ -83,7 +90,7 @@ pub(super) fn mailbox(account: &Account) -> String {
 pub(super) fn lamp(account: &Account, is_lit: bool) -> String {
     let (channel, answer) = if is_lit { ("CS_ROUTING", "confirmed") } else { ("CS_HANGUP", "terminated") };
     format!(
-        "sendevent PRESENCE_IN\nproto: sip\nlogin: vedette\nfrom: {account}\nevent_type: dialog\nalt_event_type: dialog\n\
+        "sendevent PRESENCE_IN\nproto: sip\nlogin: {OWN_LOGIN}\nfrom: {account}\nevent_type: dialog\nalt_event_type: dialog\n\
          unique-id: vedette-lamp\npresence-call-direction: outbound\nchannel-state: {channel}\nanswer-state: {answer}"
     )
 }

@@ -41,7 +41,7 @@ const HEAD_START: &[u8] = b"Content-";
 const MAX_HEAD: usize = 4 << 10;
 /// An event may have all variables of its channel.
 pub(super) const MAX_EVENT: usize = 256 << 10;
-/// Enough for about 80,000 registrations.
+/// Enough for about 60,000 registrations in one profile.
 pub(super) const MAX_LIST: usize = 32 << 20;
 
 impl Framer {

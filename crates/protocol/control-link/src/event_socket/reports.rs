@@ -5,10 +5,9 @@ use std::collections::BTreeSet;
 use presence::format::dialog_info::Direction;
 use presence::format::message_summary::MessageSummary;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::commands::{Account, OWN_JOB};
+use super::commands::{Account, OWN_JOB, OWN_LOGIN};
 use crate::names::{is_name, shortened};
 use crate::session::MAX_REASON;
 
@@ -20,7 +19,7 @@ pub(super) enum Report {
     /// One of the user's phones is gone.
     Unregistered(Account),
     Mailbox(Account, MessageSummary),
-    /// A script has lit the key of a feature, or made it dark.
+    /// A script has lit the key of a feature or of a user, or made it dark.
     Key(Account, bool),
     /// A phone has subscribed to this user at the switch.
     Probed(Account),
@@ -65,9 +64,9 @@ pub(super) struct ParkingSlot {
 }
 
 #[derive(Deserialize)]
-struct Table<Row> {
+struct ChannelTable {
     /// Absent from an empty table.
-    rows: Option<Vec<Row>>,
+    rows: Option<Vec<ChannelRow>>,
 }
 
 #[derive(Deserialize)]
@@ -85,12 +84,7 @@ struct ChannelRow {
     callee_name: String,
 }
 
-#[derive(Deserialize)]
-struct RegistrationRow {
-    reg_user: String,
-    realm: String,
-}
-
+const MAX_PROFILES: usize = 64;
 const MAX_DISPLAY_NAME: usize = 64;
 const MAX_LOT: usize = 160;
 /// The prefixes of the keys that the scripts of FusionPBX light.
@@ -109,6 +103,9 @@ pub(super) fn event(text: &str) -> Option<Report> {
             let user = user.split_once('+').map_or(user, |(_, user)| user);
             let key = Account::new(&format!("{}+{user}", get("proto")), host)?;
             Some(Report::Key(key, get("answer-state") == "confirmed"))
+        }
+        ("PRESENCE_IN", _) if is_lamp_of_script(&event) => {
+            Some(Report::Key(Account::parse(get("from"))?, get("answer-state") == "confirmed"))
         }
         ("CHANNEL_CALLSTATE" | "CALL_UPDATE" | "PRESENCE_IN", _) => leg(&event).map(Report::Channel),
         ("CUSTOM", "valet_parking::info") => {
@@ -146,12 +143,18 @@ pub(super) fn channels(text: &str) -> Option<Vec<Leg>> {
         callee: party(&row.callee_num, &row.callee_name).or_else(|| party(&row.dest, "")),
         id: row.uuid,
     };
-    Some(rows(text)?.into_iter().map(leg).filter(|leg| is_name(&leg.id)).collect())
+    let rows = serde_json::from_str::<ChannelTable>(text).ok()?.rows.unwrap_or_default();
+    Some(rows.into_iter().map(leg).filter(|leg| is_name(&leg.id)).collect())
 }
 
-pub(super) fn registrations(text: &str) -> Option<Vec<Account>> {
-    let account = |row: RegistrationRow| Account::new(&row.reg_user, &row.realm);
-    Some(rows(text)?.into_iter().filter_map(account).collect())
+/// Returns the profiles of mod_sofia, without aliases and gateways.
+pub(super) fn profiles(text: &str) -> BTreeSet<&str> {
+    let lines = text.lines().filter_map(|line| line.split_once("\tprofile\t"));
+    lines.map(|(name, _)| name.trim()).take(MAX_PROFILES).collect()
+}
+
+pub(super) fn registrations(text: &str) -> impl Iterator<Item = Account> {
+    text.lines().filter_map(|line| Account::parse(line.strip_prefix("User:")?.trim()))
 }
 
 /// Returns the users in the directory of a host, from lines that begin with `user|context|host|`.
@@ -187,12 +190,15 @@ pub(super) fn counts(text: &str) -> Option<(u32, u32)> {
     Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
 }
 
-fn rows<Row: DeserializeOwned>(text: &str) -> Option<Vec<Row>> {
-    Some(serde_json::from_str::<Table<Row>>(text).ok()?.rows.unwrap_or_default())
-}
-
 fn header<'a>(event: &'a Value, name: &str) -> &'a str {
     event.get(name).and_then(Value::as_str).unwrap_or_default()
+}
+
+/// mod_sofia repeats a running call for each new watcher, with `astate`. No such event reports the end of that call.
+fn is_lamp_of_script(event: &Value) -> bool {
+    let get = |name: &str| header(event, name);
+    let is_of_call = !get("Channel-Call-State").is_empty() || !get("astate").is_empty();
+    get("proto") == "sip" && !get("answer-state").is_empty() && get("login") != OWN_LOGIN && !is_of_call
 }
 
 /// Returns `None` for an event without a channel, such as that of a lamp which a script or Vedette has lit.

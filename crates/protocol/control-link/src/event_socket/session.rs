@@ -78,7 +78,9 @@ enum Purpose {
     /// The steps of a list, with the time at which the list began.
     Channels(Instant),
     Parked(Instant),
-    Registrations,
+    Profiles,
+    /// With the commands for the other profiles, and the users of the earlier profiles.
+    Registrations(Vec<String>, BTreeSet<Account>),
     Users(String),
     Contacts(Account),
     Mailbox(Account),
@@ -301,7 +303,7 @@ impl SwitchSession {
                     connection.switch.set_channels(channels, asked_at);
                 } else {
                     connection.switch.forget_ended(now);
-                    connection.warning = Some(not_listed("calls", text));
+                    connection.warning = Some(calls_not_listed(text));
                 }
                 self.send(Purpose::Parked(asked_at), commands::PARKED, now);
             }
@@ -309,17 +311,29 @@ impl SwitchSession {
             Purpose::Parked(asked_at) => {
                 connection.switch.set_parked(&reports::parked(text).into_iter().collect(), asked_at);
                 if connection.lists < EARLY_LISTS || connection.lists.is_multiple_of(REGISTRATIONS_EVERY) {
-                    self.send(Purpose::Registrations, commands::REGISTRATIONS, now);
+                    self.send(Purpose::Profiles, commands::PROFILES, now);
                 } else {
                     connection.end_list(now);
                 }
             }
-            Purpose::Registrations => {
-                if connection.lists.is_multiple_of(USERS_EVERY) {
-                    connection.unread = self.hosts.keys().cloned().collect();
-                }
-                self.handle_registrations(text);
-                self.connection.end_list(now);
+            Purpose::Profiles | Purpose::Registrations(..) if text.starts_with("-ERR") => {
+                connection.omission = Some(format!(
+                    "the PBX does not list its registrations ({}), so only changes are known",
+                    reason()
+                ));
+                connection.end_list(now);
+            }
+            Purpose::Profiles => {
+                let questions =
+                    reports::profiles(text).into_iter().filter_map(commands::registrations).collect();
+                self.ask_registrations(questions, BTreeSet::new(), now);
+            }
+            Purpose::Registrations(questions, mut listed) => {
+                let mut accounts = reports::registrations(text);
+                let room = connection.switch.max_entries().saturating_sub(listed.len());
+                listed.extend(accounts.by_ref().take(room));
+                connection.switch.has_dropped |= accounts.next().is_some();
+                self.ask_registrations(questions, listed, now);
             }
             Purpose::Users(host) => self.handle_users(&host, text),
             Purpose::Contacts(account) => connection.switch.set_registered(&account, text.contains("sofia/")),
@@ -345,14 +359,21 @@ impl SwitchSession {
         Ok(())
     }
 
-    /// The list keeps a flushed phone, and may lose all phones of a user with one of them. So after the first list a difference only
-    /// causes a question about that user.
-    fn handle_registrations(&mut self, text: &str) {
+    /// Asks the next profile, or ends the list.
+    fn ask_registrations(&mut self, mut questions: Vec<String>, listed: BTreeSet<Account>, now: Instant) {
+        if let Some(command) = questions.pop() {
+            return self.send(Purpose::Registrations(questions, listed), &command, now);
+        }
+        if self.connection.lists.is_multiple_of(USERS_EVERY) {
+            self.connection.unread = self.hosts.keys().cloned().collect();
+        }
+        self.handle_registrations(listed);
+        self.connection.end_list(now);
+    }
+
+    /// An event may be newer than the list. So after the first list a difference only causes a question about that user.
+    fn handle_registrations(&mut self, mut listed: BTreeSet<Account>) {
         let connection = &mut self.connection;
-        let Some(mut listed) = reports::registrations(text) else {
-            connection.omission = Some(not_listed("registrations", text));
-            return;
-        };
         let example = listed.first().cloned();
         listed.retain(|account| connection.switch.address(account).is_some());
         connection.omission = example.filter(|_| listed.is_empty()).map(|example| {
@@ -361,7 +382,6 @@ impl SwitchSession {
                 example.host()
             )
         });
-        let listed: BTreeSet<_> = listed.into_iter().collect();
         let known: BTreeSet<_> = connection.switch.registered().cloned().collect();
         for account in listed.symmetric_difference(&known) {
             if connection.phase == Phase::Starting && listed.contains(account) {
@@ -373,11 +393,18 @@ impl SwitchSession {
         connection.count_mailboxes(listed);
     }
 
-    /// A directory that a script or a web server supplies may list no user.
+    /// The list lacks the users that a script or a web server supplies, as in FusionPBX. A registered user who is missing shows that.
     fn handle_users(&mut self, host: &str, text: &str) {
         let listed = reports::users(text, host);
-        if let Some(domain) =
-            self.hosts.get(host).filter(|_| (1..=self.settings.max_names).contains(&listed.len()))
+        let is_complete = self
+            .connection
+            .switch
+            .registered()
+            .all(|account| !account.host().eq_ignore_ascii_case(host) || listed.contains(account));
+        if let Some(domain) = self
+            .hosts
+            .get(host)
+            .filter(|_| is_complete && (1..=self.settings.max_names).contains(&listed.len()))
         {
             let users = listed.iter().filter_map(|account| self.connection.switch.address(account)).collect();
             self.outputs.push_back(SessionOutput::Users { domain: domain.clone(), users });
@@ -517,10 +544,10 @@ impl Connection {
 }
 
 /// Quotes only an error, because a list that cannot be read names callers.
-fn not_listed(what: &str, reply: &str) -> String {
+fn calls_not_listed(reply: &str) -> String {
     let reason =
         if reply.starts_with('-') { shortened(reply, MAX_REASON) } else { "unknown format".to_owned() };
     format!(
-        "the PBX does not list its {what} ({reason}), so only changes are known; it needs mod_commands, and a start without -nosql"
+        "the PBX does not list its calls ({reason}), so only changes are known; it needs mod_commands, and a start without -nosql"
     )
 }

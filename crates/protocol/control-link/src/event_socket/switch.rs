@@ -40,7 +40,7 @@ pub(super) struct Name {
     pub is_registered: bool,
     /// Vedette has lit the lamp of this name.
     pub is_lit: bool,
-    /// The name is the key of a feature that is on.
+    /// A script has lit the key of this name. A call replaces that, as it does at the switch.
     pub is_on: bool,
     /// `None` while unknown, empty without messages.
     pub mailbox: Option<Bytes>,
@@ -262,6 +262,7 @@ impl Switch {
         for account in channel.shown_at() {
             if let Some(name) = self.change(account) {
                 name.channels.remove(id);
+                name.is_on = false;
             }
         }
     }

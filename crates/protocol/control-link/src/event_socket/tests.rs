@@ -73,13 +73,13 @@ fn the_directory_gives_the_users_and_the_mailboxes_of_phones_that_are_off() {
     let mut pbx = Pbx::connected(settings());
     pbx.answers.insert(
         "api list_users domain acme.example",
-        "userid|context|domain|group\n105|a|acme.example|b\n\n+OK\n".into(),
+        "userid|context|domain|group\n101|a|acme.example|b\n105|a|acme.example|b\n\n+OK\n".into(),
     );
     pbx.answers.insert("api vm_boxcount 105@acme.example|all", "3:0:0:0".into());
 
     pbx.connect();
 
-    let users = [address::PresentityKey::restored("105@acme.example")].into();
+    let users = [ANNA, "105@acme.example"].map(address::PresentityKey::restored).into();
     assert!(pbx.outputs.contains(&SessionOutput::Users { domain: "acme.example".into(), users }));
     assert!(pbx.documents("105@acme.example", package::MAILBOX).concat().contains("3/0"));
 }
@@ -94,12 +94,37 @@ fn a_script_lights_the_key_of_a_feature_but_a_written_lamp_is_no_call() {
         ("sip", ANNA, "confirmed"),
     ] {
         pbx.event(
-            &json!({ "Event-Name": "PRESENCE_IN", "proto": proto, "from": from, "answer-state": state }),
+            &json!({ "Event-Name": "PRESENCE_IN", "login": "vedette", "proto": proto, "from": from, "answer-state": state }),
         );
     }
 
     assert_eq!(pbx.statuses("dnd+101@acme.example"), [Some(OnThePhone), None]);
     assert_eq!(pbx.statuses(ANNA), [Some(Available)]);
+}
+
+#[test]
+fn a_directory_that_lacks_a_registered_user_is_not_reported_as_complete() {
+    let mut pbx = Pbx::connected(settings());
+    pbx.answers.insert("api list_users domain acme.example", "199|a|acme.example|b\n".into());
+
+    pbx.connect();
+
+    assert!(!pbx.outputs.iter().any(|output| matches!(output, SessionOutput::Users { .. })));
+}
+
+#[test]
+fn a_script_lights_the_key_of_a_user_until_the_next_call() {
+    let mut pbx = Pbx::connected(settings());
+    let mut lamp =
+        json!({ "Event-Name": "PRESENCE_IN", "proto": "sip", "from": ANNA, "answer-state": "confirmed" });
+
+    pbx.event(&lamp);
+    pbx.channel("a", "RINGING", "ringing");
+    pbx.channel("a", "HANGUP", "hangup");
+    lamp["astate"] = "confirmed".into();
+    pbx.event(&lamp);
+
+    assert_eq!(pbx.statuses(ANNA), [Some(Available), Some(OnThePhone), Some(Ringing), Some(Available)]);
 }
 
 #[test]
@@ -276,10 +301,11 @@ struct Pbx {
 impl Pbx {
     fn connected(settings: SwitchSettings) -> Pbx {
         let phones = ["acme.example", "globex.example", "other.example"]
-            .map(|realm| json!({ "reg_user": "101", "realm": realm }));
+            .map(|realm| format!("Call-ID:\t1\nUser:       \t101@{realm}\nAuth-User:\tanna\n\n"));
         let answers = [
             (commands::CHANNELS, json!({ "row_count": 0 }).to_string()),
-            (commands::REGISTRATIONS, json!({ "rows": phones }).to_string()),
+            (commands::PROFILES, "  internal\tprofile\t sip:a\n  trunks\tprofile\t sip:b\n".to_owned()),
+            ("api sofia status profile internal reg", phones.concat()),
         ];
         let mut session = SwitchSession::new(Arc::new(settings));
         session.set_hosts(hosts(&["acme.example", "globex.example"]), Instant(0));
