@@ -38,6 +38,8 @@ pub(super) enum Login {
 const ASK_EVERY: Duration = Duration::from_secs(5);
 /// A link that waits cannot confirm its states, so they are removed after this time.
 const MAX_WAIT: Duration = Duration::from_secs(45);
+/// A permit is returned unless a request is due within this time.
+const MAX_IDLE_TURN: Duration = Duration::from_secs(1);
 /// Two proxies, the notifier, and one stale nonce.
 const MAX_CHALLENGES: usize = 4;
 
@@ -86,7 +88,8 @@ impl<K: Clone + Ord> Subscriber<K> {
             Login::Waiting { since, ask_at } if ask_at <= now => {
                 (Login::Waiting { since, ask_at: now + ASK_EVERY }, Some(LoginReport::Wanted))
             }
-            Login::Granted if is_idle && link.subscriptions.is_empty() => {
+            // All other log-ins at the server wait for this permit.
+            Login::Granted if is_idle && link.due.first().is_none_or(|(at, _)| now + MAX_IDLE_TURN < *at) => {
                 (Login::Unasked, Some(LoginReport::Unused))
             }
             Login::Trying if is_idle => (Login::Unasked, Some(LoginReport::Unused)),

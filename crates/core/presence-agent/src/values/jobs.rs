@@ -170,6 +170,8 @@ pub enum LoginReport {
     Refused(String),
     /// [`LoginPermit::TryOnce`] has had no result.
     Unused,
+    /// The group has stored states from subscriptions of this domain, so the PBX has accepted an earlier log-in.
+    AcceptedEarlier,
 }
 
 /// Whether the leader of a group may send the password of a domain to its PBX.

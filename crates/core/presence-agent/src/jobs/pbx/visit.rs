@@ -16,13 +16,13 @@ use sip::{Instant, PbxKind};
 
 use super::{BY_AMI, BY_SIP, Known, Pbx, PbxSources, Watched, is_lit, is_pbx_source, shows_call};
 use crate::auth::Authorisation;
-use crate::context::Context;
+use crate::context::{AgentOutput, Context};
 use crate::features::new_idempotency_key;
 use crate::jobs::{Job, Next};
 use crate::mutants::{Mutant, broken};
 use crate::shard::{Bound, Capability, Presentity};
 use crate::subscriber::Topic;
-use crate::values::jobs::LIGHTS_LAMP;
+use crate::values::jobs::{JobOutput, LIGHTS_LAMP, LoginReport};
 
 /// A subscription outlasts its last watcher by up to this time, so that a phone that subscribes anew finds the state.
 const LINGER: Duration = Duration::from_secs(30);
@@ -166,6 +166,8 @@ impl PbxSources {
                 cx.shard.presentity(key).and_then(|user| user.sources.get(&sip_source(&watch.0, watch.1)))
             {
                 self.subscriber.set_lit(&subscription, is_lit(watch.1, &stored.document));
+                let report = LoginReport::AcceptedEarlier;
+                cx.outbox.push(AgentOutput::Job(JobOutput::PbxLogin { domain: pbx.domain.clone(), report }));
             }
             known.subscribed.entry(watch).or_default();
         }
