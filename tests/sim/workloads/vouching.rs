@@ -22,6 +22,8 @@ pub struct Office {
     pub accepted: BTreeSet<SocketAddr>,
     /// The last request of each Call-ID.
     pub requests: BTreeMap<String, DeskRequest>,
+    /// The last nonce that the service has sent to each socket.
+    nonces: BTreeMap<SocketAddr, String>,
 }
 
 pub struct Desk {
@@ -56,6 +58,8 @@ pub enum DeskAction {
     Intrude,
 }
 
+/// The only realm for which the phones have a password.
+const REALM: &str = "the PBX";
 /// The first users never move or log out, and their bindings outlast the run.
 pub const STEADY_USERS: usize = 2;
 /// The lifetime of the other bindings, in seconds.
@@ -91,19 +95,16 @@ impl World {
             }
             return;
         }
-        let Some((_, nonce)) = digest::issued_nonces(message).next() else { return };
+        let Some((realm, nonce)) = digest::issued_nonces(message).next() else { return };
+        assert_eq!(realm, REALM, "the phone would ask its user for a password");
         if request.nonce.is_some() || message.cseq().is_ok_and(|cseq| cseq.number != request.cseq) {
             return;
         }
-        request.nonce = Some(nonce.into_owned());
-        let desk = &mut self.office.desks[request.user];
-        match request.action {
-            DeskAction::Register(_) => desk.nonce.clone_from(&request.nonce),
-            DeskAction::Intrude if !flow.transport.reliable() && self.rng.percent(50) => {
-                self.seen.count(Seen::SourceForged);
-                request.flow = desk.flow;
-            }
-            DeskAction::Watch | DeskAction::Intrude => {}
+        request.nonce = Some(nonce.to_string());
+        if matches!(request.action, DeskAction::Register(_)) {
+            self.office.desks[request.user].nonce.clone_from(&request.nonce);
+        } else {
+            self.office.nonces.insert(flow.remote, nonce.into_owned());
         }
         self.desk_sends(message.call_id().to_owned(), request);
     }
@@ -117,7 +118,7 @@ impl World {
                 respond(603)
             }
             Method::Register if message.header(Name::Authorization).is_none() => respond(401)
-                .header("WWW-Authenticate", format!("Digest realm=\"{DOMAIN}\", nonce=\"{}\"", self.now)),
+                .header("WWW-Authenticate", format!("Digest realm=\"{REALM}\", nonce=\"{}\"", self.now)),
             Method::Register if !self.accepts_register(message) => respond(500),
             Method::Register if message.text(Name::Expires) != Some("0") => respond(200)
                 .header("Contact", message.text(Name::Contact).unwrap_or_default())
@@ -175,12 +176,33 @@ impl World {
                 self.office.desks[user].flow = self.open_flow(user, moves, dispatcher);
             }
             3..6 if !desk.flow.transport.reliable() => desk.dispatcher = dispatcher,
+            6..8 if !desk.flow.transport.reliable() => self.forge_source(user, dispatcher),
             6.. => {
                 let flow = self.open_flow(user, NEIGHBOUR, dispatcher);
                 self.subscribe_desk(user, DeskAction::Intrude, flow, dispatcher);
             }
             _ => {}
         }
+    }
+
+    /// Subscribes from the socket of a user's phone, with a nonce that another socket has got.
+    fn forge_source(&mut self, user: User, dispatcher: usize) {
+        let flow = self.office.desks[user].flow;
+        let Some((_, nonce)) = self.office.nonces.iter().find(|(socket, _)| **socket != flow.remote) else {
+            return;
+        };
+        let nonce = Some(nonce.clone());
+        self.seen.count(Seen::SourceForged);
+        let request = DeskRequest {
+            user,
+            flow,
+            action: DeskAction::Intrude,
+            was_unvouched: false,
+            dispatcher,
+            cseq: 0,
+            nonce,
+        };
+        self.desk_sends(format!("key-{}", self.office.requests.len()), request);
     }
 
     /// Every second user has a connection.
@@ -227,7 +249,7 @@ impl World {
         if let Some(nonce) = &request.nonce {
             let name = from.name();
             let digest = format!(
-                "Digest username=\"{name}\", realm=\"{DOMAIN}\", nonce=\"{nonce}\", uri=\"{uri}\", response=\"0\""
+                "Digest username=\"{name}\", realm=\"{REALM}\", nonce=\"{nonce}\", uri=\"{uri}\", response=\"0\""
             );
             writer = writer.header("Authorization", digest);
         }

@@ -24,6 +24,9 @@ pub struct VouchingPbx<'a> {
     pub proxies: &'a [ipnet::IpNet],
 }
 
+/// In bytes.
+const MAX_REALM: usize = 128;
+
 impl Vouching {
     pub fn new(secret: &Secret, max_nonces: usize) -> Vouching {
         Vouching { keys: OwnRequests::new(secret), issued: Cache::new(max_nonces) }
@@ -66,6 +69,13 @@ impl Vouching {
         }
         Ok(self.keys.nonce_fingerprint(pbx.server, user.as_str(), &credentials.realm, &credentials.nonce))
     }
+}
+
+/// Returns the realm of a REGISTER's digest, if a parameter of the Path can carry it.
+pub fn realm_of(register: &Message) -> Option<Box<str>> {
+    let realm = digest::sole_credentials(register)?.realm;
+    let fits = (1..=MAX_REALM).contains(&realm.len()) && !realm.contains([',', ';', '<', '>']);
+    fits.then(|| Box::from(&*realm))
 }
 
 /// Returns whether a REGISTER has passed another proxy, whose flow all phones behind it share.

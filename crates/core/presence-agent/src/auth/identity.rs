@@ -254,6 +254,19 @@ impl Authenticator {
         (gets_responses && vias.next().is_none()).then_some(flow)
     }
 
+    /// Returns a challenge unless a datagram has a nonce that was sent to its source. `realm` is that of the PBX, because many phones
+    /// answer no other. The digest itself cannot be checked.
+    pub fn check_source(&self, request: &Message, realm: &str, now: Now) -> Result<(), Refusal> {
+        let Some(credentials) = digest::credentials(request, realm) else {
+            return Err(self.challenge(request, realm, false, now));
+        };
+        match self.nonces.check(&credentials.nonce, &self.nonce_scope(request, realm), now.unix) {
+            NonceState::Fresh => Ok(()),
+            // The nonce may be that of the PBX. Without `stale` the phone would take its password for wrong.
+            NonceState::Stale | NonceState::Forged => Err(self.challenge(request, realm, true, now)),
+        }
+    }
+
     /// Returns what a nonce is valid for. The source of a datagram can be forged, so a vouch needs a nonce that was sent to that source.
     fn nonce_scope<'a>(&self, request: &Message, realm: &'a str) -> Cow<'a, str> {
         match self.vouchable_flow(request).filter(|flow| !flow.transport.reliable()) {

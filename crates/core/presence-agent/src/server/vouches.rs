@@ -30,10 +30,8 @@ impl Server<'_> {
         if is_identified || !cx.shard.level().has(Capability::Vouches) {
             return None;
         }
-        let flow = self.senders.authenticator.vouchable_flow(&client.request)?;
-        // A digest that leads to a question has the nonce of its flow.
-        let is_source_proven = flow.transport.reliable() || question.is_ok();
-        client.sender.clone().filter(|_| is_source_proven)
+        self.senders.authenticator.vouchable_flow(&client.request)?;
+        client.sender.clone()
     }
 
     pub(super) fn look_up_vouches(
@@ -64,9 +62,13 @@ impl Server<'_> {
             {
                 subscribe.is_vouched = known.needs_vouch();
             }
-            let claim = self.vouched_claim(&client, &intent, vouches);
-            let question = self.senders.authorisation_request(cx, &client, &intent, claim);
-            self.ask_billing(cx, client, intent, question);
+            match self.vouched_claim(cx, &client, &intent, vouches).transpose() {
+                Ok(claim) => {
+                    let question = self.senders.authorisation_request(cx, &client, &intent, claim);
+                    self.ask_billing(cx, client, intent, question);
+                }
+                Err(challenge) => self.responder.refuse_stateless(cx, client, &challenge),
+            }
         }
     }
 
@@ -101,12 +103,12 @@ impl Server<'_> {
         intent: &Intent,
         refusal: &Refusal,
     ) {
-        let Some(flow) = self.senders.authenticator.flow_at_pbx(&client.request) else {
+        if self.senders.authenticator.flow_at_pbx(&client.request).is_none() {
             return self.responder.refuse_stateless(cx, client, refusal);
-        };
+        }
         let may_have_password = !cx.config.has_accounts || cx.env.served.catalogue.has_sip_passwords();
         let needs_vouch = match refusal {
-            Refusal::Challenge(_) => flow.transport.reliable() && !may_have_password,
+            Refusal::Challenge(_) => !may_have_password,
             Refusal::WrongCredentials | Refusal::TooMuch { .. } => true,
             // Only a sender who has proved the password gets the reason of a denial.
             Refusal::Denied { status: 403, reason } => reason.is_empty(),
@@ -129,7 +131,14 @@ impl Server<'_> {
         self.responder.refuse_stateless(cx, client, &Refusal::Unvouched(next));
     }
 
-    fn vouched_claim(&self, client: &ClientRequest, intent: &Intent, vouches: UserVouches) -> Option<Claim> {
+    /// Returns `None` if the flow has no vouch, and a challenge if its source is not proven.
+    fn vouched_claim(
+        &self,
+        cx: &Context<'_>,
+        client: &ClientRequest,
+        intent: &Intent,
+        vouches: UserVouches,
+    ) -> Option<Result<Claim, Refusal>> {
         let flow = self.senders.authenticator.vouchable_flow(&client.request)?;
         // Over UDP the NOTIFYs may go to another port than the responses.
         if let Intent::Subscribe(subscribe) = intent
@@ -137,7 +146,14 @@ impl Server<'_> {
         {
             return None;
         }
-        let account = client.sender.as_ref()?.to_string();
-        vouches.covers(&flow).then_some(Claim { account, proof: Proof::Vouched(vouches.user) })
+        let sender = client.sender.as_ref().filter(|_| vouches.covers(&flow))?;
+        if !flow.transport.reliable() {
+            let realm = vouches.realm_of(&flow);
+            let realm = realm.as_deref().unwrap_or(sender.domain());
+            if let Err(challenge) = self.senders.authenticator.check_source(&client.request, realm, cx.now) {
+                return Some(Err(challenge));
+            }
+        }
+        Some(Ok(Claim { account: sender.to_string(), proof: Proof::Vouched(vouches.user) }))
     }
 }

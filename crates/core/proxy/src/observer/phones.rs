@@ -21,7 +21,7 @@ use crate::contact::{is_same, push_id};
 use crate::local_addresses::Flow;
 use crate::settings::ProxyLimits;
 use crate::upstream::relay;
-use crate::vouching::is_proxied;
+use crate::vouching::{is_proxied, realm_of};
 
 pub struct Phones {
     max_bindings: usize,
@@ -47,6 +47,7 @@ struct OpenRegister {
     /// Each with whether it is removed. The response has the contacts of other phones too.
     contacts: Vec<(String, bool)>,
     is_proxied: bool,
+    realm: Option<Box<str>>,
     vouch: Option<PbxVouch>,
 }
 
@@ -90,6 +91,8 @@ struct Binding {
     flow_state: FlowState,
     /// When the flow counts as dead, unless the phone answers or registers.
     dead_at: Option<Instant>,
+    /// The realm for which the phone has its password, at a PBX that vouches.
+    realm: Option<Box<str>>,
     vouch: Option<PbxVouch>,
     due: Instant,
 }
@@ -147,7 +150,10 @@ impl Phones {
             Ok(Contacts::Star) => [(ALL.to_owned(), true)].into(),
             Err(_) => return,
         };
-        self.asked.insert(key, OpenRegister { contacts, is_proxied: is_proxied(request), vouch: None });
+        self.asked.insert(
+            key,
+            OpenRegister { contacts, is_proxied: is_proxied(request), realm: realm_of(request), vouch: None },
+        );
     }
 
     /// Takes what the upstream's 200 shows besides the lifetimes. Call it before [`Self::answered`].
@@ -201,6 +207,7 @@ impl Phones {
                 registered_at: now,
                 flow_state: if needs_no_flow { FlowState::Unneeded } else { FlowState::Alive },
                 dead_at: None,
+                realm: vouch.and_then(|_| asked.realm.clone()),
                 vouch,
                 expires_at: now + Duration::from_secs(seconds.into()),
                 is_upstream,
@@ -329,6 +336,21 @@ impl Phones {
         }
     }
 
+    /// Returns the realm of a vouch for this flow and user that is younger than `max_age`.
+    pub fn realm_of_new_vouch(
+        &self,
+        flow: &Flow,
+        is_user: impl Fn(&PresentityKey) -> bool,
+        max_age: Duration,
+        now: Instant,
+    ) -> Option<&str> {
+        self.bindings(Phone::of(flow)).find_map(|key| {
+            let binding = self.known.get(key)?;
+            let is_new = binding.vouch?.flaw.is_none() && now - binding.registered_at < max_age;
+            binding.realm.as_deref().filter(|_| is_new && is_user(&key.user))
+        })
+    }
+
     pub fn take_refused(&mut self) -> u64 {
         std::mem::take(&mut self.refused)
     }
@@ -362,6 +384,9 @@ impl Phones {
         }
         if let Some(previous) = previous {
             (binding.due, binding.retry_at) = (previous.due, previous.retry_at);
+            if binding.realm.is_none() {
+                binding.realm.clone_from(&previous.realm);
+            }
             let has_news = previous.vouch.is_some()
                 || binding.vouch.is_some()
                 || previous.flow_state != binding.flow_state;
@@ -447,6 +472,7 @@ impl Binding {
             phone: self.flow,
             is_log_out,
             vouch: self.vouch.filter(|_| !expires.is_zero()),
+            realm: self.realm.clone(),
         }
     }
 }

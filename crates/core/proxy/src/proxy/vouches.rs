@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
+use placement::PresentityKey;
 use sip::control::{Onward, PbxVouch, Unvouched};
-use sip::{Instant, Message, Method};
+use sip::{Instant, Message, Method, digest};
 
 use super::Proxy;
-use crate::branch::Key;
-use crate::forward;
+use crate::forward::{self, ReturnPath};
 use crate::local_addresses::{Flow, LocalAddresses};
 use crate::network::Network;
 use crate::upstream::set::Upstreams;
@@ -53,11 +53,14 @@ impl Proxy {
     /// Repeats a request for which a manager has found no vouch, or sends it to the PBX. Returns false if the phone gets the response.
     pub(super) fn handles_unvouched(
         &mut self,
-        key: Key,
+        ReturnPath { key, to }: ReturnPath,
         response: &Message,
         now: Instant,
         network: &mut dyn Network,
     ) -> bool {
+        if self.is_early_challenge(response, &to, now) {
+            return self.pending.postpone(key, REGISTER_TIMEOUT, now);
+        }
         let Some(next) = Unvouched::of(response) else { return false };
         if self.pending.postpone(key, REGISTER_TIMEOUT, now) {
             return true;
@@ -66,6 +69,24 @@ impl Proxy {
             self.send_onward(key, Onward { user: String::new(), phones: Vec::new() }, now, network);
         }
         next == Unvouched::Relay
+    }
+
+    /// Returns whether a manager asks for a password because the request has overtaken the report of its vouch. The phone may have no
+    /// password for that realm.
+    fn is_early_challenge(&self, response: &Message, phone: &Flow, now: Instant) -> bool {
+        if response.status() != Some(401) || !self.upstreams.has_vouching() {
+            return false;
+        }
+        let Some(observer) = &self.observer else { return false };
+        let is_sender = |user: &PresentityKey| {
+            response.from().ok().and_then(|from| self.local.user_of(from.uri))
+                == Some(self.local.canonical(user.clone()))
+        };
+        let Some(realm) = observer.known_phones().realm_of_new_vouch(phone, is_sender, REGISTER_TIMEOUT, now)
+        else {
+            return false;
+        };
+        phone.transport.reliable() || digest::issued_nonces(response).all(|(asked, _)| asked != realm)
     }
 }
 

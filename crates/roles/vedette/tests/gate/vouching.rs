@@ -40,9 +40,8 @@ fn only_a_flow_for_which_the_pbx_vouches_has_the_rights_of_a_phone() {
     let mut server = Server::up_at(sip, free_address(), &flags);
     let record = Record::default();
     let over_tcp = |reader| Phone::connect(sip, Owner.account(), record.sink(reader, DELIVERY));
-    let over_udp = |reader| Phone::bind(sip, Owner.account(), record.sink(reader, DELIVERY));
 
-    let desk = over_udp(Owner);
+    let desk = Phone::bind(sip, Owner.account(), record.sink(Owner, DELIVERY));
     register(&desk, OWNER, "");
     let headers = "Event: presence\r\nContent-Type: application/pidf+xml\r\n";
     send_until_served(
@@ -55,7 +54,7 @@ fn only_a_flow_for_which_the_pbx_vouches_has_the_rights_of_a_phone() {
     register(&colleague, &Colleague.address(), "");
     assert_sees_note(&colleague, &Colleague.address());
 
-    let neighbour = over_udp(Neighbour);
+    let neighbour = Phone::bind(sip, Some(Account::of("neighbour")), record.sink(Neighbour, DELIVERY));
     let [edge, namesake, inventor, laptop] =
         [BehindEdgeProxy, SameExtensionElsewhere, MadeUpDigest, Unregistered].map(over_tcp);
     register(&edge, OWNER, EDGE);
@@ -167,11 +166,13 @@ fn register_namesake(phone: &Phone) {
     register(phone, OWNER, &credentials);
 }
 
-/// Returns a nonce that the server sends to a phone.
+/// Registers a phone under its own name, and returns the nonce that the server then sends to it.
 fn nonce_for(phone: &Phone) -> String {
-    let request = doors::subscribe("presence", OWNER, &digest(DOMAIN, "none"), "");
-    let answer =
-        phone.begin(&Request { from: OWNER.into(), ..request }, &Record::default().sink(Neighbour, ""));
+    let user = Account::of("neighbour").address();
+    register(phone, &user, "");
+    send_until_served(phone, &user, doors::subscribe("dialog", &user, "", ""));
+    let request = doors::subscribe("dialog", &user, &digest(DOMAIN, "none"), "");
+    let answer = phone.begin(&Request { from: user, ..request }, &Record::default().sink(Neighbour, ""));
     between(answer.text(Name::WwwAuthenticate).expect("a challenge"), "nonce=\"", "\"").to_owned()
 }
 

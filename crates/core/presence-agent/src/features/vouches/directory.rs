@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use people::PhoneEvidence;
 use placement::{PresentityKey, Slot};
+use presence::time::Timestamp;
 use prost::Message as _;
 use proto::v1::command::Kind;
 use proto::v1::roster_change::Kind::SetPerson;
@@ -20,6 +21,7 @@ use crate::context::pending::Waiting;
 use crate::exchange::{CallNumber, RoutedCall};
 use crate::features::new_idempotency_key;
 use crate::shard::Bound;
+use crate::values::Now;
 
 /// Has at most one entry for each user of the group.
 #[derive(Default)]
@@ -41,6 +43,7 @@ pub(super) struct VouchedPeople {
 struct ListedUsers {
     users: Arc<BTreeSet<PresentityKey>>,
     complete_at: Instant,
+    received_at: Timestamp,
 }
 
 const WALK_EVERY: Duration = Duration::from_secs(3_600);
@@ -57,13 +60,14 @@ impl VouchedPeople {
         self.registered.insert(user.clone());
     }
 
-    pub fn set_listed(&mut self, domain: String, users: Arc<BTreeSet<PresentityKey>>, now: Instant) {
+    pub fn set_listed(&mut self, domain: String, users: Arc<BTreeSet<PresentityKey>>, now: Now) {
         if self.listed.get(&domain).is_some_and(|known| known.users == users) {
             return;
         }
         self.due.extend(users.iter().cloned());
-        self.listed.insert(domain, ListedUsers { users, complete_at: now + RELOAD });
-        self.next_walk = self.next_walk.min(now + RELOAD);
+        let complete_at = now.monotonic + RELOAD;
+        self.listed.insert(domain, ListedUsers { users, complete_at, received_at: now.log });
+        self.next_walk = self.next_walk.min(complete_at);
     }
 
     pub fn handle_answer(&mut self, number: CallNumber) -> bool {
@@ -156,16 +160,19 @@ impl VouchedPeople {
     }
 
     fn evidence(&self, cx: &Context<'_>, user: &PresentityKey) -> PhoneEvidence {
+        let reports = cx.shard.vouched_bindings(user).filter_map(|binding| binding.report.as_ref());
+        let vouched_at = reports.map(|report| report.at.0).max();
         let is_listed = match self.listed.get(user.domain()) {
             Some(listed) if listed.users.contains(user) => Some(true),
+            // The PBX has accepted the user since, so the list is incomplete or outdated.
+            Some(listed) if vouched_at > Some(listed.received_at.0) => None,
             Some(listed) if listed.complete_at <= cx.now.monotonic => Some(false),
             _ => None,
         };
-        let reports = cx.shard.vouched_bindings(user).filter_map(|binding| binding.report.as_ref());
         PhoneEvidence {
             now: cx.now.log.max(cx.shard.stamp()).0,
             has_binding: cx.shard.presentity(user).is_some_and(|state| !state.bindings.is_empty()),
-            vouched_at: reports.map(|report| report.at.0).max(),
+            vouched_at,
             is_listed,
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use placement::{PresentityKey, Slot};
 use sip::control::VouchFlaw;
-use sip::{FlowToken, Instant};
+use sip::{FlowToken, Instant, NameAddr};
 use tracing::debug;
 
 use crate::api::{ApiReply, ApiRequest, UserVouches};
@@ -94,7 +94,16 @@ impl<T> Default for VouchLookups<T> {
 
 impl UserVouches {
     pub(crate) fn covers(&self, flow: &FlowToken) -> bool {
-        self.routes.iter().filter_map(|route| route_flow(route)).any(|vouched| vouched.has_socket_of(flow))
+        self.route_of(flow).is_some()
+    }
+
+    /// Returns the realm with which the phone of a flow has registered, unless that is its domain.
+    pub(crate) fn realm_of(&self, flow: &FlowToken) -> Option<String> {
+        NameAddr::parse(self.route_of(flow)?.as_bytes())?.params.unquoted("realm").map(String::from)
+    }
+
+    fn route_of(&self, flow: &FlowToken) -> Option<&String> {
+        self.routes.iter().rfind(|route| route_flow(route).is_some_and(|vouched| vouched.has_socket_of(flow)))
     }
 }
 

@@ -69,7 +69,7 @@ impl VouchDuties {
         domain: String,
         users: Arc<BTreeSet<PresentityKey>>,
     ) {
-        self.people.set_listed(domain, users, cx.now.monotonic);
+        self.people.set_listed(domain, users, cx.now);
     }
 
     /// `term` is given while this agent leads. `is_list` finds the addresses of lists, which no person may take.
