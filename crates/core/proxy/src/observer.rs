@@ -75,6 +75,8 @@ pub enum ObservedChange {
         is_log_out: bool,
         /// `None` unless the operator lets the upstream vouch.
         vouch: Option<PbxVouch>,
+        /// The realm for which the phone has its password at that upstream.
+        realm: Option<Box<str>>,
     },
     /// What has become of the binding that this REGISTER has made.
     Finding { contact: String, cseq: u32, phone: Flow, finding: BindingFinding },
@@ -128,6 +130,10 @@ impl Observer {
     ) {
         self.phones.answered(key, response, phone, is_upstream, now);
         self.report_bindings(now);
+    }
+
+    pub(crate) fn known_phones(&self) -> &Phones {
+        &self.phones
     }
 
     /// Changes what is known about bindings, and reports the result.

@@ -110,7 +110,7 @@ impl Proxy {
             Ok(back) => back,
             Err(reason) => return network.note(ProxyEvent::Dropped(reason)),
         };
-        if self.handles_unvouched(back.key, response, now, network) {
+        if self.handles_unvouched(back, response, now, network) {
             return;
         }
         if let Some(onward) = Onward::of(response) {

@@ -63,8 +63,11 @@ impl Proxy {
         network: &mut dyn Network,
     ) {
         let lines = CREDENTIALS.into_iter().flat_map(|name| request.headers(name));
-        let own =
-            lines.filter(|line| Credentials::parse(line).is_some_and(|one| self.local.serves(&one.realm)));
+        // The managers challenge a phone with a vouch in the realm of its PBX.
+        let may_have_vouch = self.flow_parameter(request, from).is_some();
+        let own = lines.filter(|line| {
+            may_have_vouch || Credentials::parse(line).is_some_and(|one| self.local.serves(&one.realm))
+        });
         let credentials = own.map(|line| String::from_utf8_lossy(line).into_owned()).collect();
         let last = Relayed { request: request.clone(), from: *from };
         self.passed

@@ -136,10 +136,15 @@ impl Proxy {
                 .header("Expires", 0)
                 .header(BindingFinding::HEADER, finding.name())
                 .finish(),
-            ObservedChange::Binding { contact, expires, call_id, cseq, phone, is_log_out, vouch } => {
+            ObservedChange::Binding { contact, expires, call_id, cseq, phone, is_log_out, vouch, realm } => {
+                let mut path = self.forwarder.route_to(phone, &self.local);
+                // The managers store the Path, and challenge this flow with its realm.
+                if let Some(realm) = realm.as_deref().filter(|realm| *realm != user.domain()) {
+                    path.extend([";realm=\"", realm, "\""]);
+                }
                 let mut report = origin
                     .binding_report(&uri, user.domain(), contact, call_id, *cseq)
-                    .header("Path", self.forwarder.route_to(phone, &self.local))
+                    .header("Path", path)
                     .header("Expires", expires.as_secs());
                 if let Some(vouch) = vouch {
                     report = report.header(PbxVouch::HEADER, vouch);
