@@ -36,6 +36,7 @@ pub struct Office {
     pub health: RemoteHealth,
     /// The domains whose log-ins have failed, once for each failure. They get no further permit.
     pub failed_logins: Vec<String>,
+    pub unused_permits: usize,
     /// Its dispatcher has an upstream.
     pub has_upstream: bool,
     /// The NOTIFYs to phones by Call-ID, and the status of the last response of the agent.
@@ -117,6 +118,7 @@ impl Office {
             billing: |_, _| {},
             health,
             failed_logins: Vec::new(),
+            unused_permits: 0,
             has_upstream: false,
             notified,
             status: 0,
@@ -300,6 +302,7 @@ impl Office {
                 AgentOutput::Job(JobOutput::PbxHealth { health, .. }) => self.health = health,
                 AgentOutput::Job(JobOutput::PbxLogin { domain, report }) => match report {
                     LoginReport::Refused(_) => self.failed_logins.push(domain),
+                    LoginReport::Unused => self.unused_permits += 1,
                     LoginReport::Wanted if !self.failed_logins.contains(&domain) => {
                         let permit = JobInput::PbxLogin { domain, permit: LoginPermit::TryOnce };
                         self.agent.handle(Input::Job(permit), clocks(self.time));

@@ -76,14 +76,14 @@ pub fn status(dialogs: &[Contribution], statuses: &[Contribution]) -> Option<Sta
     Some(if rings { Status::Ringing } else { Status::OnThePhone })
 }
 
-/// Returns the calls, the call of the lamp first. `time_of` returns when the source of a status was changed.
+/// Returns the calls, those that ring first. `time_of` returns when the source of a status was changed.
 pub fn calls(
     dialogs: &[Contribution],
     statuses: &[Contribution],
     time_of: impl Fn(&Contribution) -> Option<Timestamp>,
 ) -> Vec<LiveCall> {
     let reports = CallReports::parse(dialogs);
-    let joined = reports.joined(statuses);
+    let joined = reports.itemised(statuses);
     if !joined.is_empty() {
         return joined.iter().map(|call| LiveCall::of(&call.dialog, call.since)).collect();
     }

@@ -11,7 +11,7 @@ use sip::Uri;
 
 use super::{CONTROL_LINK, Contribution, SourceOrigin};
 use crate::document_summary::summarize;
-use crate::format::dialog_info::{self, CallDialog, DialogInfo, DialogState, MAX_CALLS};
+use crate::format::dialog_info::{self, CallDialog, DialogInfo, DialogState, Direction, MAX_CALLS};
 use crate::format::pidf::DocumentLimits;
 use crate::status::Status;
 use crate::time::Timestamp;
@@ -34,6 +34,9 @@ enum Way {
     Publication,
     Observation,
 }
+
+/// The id of the one dialog with which the link to AMI describes a hint.
+const HINT: &str = "ami";
 
 impl<'a> CallReports<'a> {
     pub fn parse(documents: &[Contribution<'a>]) -> CallReports<'a> {
@@ -66,6 +69,49 @@ impl<'a> CallReports<'a> {
                 }
             }
         }
+        calls
+    }
+
+    /// Returns the result of [`Self::joined`] with the details that a lamp lacks. A PBX sums up all calls of a user in one dialog for
+    /// lamps, and may show a phone that dials as talking. So while that dialog is live, the observed calls take its place.
+    pub fn itemised(&self, statuses: &[Contribution<'_>]) -> Vec<ReportedDialog<'_>> {
+        let joined = self.joined(statuses);
+        let is_summary = |call: &ReportedDialog<'_>| {
+            call.way == Way::Subscription || call.way == Way::ControlLink && call.dialog.id == HINT
+        };
+        if !joined.first().is_some_and(is_summary) {
+            return joined;
+        }
+        let mut observed: Vec<ReportedDialog<'_>> = Vec::new();
+        for call in self.live().into_iter().filter(|call| call.way == Way::Observation) {
+            if !observed.iter().any(|other| other.rings_with(&call)) {
+                observed.push(call);
+            }
+        }
+        let mut calls = Vec::new();
+        for mut call in joined {
+            let dialling = observed
+                .iter()
+                .position(|other| other.is_dialling() && call.dialog.direction != Some(Direction::Recipient));
+            // One way reports the answer before the other way does.
+            let same_party = || {
+                let own = party(&call.dialog)?;
+                observed.iter().position(|other| party(&other.dialog) == Some(own))
+            };
+            // Without an observed call it is the call of a phone that does not use a dispatcher.
+            let found = call.find_in(&observed, Way::Observation).or(dialling).or_else(same_party);
+            if let Some(index) = found {
+                let exact = observed.remove(index);
+                call.since = exact.since.or(call.since);
+                call.dialog.state = exact.dialog.state;
+                call.dialog.is_held = exact.dialog.is_held;
+                call.complete(exact);
+            }
+            calls.push(call);
+        }
+        calls.append(&mut observed);
+        calls.sort_by_key(|call| call.dialog.state);
+        calls.truncate(MAX_CALLS);
         calls
     }
 
@@ -112,6 +158,17 @@ impl<'a> ReportedDialog<'a> {
             (call_id(other) != call_id(own), party(other) != party(own), other.is_held != own.is_held)
         });
         best.map(|(index, _)| index)
+    }
+
+    fn is_dialling(&self) -> bool {
+        self.dialog.state == DialogState::Early && self.dialog.direction == Some(Direction::Initiator)
+    }
+
+    /// Returns whether both dialogs are one call that rings at two phones.
+    fn rings_with(&self, other: &ReportedDialog<'_>) -> bool {
+        let rings =
+            |call: &ReportedDialog<'_>| call.dialog.state == DialogState::Early && !call.is_dialling();
+        rings(self) && rings(other) && party(&self.dialog) == party(&other.dialog)
     }
 
     fn complete(&mut self, other: ReportedDialog<'a>) {

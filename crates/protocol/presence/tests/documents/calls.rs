@@ -44,6 +44,33 @@ fn an_observed_party_is_added_to_one_call_only() {
 }
 
 #[test]
+fn observed_calls_itemise_the_summary_of_a_pbx() {
+    use CallPhase::{Held, Ringing, Talking};
+    let talks = &*dialog("a", "confirmed", "");
+    let holds = &*dialog("b", "confirmed", HELD);
+    let rings = &*dialog("c", "early", BOB);
+    let rings_too = &*dialog("d", "early", BOB);
+    let dials = "<dialog id='e' direction='initiator'><state>early</state></dialog>";
+    for (case, summary, seen, expected) in [
+        ("dials", talks, vec![dials], vec![Ringing]),
+        ("holds", talks, vec![holds], vec![Held]),
+        ("is held", holds, vec![talks], vec![Talking]),
+        ("call waiting", rings, vec![talks, rings], vec![Ringing, Talking]),
+        ("consults", talks, vec![holds, talks], vec![Talking, Held]),
+        ("two phones ring", rings, vec![rings, rings_too], vec![Ringing]),
+        ("a phone at the PBX rings", rings, vec![talks], vec![Ringing, Talking]),
+        ("the BYE was lost", "", vec![talks], vec![]),
+    ] {
+        let summary = info(summary);
+        let seen = info(&seen.concat());
+
+        let calls = calls(&[source("vedette-pbx:a", &summary), observed(&seen)]);
+
+        assert_eq!(calls.iter().map(|call| call.phase).collect::<Vec<_>>(), expected, "{case}");
+    }
+}
+
+#[test]
 fn a_call_keeps_its_time_until_its_own_state_changes() {
     let talking = dialog("a", "confirmed", "");
     let mut stored = Vec::<u8>::new();

@@ -94,6 +94,17 @@ fn no_lamp_stays_lit_while_a_permit_does_not_come() {
 }
 
 #[test]
+fn a_permit_that_no_request_needs_is_returned() {
+    let (mut office, lamp) = with_lit_lamp();
+
+    office.input(Input::Job(JobInput::PbxLogin { domain: "lab.test".into(), permit: LoginPermit::TryOnce }));
+    assert_eq!(office.unused_permits, 1);
+
+    office.wait(60_000);
+    assert!(office.is_lit(&lamp));
+}
+
+#[test]
 fn two_refusals_lead_to_the_next_server_and_the_return_changes_no_lamp() {
     let (mut office, lamp) = with_lit_lamp();
     let mut remote = remote(Some("pw"));
