@@ -3,6 +3,7 @@
 //! OPTIONS checks that managers serve. With an account a SUBSCRIBE with `Expires: 0` follows, which leaves no subscription
 //! (RFC 6665 section 4.4.3). The Contact in its answer must be the address that the probe used, because phones send their next
 //! requests to it. The NOTIFY must come from there too, because a NAT drops others.
+//! The probe has no vouch of a PBX, because its registration could displace the user's phone. There it only checks the password.
 //! With `--calls` a REGISTER without a Contact, which changes no binding, asks the dispatcher how calls reach the account.
 
 use std::io::IsTerminal;
@@ -13,6 +14,7 @@ use std::{fmt, io};
 
 use bytes::Bytes;
 use serde::Serialize;
+use sip::control::Unvouched;
 use sip::digest::{self, Algorithm, Credentials};
 use sip::{Frame, Message, MessageLimits, Name, RequestWriter, ResponseWriter, StreamFramer, Uri};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -28,7 +30,8 @@ const TIME_LIMIT: Duration = Duration::from_secs(5);
 const T1: Duration = Duration::from_millis(500);
 /// The size of the receive buffer in bytes, that of the largest datagram.
 const LARGEST: usize = 65_535;
-/// With this header a REGISTER asks how calls reach its user. The 200 has the answer in the same header.
+/// With this header a REGISTER asks how calls reach its user. The 200 has the answer in the same header. A SUBSCRIBE with the
+/// header is not relayed to a PBX that vouches.
 const CALLS: &str = "Vedette-Calls";
 
 #[derive(Debug, clap::Args)]
@@ -58,6 +61,9 @@ pub struct Outcome {
     options_ms: u128,
     /// From sending SUBSCRIBE to its NOTIFY.
     notify_ms: Option<u128>,
+    /// Only the PBX has the password, so no NOTIFY was tried.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pbx_vouches: bool,
     /// How calls reach the account's phones.
     #[serde(skip_serializing_if = "Option::is_none")]
     calls: Option<&'static str>,
@@ -65,9 +71,12 @@ pub struct Outcome {
 
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Outcome { uri, address, options_ms, notify_ms, calls } = self;
+        let Outcome { uri, address, options_ms, notify_ms, pbx_vouches, calls } = self;
         write!(f, "{uri} serves at {address}: OPTIONS answered in {options_ms} ms")?;
         notify_ms.map_or(Ok(()), |notify_ms| write!(f, ", NOTIFY received in {notify_ms} ms"))?;
+        if *pbx_vouches {
+            write!(f, ", the PBX accepts the account (it vouches for phones, so no NOTIFY was tried)")?;
+        }
         calls.map_or(Ok(()), |calls| write!(f, "; calls pass {calls}"))
     }
 }
@@ -117,26 +126,37 @@ async fn round_trip(
     accepted("OPTIONS", &answer)?;
     let options_ms = began.elapsed().as_millis();
 
-    let mut notify_ms = None;
-    if let Some(account) = account {
-        let began = Instant::now();
-        let answer = phone.ask_as(account, "SUBSCRIBE", &account.uri()).await?;
-        accepted("SUBSCRIBE", &answer)?;
-        target.check_contact(&answer).await?;
-        let source = phone.notified().await?;
-        if source != dialled {
-            return Err(format!(
-                "the NOTIFY came from {source}, not from {dialled}: phones behind a NAT do not receive it; \
-                 configure the load balancer so that dispatchers send from the address that phones use"
-            ));
-        }
-        notify_ms = Some(began.elapsed().as_millis());
-    }
+    let notify_ms = match account {
+        Some(account) => fetch(&mut phone, target, account).await?,
+        None => None,
+    };
+    let pbx_vouches = account.is_some() && notify_ms.is_none();
     let calls = match account.filter(|_| with_calls) {
         Some(account) => Some(check_calls(&mut phone, account).await?),
         None => None,
     };
-    Ok(Outcome { uri: target.uri.clone(), address: dialled, options_ms, notify_ms, calls })
+    Ok(Outcome { uri: target.uri.clone(), address: dialled, options_ms, notify_ms, pbx_vouches, calls })
+}
+
+/// Returns the milliseconds from a SUBSCRIBE to its NOTIFY; `None` if only the PBX knows the account.
+async fn fetch(phone: &mut Phone, target: &Target, account: &Account<'_>) -> Result<Option<u128>, String> {
+    let began = Instant::now();
+    let answer = phone.ask_as(account, "SUBSCRIBE", &account.uri()).await?;
+    if Unvouched::of(&answer).is_some() {
+        let answer = phone.ask_as(account, "REGISTER", &format!("sip:{}", account.domain)).await?;
+        return accepted("REGISTER", &answer).map(|()| None);
+    }
+    accepted("SUBSCRIBE", &answer)?;
+    target.check_contact(&answer).await?;
+    let source = phone.notified().await?;
+    let dialled = target.addresses[0];
+    if source != dialled {
+        return Err(format!(
+            "the NOTIFY came from {source}, not from {dialled}: phones behind a NAT do not receive it; \
+             configure the load balancer so that dispatchers send from the address that phones use"
+        ));
+    }
+    Ok(Some(began.elapsed().as_millis()))
 }
 
 /// Returns how calls reach the phones of the account, or what to set.
@@ -394,7 +414,7 @@ impl Phone {
             ),
         };
         if method == "SUBSCRIBE" {
-            request = request.header("Event", "presence").header("Expires", 0);
+            request = request.header("Event", "presence").header("Expires", 0).header(CALLS, "?");
         }
         if let Some(authorization) = authorization {
             request = request.header("Authorization", authorization);
@@ -565,6 +585,32 @@ mod tests {
 
         assert_eq!(outcome.address, server);
         assert!(outcome.notify_ms.is_some() && outcome.to_string().contains("NOTIFY received"), "{outcome}");
+    }
+
+    #[tokio::test]
+    async fn where_the_pbx_vouches_its_answer_to_a_register_without_a_contact_decides() {
+        for (status, passes) in [(200, true), (403, false)] {
+            let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+            let server = socket.local_addr().unwrap();
+            let mut wire = Wire::Udp(socket);
+            tokio::spawn(async move {
+                while let Ok((request, phone)) = wire.next(server).await {
+                    let respond = |status| ResponseWriter::new(&request, status);
+                    let response = match request.method_text() {
+                        "SUBSCRIBE" => {
+                            respond(480).header(Unvouched::HEADER, Unvouched::Refuse.name()).finish()
+                        }
+                        "REGISTER" if request.header(Name::Contact).is_none() => respond(status).finish(),
+                        _ => respond(200).finish(),
+                    };
+                    wire.send(&response, phone).await.unwrap();
+                }
+            });
+
+            let outcome = probe(server).await;
+
+            assert_eq!(outcome.is_ok_and(|outcome| outcome.pbx_vouches), passes, "{status}");
+        }
     }
 
     #[test]

@@ -12,6 +12,7 @@ use crate::local_addresses::Flow;
 use crate::locator::Located;
 use crate::network::{DropReason, Network, ProxyEvent};
 use crate::refusal::ProxyRefusal;
+use crate::registrations::CALLS;
 use crate::throttle::ThrottledSource;
 use crate::upstream::branch;
 
@@ -23,6 +24,8 @@ impl Proxy {
         let is_feature =
             || Uri::parse(request.request_uri()).is_ok_and(|target| self.policy.is_feature(request, &target));
         match request.method() {
+            // `vedette ctl probe` needs the answer of the managers.
+            Method::Subscribe if self.upstreams.has_vouching() && request.extension(CALLS).is_some() => None,
             Method::Subscribe if has_upstream() && is_first() && !self.upstreams.is_server(from.remote) => {
                 Some(Offer::Upstream)
             }

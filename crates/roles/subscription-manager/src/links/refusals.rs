@@ -4,6 +4,7 @@
 //! one, with the sender's URI.
 
 use bytes::Bytes;
+use sip::control::Unvouched;
 use sip::{Message, MessageLimits, Method};
 use tls::LogLimit;
 use tracing::{Level, debug, enabled, info};
@@ -66,6 +67,10 @@ fn refused(response: &Bytes) -> Option<Refusal> {
     let first_line = response.split(|byte| *byte == b'\r').next().unwrap_or_default();
     let reason = String::from_utf8_lossy(first_line.get(12..).unwrap_or_default()).into_owned();
     let message = Message::parse(response.clone(), &MessageLimits::default()).ok()?;
+    // The dispatcher repeats the request, which usually succeeds once the phone's REGISTER is stored.
+    if Unvouched::of(&message).is_some() && !enabled!(Level::DEBUG) {
+        return None;
+    }
     // The first Via is the dispatcher's, the second one the phone's.
     let source = message.vias().take(2).last().and_then(Result::ok).map(|via| via.source());
     Some(Refusal {
