@@ -225,6 +225,15 @@ impl Proxy {
         Some(PhoneFlow { token: FlowToken::read(uri.user?)?, dispatcher })
     }
 
+    /// Returns whether a phone has registered over a connection to this dispatcher that has ended.
+    pub(super) fn is_closed(&self, phone: &Location, network: &dyn Network) -> bool {
+        self.flow_of(phone).is_some_and(|flow| {
+            flow.dispatcher.is_none()
+                && flow.token.transport.reliable()
+                && !network.is_open(flow.token.connection)
+        })
+    }
+
     /// Returns the phone that registered this Contact through this dispatcher, and when it did.
     fn known_phone(
         &self,

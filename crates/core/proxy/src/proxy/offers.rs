@@ -6,7 +6,6 @@ use sip::{Instant, Message, Method, Uri};
 
 use super::Proxy;
 use crate::branch::Key;
-use crate::hop::PhoneFlow;
 use crate::incoming::Caller;
 use crate::local_addresses::Flow;
 use crate::locator::Located;
@@ -52,13 +51,8 @@ impl Proxy {
         if request.method() == Method::Subscribe {
             self.pass_subscription(request, from, now, network);
         } else {
-            let is_closed = |flow: PhoneFlow| {
-                flow.dispatcher.is_none()
-                    && flow.token.transport.reliable()
-                    && !network.is_open(flow.token.connection)
-            };
             // If all are closed, the attempt at the first phone leads to the forward for an unreachable user.
-            let open = onward.phones.iter().find(|phone| !self.flow_of(phone).is_some_and(is_closed));
+            let open = onward.phones.iter().find(|phone| !self.is_closed(phone, network));
             let (user, phone) =
                 (PresentityKey::restored(&onward.user), open.or(onward.phones.first()).cloned());
             let located = Located { user, phone, caller: Caller::Phone };

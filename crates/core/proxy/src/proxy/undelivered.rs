@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use limits::Cache;
-use sip::control::USER_IS_OFF;
+use sip::control::{Onward, USER_IS_OFF};
 use sip::{Instant, Message, Method, PbxKind, Uri};
 
 use super::Proxy;
@@ -134,7 +134,11 @@ impl Proxy {
     ) {
         let accepted = self.undelivered.as_mut().and_then(|undelivered| undelivered.accepted.remove(&key));
         let Some((_, sender, response)) = accepted else { return };
-        let is_off = answer.is_some_and(|answer| answer.extension(USER_IS_OFF).is_some());
+        // The managers learn of a closed connection only after a grace. A phone on TCP may still accept a new connection, and then gets the
+        // message twice.
+        let phones = answer.and_then(Onward::of).map(|onward| onward.phones).unwrap_or_default();
+        let are_closed = !phones.is_empty() && phones.iter().all(|phone| self.is_closed(phone, network));
+        let is_off = are_closed || answer.is_some_and(|answer| answer.extension(USER_IS_OFF).is_some());
         // The message takes the way of a message that the upstream has refused.
         if !is_off || !self.is_for_managers(key, 480, now, network) {
             self.respond(&sender, response, network);
@@ -150,7 +154,7 @@ impl Proxy {
         network: &mut dyn Network,
     ) -> bool {
         // Many PBXs take no messages at all, and many registrars answer 404 for a user who is offline.
-        let is_undelivered = matches!(status, 404 | 405 | 408 | 480 | 500..=504);
+        let is_undelivered = matches!(status, 404 | 405 | 408 | 430 | 480 | 500..=504);
         let Some(undelivered) = self.undelivered.as_mut().filter(|_| self.level >= KEEPS_MESSAGES) else {
             return false;
         };

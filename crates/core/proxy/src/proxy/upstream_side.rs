@@ -383,8 +383,8 @@ impl Proxy {
             }
             self.moved_dialogs.record_response(branch.key, response);
             self.passwords.record_response(branch.key, response, now);
-            // Busy or unanswered calls (408, 480, 486, 487) do not count as refusals.
-            if !matches!(status, 408 | 480 | 486 | 487) {
+            // Busy or unanswered calls (408, 430, 480, 486, 487) do not count as refusals.
+            if !matches!(status, 408 | 430 | 480 | 486 | 487) {
                 self.throttle.record_response(ThrottledSource::of(&branch.back), status, method, now);
             }
         }
@@ -406,8 +406,13 @@ impl Proxy {
             self.registered(branch.key, response, &branch.back, Some(at), now, network);
             return self.resume_after_register(branch.key, response, now, network);
         }
-        // A 503 concerns one server; the phone would avoid this whole service after it (RFC 3261 16.7 step 6).
-        let status = Some(500).filter(|_| status == 503);
+        let status = match status {
+            // A 503 concerns one server; the phone would avoid this whole service after it (RFC 3261 16.7 step 6).
+            503 => Some(500),
+            // A phone must not get a 430 (RFC 5626 section 11.5).
+            430 => Some(480),
+            _ => None,
+        };
         self.respond(&branch.back, forward::without_via_as(response, status), network);
         if is_of_call(response) {
             self.observe(now, network, |observer| {

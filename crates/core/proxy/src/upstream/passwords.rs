@@ -26,6 +26,8 @@ pub(crate) struct PasswordAttempts {
     refused: Cache<(AccountHash, SourceNetwork), ()>,
     /// The phones that have registered, each with the number of its REGISTERs that were refused since.
     registered: Cache<(AccountHash, SocketAddr), u32>,
+    /// The address of each such phone, by the hash of the Call-ID of its REGISTERs.
+    addresses: Cache<(AccountHash, u64), SocketAddr>,
     /// The requests without a response.
     open: Cache<Key, Attempt>,
     /// A hash of the digests of each admitted request. A retransmission with other digests is another attempt.
@@ -57,6 +59,7 @@ impl PasswordAttempts {
             further_keys: RateLimiter::new(Rate { burst: MAX_KEYS, ..rate }, max_entries),
             refused: Cache::new(max_entries),
             registered: Cache::new(max_entries),
+            addresses: Cache::new(max_entries),
             open: Cache::new(MAX_REQUESTS),
             admitted: Cache::new(MAX_REQUESTS),
         }
@@ -83,6 +86,9 @@ impl PasswordAttempts {
         }
         let phone = from.remote;
         let source = SourceNetwork::of(phone.ip());
+        if let (Method::Register, [account]) = (request.method(), accounts.as_slice()) {
+            self.follow_phone(*account, request, phone);
+        }
         let mut counted = accounts.clone();
         counted.retain(|account| self.registered.peek(&(*account, phone)).is_none());
         for (index, account) in counted.iter().enumerate() {
@@ -129,6 +135,7 @@ impl PasswordAttempts {
         }
         if let (200, [account]) = (status, accounts.as_slice()) {
             self.registered.insert((*account, phone), 0);
+            self.addresses.insert((*account, placement::hash(response.call_id().as_bytes())), phone);
         } else if is_wrong {
             for account in accounts {
                 self.count_refused_registration((account, phone));
@@ -139,6 +146,18 @@ impl PasswordAttempts {
     /// Returns how often counts were dropped for lack of room since the last call.
     pub fn take_evictions(&mut self) -> u64 {
         self.counts.take_evictions()
+    }
+
+    /// Moves the exemption of a phone that has reconnected. Its REGISTERs keep their Call-ID (RFC 3261 section 10.2).
+    fn follow_phone(&mut self, account: AccountHash, register: &Message, phone: SocketAddr) {
+        let Some(address) = self.addresses.get(&(account, placement::hash(register.call_id().as_bytes())))
+        else {
+            return;
+        };
+        let former = std::mem::replace(address, phone);
+        if let Some(refusals) = self.registered.remove(&(account, former)) {
+            self.registered.insert((account, phone), refusals);
+        }
     }
 
     /// Ends the exemption of a phone whose password has stopped working.

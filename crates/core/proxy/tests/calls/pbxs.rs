@@ -287,13 +287,14 @@ fn wrong_passwords_lock_out_no_registered_phone_no_other_account_and_no_other_so
     let mut lab = Lab::with_entry(1, entry(PBX));
     lab.proxy.set_founded_at_4();
     let neighbour = "198.51.100.7:40001";
-    assert!(lab.tries_password("alice", PHONE, 0, 200));
+    assert!(lab.tries_password("alice", PHONE, 100, 200));
 
     assert!((0..10).all(|number| lab.tries_password("alice", neighbour, number, 403)));
 
     assert!(!lab.tries_password("alice", neighbour, 10, 200));
     assert_eq!(lab.statuses().pop(), Some(480));
-    assert!(lab.tries_password("alice", PHONE, 1, 200));
+    assert!(lab.tries_password("alice", PHONE, 101, 200));
+    assert!(lab.tries_password("alice", "198.51.100.7:40002", 101, 200), "the phone has reconnected");
     assert!(lab.tries_password("bob", neighbour, 11, 200));
     assert!(lab.tries_password("alice", "198.51.100.8:5060", 0, 200));
 }
@@ -375,6 +376,7 @@ fn a_call_follows_its_phone_to_another_flow_if_the_pbx_accepts_the_target_refres
     for (method, status, expected) in [
         ("INVITE", 200, moved),
         ("UPDATE", 200, moved),
+        ("SUBSCRIBE", 200, moved),
         ("INVITE", 401, udp(PHONE)),
         ("OPTIONS", 200, udp(PHONE)),
     ] {
@@ -390,6 +392,35 @@ fn a_call_follows_its_phone_to_another_flow_if_the_pbx_accepts_the_target_refres
 
         assert_eq!(lab.sent.to_phones.pop().unwrap().0, expected, "{method} {status}");
     }
+}
+
+#[test]
+fn a_message_for_a_phone_whose_connection_has_closed_goes_to_the_managers() {
+    for status in [202, 430] {
+        let mut lab = Lab::with_entry(1, freeswitch());
+        lab.register(Flow { transport: Transport::Tcp, connection: CLOSED, ..udp("198.51.100.9:40000") });
+        let route = lab.sent.to_managers.pop().unwrap().text(Name::Path).unwrap().to_owned();
+        lab.receive(&request("MESSAGE", "sip:alice@lab.test", "bob@lab.test", ""), udp(PHONE));
+
+        lab.answer_as_upstream(status);
+        if status == 202 {
+            let question = lab.sent.to_managers.pop().unwrap();
+            let phones = vec![Location { contact: CONTACT.into(), route }];
+            lab.answer_as_manager(Onward { user: "alice@lab.test".into(), phones }.response(&question, "m"));
+        }
+
+        assert_eq!(lab.sent.to_managers.pop().unwrap().method(), Method::Message);
+    }
+}
+
+#[test]
+fn a_caller_gets_480_for_the_430_that_a_proxy_passes_on() {
+    let mut lab = Lab::with_entry(1, entry(PBX));
+    lab.receive(&call_of("alice@lab.test"), udp(PHONE));
+
+    lab.answer_as_upstream(430);
+
+    assert_eq!(lab.statuses(), [480]);
 }
 
 impl Lab {
