@@ -147,6 +147,8 @@ impl<K: Clone + Ord> Subscriber<K> {
         if broken(Mutant::RepeatedCSeqIgnored) && dialog.is_repeated_by(notify) {
             return true;
         }
+        // If the answer to a refresh is partial too, another refresh would not help.
+        let needs_full_state = !wanted.awaits_notify && dialog.has_gap_before(notify);
         let was_forgotten = !dialog.is_repeated_by(notify) && dialog.note_version(notify);
         let previous_at = dialog.notified_at.replace(now);
         // A dialog from before the last doubt adds no reason for another pass.
@@ -203,6 +205,9 @@ impl<K: Clone + Ord> Subscriber<K> {
         wanted.active_since.get_or_insert(now);
         if let Some(expires) = state.and_then(|state| state.expires) {
             wanted.refresh_at = wanted.refresh_at.min(refresh_time(expires, now));
+        }
+        if needs_full_state {
+            wanted.refresh_at = now;
         }
         let awaited = std::mem::take(&mut wanted.awaits_notify);
         let refresh_at = wanted.refresh_at;

@@ -3,6 +3,8 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
+use presence::format::dialog_info::DialogInfo;
+use presence::format::pidf::DocumentLimits;
 use presence::package::{self, Package};
 use sip::remote::SubscriberTag;
 use sip::{Addressing, Instant, Message, Name, RequestWriter};
@@ -126,20 +128,31 @@ impl RemoteDialog {
         self.server.as_ref().is_none_or(|server| tag == Some(&server.tag))
     }
 
-    /// Returns whether a NOTIFY belongs to this dialog. It may arrive before the 2xx; that of a second fork is refused.
+    /// Returns whether a NOTIFY belongs to this dialog. The first NOTIFY chooses among the forks, whichever has sent the 2xx
+    /// (RFC 6665 section 4.1.2.4); that of a second fork is refused.
     pub fn is_for(&self, notify: &Message, tag: SubscriberTag) -> bool {
         let from_tag = notify.from().ok().and_then(|from| from.tag());
         tag == self.tag
             && notify.call_id() == self.call_id()
-            && self.server.as_ref().is_none_or(|server| from_tag == Some(&server.tag))
+            && (self.notified_at.is_none()
+                || self.server.as_ref().is_none_or(|server| from_tag == Some(&server.tag)))
     }
 
     /// Returns whether the NOTIFY is in order. Asterisk repeats its last CSeq with a new state after a restart.
     pub fn handle_notify(&mut self, notify: &Message) -> bool {
         let cseq = notify.cseq().map_or(0, |cseq| cseq.number);
-        self.note_server(notify, notify.from().ok().and_then(|from| from.tag()), sip::route_set(notify));
+        let tag = notify.from().ok().and_then(|from| from.tag());
+        self.server.take_if(|server| tag != Some(server.tag.as_str()));
+        self.note_server(notify, tag, sip::route_set(notify));
         let is_in_order = std::mem::replace(&mut self.last_notify, cseq) <= cseq;
         (is_in_order || broken(Mutant::LateNotifyCounts)) && self.is_established()
+    }
+
+    /// Returns whether a NOTIFY has a partial state that continues a document that has not arrived (RFC 4235 section 4.3).
+    pub fn has_gap_before(&self, notify: &Message) -> bool {
+        let body = notify.body();
+        self.version.zip(dialog_version(&body)).is_some_and(|(last, new)| new.saturating_sub(last) > 1)
+            && DialogInfo::parse(&body, &DocumentLimits::default()).is_ok_and(|info| info.is_partial())
     }
 
     /// Returns whether a new NOTIFY shows that the server had forgotten the dialog. FreeSWITCH never answers 481, but takes the refresh for

@@ -78,6 +78,8 @@ pub struct FakeServer {
     pub omits_idle: bool,
     /// It takes the refresh of an unknown dialog for a new subscription.
     pub accepts_unknown: bool,
+    /// It marks its dialog-info documents as partial.
+    pub is_partial: bool,
     /// The last version of each dialog, by Call-ID.
     pub versions: BTreeMap<String, u32>,
     pub busy: BTreeSet<String>,
@@ -219,10 +221,11 @@ impl Office {
         let (event, is_busy) =
             (request.text(Name::Event).unwrap(), self.server.busy.contains(&watched(request)));
         let version = *self.server.versions.entry(call.to_owned()).and_modify(|last| *last += 1).or_default();
+        let extent = if self.server.is_partial { "partial" } else { "full" };
         let body = match event {
             _ if self.server.omits_idle && !is_busy => String::new(),
             "dialog" => format!(
-                "<dialog-info xmlns='urn:ietf:params:xml:ns:dialog-info' version='{version}' state='full' entity='sip:x@pbx.test'>\
+                "<dialog-info xmlns='urn:ietf:params:xml:ns:dialog-info' version='{version}' state='{extent}' entity='sip:x@pbx.test'>\
                  <dialog id='x'><state>{}</state></dialog></dialog-info>",
                 if is_busy { "confirmed" } else { "terminated" }
             ),

@@ -163,3 +163,34 @@ fn freeswitch_is_asked_for_the_presence_of_a_user_who_logs_in_or_out() {
         assert_eq!(events, [Some(package::PRESENCE)]);
     }
 }
+
+#[test]
+fn a_partial_state_after_a_gap_of_versions_leads_to_a_refresh() {
+    for (is_partial, gap, refreshes) in [(true, 0, 0), (false, 3, 0), (true, 3, 1)] {
+        let (mut office, _) = with_lit_lamp();
+        office.server.password = None;
+        office.server.is_partial = is_partial;
+        office.server.received.clear();
+
+        office.server.versions.values_mut().for_each(|version| *version += gap);
+        office.set_busy("101", true, 1);
+        office.wait(1_000);
+
+        assert_eq!(office.server.received.len(), refreshes, "{is_partial}, {gap}");
+    }
+}
+
+#[test]
+fn the_first_notify_may_come_from_another_fork_than_the_2xx() {
+    let mut office = beside(pbx());
+    office.server.is_quiet = true;
+    let lamp = office.watch(BOB, DESK, "dialog");
+
+    office.server.retagged = office.server.dialogs.keys().cloned().collect();
+    office.set_busy("101", true, 1);
+    assert!(office.is_lit(&lamp));
+
+    office.server.retagged.clear();
+    office.set_busy("101", false, 1);
+    assert!(office.is_lit(&lamp) && office.subscribed().is_empty(), "the second fork is refused");
+}
