@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::time::{Duration, Instant};
 
 use crate::between;
 use crate::doors::WEBHOOK;
@@ -24,7 +25,9 @@ pub struct Response {
 }
 
 /// The parts of pages that name all statuses for every visitor.
-const FIXED_PARTS: [(&str, &str); 8] = [
+const FIXED_PARTS: [(&str, &str); 10] = [
+    ("<label>During do not disturb", "send calls to"),
+    ("donotdisturb-always", "\""),
     ("<h2 id=\"hours\">", "</h2>"),
     ("<summary>Do not disturb by the clock", "those hours.</p>"),
     ("> Meetings mean", "</label>"),
@@ -34,6 +37,9 @@ const FIXED_PARTS: [(&str, &str); 8] = [
     ("<symbol", "</symbol>"),
     ("for each case. Do not disturb", "</p>"),
 ];
+
+const NO_MANAGER: &str = "no manager answers";
+const RETRY_AFTER: Duration = Duration::from_millis(500);
 
 /// The path of the webhook that reports the other tenant's users.
 pub const OTHER_TENANTS_PATH: &str = "/globex";
@@ -53,9 +59,18 @@ impl Request {
         Request { headers: format!("{}{headers}", self.headers), ..self.clone() }
     }
 
+    /// Repeats the request while the manager is too busy to answer, as a client does. That 503 must not pass for a refusal of the right.
     pub fn send(&self, server: SocketAddr) -> Response {
-        let (response, input) = self.begin(server);
-        response.completed(input)
+        let deadline = Instant::now() + MAX_WAIT;
+        loop {
+            let (response, input) = self.begin(server);
+            let response = response.completed(input);
+            if response.status != 503 || !response.body.contains(NO_MANAGER) {
+                return response;
+            }
+            assert!(Instant::now() < deadline, "{self:?}: {response:?}");
+            std::thread::sleep(RETRY_AFTER);
+        }
     }
 
     /// Opens an event stream, and waits for its first event. If the stream `lasts`, a thread records the later events.

@@ -38,6 +38,7 @@ mod visitor;
 mod vouching;
 
 use std::collections::BTreeSet;
+use std::sync::Mutex;
 
 use doors::{Access, Door, SENDERS};
 use office::Office;
@@ -46,6 +47,9 @@ use readers::Reader::{self, *};
 use readers::{OWNER, OWNERS_NUMBER, PROGRAMS, USERS};
 use things::includes;
 use visitor::Visitor;
+
+/// With all visitors at once, a read on a slow machine waits for longer than the API waits for a manager.
+const VISITORS_AT_A_TIME: usize = 6;
 
 #[test]
 fn no_reader_learns_or_changes_more_than_its_rights_allow_with_one_group() {
@@ -191,13 +195,17 @@ impl<'o> Run<'o> {
     }
 
     fn try_doors(&mut self, is_selected: impl Fn(Reader, &Door) -> bool + Sync) {
-        let (doors, is_selected) = (&self.doors, &is_selected);
+        let doors = &self.doors;
+        let waiting = Mutex::new(self.visitors.iter_mut());
+        let next = || waiting.lock().expect("no thread panics with the lock").next();
         std::thread::scope(|scope| {
-            for visitor in &mut self.visitors {
-                scope.spawn(move || {
-                    let reader = visitor.reader;
-                    for door in doors.iter().filter(|door| is_selected(reader, door)) {
-                        visitor.try_door(door);
+            for _ in 0..VISITORS_AT_A_TIME {
+                scope.spawn(|| {
+                    while let Some(visitor) = next() {
+                        let reader = visitor.reader;
+                        for door in doors.iter().filter(|door| is_selected(reader, door)) {
+                            visitor.try_door(door);
+                        }
                     }
                 });
             }
