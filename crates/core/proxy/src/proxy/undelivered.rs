@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use limits::Cache;
-use sip::control::{Onward, USER_IS_OFF};
-use sip::{Instant, Message, Method, PbxKind, Uri};
+use sip::control::{Location, Onward, USER_IS_OFF};
+use sip::{Instant, Message, Method, PbxKind, Transport, Uri};
 
 use super::Proxy;
 use crate::branch::Key;
@@ -134,15 +134,27 @@ impl Proxy {
     ) {
         let accepted = self.undelivered.as_mut().and_then(|undelivered| undelivered.accepted.remove(&key));
         let Some((_, sender, response)) = accepted else { return };
-        // The managers learn of a closed connection only after a grace. A phone on TCP may still accept a new connection, and then gets the
-        // message twice.
+        // The managers learn of a closed connection only after a grace.
         let phones = answer.and_then(Onward::of).map(|onward| onward.phones).unwrap_or_default();
-        let are_closed = !phones.is_empty() && phones.iter().all(|phone| self.is_closed(phone, network));
+        let are_closed = !phones.is_empty()
+            && phones.iter().all(|phone| self.is_closed(phone, network) && !self.may_reconnect(phone));
         let is_off = are_closed || answer.is_some_and(|answer| answer.extension(USER_IS_OFF).is_some());
         // The message takes the way of a message that the upstream has refused.
         if !is_off || !self.is_for_managers(key, 480, now, network) {
             self.respond(&sender, response, network);
         }
+    }
+
+    /// Returns whether [`Proxy::reconnect`] may reach a phone, which would then get a kept message twice.
+    fn may_reconnect(&self, phone: &Location) -> bool {
+        let Some(flow) = self.flow_of(phone).map(|flow| flow.token) else { return false };
+        let Some(contact) = Uri::parse(&phone.contact).ok().and_then(|uri| uri.socket_addr()) else {
+            return false;
+        };
+        self.settings.reconnects
+            && flow.transport == Transport::Tcp
+            && contact.ip() == flow.remote.ip().to_canonical()
+            && contact.port() != flow.remote.port()
     }
 
     /// Sends a message to the managers if the upstream could not deliver it. Returns whether the managers answer it.
