@@ -6,7 +6,7 @@
 use limits::Cache;
 use placement::PresentityKey;
 use sip::control::{PbxVouch, VouchFlaw};
-use sip::{Message, Name, OwnRequests, Secret, digest};
+use sip::{Contacts, Message, Name, OwnRequests, Secret, digest};
 
 use crate::local_addresses::Flow;
 
@@ -26,6 +26,7 @@ pub struct VouchingPbx<'a> {
 
 /// In bytes.
 const MAX_REALM: usize = 128;
+const MAX_INSTANCE: usize = 128;
 
 impl Vouching {
     pub fn new(secret: &Secret, max_nonces: usize) -> Vouching {
@@ -76,6 +77,17 @@ pub fn realm_of(register: &Message) -> Option<Box<str>> {
     let realm = digest::sole_credentials(register)?.realm;
     let fits = (1..=MAX_REALM).contains(&realm.len()) && !realm.contains([',', ';', '<', '>']);
     fits.then(|| Box::from(&*realm))
+}
+
+/// Returns the parameters that distinguish the flows of a phone with one Contact (RFC 5626 section 6), so that each keeps its vouch.
+pub fn outbound_parameters(register: &Message) -> Option<Box<str>> {
+    let Ok(Contacts::List(contacts)) = register.contacts() else { return None };
+    let [contact] = contacts.as_slice() else { return None };
+    let reg_id: u32 = contact.params.unquoted("reg-id")?.parse().ok()?;
+    let instance = contact.params.unquoted("+sip.instance")?;
+    let is_plain = instance.bytes().all(|byte| byte.is_ascii_graphic() && !b"\"\\".contains(&byte));
+    (is_plain && instance.len() <= MAX_INSTANCE)
+        .then(|| format!(";+sip.instance=\"{instance}\";reg-id={reg_id}").into())
 }
 
 /// Returns whether a REGISTER has passed another proxy, whose flow all phones behind it share.
@@ -139,6 +151,20 @@ mod tests {
             flaw_of(VouchingPbx { server: "another", ..PBX }, &headers),
             Some(VouchFlaw::UnknownNonce)
         );
+    }
+
+    #[test]
+    fn the_flows_of_one_contact_differ_by_instance_and_reg_id() {
+        let both = r#";+sip.instance="<urn:uuid:1>";reg-id=2"#;
+        for (parameters, reported) in
+            [(both, Some(both)), (";reg-id=2", None), (r#";+sip.instance="a\"b";reg-id=2"#, None)]
+        {
+            let text =
+                format!("REGISTER sip:lab.test SIP/2.0\r\nContact: <sip:101@desk>{parameters}\r\n\r\n");
+            let register = Message::parse(text.into(), &MessageLimits::default()).unwrap();
+
+            assert_eq!(outbound_parameters(&register).as_deref(), reported);
+        }
     }
 
     fn flaw_of(pbx: VouchingPbx<'_>, headers: &str) -> Option<VouchFlaw> {

@@ -21,7 +21,7 @@ use crate::contact::{is_same, push_id};
 use crate::local_addresses::Flow;
 use crate::settings::ProxyLimits;
 use crate::upstream::relay;
-use crate::vouching::{is_proxied, realm_of};
+use crate::vouching::{is_proxied, outbound_parameters, realm_of};
 
 pub struct Phones {
     max_bindings: usize,
@@ -47,6 +47,7 @@ struct OpenRegister {
     /// Each with whether it is removed. The response has the contacts of other phones too.
     contacts: Vec<(String, bool)>,
     is_proxied: bool,
+    outbound: Option<Box<str>>,
     realm: Option<Box<str>>,
     vouch: Option<PbxVouch>,
 }
@@ -91,6 +92,8 @@ struct Binding {
     flow_state: FlowState,
     /// When the flow counts as dead, unless the phone answers or registers.
     dead_at: Option<Instant>,
+    /// See [`outbound_parameters`]; only at a PBX that vouches.
+    outbound: Option<Box<str>>,
     /// The realm for which the phone has its password, at a PBX that vouches.
     realm: Option<Box<str>>,
     vouch: Option<PbxVouch>,
@@ -152,7 +155,13 @@ impl Phones {
         };
         self.asked.insert(
             key,
-            OpenRegister { contacts, is_proxied: is_proxied(request), realm: realm_of(request), vouch: None },
+            OpenRegister {
+                contacts,
+                is_proxied: is_proxied(request),
+                outbound: outbound_parameters(request),
+                realm: realm_of(request),
+                vouch: None,
+            },
         );
     }
 
@@ -207,6 +216,7 @@ impl Phones {
                 registered_at: now,
                 flow_state: if needs_no_flow { FlowState::Unneeded } else { FlowState::Alive },
                 dead_at: None,
+                outbound: vouch.and_then(|_| asked.outbound.clone()),
                 realm: vouch.and_then(|_| asked.realm.clone()),
                 vouch,
                 expires_at: now + Duration::from_secs(seconds.into()),
@@ -473,6 +483,7 @@ impl Binding {
             is_log_out,
             vouch: self.vouch.filter(|_| !expires.is_zero()),
             realm: self.realm.clone(),
+            outbound: self.outbound.clone(),
         }
     }
 }
