@@ -77,6 +77,8 @@ pub enum ObservedChange {
         vouch: Option<PbxVouch>,
         /// The realm for which the phone has its password at that upstream.
         realm: Option<Box<str>>,
+        /// The parameters of the Contact that name one of several flows (RFC 5626).
+        outbound: Option<Box<str>>,
     },
     /// What has become of the binding that this REGISTER has made.
     Finding { contact: String, cseq: u32, phone: Flow, finding: BindingFinding },

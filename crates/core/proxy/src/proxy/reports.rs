@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use presence::registration::LOG_OUT;
 use sip::control::{BindingFinding, CallDecision, Onward, PbxVouch, RequestOrigin};
-use sip::{Instant, Message, Method, Name};
+use sip::{Edit, Instant, Message, Method, Name};
 
 use super::{Proxy, full};
 use crate::branch::{InnerBranch, Key};
@@ -136,7 +136,17 @@ impl Proxy {
                 .header("Expires", 0)
                 .header(BindingFinding::HEADER, finding.name())
                 .finish(),
-            ObservedChange::Binding { contact, expires, call_id, cseq, phone, is_log_out, vouch, realm } => {
+            ObservedChange::Binding {
+                contact,
+                expires,
+                call_id,
+                cseq,
+                phone,
+                is_log_out,
+                vouch,
+                realm,
+                outbound,
+            } => {
                 let mut path = self.forwarder.route_to(phone, &self.local);
                 // The managers store the Path, and challenge this flow with its realm.
                 if let Some(realm) = realm.as_deref().filter(|realm| *realm != user.domain()) {
@@ -149,7 +159,17 @@ impl Proxy {
                 if let Some(vouch) = vouch {
                     report = report.header(PbxVouch::HEADER, vouch);
                 }
-                if *is_log_out { report.header(LOG_OUT, "yes") } else { report }.finish()
+                let report = if *is_log_out { report.header(LOG_OUT, "yes") } else { report }.finish();
+                if let Some(outbound) = outbound
+                    && let Some(plain) = self.parse(report.clone())
+                {
+                    Edit::new(&plain)
+                        .strip(Name::Contact)
+                        .append(Name::Contact, format!("<{contact}>{outbound}"))
+                        .finish()
+                } else {
+                    report
+                }
             }
         };
         if !self.send_own_request(*key, report, now, network)
