@@ -22,6 +22,8 @@ MODULES = [
 DIALPLAN = """
 [from-internal]
 include => from-internal-custom
+include => from-internal-additional
+[from-internal-additional]
 include => ext-local
 include => parkedcalls
 exten => _*1XX,1,VoiceMail(${EXTEN:1}@default,s)
@@ -70,7 +72,7 @@ direct_media = no
 class Asterisk:
     """`is_freepbx`: the extensions have what FreePBX writes for them, and no Path. `voicemail`: further general settings."""
 
-    def __init__(self, way: str, is_freepbx: bool, manager_conf: str = "[general]\n", voicemail: str = "") -> None:
+    def __init__(self, way: str, is_freepbx: bool, manager_conf: str = "[general]\n", voicemail: str = "", dialplan: str = "") -> None:
         root, folder = Path(os.environ.get("ASTERISK_ROOT", "/")), Path("asterisk").resolve()
         folder.mkdir()
         modules = next(path for pattern in ("usr/lib*/asterisk/modules", "usr/lib/*/asterisk/modules") for path in root.glob(pattern))
@@ -105,7 +107,7 @@ class Asterisk:
             files["pjsip"] += snippet("asterisk-publishes" if way == "publishes" else "asterisk-beside")
         if asks:
             files["extensions"] += snippet("asterisk-decision") + snippet("freepbx-hook")
-        files["extensions"] += snippet("asterisk-menu")
+        files["extensions"] += snippet("asterisk-menu") + dialplan
         if CERTIFICATE.exists():
             files["pjsip"] += f"[tls]\ntype = transport\nprotocol = tls\nbind = {PBX}:5061\nmethod = tlsv1_2\n"
             files["pjsip"] += f"cert_file = {CERTIFICATE.resolve()}\npriv_key_file = {KEY.resolve()}\n"

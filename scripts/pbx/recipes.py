@@ -2,12 +2,28 @@
 
 import re
 
+from asterisk import Asterisk
 from cluster import Cluster
 from freeswitch import FreeSwitch
 from handset import Handset, State, accept, connect, end_calls
 from keys import DeskPhone
 from lab import DOMAIN, PBX, SECOND_DOMAIN, VEDETTE, Process, check, check_stays, report, require, snippet
 from opensips import OpenSips
+
+
+def freepbx_asks() -> None:
+    Asterisk("front", is_freepbx=True, dialplan=snippet("freepbx-early") + snippet("asterisk-decision"))
+    cluster = Cluster(snippet("decision-token"))
+    caller, called, target = register(DOMAIN)
+    lamp = DeskPhone("100", PBX).watch(target.user)
+    switched_off = Handset("105", PBX)
+    cluster.api("PUT", f"/v1/call-rules/105@{DOMAIN}", {"forward": {"unreachable": {"always": target.user}}})
+    await_decision(cluster, switched_off, "forward")
+    caller.dial(switched_off.user)
+    accept(caller, target)
+    check("a call for a user whose phone is off is forwarded, and the pattern hides no hint", lamp.is_lit, lamp)
+    end_calls(caller, target)
+    decisions(cluster, caller, called, target)
 
 
 def freeswitch_asks() -> None:

@@ -125,6 +125,7 @@ SCENARIOS = {
     "federation-kamailio": single("the same with Kamailio's presence server", federation.with_kamailio, "openssl", "kamailio"),
     "tutorial": single("docs/tutorial.md, typed into four terminals", tutorial.follow, "baresip"),
     "tutorial-pbx": single("the four steps of docs/pbx.md, typed into terminals", tutorial.add_to_pbx, "asterisk", "baresip"),
+    "freepbx-asks": single("FreePBX's Asterisk asks before it looks for a phone", recipes.freepbx_asks, "asterisk"),
     "freeswitch-asks": single("FreeSWITCH asks for decisions, and plays the voice menu", recipes.freeswitch_asks, "freeswitch"),
     "opensips-publishes": single("OpenSIPS publishes for two tenants, and asks for decisions", recipes.opensips_publishes, "opensips"),
 }
