@@ -17,6 +17,7 @@ use presence::policy::Ruleset;
 use presence::repeat::RequestId;
 use presence::status::PHONE;
 use proto::v1;
+use proto::v1::amend_binding::Finding;
 use proto::v1::command::Kind;
 
 use crate::auth::catalogue::is_removed;
@@ -78,6 +79,14 @@ impl Addresses {
         {
             Some(to) if cx.shard.main_address(to.as_str()) == Some(presentity) => *presentity = to,
             to => self.verify(cx, to),
+        }
+    }
+
+    /// Gets a copy of an alias of another group under which a phone has registered, so that this group notices when the user loses it.
+    pub fn note_registration(&mut self, cx: &Context<'_>, alias: &PresentityKey, main: &PresentityKey) {
+        let copied = cx.shard.main_address(alias.as_str()).unwrap_or(alias);
+        if copied != main && cx.shard.level().has(Capability::Vouches) {
+            self.verify(cx, [alias.clone()]);
         }
     }
 
@@ -195,6 +204,7 @@ fn copy(cx: &mut Context<'_>, address: &PresentityKey, main: &str) {
     if copied.as_str() == main || !cx.shard.level().has(Capability::StoredDocuments) {
         return;
     }
+    remove_bindings_of_alias(cx, address);
     let stored = cx.shard.document(address, Fact::AddressOf);
     // Phones and PBXs send their state again by themselves.
     let is_chosen = |state: &Presentity| {
@@ -212,6 +222,26 @@ fn copy(cx: &mut Context<'_>, address: &PresentityKey, main: &str) {
         ..v1::SetDocument::default()
     };
     cx.outbox.propose(Waiting::Nothing, Kind::SetDocument(set));
+}
+
+/// Removes the reported bindings that an alias leaves with its former user. No later REGISTER reaches them, so their vouches would
+/// outlast even a log-out.
+fn remove_bindings_of_alias(cx: &mut Context<'_>, alias: &PresentityKey) {
+    let Some(user) = cx.shard.main_address(alias.as_str()) else { return };
+    let Some(state) = cx.shard.presentity(user) else { return };
+    let address = placement::hash(alias.uri().as_bytes());
+    for binding in state.bindings.iter() {
+        if binding.report.as_ref().is_some_and(|report| report.address == address) {
+            let remove = v1::AmendBinding {
+                aor: user.to_string(),
+                contact: binding.contact.clone(),
+                route: binding.route.to_string(),
+                cseq: binding.cseq,
+                finding: Finding::Unlisted.into(),
+            };
+            cx.outbox.propose(Waiting::Nothing, Kind::AmendBinding(remove));
+        }
+    }
 }
 
 fn remove_bindings(cx: &mut Context<'_>, user: &PresentityKey) {

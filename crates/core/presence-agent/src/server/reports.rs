@@ -36,6 +36,9 @@ impl Server<'_> {
                 Err(refusal) => return self.responder.refuse_stateless(cx, client, &refusal),
             };
         let address = intent.presentity();
+        if let (Some(main), Intent::Register(_)) = (&client.main_address, &intent) {
+            self.addresses.note_registration(cx, address, main);
+        }
         match (client.main_address.clone(), &intent) {
             (Some(main), _) => self.propose_report(cx, client, intent, main),
             // A lamp does not wait for billing. The registration of the phone has corrected the copy of the address.
