@@ -72,7 +72,7 @@ for the secret, the token and the certificate that the chart would create. The c
 {{- with get $volumeNames $mount.name }}{{ $mounts = append $mounts (set $mount "name" .) }}{{ end }}
 {{- end }}
 
-{{- $check := merge (pick $container "name" "env" "envFrom") (dict "args" (list "check" "--role" (first $container.args)) "volumeMounts" $mounts) }}
+{{- $check := merge (pick $container "name" "env" "envFrom") (dict "args" (concat (list "check" "--role") $container.args) "volumeMounts" $mounts) }}
 {{- $containers = append $containers (merge $check (first $job.spec.containers)) }}
 {{- end }}
 apiVersion: v1

@@ -106,7 +106,7 @@ def check_settings(objects):
         make_files(files)
         for workload in workloads:
             container = workload["spec"]["template"]["spec"]["containers"][0]
-            role = container["args"][0]
+            role, *flags = container["args"]
             env = {"POD_IP": "::1" if "[::]" in repr(maps) else "127.0.0.1"}
             for variable in container["env"]:
                 source = variable.get("valueFrom", {})
@@ -116,7 +116,7 @@ def check_settings(objects):
                     env[variable["name"]] = in_folder(value.replace("$(POD_IP)", env["POD_IP"]), files)
             settings = files / "vedette.yaml"
             settings.write_text(in_folder(next(iter(maps[name]["vedette.yaml"] for name in maps if "vedette.yaml" in maps[name])), files))
-            done = subprocess.run([BIN, "check", "--config", settings, "--role", role], capture_output=True, text=True, env=env)
+            done = subprocess.run([BIN, "check", "--config", settings, "--role", role, *flags], capture_output=True, text=True, env=env)
             if done.returncode:
                 yield f"vedette check, role {role}: {done.stderr.strip()}"
 

@@ -1,0 +1,295 @@
+
+-metadata: {name: vedette-auth, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+-spec:
+-  maxUnavailable: 1
+-  unhealthyPodEvictionPolicy: AlwaysAllow
+-  selector: {matchLabels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
+----
+-# Source: vedette/templates/pdb.yaml
+-apiVersion: policy/v1
+-kind: PodDisruptionBudget
+
+----
+-# Source: vedette/templates/auth.yaml
+-apiVersion: v1
+-kind: Secret
+-metadata: {name: vedette-demo-accounts, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+-stringData:
+-  accounts.toml: |
+-    [[account]]
+-    uri = "sip:alice@vedette.test"
+-    password = "alicepw"
+-    [[account]]
+-    uri = "sip:bob@vedette.test"
+-    password = "bobpw"
+-    [[account]]
+-    uri = "sip:carol@vedette.test"
+-    password = "carolpw"
+
+----
+-# Source: vedette/templates/tls.yaml
+-apiVersion: v1
+-kind: Secret
+-metadata: {name: vedette-ca, labels: {"app.kubernetes.io/component":"tls","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {"helm.sh/resource-policy":"keep"}}
+-type: kubernetes.io/tls
+-data: {"tls.crt":"(made)","tls.key":"(made)"}
+----
+-# Source: vedette/templates/tls.yaml
+-apiVersion: v1
+-kind: Secret
+-metadata: {name: vedette-tls, labels: {"app.kubernetes.io/component":"tls","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {"helm.sh/resource-policy":"keep","vedette/renewed":""}}
+-type: kubernetes.io/tls
+-data: {"ca.crt":"(made)","tls.crt":"(made)","tls.key":"(made)"}
+
+-      accounts: /etc/vedette/accounts.toml
+
+-      auth: https://vedette-auth.sip.svc:7300
+
+-    tls:
+-      ca: /etc/vedette/ca.crt
+-      cert: /etc/vedette/tls.crt
+-      key: /etc/vedette/tls.key
+-      mode: require
+-      name: vedette.internal
+
+----
+-# Source: vedette/templates/auth.yaml
+-apiVersion: v1
+-kind: Service
+-metadata: {name: vedette-auth, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+-spec:
+-  clusterIP: None                       # managers balance their requests over the pods
+-  selector: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
+-  ports: [{name: grpc, port: 7300, protocol: TCP}]
+
+-              name: vedette-tls
+-          - secret:
+
+----
+-# Source: vedette/templates/auth.yaml
+-apiVersion: apps/v1
+-kind: Deployment
+-metadata: {name: vedette-auth, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {vedette/replicas: "2"}}
+-spec:
+-  replicas: 2
+-  strategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
+-  selector: {matchLabels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
+-  template:
+-    metadata:
+-      labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
+-      annotations:
+-        checksum/config: (made)
+-    spec:
+-      automountServiceAccountToken: false
+-      containers:
+-      - args:
+-        - auth
+-        env:
+-        - name: VEDETTE_CONFIG
+-          value: /etc/vedette/vedette.yaml
+-        - name: POD_IP
+-          valueFrom:
+-            fieldRef:
+-              fieldPath: status.podIP
+-        - name: VEDETTE_ADVERTISE
+-          value: $(POD_IP)
+-        - name: VEDETTE_AUTH__DRAIN_SECONDS
+-          value: "40"
+-        image: vedette:0.4.0
+-        imagePullPolicy: IfNotPresent
+-        livenessProbe:
+-          failureThreshold: 6
+-          httpGet:
+-            path: /healthz
+-            port: http
+-          periodSeconds: 10
+-          timeoutSeconds: 5
+-        name: auth
+-        ports:
+-        - containerPort: 7300
+-          name: grpc
+-          protocol: TCP
+-        - containerPort: 8080
+-          name: http
+-          protocol: TCP
+-        readinessProbe:
+-          httpGet:
+-            path: /readyz
+-            port: http
+-          periodSeconds: 2
+-          timeoutSeconds: 2
+-        resources:
+-          limits:
+-            memory: 128Mi
+-          requests:
+-            cpu: 50m
+-            memory: 64Mi
+-        securityContext:
+-          allowPrivilegeEscalation: false
+-          capabilities:
+-            drop:
+-            - ALL
+-          readOnlyRootFilesystem: true
+-        terminationMessagePolicy: FallbackToLogsOnError
+-        volumeMounts:
+-        - mountPath: /etc/vedette
+-          name: settings
+-          readOnly: true
+-      enableServiceLinks: false
+-      securityContext:
+-        fsGroup: 65532
+-        fsGroupChangePolicy: OnRootMismatch
+-        runAsGroup: 65532
+-        runAsNonRoot: true
+-        runAsUser: 65532
+-        seccompProfile:
+-          type: RuntimeDefault
+-      terminationGracePeriodSeconds: 90
+-      topologySpreadConstraints:
+-      - labelSelector:
+-          matchLabels:
+-            app.kubernetes.io/component: auth
+-            app.kubernetes.io/instance: vedette
+-            app.kubernetes.io/name: vedette
+-        maxSkew: 1
+-        topologyKey: topology.kubernetes.io/zone
+-        whenUnsatisfiable: ScheduleAnyway
+-      - labelSelector:
+-          matchLabels:
+-            app.kubernetes.io/component: auth
+-            app.kubernetes.io/instance: vedette
+-            app.kubernetes.io/name: vedette
+-        maxSkew: 1
+-        topologyKey: kubernetes.io/hostname
+-        whenUnsatisfiable: ScheduleAnyway
+-      volumes:
+-      - name: settings
+-        projected:
+-          defaultMode: 288
+-          sources:
+-          - configMap:
+-              items:
+-              - key: vedette.yaml
+-                path: vedette.yaml
+-              name: vedette-config
+-          - secret:
+-              name: vedette-tls
+-          - secret:
+-              name: vedette-demo-accounts
+
+-          - secret:
+-              name: vedette-tls
+
++        - --pbx
++        - 192.0.2.20
+
+-          - secret:
+-              name: vedette-tls
+
+-  accounts.toml: (made)
+-  ca.crt: (made)
+
+-  tls.crt: (made)
+-  tls.key: (made)
+
+-    - --as
+-    - alice@vedette.test
+-    - --password
+-    - alicepw
+
+-    - --as
+-    - alice@vedette.test
+-    - --password
+-    - alicepw
+
++        - --pbx
++        - 192.0.2.20
+
+-          readOnly: true
+-      - args:
+-        - check
+-        - --role
+-        - auth
+-        env:
+-        - name: VEDETTE_CONFIG
+-          value: /etc/vedette/vedette.yaml
+-        - name: POD_IP
+-          valueFrom:
+-            fieldRef:
+-              fieldPath: status.podIP
+-        - name: VEDETTE_ADVERTISE
+-          value: $(POD_IP)
+-        - name: VEDETTE_AUTH__DRAIN_SECONDS
+-          value: "40"
+-        image: vedette:0.4.0
+-        imagePullPolicy: IfNotPresent
+-        name: auth
+-        resources:
+-          limits:
+-            memory: 512Mi
+-          requests:
+-            cpu: 10m
+-            memory: 32Mi
+-        securityContext:
+-          allowPrivilegeEscalation: false
+-          capabilities:
+-            drop:
+-            - ALL
+-          readOnlyRootFilesystem: true
+-        terminationMessagePolicy: FallbackToLogsOnError
+-        volumeMounts:
+-        - mountPath: /etc/vedette
+-          name: auth-0
+
+-          - secret:
+-              items:
+-              - key: tls.crt
+-                path: tls.crt
+-              - key: tls.key
+-                path: tls.key
+-              - key: ca.crt
+-                path: ca.crt
+-              name: vedette-settings-check
+
+-              name: vedette-settings-check
+-          - secret:
+-              items:
+-              - key: tls.crt
+-                path: tls.crt
+-              - key: tls.key
+-                path: tls.key
+-              - key: ca.crt
+-                path: ca.crt
+-              name: vedette-settings-check
+-      - name: auth-0
+-        projected:
+-          defaultMode: 288
+-          sources:
+-          - secret:
+-              items:
+-              - key: vedette.yaml
+-                path: vedette.yaml
+-              name: vedette-settings-check
+-          - secret:
+-              items:
+-              - key: tls.crt
+-                path: tls.crt
+-              - key: tls.key
+-                path: tls.key
+-              - key: ca.crt
+-                path: ca.crt
+-              name: vedette-settings-check
+-          - secret:
+-              items:
+-              - key: accounts.toml
+-                path: accounts.toml
+
+-              name: vedette-settings-check
+-          - secret:
+-              items:
+-              - key: tls.crt
+-                path: tls.crt
+-              - key: tls.key
+-                path: tls.key
+-              - key: ca.crt
+-                path: ca.crt
