@@ -73,6 +73,15 @@ fn only_a_flow_for_which_the_pbx_vouches_has_the_rights_of_a_phone() {
     register(&laptop, OWNER, "");
     assert_sees_note(&laptop, OWNER);
 
+    // A phone loses the owner's rights with the number under which it has registered.
+    server.ctl(&["people", "set", OWNER, "--addresses", "209"]);
+    let number = Account::of("209").address();
+    let passed_on = Phone::connect(sip, Some(Account::of("209")), record.sink(Owner, DELIVERY));
+    register(&passed_on, &number, "");
+    let subscriptions = assert_sees_note(&passed_on, OWNER);
+    server.ctl(&["people", "set", OWNER, "--addresses", "210"]);
+    assert_eq!(subscriptions.wait(|found| found.still_open(Neighbour)), [""; 0]);
+
     // The next dispatcher has seen neither a REGISTER nor a challenge.
     server.stop();
     let _next = Server::up_at(sip, server.http, &flags);
