@@ -92,7 +92,7 @@ pub async fn import(
     {
         0 => {}
         count => warnings.push(format!(
-            "{count} of the new people have no SIP password, so their phones cannot register until one is set"
+            "{count} of the new people have no SIP password, which their phones need unless a PBX vouches for them"
         )),
     }
 
