@@ -21,6 +21,7 @@ class Difference(NamedTuple):
 
 KNOWN = [
     Difference("kamailio|opensips", "", "buddy", "busy/available", "the proxy's presence shows no calls"),
+    Difference("kamailio|opensips", "ring group", "10[23]", "(blinking|lit)/dark", "the proxy publishes only the number of the group"),
     Difference("kamailio", "", "buddy", "(available|busy)/offline", "Kamailio loses a publication in memory when it is refreshed"),
     Difference("freeswitch", "logs", "buddy 10[34]", "offline/available|available/offline", "FreeSWITCH notifies registrations late"),
     Difference("freeswitch", "holds", "102", "held/blinking", "FreeSWITCH reports a held call as ringing"),

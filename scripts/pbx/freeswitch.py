@@ -3,7 +3,7 @@
 import wave
 from pathlib import Path
 
-from lab import CERTIFICATE, DOMAIN, EXTENSIONS, HERE, KEY, SECOND_DOMAIN, Failed, Process, on, password, program, run, snippet
+from lab import CERTIFICATE, DOMAIN, EXTENSIONS, HERE, KEY, SECOND_DOMAIN, START, Failed, Process, on, password, program, run, snippet
 
 USER = """<user id="{user}"><params><param name="password" value="{password}"/></params><variables>
 <variable name="user_context" value="{domain}"/><variable name="presence_id" value="{user}@{domain}"/></variables></user>
@@ -48,7 +48,8 @@ class FreeSwitch:
             except Failed:
                 return False
 
-        self.process.await_start(is_ready)
+        # The first start generates an RSA key of 4,096 bits, which can take minutes on a busy machine.
+        self.process.await_start(is_ready, 3 * START)
 
     def send(self, command: str) -> str:
         """Sends a command to the event socket from the switch's own host, and returns all answers."""

@@ -55,8 +55,8 @@ class Process:
     def output(self) -> str:
         return self.log.read_text(errors="replace")
 
-    def await_start(self, is_ready: Callable[[], object]) -> None:
-        if not wait(lambda: self.child.poll() is not None or is_ready(), START) or self.child.poll() is not None:
+    def await_start(self, is_ready: Callable[[], object], seconds: float = START) -> None:
+        if not wait(lambda: self.child.poll() is not None or is_ready(), seconds) or self.child.poll() is not None:
             raise Failed(f"{self.name} did not start: {self.output()[-600:]}")
 
 

@@ -75,6 +75,7 @@ fn the_directory_gives_the_users_and_the_mailboxes_of_phones_that_are_off() {
         "api list_users domain acme.example",
         "userid|context|domain|group\n101|a|acme.example|b\n105|a|acme.example|b\n\n+OK\n".into(),
     );
+    pbx.answers.insert("api vm_boxcount 101@acme.example|all", "0:0:0:0".into());
     pbx.answers.insert("api vm_boxcount 105@acme.example|all", "3:0:0:0".into());
 
     pbx.connect();
