@@ -151,7 +151,9 @@ impl Proxy {
             phone: Some(phone),
         });
         let located = named.or(fallback);
-        if located.is_some() {
+        // OpenSIPS sends an INVITE by Path, but the ACK of its refusal without a Route.
+        let is_new = messages.iter().any(|message| !matches!(message.method(), Method::Ack | Method::Cancel));
+        if located.is_some() && is_new {
             for at in self.upstreams.at(from.remote) {
                 let upstream = &mut self.upstreams[at];
                 let is_first = upstream.used_contact();

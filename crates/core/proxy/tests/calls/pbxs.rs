@@ -423,6 +423,18 @@ fn a_caller_gets_480_for_the_430_that_a_proxy_passes_on() {
     assert_eq!(lab.statuses(), [480]);
 }
 
+#[test]
+fn an_ack_without_a_route_does_not_show_that_the_upstream_ignores_path() {
+    let mut lab = Lab::with_upstream(1);
+    let (register, _) = lab.register(udp(PHONE));
+    let connection = Flow { transport: Transport::Tcp, connection: 7, ..udp(PBX) };
+
+    lab.receive(&request("ACK", contact(&register), "100@lab.test", ""), connection);
+
+    assert_eq!(lab.sent.to_phones.len(), 1);
+    assert_eq!(lab.sent.contacts_on_connection, 0);
+}
+
 impl Lab {
     fn with_entry(number: u8, entry: AddedUpstream) -> Lab {
         let mut lab =
