@@ -153,6 +153,10 @@ impl PbxSources {
         self.inherited = leads.then_some(now + INHERITED);
         (self.names, self.reported, self.reported_all, self.shown) = Default::default();
         self.owners.forget_waiting();
+        if !leads {
+            // The next leader uses the whole rate of this group.
+            self.subscriber.abandon_all(now);
+        }
         for domain in self.pbxs.keys() {
             self.subscriber.remove_remote(domain, now);
         }

@@ -198,6 +198,14 @@ impl<K: Clone + Ord> Subscriber<K> {
         }
     }
 
+    /// Ends all subscriptions without a request. At the server each dialog ends with the 481 to its next NOTIFY, or expires.
+    pub fn abandon_all(&mut self, now: Instant) {
+        for number in self.subscriptions.keys().copied().collect::<Vec<_>>() {
+            self.end(number, now);
+            self.remove(number);
+        }
+    }
+
     /// Takes the connected dispatchers. A dialog whose dispatcher has gone or restarted is refreshed through another one.
     pub fn set_dispatchers(&mut self, dispatchers: &BTreeMap<SocketAddr, LinkId>, now: Instant) {
         let before = std::mem::replace(&mut self.dispatchers, dispatchers.clone());

@@ -192,8 +192,18 @@ fn a_new_term_keeps_the_lamps_and_leaves_no_second_subscription() {
     office.wait(30_000);
 
     assert_eq!((office.notified[&lamp].len(), office.subscribed().len()), (before, 2));
+}
+
+#[test]
+fn a_former_leader_sends_no_request_and_its_dialogs_end_with_their_next_notify() {
+    let (mut office, _) = with_lit_lamp();
+    office.server.received.clear();
+
     office.term = None;
-    office.wait(1_000);
+    office.wait(15_000);
+    office.set_busy("101", false, 1);
+
+    assert!(office.server.received.is_empty());
     assert_eq!(office.subscribed().len(), 0);
 }
 
