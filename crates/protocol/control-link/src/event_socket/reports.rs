@@ -40,6 +40,8 @@ pub(super) struct Leg {
     pub state: LegState,
     pub caller: Option<Party>,
     pub callee: Option<Party>,
+    /// The other party as the switch has sent it to the phone, after a pickup or a transfer. Only that event has it.
+    pub displayed: Option<Party>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -82,6 +84,10 @@ struct ChannelRow {
     callee_num: String,
     #[serde(default)]
     callee_name: String,
+    #[serde(default)]
+    sent_callee_num: String,
+    #[serde(default)]
+    sent_callee_name: String,
 }
 
 const MAX_PROFILES: usize = 64;
@@ -141,6 +147,7 @@ pub(super) fn channels(text: &str) -> Option<Vec<Leg>> {
         state: leg_state(&row.callstate, ""),
         caller: party(&row.cid_num, &row.cid_name),
         callee: party(&row.callee_num, &row.callee_name).or_else(|| party(&row.dest, "")),
+        displayed: party(&row.sent_callee_num, &row.sent_callee_name),
         id: row.uuid,
     };
     let rows = serde_json::from_str::<ChannelTable>(text).ok()?.rows.unwrap_or_default();
@@ -208,14 +215,24 @@ fn leg(event: &Value) -> Option<Leg> {
         return None;
     }
     let is_anonymous = get("Caller-Privacy-Hide-Number") == "true";
+    let direction = direction(get("Call-Direction"));
+    // A called channel inherits the flag of its caller, so at a calling channel the two flags say nothing about the other party.
+    let is_other_anonymous = if is_anonymous {
+        direction == Direction::Recipient
+    } else {
+        get("Other-Leg-Privacy-Hide-Number") == "true"
+    };
+    let displayed = party(get("Sent-Callee-ID-Number"), get("Sent-Callee-ID-Name"));
     let callee = party(get("Caller-Callee-ID-Number"), get("Caller-Callee-ID-Name"));
     Some(Leg {
         id: get("Unique-ID").to_owned(),
         sequence: get("Event-Sequence").parse().unwrap_or_default(),
         account: Account::parse(get("Channel-Presence-ID")),
-        direction: direction(get("Call-Direction")),
+        direction,
+        displayed: displayed.map(|party| withheld_if(is_other_anonymous, party)),
         state: leg_state(get("Channel-Call-State"), get("Answer-State")),
-        caller: party(get("Caller-Caller-ID-Number"), get("Caller-Caller-ID-Name")).filter(|_| !is_anonymous),
+        caller: party(get("Caller-Caller-ID-Number"), get("Caller-Caller-ID-Name"))
+            .map(|party| withheld_if(is_anonymous, party)),
         callee: callee.or_else(|| party(get("Caller-Destination-Number"), "")),
     })
 }
@@ -238,6 +255,15 @@ fn party(number: &str, name: &str) -> Option<Party> {
     let has_name = !["", "Outbound Call", number].contains(&name);
     let name = has_name.then(|| shortened(name, MAX_DISPLAY_NAME));
     is_name(number).then(|| Party { number: number.to_owned(), name })
+}
+
+/// A missing party would be completed from a subscription, which ignores privacy. The words are those of RFC 3323 section 4.1.1.3.
+fn withheld_if(is_anonymous: bool, party: Party) -> Party {
+    if is_anonymous {
+        Party { number: "anonymous".to_owned(), name: Some("Anonymous".to_owned()) }
+    } else {
+        party
+    }
 }
 
 fn slot(lot: &str, extension: &str) -> ParkingSlot {

@@ -154,7 +154,7 @@ impl Switch {
         }
     }
 
-    pub fn handle_leg(&mut self, leg: Leg, now: Instant) {
+    pub fn handle_leg(&mut self, mut leg: Leg, now: Instant) {
         let known = self.channels.get(&leg.id);
         let is_overtaken =
             |known: &Channel| leg.state != LegState::Ended && leg.sequence < known.leg.sequence;
@@ -162,6 +162,9 @@ impl Switch {
             return;
         }
         let slot = known.and_then(|known| known.slot.clone());
+        if leg.displayed.is_none() && slot.is_none() {
+            leg.displayed = known.and_then(|known| known.leg.displayed.clone());
+        }
         let has_own_number = leg
             .caller
             .as_ref()
@@ -311,35 +314,37 @@ impl Channel {
 
     /// Returns the call as its user or its parking slot has it.
     fn dialog(&self, name: &str, domain: &str) -> CallDialog<'static> {
-        let Leg { id, direction, state, caller, callee, .. } = &self.leg;
-        let is_parked = self.slot.as_ref().is_some_and(|slot| slot.user() == name);
+        let Leg { id, direction, state, caller, callee, displayed, .. } = &self.leg;
+        let is_slot = self.slot.as_ref().is_some_and(|slot| slot.user() == name);
         // The switch calls the user's own phone first for a call that the user starts through an API.
         let is_caller =
             *direction == Direction::Initiator || caller.as_ref().is_some_and(|caller| caller.number == name);
         let (own, other) = if is_caller { (caller, callee) } else { (callee, caller) };
-        let party = if is_parked { own } else { other };
-        let remote =
-            party.as_ref().filter(|party| party.number != name).map(|Party { number, name }| RemoteParty {
-                identity: Some(format!("sip:{}@{domain}", number.replace('#', "%23")).into()),
-                name: name.clone().map(Into::into),
-                target: None,
-            });
+        let party = match &self.slot {
+            Some(_) => own.as_ref().filter(|_| is_slot),
+            None => displayed.as_ref().or(other.as_ref()),
+        };
+        let remote = party.filter(|party| party.number != name).map(|Party { number, name }| RemoteParty {
+            identity: Some(format!("sip:{}@{domain}", number.replace('#', "%23")).into()),
+            name: name.clone().map(Into::into),
+            target: None,
+        });
         CallDialog {
             id: id.clone().into(),
             identifiers: None,
-            direction: Some(if (is_caller || self.is_own_call) && !is_parked {
+            direction: Some(if (is_caller || self.is_own_call) && !is_slot {
                 Direction::Initiator
             } else {
                 Direction::Recipient
             }),
-            state: if *state == LegState::Early && !is_parked {
+            state: if *state == LegState::Early && !is_slot {
                 DialogState::Early
             } else {
                 DialogState::Confirmed
             },
             // FreeSWITCH shows a taken slot as held too.
-            is_held: *state == LegState::Held || is_parked,
-            is_parked,
+            is_held: *state == LegState::Held || is_slot,
+            is_parked: self.slot.is_some(),
             remote: remote.unwrap_or_default(),
         }
     }

@@ -167,6 +167,21 @@ fn a_call_that_first_rings_the_own_phone_stays_outgoing() {
 }
 
 #[test]
+fn the_other_party_is_the_one_that_the_phone_displays_unless_it_is_withheld() {
+    for (is_withheld, shown) in [("false", "103"), ("true", "anonymous")] {
+        let mut pbx = Pbx::connected(settings());
+
+        pbx.event(&json!({
+            "Event-Name": "CALL_UPDATE", "Unique-ID": "a", "Channel-Call-State": "ACTIVE", "Call-Direction": "outbound",
+            "Channel-Presence-ID": ANNA, "Sent-Callee-ID-Number": "103", "Caller-Privacy-Hide-Number": is_withheld,
+        }));
+        pbx.channel("a", "HELD", "answered");
+
+        assert_eq!(pbx.calls(ANNA).pop(), Some(format!("recipient held sip:{shown}@acme.example")));
+    }
+}
+
+#[test]
 fn neither_a_late_event_nor_a_late_list_revives_a_call() {
     let mut pbx = Pbx::connected(settings());
     pbx.list_channels(&[row("a", ANNA, "ACTIVE")]);
@@ -282,6 +297,7 @@ fn the_events_of_a_real_switch_give_calls_hold_parking_and_mailboxes() {
         pbx.statuses(called),
         [Some(Available), Some(Ringing), Some(OnThePhone), Some(Available), None]
     );
+    assert!(pbx.calls(ANNA).contains(&"initiator parked ".to_owned()));
     assert_eq!(pbx.calls(called)[2], "recipient held sip:101@acme.example");
     assert_eq!(pbx.calls("park+*5901@acme.example"), ["recipient parked sip:101@acme.example", ""]);
     assert!(pbx.documents(called, package::MAILBOX).concat().contains("1/0"));
