@@ -14,10 +14,14 @@ class OpenSips(Proxy):
         prefix = binary.parents[1]
         super().__init__(prefix / "share/opensips/sqlite", [DOMAIN, SECOND_DOMAIN])
         modules = next(path for pattern in ("lib*/opensips/modules", "lib/*/opensips/modules") for path in prefix.glob(pattern))
-        recipe = ("opensips-publishes", "opensips-decision") if publishes else ("opensips-lamps", "opensips-front")
+        if publishes:
+            recipe = snippet("opensips-publishes") + snippet("opensips-decision")
+        else:
+            forward = snippet("opensips-front").replace("if (!lookup", "route(vedette_target);\n    if (!lookup")
+            recipe = snippet("opensips-lamps") + snippet("opensips-target") + forward
         words = {
             "MODULE_PATH": f'mpath="{modules}/"',
-            "RECIPE": "".join(map(snippet, recipe)),
+            "RECIPE": recipe,
             "SAVE_BINDING": snippet("opensips-register"),
             "NEW_CALL": "route(vedette_decision);" if publishes else 't_on_failure("vedette_forward");',
             "DBURL": f"sqlite://{DATABASE.resolve()}",

@@ -6,6 +6,7 @@ from asterisk import Asterisk
 from cluster import Cluster
 from freeswitch import FreeSwitch
 from handset import Handset, State, accept, connect, end_calls
+from kamailio import KamailioPbx
 from keys import DeskPhone
 from lab import DOMAIN, PBX, SECOND_DOMAIN, VEDETTE, Process, check, check_stays, report, require, snippet
 from opensips import OpenSips
@@ -32,6 +33,11 @@ def freeswitch_asks() -> None:
     phones = register(DOMAIN)
     voice_menu(cluster, pbx.process, phones[0])
     decisions(cluster, *phones)
+
+
+def kamailio_asks() -> None:
+    KamailioPbx("beside")
+    decisions(Cluster(snippet("decision-token")), *register(DOMAIN))
 
 
 def opensips_publishes() -> None:
@@ -68,6 +74,7 @@ def register(domain: str) -> list[Handset]:
 
 def decisions(cluster: Cluster, caller: Handset, called: Handset, target: Handset) -> None:
     call_rules(cluster, caller, called, target)
+    chained_rules(cluster, caller, called, target)
     cluster.choose(called.user, "dnd")
     await_decision(cluster, called, "refuse")
     cluster.processes["http"].kill()
@@ -98,6 +105,19 @@ def call_rules(cluster: Cluster, caller: Handset, called: Handset, target: Hands
     connect(caller, called)
     report("ok", "without a rule the call rings")
     end_calls(caller, called)
+
+
+def chained_rules(cluster: Cluster, caller: Handset, called: Handset, target: Handset) -> None:
+    for source, destination in ((called, target), (target, called)):
+        cluster.api("PUT", f"/v1/call-rules/{source.user}@{DOMAIN}", {"forward": {"default": {"always": destination.user}}})
+        await_decision(cluster, source, "forward")
+    caller.dial(called.user)
+    check("a loop of forwards rings a phone", lambda: called.calls_in(State.RINGING) or target.calls_in(State.RINGING), caller)
+    end_calls(caller, called, target)
+    cluster.choose(target.user, "dnd")
+    await_decision(cluster, target, "refuse")
+    call = caller.dial(called.user)
+    check("do not disturb of a forward's target refuses the call", lambda: call.status == 480, caller)
 
 
 def await_decision(cluster: Cluster, called: Handset, action: str) -> None:

@@ -126,6 +126,7 @@ SCENARIOS = {
     "tutorial": single("docs/tutorial.md, typed into four terminals", tutorial.follow, "baresip"),
     "tutorial-pbx": single("the four steps of docs/pbx.md, typed into terminals", tutorial.add_to_pbx, "asterisk", "baresip"),
     "freepbx-asks": single("FreePBX's Asterisk asks before it looks for a phone", recipes.freepbx_asks, "asterisk"),
+    "kamailio-asks": single("Kamailio asks for decisions", recipes.kamailio_asks, "kamailio"),
     "freeswitch-asks": single("FreeSWITCH asks for decisions, and plays the voice menu", recipes.freeswitch_asks, "freeswitch"),
     "opensips-publishes": single("OpenSIPS publishes for two tenants, and asks for decisions", recipes.opensips_publishes, "opensips"),
 }
