@@ -138,7 +138,8 @@ impl PbxLink {
             }
             JobOutput::PbxHealth { domain, health } => self.set_sip_health(domain, health),
             JobOutput::PbxLogin { domain, report: report @ LoginReport::AcceptedEarlier } => {
-                if self.accepted_earlier.insert(domain.clone()) {
+                let is_new = self.accepted_earlier.insert(domain.clone());
+                if is_new {
                     self.send(codec::login_report(domain, report));
                 }
             }
