@@ -63,6 +63,19 @@ impl Problem {
         self.keys().collect::<Vec<_>>().join(".")
     }
 
+    /// Returns the unknown key and the keys that its table has; `None` for any other problem.
+    pub fn unknown_key(&self) -> Option<(&str, &[&'static str])> {
+        match &self.reason {
+            Reason::UnknownKey { found, known } => Some((found, known)),
+            Reason::Text(_) => None,
+        }
+    }
+
+    /// Returns a problem at the same place with another reason.
+    pub fn with_reason(&self, reason: String) -> Problem {
+        Problem { reason: Reason::Text(reason), ..self.clone() }
+    }
+
     /// Returns the keys of the path, the outermost first.
     fn keys(&self) -> impl DoubleEndedIterator<Item = &str> {
         self.steps.iter().rev().filter_map(|step| match step {
