@@ -392,16 +392,21 @@ impl Cluster {
                 && members.into_iter().map(|member| member.name).collect::<BTreeSet<_>>() == names
         };
         until("the members are these", || nodes.iter().all(|at| steady(*at)));
+        self.until_voters(nodes);
     }
 
-    /// Waits until exactly these vote in every group.
+    /// Waits until exactly these vote in every group, by the log of each of them. The leader has the last step of a change first. If it
+    /// stopped then, the others would still need a majority of the former voters.
     pub fn until_voters(&self, nodes: &[usize]) {
         let mut ids: Vec<_> = nodes.iter().map(|at| self.id(*at)).collect();
         ids.sort_unstable();
-        let at = nodes[0];
-        let mut groups = vec![self.node(at).system()];
-        groups.extend(self.topology(at).slots.groups().into_iter().map(|id| self.group(at, id)));
-        until("the voters are these", || groups.iter().all(|group| group.voters() == ids));
+        for &at in nodes {
+            let mut groups = vec![self.node(at).system()];
+            groups.extend(self.topology(at).slots.groups().into_iter().map(|id| self.group(at, id)));
+            until("the voters are these", || groups.iter().all(|group| group.voters() == ids));
+            // `voters` also lists a node that is only in the new set of an unfinished change.
+            until("the change is complete", || self.node(at).members().votes_here().is_ok());
+        }
     }
 
     /// Returns whether the topology at `at` has the present start of the node `of`.

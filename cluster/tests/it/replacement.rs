@@ -1,6 +1,7 @@
 //! A node with a lost disk joins under its name with a new id.
 
 use cluster::NodeLimits;
+use placement::GroupId;
 use tonic::Code;
 
 use crate::harness::{Cluster, GROUP, patient, until};
@@ -163,10 +164,10 @@ fn an_old_copy_of_a_data_folder_is_refused_at_every_start() {
     }
 }
 
-/// Returns a node that leads no group.
+/// Returns a node that leads neither `GROUP` nor the system group.
 fn follower(cluster: &Cluster) -> usize {
-    let leader = cluster.leader(GROUP);
-    (0..3).find(|at| *at != leader && !cluster.node(*at).system().is_leader()).unwrap()
+    let leaders = [GROUP, GroupId::SYSTEM].map(|group| cluster.leader(group));
+    (0..3).find(|at| !leaders.contains(at)).unwrap()
 }
 
 fn others(of: usize) -> [usize; 2] {
