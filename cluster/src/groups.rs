@@ -20,6 +20,7 @@ use crate::leadership::leader_state::Leading;
 use crate::propose::Proposals;
 use crate::propose::pending_proposals::QueueFull;
 use crate::raft::group::{GroupStatus, RaftGroup};
+use crate::raft::replication::GroupReplication;
 
 /// A group on this node. Clones are handles of the same group.
 ///
@@ -86,6 +87,10 @@ impl Group {
 
     pub fn status(&self) -> GroupStatus {
         self.raft.status()
+    }
+
+    pub fn replication(&self) -> GroupReplication {
+        self.raft.replication()
     }
 
     /// Returns the present voters according to this node's log; during a change of voters, those of both sets.

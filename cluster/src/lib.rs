@@ -72,6 +72,7 @@ pub use node::{Node, server};
 pub use propose::pending_proposals::QueueFull;
 pub use raft::group::GroupStatus;
 pub use raft::group::Role;
+pub use raft::replication::{GroupReplication, ReplicaLag};
 pub use secrets::Keys;
 pub use start_error::StartError;
 pub use topology::wire::replicas;

@@ -20,6 +20,18 @@ pub enum Planted {
     StandbyGetsOldRecords,
     /// A node takes its own wall clock for that of the majority.
     OwnClockDecides,
+    /// A node that led before its stop continues in the same term.
+    LeadershipResumed,
+    /// A node that has lost acknowledged records votes for a log without them.
+    OlderDiskVotes,
+    /// A candidate counts the pre-vote of a node that has just started, although another voter has a longer log.
+    LongerLogIgnored,
+    /// A leader does not send records again that a member has lost.
+    OlderDiskStaysBehind,
+    /// A leader reports every replica as current.
+    ReplicasNeverLag,
+    /// A leader reports a replica as behind although it has caught up.
+    LagNeverEnds,
 }
 
 impl Planted {

@@ -21,6 +21,7 @@ use crate::membership::local_node::LocalNode;
 use crate::membership::member_changes::{MemberAction, NotChanged, PendingRemovals, decide};
 use crate::membership::node_info::answer_by;
 use crate::raft::group::RaftGroup;
+use crate::raft::replication::GroupReplication;
 
 /// The members of the cluster. Clones share their state.
 #[derive(Clone)]
@@ -108,6 +109,11 @@ impl Members {
             error: if *node == me { None } else { answer_by(&answers, *node, &member.name).err() },
         });
         MembersStatus { members: members.collect(), removed: topology.barred.keys().cloned().collect() }
+    }
+
+    /// Returns what this node knows about the replicas of its groups, the system group included. Sends no requests.
+    pub fn replication(&self) -> Vec<GroupReplication> {
+        self.groups.all().iter().map(RaftGroup::replication).collect()
     }
 
     /// Returns a connection to another member for services besides those of this crate. It opens when it is used. `None`

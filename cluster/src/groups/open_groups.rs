@@ -194,6 +194,10 @@ impl GroupStarter {
         if log.vote().is_none() && log.purged().is_some() {
             leader_state.await_parent();
         }
+        // See `raft/older_disk`. Without other members no other log exists, and an election would only delay the start.
+        if self.local.topology().members.len() > 1 && log.resign(header.node) {
+            leader_state.await_own_leases();
+        }
         let peers = self.peers.clone();
         let appends = self.appends.clone();
         let progress = applier.progress();
@@ -207,6 +211,8 @@ impl GroupStarter {
             log,
             progress,
             proposals: proposals.clone(),
+            acknowledgements: Arc::default(),
+            reversion: Arc::default(),
             append_wait: timings.append_wait(),
         };
         let tasks = self.tasks.entry(id).or_default();

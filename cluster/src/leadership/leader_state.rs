@@ -245,6 +245,11 @@ impl LeaderState {
         known.election_timer.postpone(lease);
     }
 
+    /// Lets elections wait until the leases have ended that this node has granted before its stop.
+    pub fn await_own_leases(&self) {
+        self.known.lock().election_timer.leader_seen(Instant::now());
+    }
+
     /// Returns until when this node, as leader, grants no vote because of its own election.
     pub fn no_vote_until(&self) -> Option<Instant> {
         let known = self.known.lock();

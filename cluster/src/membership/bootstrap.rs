@@ -110,9 +110,14 @@ pub enum StartRefusal {
     Removed(String),
     #[error(
         "the data folder is an old copy: start {latest} of {name} was seen, this is start {ours}; \
-         with an empty data folder it may join again as a new member"
+         it joins as a new member when it starts while the other managers have a majority"
     )]
     OldCopy { name: String, latest: u64, ours: u64 },
+    #[error(
+        "the data folder is an old copy, from the time when {0} was the only manager; \
+         it joins as a new member when it starts while the other managers have a majority"
+    )]
+    Outgrown(String),
     #[error(
         "the cluster is at level {needed}, this build supports level {ours} at most: its upgrade was finished; \
          start the newer release"

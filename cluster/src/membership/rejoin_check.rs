@@ -2,7 +2,7 @@
 //!
 //! A member can start without answers from others: its disk has all it needs. An answer may show that its id was
 //! replaced or removed, that its data folder is an old copy, or that the others belong to another cluster. A member
-//! whose id was replaced joins again with a new one, unless an operator removed it.
+//! whose id was replaced joins again with a new one, unless an operator removed it. So does an old copy, if the others can admit it.
 //!
 //! A founder whose bootstrap is not committed waits for a majority of the founders. If too many founders lost their
 //! data for that, nothing can have been committed, and it starts over with a new id.
@@ -15,7 +15,7 @@
 use std::time::Duration;
 
 use placement::topology::SITE_LEVEL;
-use placement::{ClusterId, Topology};
+use placement::{ClusterId, NodeId, Topology};
 
 use crate::config::Declared;
 use crate::membership::bootstrap::{StartRefusal, WaitReason, conflict, missing, removal};
@@ -32,7 +32,7 @@ pub enum RejoinAction {
     Wait(WaitReason),
     /// The bootstrap of this cluster can never be completed.
     StartOver(ClusterId),
-    /// The id was replaced: set the data aside and join with another id.
+    /// The id was replaced, or the data is outdated: set the data aside and join with another id.
     UseNewId(StartRefusal),
     Refuse(StartRefusal),
 }
@@ -69,7 +69,14 @@ pub fn decide(
         (Some(refusal), Phase::Start) => return RejoinAction::UseNewId(refusal),
         (Some(refusal), Phase::Running) => return RejoinAction::Refuse(refusal),
     }
-    if let Some(refusal) = outdated(me, newest, phase) {
+    if newest.level > me.supports {
+        return RejoinAction::Refuse(StartRefusal::OldBuild { needed: newest.level, ours: me.supports });
+    }
+    if let Some(refusal) = old_copy(me, own, newest, phase) {
+        // Without such a majority no new member is admitted, and this copy may be needed for a restore.
+        if phase == Phase::Start && has_newer_majority(me, own, newest, answers) {
+            return RejoinAction::UseNewId(refusal);
+        }
         return RejoinAction::Refuse(refusal);
     }
     if let Err(old) = releases::check(me.supports, Some(newest), answers.iter().filter_map(Answer::expected))
@@ -122,11 +129,12 @@ fn after_restore(me: &NodeInfo, own: &Topology, answers: &[Answer], phase: Phase
     })
 }
 
-/// Returns why the topology excludes this start, if it does.
-fn outdated(me: &NodeInfo, newest: &Topology, phase: Phase) -> Option<StartRefusal> {
+/// Returns a refusal if `newest` shows that the data folder is an old copy.
+fn old_copy(me: &NodeInfo, own: &Topology, newest: &Topology, phase: Phase) -> Option<StartRefusal> {
     let name = me.name.clone();
-    if newest.level > me.supports {
-        return Some(StartRefusal::OldBuild { needed: newest.level, ours: me.supports });
+    // The only voter saves each admission before it answers. With this copy it would elect itself beside the leader of the others.
+    if phase == Phase::Start && own.active().eq([me.id]) && newest.members.len() > own.members.len() + 1 {
+        return Some(StartRefusal::Outgrown(name));
     }
     let latest = newest.members.get(&me.id).map_or(0, |member| member.incarnation);
     let ours = me.incarnation;
@@ -135,6 +143,16 @@ fn outdated(me: &NodeInfo, newest: &Topology, phase: Phase) -> Option<StartRefus
         Phase::Running => latest > ours,
     };
     old.then_some(StartRefusal::OldCopy { name, latest, ours })
+}
+
+/// Returns whether a majority of the voters answers with data that is newer than this old copy.
+fn has_newer_majority(me: &NodeInfo, own: &Topology, newest: &Topology, answers: &[Answer]) -> bool {
+    let is_newer = |node: &NodeId| {
+        let info = info_of(answers, &newest.name_of(*node)).filter(|info| info.id == *node);
+        let theirs = info.and_then(|info| info.topology.as_ref());
+        theirs.is_some_and(|theirs| old_copy(me, own, theirs, Phase::Start).is_some())
+    };
+    newest.active().filter(is_newer).count() > newest.active().count() / 2
 }
 
 /// Returns a refusal if the settings move this member to the other site: it would keep its role, and pass it on to all that join there.
@@ -202,8 +220,6 @@ fn founder_action(me: &NodeInfo, initial: &Topology, answers: &[Answer], phase: 
 
 #[cfg(test)]
 mod tests {
-    use placement::NodeId;
-
     use super::*;
     use crate::membership::bootstrap::BootstrapAction;
     use crate::membership::bootstrap::tests::{
@@ -317,6 +333,30 @@ mod tests {
             (RejoinAction::Continue, RejoinAction::Continue)
         );
         assert_eq!(decide(3, Phase::Running), refused(3));
+    }
+
+    #[test]
+    fn an_old_copy_joins_as_a_new_member_only_if_a_majority_has_newer_data() {
+        let own = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3), &node("c", 9)]));
+        let mut newer = Topology { version: 30, ..own.clone() };
+        newer.members.get_mut(&NodeId(7)).unwrap().incarnation = 2;
+        let beside = |third| at_start("a", 7, &own, &[answer_of(&with(&node("b", 3), &newer)), third]);
+
+        let old = StartRefusal::OldCopy { name: "a".into(), latest: 2, ours: 2 };
+        assert_eq!(beside(answer_of(&with(&node("c", 9), &newer))), RejoinAction::UseNewId(old.clone()));
+        assert_eq!(beside(answer_of(&with(&node("c", 9), &own))), RejoinAction::Refuse(old.clone()));
+        assert_eq!(beside(no_answer("c")), RejoinAction::Refuse(old));
+    }
+
+    #[test]
+    fn a_copy_from_the_time_of_a_single_manager_joins_the_grown_cluster_as_a_new_member() {
+        let nodes = [node("a", 7), node("b", 3), node("c", 9)];
+        let alone = bootstrapped(&initial(1, &[&nodes[0]]));
+        let grown = Topology { version: 30, ..bootstrapped(&initial(1, &nodes.each_ref())) };
+        let answers = [1, 2].map(|at| answer_of(&with(&nodes[at], &grown)));
+
+        let joins = RejoinAction::UseNewId(StartRefusal::Outgrown("a".into()));
+        assert_eq!(at_start("a", 7, &alone, &answers), joins);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use crate::config::{Declared, FAR_WAIT};
+use crate::config::Declared;
 use crate::control::keeper::TopologyKeeper;
 use crate::control::members::Members;
 use crate::groups::open_groups::{GroupStarter, OpenGroups};
@@ -157,11 +157,7 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers, members: Members)
         let has_handed_over = topology.is_leaving(me) && !topology.holds_placed(me);
         let groups = groups.settled(&topology);
         let is_standby = groups.iter().any(RaftGroup::is_standby);
-        let is_led = |group: &RaftGroup| match is_standby {
-            true => group.leader_state().last_append().is_some_and(|at| at.elapsed() < FAR_WAIT),
-            false => group.leader_state().lease_until(u64::MAX).is_some(),
-        };
-        match majority.update(groups.iter().all(is_led), Instant::now()) {
+        match majority.update(groups.iter().all(RaftGroup::is_led), Instant::now()) {
             Some(MajorityChange::Lost) if has_handed_over => {
                 info!(
                     "This manager is leaving and receives no more changes; it asks the others whether it is removed"
@@ -177,7 +173,7 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers, members: Members)
             }
             Some(MajorityChange::Lost) => {
                 // The followers of a group with a leader send each other nothing.
-                let silent = groups.iter().filter(|group| !is_led(group)).flat_map(RaftGroup::silent_voters);
+                let silent = groups.iter().filter(|group| !group.is_led()).flat_map(RaftGroup::silent_voters);
                 let silent: BTreeSet<_> = silent.map(|node| peers.name_of(node)).collect();
                 let silent: Vec<_> = silent.into_iter().collect();
                 let sync = groups.iter().map(RaftGroup::sync_time).max().unwrap_or_default();

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use openraft::metrics::RaftServerMetrics;
@@ -73,6 +74,9 @@ impl Elections {
         loop {
             let log_end = self.group.last_log().map_or(0, |id| id.index);
             let mut role = role(&self.watch.borrow_and_update(), log_end);
+            if let Some(leader_id) = role.leader_id.filter(|_| role.is_leading()) {
+                self.network.acknowledgements.lock().set_members(leader_id, &role.members, Instant::now());
+            }
             // A standby owns nothing and gets no lease, so it is left out of the members.
             role.members.retain(|node| !self.network.peers.local.is_standby(*node));
             let leading = role.is_leading();
@@ -111,6 +115,9 @@ impl Elections {
     fn ask(&self, round: u64) {
         debug!(group = %self.network.group, "No leader: asking the other voters for pre-votes");
         let last = self.group.last_log();
+        let may_lack_records = self.group.may_lack_records();
+        let has_seen_longer_log = Arc::new(AtomicBool::new(false));
+        let others_answer_until = Instant::now() + self.answer_wait / 2;
         for voter in self.leader_state.role().voters.all() {
             if voter == self.network.header.node {
                 continue;
@@ -118,10 +125,21 @@ impl Elections {
             let link = self.network.link(voter);
             let wait = self.answer_wait;
             let sender = self.sender.clone();
+            let has_seen_longer_log = has_seen_longer_log.clone();
             tokio::spawn(async move {
-                if link.request_pre_vote(last, wait).await {
-                    let _ = sender.try_send((round, voter));
+                let Some(reply) = link.request_pre_vote(last, wait).await else { return };
+                has_seen_longer_log.fetch_or(reply.longer_log, Ordering::Relaxed);
+                if reply.leader || reply.longer_log {
+                    return;
                 }
+                // A majority with a node on an older disk may lack committed records, so a voter with a longer log has precedence.
+                if (may_lack_records || reply.may_lack_records) && !Planted::LongerLogIgnored.is_on() {
+                    tokio::time::sleep_until(others_answer_until).await;
+                    if has_seen_longer_log.load(Ordering::Relaxed) {
+                        return;
+                    }
+                }
+                let _ = sender.try_send((round, voter));
             });
         }
     }
@@ -149,7 +167,12 @@ impl RaftGroup {
         self.note_append_in_progress();
         let longer_log = self.last_log() > last || !self.0.log.covers_forgotten(last);
         let state = self.leader_state();
-        let reply = HearsReply { leader: state.has_leader(), longer_log, has_split: state.is_split_off() };
+        let reply = HearsReply {
+            leader: state.has_leader(),
+            longer_log,
+            has_split: state.is_split_off(),
+            may_lack_records: self.may_lack_records(),
+        };
         if reply.leader || reply.longer_log {
             self.0.elections.prevotes_refused.increment(1);
         }

@@ -13,6 +13,7 @@ use openraft::raft::{
 };
 use openraft::storage::Snapshot as RaftSnapshot;
 use openraft::{EmptyNode, ServerState, SnapshotPolicy};
+use parking_lot::Mutex;
 use placement::{GroupId, NodeId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::task::JoinSet;
@@ -58,7 +59,11 @@ pub(super) struct Inner {
     snapshots: Arc<Snapshots>,
     clock: SharedClock,
     /// A standby without any record lags since then.
-    started: Instant,
+    pub(super) started: Instant,
+    /// When the group was last seen with a leader; at first the start.
+    pub(super) led_at: Mutex<Instant>,
+    /// This node has had the whole log of a leader since its start.
+    pub(super) has_caught_up: AtomicBool,
     pub(super) appends: Arc<Semaphore>,
     votes: Arc<Semaphore>,
     installs: Arc<Semaphore>,
@@ -127,6 +132,8 @@ impl RaftGroup {
             snapshots,
             clock,
             started: Instant::now(),
+            led_at: Mutex::new(Instant::now()),
+            has_caught_up: AtomicBool::new(false),
             appends,
             votes,
             installs,
@@ -141,6 +148,7 @@ impl RaftGroup {
         let group = RaftGroup(Arc::new(inner));
         tasks.spawn(Elections::new(group.clone(), network, elections, timings).run());
         tasks.spawn(group.clone().run_erasures());
+        tasks.spawn(group.clone().end_terms_after_reversions());
         Ok(group)
     }
 
@@ -224,8 +232,11 @@ impl RaftGroup {
         }
     }
 
-    /// Updates the metrics of the group.
+    /// Updates the metrics of the group, and notes whether it has a leader. Call it several times a second.
     pub fn show(&self) {
+        if self.is_led() {
+            *self.0.led_at.lock() = Instant::now();
+        }
         let status = self.status();
         let members = self.members();
         let voters: BTreeSet<_> = members.voters.iter().flatten().collect();
@@ -263,8 +274,11 @@ impl RaftGroup {
                     group.0.clock.follow_leader(now);
                 }
             }
-            if matches!(response, AppendEntriesResponse::Success) && last >= report.log_end && now.log > 0 {
-                group.0.clock.catch_up(now, report.leader_id.term);
+            if matches!(response, AppendEntriesResponse::Success) && last >= report.log_end {
+                group.0.has_caught_up.store(true, Ordering::Relaxed);
+                if now.log > 0 {
+                    group.0.clock.catch_up(now, report.leader_id.term);
+                }
             }
             Ok(match response {
                 AppendEntriesResponse::Success if turned_away => {

@@ -14,7 +14,7 @@ use std::time::Duration;
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader, StorageIOError};
 use parking_lot::Mutex;
-use placement::GroupId;
+use placement::{GroupId, NodeId};
 
 use super::disk::{Disk, Key, Write};
 use super::log_view::{LogView, next};
@@ -25,6 +25,7 @@ use super::{LogId, Payload, RaftEntry, StorageError, TypeConfig, Vote, record, w
 use crate::clocks::SharedClock;
 use crate::entry;
 use crate::machine;
+use crate::planted::Planted;
 use crate::snapshots::Snapshots;
 
 /// Limit of one AppendEntries unless a single record is larger: it must arrive within a heartbeat interval.
@@ -41,7 +42,7 @@ struct Shared {
     clock: SharedClock,
     committed: AtomicU64,
     view: Mutex<LogView>,
-    forgotten: Option<LogId>,
+    forgotten: Mutex<Option<LogId>>,
     /// The log is purged only up to the current snapshot.
     snapshots: OnceLock<Arc<Snapshots>>,
 }
@@ -59,7 +60,7 @@ impl GroupLog {
         let committed = AtomicU64::new(0);
         let view = Mutex::new(view);
         let snapshots = OnceLock::new();
-        let forgotten = recovery::forgotten(&*disk, group)?;
+        let forgotten = Mutex::new(recovery::forgotten(&*disk, group)?);
         Ok(GroupLog(Arc::new(Shared { group, disk, writer, clock, committed, view, forgotten, snapshots })))
     }
 
@@ -91,7 +92,32 @@ impl GroupLog {
 
     /// Returns whether a log that ends with `last` has all that an earlier copy at this node had.
     pub fn covers_forgotten(&self, last: Option<LogId>) -> bool {
-        last >= self.0.forgotten
+        last >= self.forgotten()
+    }
+
+    /// Returns the last record of an earlier copy at this node, which was removed or replaced by an older disk.
+    pub fn forgotten(&self) -> Option<LogId> {
+        *self.0.forgotten.lock()
+    }
+
+    pub async fn save_forgotten(&self, last: LogId) -> io::Result<()> {
+        *self.0.forgotten.lock() = Some(last);
+        let key = Key::forgotten(self.0.group);
+        let write = Write::Put(key, record::encode(key, &wire::log_id(&last)));
+        // openraft may be appending, so the end of the log may not be on the disk. Its next write raises the mark again.
+        let mark = Mark { last: None, ..self.mark() };
+        self.0.writer.save(self.0.group, vec![write], mark).await
+    }
+
+    /// Makes a leader's vote that of a candidate, before openraft reads it. Returns whether `me` was the leader.
+    pub fn resign(&self, me: NodeId) -> bool {
+        let mut view = self.0.view.lock();
+        match &mut view.vote {
+            Some(vote) if vote.leader_id.node_id == me.0 && !Planted::LeadershipResumed.is_on() => {
+                std::mem::take(&mut vote.committed)
+            }
+            _ => false,
+        }
     }
 
     pub fn mark(&self) -> Mark {

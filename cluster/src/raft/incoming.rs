@@ -19,9 +19,13 @@ pub async fn append_to(group: &RaftGroup, message: v1::AppendRequest) -> Result<
     let quorum_age = message.quorum_age_ms.map(Duration::from_millis);
     let our_clock = message.your_clock_ms;
     let log_end = message.log_end;
+    let acknowledged = message.acknowledged.map(wire::read_log_id);
     let request = read_append(message).map_err(malformed)?;
     let report = LeaderReport { leader_id: wire::leader_id(&request.vote), quorum_age, our_clock, log_end };
     let response = group.append(request, report, now).await.map_err(stopped)?;
+    if let (AppendEntriesResponse::Conflict, Some(acknowledged)) = (&response, acknowledged) {
+        group.check_acknowledged(acknowledged).await.map_err(stopped)?;
+    }
     let resume_after = group.is_standby().then(|| group.status().committed).filter(|index| *index > 0);
     Ok(v1::AppendReply {
         call,

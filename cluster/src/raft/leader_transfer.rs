@@ -200,10 +200,15 @@ impl RaftGroup {
         if self.0.network.proposals.is_writing.load(Ordering::Relaxed) {
             return BTreeSet::new();
         }
+        let reverted = self.reverted_members();
         let metrics = self.0.raft.data_metrics();
         let metrics = metrics.borrow();
         let matching = |node: &NodeId| metrics.replication.as_ref().and_then(|all| *all.get(&node.0)?);
-        self.live_voters().into_iter().filter(|node| matching(node) == metrics.last_log).collect()
+        self.live_voters()
+            .difference(&reverted)
+            .copied()
+            .filter(|node| matching(node) == metrics.last_log)
+            .collect()
     }
 
     async fn wait_for_new_leader(&self) {

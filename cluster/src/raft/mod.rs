@@ -13,6 +13,8 @@
 //! | `network`, `incoming`, `wire` | openraft's calls to other nodes, and their answers |
 //! | `append_size`, `commit_notification` | what the next append to a follower carries, and how it learns of commits |
 //! | `standby_feed` | how a far standby keeps up after a change of the leader |
+//! | `replication` | which replicas are current |
+//! | `older_disk` | how a member catches up that has lost acknowledged records |
 //! | `elections`, `leader_transfer`, `voters` | who votes and leads |
 
 pub mod append_size;
@@ -30,9 +32,11 @@ pub mod log_files;
 pub mod log_view;
 pub mod log_writer;
 pub mod network;
+mod older_disk;
 pub mod record;
 pub mod recovery;
 pub mod removal;
+pub mod replication;
 mod segments;
 mod standby_feed;
 pub mod tail;

@@ -12,17 +12,20 @@ use openraft::raft::{
 };
 use openraft::storage::Snapshot as RaftSnapshot;
 use openraft::{EmptyNode, OptionalSend, RaftNetwork, RaftNetworkFactory};
+use parking_lot::Mutex;
 use placement::{GroupId, NodeId};
 use proto::v1::{self, AppendOutcome, Envelope, SnapshotPiece, snapshot_piece};
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status, Streaming};
+use tracing::warn;
 
 use super::append_size::AppendSize;
 use super::applier::Progress;
 use super::commit_notification::{CommitNotifications, Sending, committed_when_stored};
 use super::group_log::GroupLog;
+use super::replication::Acknowledgements;
 use super::standby_feed::StandbyFeed;
 use super::wire::{self, Malformed};
 use super::{LogId, TypeConfig, Vote};
@@ -57,6 +60,9 @@ pub struct Network {
     pub log: GroupLog,
     pub progress: Arc<Progress>,
     pub proposals: Arc<Proposals>,
+    pub acknowledgements: Arc<Mutex<Acknowledgements>>,
+    /// Notified when a member lacks records that it has acknowledged; see `older_disk`.
+    pub reversion: Arc<Notify>,
     /// See `Timings::append_wait`.
     pub append_wait: Duration,
 }
@@ -160,6 +166,8 @@ impl RaftNetwork<TypeConfig> for GroupLink {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<u64>, StreamError> {
+        let sent = Instant::now();
+        let last = snapshot.meta.last_log_id;
         let offer = v1::SnapshotOffer {
             vote: Some(wire::vote(&vote)),
             last: snapshot.meta.last_log_id.as_ref().map(wire::log_id),
@@ -183,8 +191,12 @@ impl RaftNetwork<TypeConfig> for GroupLink {
         })?;
         let reply = reply.into_inner();
         self.answer_received(None);
-        let vote = wire::required_vote(reply.vote);
-        vote.map(SnapshotResponse::new).map_err(|error| StreamingError::Network(NetworkError::new(&error)))
+        let their_vote = wire::required_vote(reply.vote);
+        let their_vote = their_vote.map_err(|error| StreamError::Network(NetworkError::new(&error)))?;
+        if their_vote == vote {
+            self.acknowledge(wire::leader_id(&vote), last, self.network.log.last(), sent);
+        }
+        Ok(SnapshotResponse::new(their_vote))
     }
 
     fn backoff(&self) -> Backoff {
@@ -193,24 +205,18 @@ impl RaftNetwork<TypeConfig> for GroupLink {
 }
 
 impl GroupLink {
-    /// Requests a pre-vote: returns whether the other node has no leader and could vote for this one, whose log ends
-    /// with `last`.
-    pub async fn request_pre_vote(&self, last: Option<LogId>, wait: Duration) -> bool {
-        let reply = self.call_hears(last, wait).await;
-        reply.is_some_and(|reply| !reply.leader && !reply.longer_log)
-    }
-
     /// Returns whether the other node leads, has a leader, or started an election a moment ago.
     pub async fn has_leader(&self, wait: Duration) -> bool {
-        self.call_hears(None, wait).await.is_some_and(|reply| reply.leader)
+        self.request_pre_vote(None, wait).await.is_some_and(|reply| reply.leader)
     }
 
     /// Returns whether the other node has performed the split that made this group.
     pub async fn has_split(&self, wait: Duration) -> bool {
-        self.call_hears(None, wait).await.is_some_and(|reply| reply.has_split)
+        self.request_pre_vote(None, wait).await.is_some_and(|reply| reply.has_split)
     }
 
-    async fn call_hears(&self, last: Option<LogId>, wait: Duration) -> Option<v1::HearsReply> {
+    /// Requests a pre-vote for this node, whose log ends with `last`. Returns `None` without an answer.
+    pub async fn request_pre_vote(&self, last: Option<LogId>, wait: Duration) -> Option<v1::HearsReply> {
         let message = v1::HearsRequest { to: Some(self.to), last: last.as_ref().map(wire::log_id) };
         let mut client = self.peer().ok()?.log();
         match tokio::time::timeout(wait, client.hears(within(message, wait))).await.ok()? {
@@ -252,6 +258,7 @@ impl GroupLink {
         let target = NodeId(self.to.target);
         let committed = self.commit_index(&rpc);
         let now = self.network.clock.synced().unwrap_or_default();
+        let acknowledged = self.network.acknowledgements.lock().stored(leader_id, target);
         let message = v1::AppendRequest {
             to: Some(self.to),
             vote: Some(wire::vote(&rpc.vote)),
@@ -265,6 +272,7 @@ impl GroupLink {
             log_end: self.network.log.last().map_or(0, |id| id.index),
             call: 0,
             placed_in: self.placed_in,
+            acknowledged: acknowledged.as_ref().map(wire::log_id),
         };
         if sending == Sending::Unanswered {
             self.network.appends.send_unanswered(target, message).map_err(|status| self.failed(status))?;
@@ -300,10 +308,39 @@ impl GroupLink {
         }
         let followed = !matches!(response, AppendEntriesResponse::HigherVote(_));
         self.answer_received(followed.then_some((leader_id, sent)));
-        Ok(match response {
-            AppendEntriesResponse::Success if is_part => AppendEntriesResponse::PartialSuccess(last),
-            response => response,
-        })
+        let stored = match response {
+            AppendEntriesResponse::Success => last,
+            AppendEntriesResponse::PartialSuccess(stored) => stored,
+            AppendEntriesResponse::Conflict if rpc.prev_log_id <= acknowledged => {
+                return Err(self.reverted(leader_id));
+            }
+            refusal => return Ok(refusal),
+        };
+        self.acknowledge(leader_id, stored, rpc.leader_commit, sent);
+        Ok(if is_part { AppendEntriesResponse::PartialSuccess(stored) } else { response })
+    }
+
+    fn acknowledge(
+        &self,
+        leader_id: LeaderId,
+        stored: Option<LogId>,
+        committed: Option<LogId>,
+        sent: Instant,
+    ) {
+        let target = NodeId(self.to.target);
+        self.network.acknowledgements.lock().acknowledge(leader_id, target, stored, committed, sent);
+    }
+
+    /// Records that the other node has lost acknowledged records. Returns an error, because such a conflict breaks an invariant of openraft.
+    fn reverted(&self, leader_id: LeaderId) -> RpcError {
+        let Network { group, peers, acknowledgements, reversion, .. } = &self.network;
+        let target = NodeId(self.to.target);
+        if acknowledgements.lock().revert(leader_id, target, Instant::now()) {
+            let name = peers.name_of(target);
+            warn!(%group, name, "A manager runs on an older copy of its disk; it catches up after an election");
+        }
+        reversion.notify_one();
+        RPCError::Unreachable(Unreachable::new(&NotTaken::Reverted))
     }
 
     fn is_to_standby(&self) -> bool {
@@ -387,6 +424,8 @@ enum NotTaken {
     NoGroup,
     #[error("the standby lacks earlier records")]
     Gap,
+    #[error("the node lacks records that it has acknowledged")]
+    Reverted,
 }
 
 /// Sends the snapshot file piece by piece, as fast as the peer reads.

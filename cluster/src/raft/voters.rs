@@ -15,12 +15,14 @@ const STEP_WAIT: Duration = Duration::from_secs(5);
 
 impl RaftGroup {
     pub fn members(&self) -> GroupMembers {
+        let reverted = self.reverted_members();
         let metrics = self.0.raft.metrics();
         let metrics = metrics.borrow();
         let stored = metrics.membership_config.log_id();
         let membership = metrics.membership_config.membership();
         let ids = |set: &BTreeSet<u64>| set.iter().copied().map(NodeId).collect();
-        let matched = metrics.replication.iter().flatten();
+        let matched =
+            metrics.replication.iter().flatten().filter(|(id, _)| !reverted.contains(&NodeId(**id)));
         GroupMembers {
             voters: membership.get_joint_config().iter().map(ids).collect(),
             learners: membership.learner_ids().map(NodeId).collect(),
@@ -39,11 +41,15 @@ impl RaftGroup {
         is_current.then(|| self.members())
     }
 
-    /// Transfers the leadership to the preferred leader among the members that are not withdrawn.
+    /// Transfers the leadership to the preferred leader among the other members that are not withdrawn.
     pub async fn hand_over_leadership(&self) -> bool {
         let members = self.members();
-        let can_lead =
-            |node: NodeId| members.live.contains(&node) && members.has_caught_up(node) && self.may_lead(node);
+        let can_lead = |node: NodeId| {
+            node != self.node()
+                && members.live.contains(&node)
+                && members.has_caught_up(node)
+                && self.may_lead(node)
+        };
         match members.voters.last().and_then(|voters| preferred_leader(self.id(), voters, can_lead)) {
             Some(successor) => {
                 if let Some(until) = self.leader_state().no_vote_until() {

@@ -145,23 +145,44 @@ fn a_second_node_with_the_name_of_a_running_one_is_not_admitted() {
 }
 
 #[test]
-fn an_old_copy_of_a_data_folder_is_refused_at_every_start() {
+fn an_old_copy_of_a_data_folder_is_refused_until_the_others_can_admit_it_as_a_new_member() {
     let mut cluster = Cluster::start(1, patient());
     let at = follower(&cluster);
+    let old = cluster.id(at);
+    let absent = others(at)[0];
     cluster.stop(at);
     let copy = cluster.copy_of_folder(at);
     cluster.run(at);
     until("its new start is known", || (0..3).all(|other| cluster.knows_start_of(other, at)));
     cluster.stop(at);
+    cluster.stop(absent);
     cluster.nodes[at].folder = copy;
+    // A node that gets no answer in time starts on what it has. Such a start is undone.
+    let start = |cluster: &mut Cluster| {
+        for _ in 0..20 {
+            let copy = cluster.copy_of_folder(at);
+            let started = cluster.try_run(at);
+            if started.is_err() || cluster.id(at) != old {
+                return started;
+            }
+            cluster.kill(at);
+            cluster.nodes[at].folder = copy;
+        }
+        panic!("the old copy takes part with its old id")
+    };
 
     for _ in 0..3 {
-        let refused = cluster.try_run(at).expect_err("that start was seen before");
+        let refused = start(&mut cluster).expect_err("that start was seen before");
 
         let (refused, name) = (refused.to_string(), &cluster.nodes[at].name);
         let expected = format!("is an old copy: start 2 of {name} was seen, this is start 2;");
         assert!(refused.contains(&expected), "{refused}");
     }
+    cluster.run(absent);
+    until("it joins", || start(&mut cluster).is_ok());
+
+    cluster.until_voters(&[0, 1, 2]);
+    assert!(cluster.topology(at).gone.contains_key(&old));
 }
 
 /// Returns a node that leads neither `GROUP` nor the system group.
