@@ -3,7 +3,7 @@
 #[path = "generate/operations.rs"]
 mod operations;
 
-const FILES: [&str; 22] = [
+const FILES: &[&str] = &[
     "auth",
     "presence",
     "call_policy",
@@ -26,6 +26,7 @@ const FILES: [&str; 22] = [
     "backup",
     "groups",
     "routing",
+    "support",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -23,6 +23,7 @@ const BETWEEN_SERVERS: &[&str] = &[
     "PbxLinks",
     "Raft",
     "Routing",
+    "SupportLinks",
     "TraceService",
 ];
 /// The rights that are decided for an address.

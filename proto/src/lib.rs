@@ -18,6 +18,9 @@ pub use write::WriteMetadata;
 /// The `FileDescriptorSet` of the services on the port of the API, with their comments, for gRPC reflection.
 pub const API_DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/api.descriptors"));
 
+/// Returns the present report of this process. The binary gives this function to its roles.
+pub type SupportReporter = std::sync::Arc<dyn Fn() -> v1::SupportReport + Send + Sync>;
+
 /// Package `vedette.v1`.
 pub mod v1 {
     #![allow(clippy::large_enum_variant, clippy::doc_markdown)]
