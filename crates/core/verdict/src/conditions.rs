@@ -1,0 +1,153 @@
+//! Judges what the managers have found out themselves: resources, differing states, clocks, versions, and work in the background.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::findings::{ClusterVerdict, Finding, FindingKind, ServicePart};
+use crate::observations::{
+    ClusterRestriction, FailingWork, ManagerReport, Observations, ObservedMember, ScarceResource, WorkArea,
+};
+use crate::register::ProcessSighting;
+use crate::words;
+
+pub fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
+    let findings = &mut verdict.findings;
+    for (member, report) in observations.reports() {
+        findings.extend(resources(member, report));
+        findings.extend(refusals(member, report));
+        findings.extend(report.restriction.map(restricted));
+        findings.extend(report.wrong_clocks.iter().map(|(name, ahead)| wrong_clock(name, *ahead)));
+        for [one, other] in &report.diverged {
+            findings.extend(diverged(observations, *one, *other));
+            findings.extend(diverged(observations, *other, *one));
+        }
+    }
+    let names_clock = findings.iter().any(|finding| finding.kind == FindingKind::ClockWrong);
+    let work = observations.failing_work.iter().filter(|work| work.area != WorkArea::Clock || !names_clock);
+    findings.extend(work.map(failing));
+    if observations.has_time_jumped {
+        let text =
+            "The time has jumped forward, after a stop of all managers or because their clocks are wrong.";
+        findings.push(FindingKind::TimeJumped.at(
+            ServicePart::Cluster,
+            text,
+            "Check the time with `vedette ctl clock`.",
+        ));
+    }
+    findings.extend(versions(observations, &verdict.processes));
+}
+
+fn resources(member: &ObservedMember, report: &ManagerReport) -> Option<Finding> {
+    const MORE_DISK: &str = "Free or enlarge its disk.";
+    let (kind, state, remedy) = match report.shortage {
+        Some(ScarceResource::Disk) => {
+            (FindingKind::Shortage, "is short of disk space and refuses new state", MORE_DISK)
+        }
+        Some(ScarceResource::Memory) => (
+            FindingKind::Shortage,
+            "is short of memory and refuses new state",
+            "Give it more memory, or add managers.",
+        ),
+        None if report.is_disk_low => (FindingKind::DiskLow, "has little free disk space", MORE_DISK),
+        None => return None,
+    };
+    Some(kind.at(member.part(), format!("Manager {} {state}.", member.name), remedy))
+}
+
+fn refusals(member: &ObservedMember, report: &ManagerReport) -> Option<Finding> {
+    let requests = match report.recent_refusals {
+        0 => return None,
+        1 => "1 request".to_owned(),
+        count => format!("{count} requests"),
+    };
+    let text = format!("Manager {} answered {requests} with 503 in the last minute.", member.name);
+    Some(FindingKind::RecentRefusals.at(
+        member.part(),
+        text,
+        "If this lasts, look for a limit or for overload in its log.",
+    ))
+}
+
+fn restricted(restriction: ClusterRestriction) -> Finding {
+    match restriction {
+        ClusterRestriction::Drill => FindingKind::Drill.at(
+            ServicePart::Cluster,
+            "This cluster is a drill: it contacts no connector, PBX or peer.",
+            "For production, restore the backup without `--drill`.",
+        ),
+        ClusterRestriction::Held => FindingKind::Held.at(
+            ServicePart::Cluster,
+            "This cluster was restored under another secret and is held: it contacts no connector, PBX or peer.",
+            "If it replaces production, run `vedette ctl release`.",
+        ),
+    }
+}
+
+fn wrong_clock(name: &str, ahead: i64) -> Finding {
+    let difference = words::rounded_duration(Duration::from_millis(ahead.unsigned_abs()));
+    let direction = if ahead > 0 { "ahead of" } else { "behind" };
+    let text = format!("The clock of {name} is {difference} {direction} the other clocks.");
+    FindingKind::ClockWrong.at(
+        ServicePart::Manager(name.to_owned()),
+        text,
+        "Check the time service (NTP) there.",
+    )
+}
+
+fn diverged(observations: &Observations, one: u64, other: u64) -> Option<Finding> {
+    let one = observations.member(one)?;
+    let text =
+        format!("Managers {} and {} have different states.", one.name, observations.member(other)?.name);
+    let remedy =
+        "Start the manager that differs from most others with an empty data folder, so that it joins again.";
+    Some(FindingKind::Diverged.at(one.part(), text, remedy))
+}
+
+fn failing(FailingWork { area, title, reason }: &FailingWork) -> Finding {
+    let (kind, effect) = match area {
+        WorkArea::Clock => {
+            let reason = if reason.is_empty() { String::new() } else { format!(": {reason}") };
+            return FindingKind::ClockWrong.at(
+                ServicePart::Cluster,
+                format!("The time is wrong{reason}."),
+                "See `vedette ctl clock`.",
+            );
+        }
+        WorkArea::Billing => (FindingKind::BillingFailing, " New and changed accounts may be refused."),
+        WorkArea::Operator => (FindingKind::WorkFailing, ""),
+        WorkArea::Tenant => (FindingKind::TenantWorkFailing, ""),
+    };
+    let text = format!("Work in the background is failing: {title}.{effect}");
+    kind.at(
+        ServicePart::Work(title.clone()),
+        text,
+        "The list of work in the operator's status has the reason.",
+    )
+}
+
+fn versions(observations: &Observations, processes: &[ProcessSighting]) -> Option<Finding> {
+    let of_managers = observations.reports().map(|(_, report)| report.version.as_str());
+    let running = processes.iter().filter(|process| process.is_running() && !process.contact.is_leaving);
+    let versions: BTreeSet<_> =
+        of_managers.chain(running.map(|process| process.contact.version.as_str())).collect();
+    if versions.len() > 1 {
+        let versions = words::list(
+            versions.into_iter().map(|version| if version.is_empty() { "before 0.4.0" } else { version }),
+        );
+        let text = format!("The processes run different versions: {versions}.");
+        return Some(FindingKind::MixedVersions.at(
+            ServicePart::Cluster,
+            text,
+            "Complete the upgrade or the rollback.",
+        ));
+    }
+    if observations.reports().any(|(_, report)| report.supports_higher_level) {
+        let text = "The upgrade is not finished, so its new features are off and a rollback is possible.";
+        return Some(FindingKind::UpgradeUnfinished.at(
+            ServicePart::Cluster,
+            text,
+            "Run `vedette ctl upgrade finish`.",
+        ));
+    }
+    None
+}

@@ -1,0 +1,231 @@
+//! Judges each group: whether it has a leader, which replicas are current, and which failures its majority survives.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::findings::{ClusterVerdict, Finding, FindingKind, PhonesServed, ServicePart};
+use crate::observations::{GroupReport, Observations, ObservedMember};
+use crate::words;
+
+/// Dispatchers keep a request for this time, so phones do not notice a shorter election.
+const MAX_ELECTION: Duration = Duration::from_secs(3);
+/// A replica that lacks older entries is not current.
+const MAX_LAG: Duration = Duration::from_secs(5);
+/// The same in entries, under a leader that reports no lags. The reports are not made at the same moment.
+const MAX_MISSING_ENTRIES: u64 = 2_048;
+
+/// The reports of all managers about one group, merged.
+pub struct GroupState<'a> {
+    pub group: u32,
+    pub leadership: Leadership<'a>,
+    /// May include the id of a replaced member, which is a missing replica.
+    pub voters: &'a [u64],
+    observations: &'a Observations,
+}
+
+#[derive(Clone, Copy)]
+pub enum Leadership<'a> {
+    /// With the report of the leader, or else of a follower.
+    Led(&'a GroupReport),
+    Election,
+    /// For at least this time.
+    Lost(Duration),
+}
+
+pub fn states(observations: &Observations) -> Vec<GroupState<'_>> {
+    let reported = observations.reports().flat_map(|(_, report)| &report.groups).map(|report| report.group);
+    let mut groups: BTreeSet<_> = reported.chain(observations.placed.keys().copied()).collect();
+    groups.retain(|group| Some(*group) != observations.opening_group);
+    groups.into_iter().map(|group| GroupState::of(observations, group)).collect()
+}
+
+pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &mut ClusterVerdict) {
+    if observations.reports().next().is_none() {
+        verdict.served = PhonesServed::No;
+        verdict.findings.push(FindingKind::NoManager.at(
+            ServicePart::Cluster,
+            "No manager answers.",
+            "Start the managers, or check the network to them.",
+        ));
+        return;
+    }
+    verdict.findings.extend(groups.iter().filter_map(GroupState::finding));
+    if groups.iter().any(GroupState::is_lost) {
+        // The catalogue, which every request needs, is at the same managers as the system group.
+        let has_system = groups.iter().all(|state| state.group != 0 || !state.is_lost());
+        let serves_some = groups.iter().any(|state| state.group != 0 && !state.is_lost());
+        verdict.served = if has_system && serves_some { PhonesServed::Partly } else { PhonesServed::No };
+    }
+    verdict.tolerance.managers = groups.iter().map(GroupState::spare_replicas).min().unwrap_or(0);
+    verdict.tolerance.zones = groups.iter().map(GroupState::spare_zones).min().unwrap_or(0);
+    verdict.findings.extend(layout(observations, groups));
+}
+
+impl<'a> GroupState<'a> {
+    pub fn is_lost(&self) -> bool {
+        matches!(self.leadership, Leadership::Lost(_))
+    }
+
+    /// Returns whether the topology gives the member a vote in this group.
+    pub fn is_assigned_to(&self, member: &ObservedMember) -> bool {
+        self.observations.placed.get(&self.group).is_none_or(|voters| voters.contains(&member.node))
+    }
+
+    pub fn has_replaced_voter(&self) -> bool {
+        self.voting_members().count() < self.voters.len()
+    }
+
+    /// Returns whether the member's replica lacks entries or has lost the leader. Without a leader there is nothing to compare with.
+    pub fn is_behind_at(&self, member: &ObservedMember) -> bool {
+        let Leadership::Led(leader) = self.leadership else { return false };
+        let own = member.group(self.group);
+        let leaderless_for = own.and_then(|own| own.leaderless_for).unwrap_or_default();
+        if let Some(lag) = leader.lags.get(&member.node) {
+            // A new leader counts lags from its election, so the replica's own time counts too.
+            return *lag > MAX_LAG || (leaderless_for > MAX_LAG && leaderless_for != Duration::MAX);
+        }
+        // Before version 0.4.0 a manager does not report a group that is moving away.
+        let Some(own) = own else { return member.is_standby || self.is_assigned_to(member) };
+        let lacks_entries =
+            own.committed > 0 && leader.committed.saturating_sub(own.committed) > MAX_MISSING_ENTRIES;
+        leaderless_for > MAX_LAG || (lacks_entries && !member.is_standby)
+    }
+
+    fn of(observations: &'a Observations, group: u32) -> GroupState<'a> {
+        let reports =
+            || observations.members.iter().filter_map(|member| Some((member, member.group(group)?)));
+        // A standby also receives entries from a leader that has lost its majority. It leads only during a switchover.
+        let led = reports().filter(|(member, report)| {
+            report.leaderless_for.is_none() && (!member.is_standby || !report.lags.is_empty())
+        });
+        let rank = |report: &&GroupReport| {
+            (!report.voters.is_empty(), report.term, !report.lags.is_empty(), report.committed)
+        };
+        if let Some(leader) = led.map(|(_, report)| report).max_by_key(rank) {
+            return GroupState {
+                group,
+                leadership: Leadership::Led(leader),
+                voters: &leader.voters,
+                observations,
+            };
+        }
+        let newest = reports().map(|(_, report)| report).max_by_key(rank);
+        let voters = newest.map(|report| &report.voters).or(observations.placed.get(&group));
+        let voters = voters.map(Vec::as_slice).unwrap_or_default();
+        let of_voters = reports().filter(|(member, _)| voters.contains(&member.node));
+        let mut times: Vec<_> =
+            of_voters.map(|(_, report)| report.leaderless_for.unwrap_or_default()).collect();
+        times.sort_unstable();
+        // The time of a majority: a manager that keeps restarting reports too little, and a manager that was cut off earlier too much.
+        let leadership = match times.get(voters.len() / 2) {
+            Some(time) if *time <= MAX_ELECTION => Leadership::Election,
+            time => Leadership::Lost(time.or(times.first()).copied().unwrap_or(Duration::MAX)),
+        };
+        GroupState { group, leadership, voters, observations }
+    }
+
+    fn finding(&self) -> Option<Finding> {
+        let part = ServicePart::Group(self.group);
+        let subject =
+            if self.group == 0 { "The system group".to_owned() } else { format!("Group {}", self.group) };
+        let time = match self.leadership {
+            Leadership::Led(_) => return None,
+            Leadership::Election => {
+                return Some(FindingKind::Election.at(
+                    part,
+                    format!("{subject} is changing its leader."),
+                    "Requests wait for up to 3 seconds.",
+                ));
+            }
+            Leadership::Lost(time) => words::lasting(time),
+        };
+        let names = words::list(self.voting_members().map(|member| member.name.as_str()));
+        let answering = self.voting_members().filter(|member| member.report.is_some()).count();
+        let text = format!(
+            "{subject} has been out of service{time}, with answers from {answering} of its managers ({names})."
+        );
+        let remedy = if answering >= self.majority() {
+            "They agree on no leader: check the network between them, their disks and their logs."
+        } else if can_promote(self.observations) {
+            "Check the network to the serving site. Only if that site is lost, run `vedette ctl site promote`."
+        } else {
+            "Start more than half of these managers. If most have lost their disks, take a backup and restore it."
+        };
+        Some(FindingKind::GroupDown.at(part, text, remedy))
+    }
+
+    fn majority(&self) -> usize {
+        self.voters.len() / 2 + 1
+    }
+
+    fn voting_members(&self) -> impl Iterator<Item = &'a ObservedMember> {
+        self.voters.iter().filter_map(|node| self.observations.member(*node))
+    }
+
+    fn current_members(&self) -> impl Iterator<Item = &'a ObservedMember> {
+        self.voting_members()
+            .filter(|member| !self.is_lost() && member.report.is_some() && !self.is_behind_at(member))
+    }
+
+    fn spare_replicas(&self) -> usize {
+        self.current_members().count().saturating_sub(self.majority())
+    }
+
+    /// The zones with the most replicas fail first.
+    fn spare_zones(&self) -> usize {
+        let mut counts: Vec<_> = count_by_zone(self.current_members()).into_values().collect();
+        counts.sort_unstable_by(|one, other| other.cmp(one));
+        let spare = self.spare_replicas();
+        (1..=counts.len()).take_while(|zones| counts[..*zones].iter().sum::<usize>() <= spare).count()
+    }
+}
+
+/// A promotion is refused while most managers of the serving site answer.
+fn can_promote(observations: &Observations) -> bool {
+    let answering = observations.serving_site().filter(|member| member.report.is_some()).count();
+    observations.reports().any(|(member, _)| member.is_standby)
+        && 2 * answering <= observations.serving_site().count()
+}
+
+/// Returns the weaknesses that the cluster has while all managers run.
+fn layout(observations: &Observations, groups: &[GroupState<'_>]) -> Vec<Finding> {
+    if observations.serving_site().count() < 3 || observations.placed.values().any(|voters| voters.len() < 3)
+    {
+        let text =
+            "The data has fewer than three copies, so the failure of one manager interrupts the service.";
+        return vec![FindingKind::FewManagers.at(ServicePart::Cluster, text, "Run at least three managers.")];
+    }
+    let mut findings = Vec::new();
+    if observations.serving_site().any(|member| member.zone.is_empty()) {
+        let text = "Managers without a zone may share a machine or a data centre, and fail together.";
+        findings.push(FindingKind::NoZones.at(
+            ServicePart::Cluster,
+            text,
+            "Set `manager.zone` at each manager.",
+        ));
+    }
+    for state in groups {
+        for (zone, count) in count_by_zone(state.voting_members()) {
+            if !zone.is_empty() && state.voters.len() - count < state.majority() {
+                let text = format!(
+                    "The loss of zone {zone} would interrupt the service: it has at least half of the copies of a group."
+                );
+                findings.push(FindingKind::CriticalZone.at(
+                    ServicePart::Zone(zone.to_owned()),
+                    text,
+                    "Spread the managers evenly over three zones.",
+                ));
+            }
+        }
+    }
+    findings
+}
+
+/// The members without a zone count as one zone.
+fn count_by_zone<'a>(members: impl Iterator<Item = &'a ObservedMember>) -> BTreeMap<&'a str, usize> {
+    let mut counts = BTreeMap::new();
+    for member in members {
+        *counts.entry(member.zone.as_str()).or_default() += 1;
+    }
+    counts
+}

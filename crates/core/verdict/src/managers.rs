@@ -1,0 +1,123 @@
+//! Judges each manager, and the site of the standbys.
+
+use crate::findings::{ClusterVerdict, Finding, FindingKind, ServicePart};
+use crate::groups::{GroupState, Leadership};
+use crate::observations::{ManagerReport, Observations, ObservedMember};
+use crate::words;
+
+pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &mut ClusterVerdict) {
+    for member in &observations.members {
+        verdict.findings.extend(match &member.report {
+            None => Some(down(member)),
+            Some(_) if member.is_standby => standby(member, groups),
+            Some(report) => voter(observations, member, report, groups),
+        });
+    }
+    standby_site(observations, groups, verdict);
+}
+
+fn down(member: &ObservedMember) -> Finding {
+    let ObservedMember { name, error, .. } = member;
+    let (kind, role) = if member.is_standby {
+        (FindingKind::StandbyDown, "Standby")
+    } else {
+        (FindingKind::ManagerDown, "Manager")
+    };
+    let reason = if error.is_empty() { String::new() } else { format!(": {error}") };
+    let remedy =
+        "Start it, or check the network to it. If it is gone for good, run `vedette ctl member remove NAME`.";
+    kind.at(member.part(), format!("{role} {name} does not answer{reason}."), remedy)
+}
+
+fn standby(member: &ObservedMember, groups: &[GroupState<'_>]) -> Option<Finding> {
+    let behind: Vec<_> =
+        groups.iter().filter(|state| state.is_behind_at(member)).map(|state| state.group).collect();
+    if behind.is_empty() {
+        return None;
+    }
+    let text = format!("Standby {} has no current copy of {}.", member.name, words::groups(&behind));
+    Some(FindingKind::StandbyBehind.at(
+        member.part(),
+        text,
+        "If this lasts, check its log, its disk and the network between the sites.",
+    ))
+}
+
+/// Returns the most important finding about a manager of the serving site that answers.
+fn voter(
+    observations: &Observations,
+    member: &ObservedMember,
+    report: &ManagerReport,
+    groups: &[GroupState<'_>],
+) -> Option<Finding> {
+    let name = &member.name;
+    let votes = |state: &GroupState<'_>| state.voters.contains(&member.node);
+    // A manager that replaces a lost disk is needed before it votes.
+    let lacks = |state: &&GroupState<'_>| {
+        if votes(state) {
+            state.is_behind_at(member)
+        } else {
+            state.has_replaced_voter() && state.is_assigned_to(member)
+        }
+    };
+    let behind: Vec<_> = groups.iter().filter(lacks).map(|state| state.group).collect();
+    if !behind.is_empty() {
+        let text = format!("Manager {name} has no current copy of {}.", words::groups(&behind));
+        let remedy = "Stop no other manager until it has caught up. If this lasts, check its log, its disk and its network.";
+        return Some(FindingKind::ReplicaBehind.at(member.part(), text, remedy));
+    }
+    if report.is_withdrawn {
+        let text = format!("Manager {name} is drained or leaving.");
+        return Some(FindingKind::Withdrawn.at(
+            member.part(),
+            text,
+            "`vedette ctl member add NAME` takes it back.",
+        ));
+    }
+    if groups
+        .iter()
+        .any(|state| !votes(state) && !state.is_lost() && !observations.placed.contains_key(&state.group))
+    {
+        return Some(FindingKind::Joining.at(
+            member.part(),
+            format!("Manager {name} is joining."),
+            "Wait until it has copied the data.",
+        ));
+    }
+    // A group without a leader explains the refusals, and has a finding of its own.
+    let has_leaders = groups.iter().all(|state| matches!(state.leadership, Leadership::Led(_)));
+    if report.refuses_requests && has_leaders && observations.opening_group.is_none() {
+        let text = format!("Manager {name} refuses requests.");
+        return Some(FindingKind::ManagerNotServing.at(
+            member.part(),
+            text,
+            "Unless it is starting or stopping, read its log.",
+        ));
+    }
+    None
+}
+
+/// A promotion needs the consent of most standbys, and takes the data of one standby.
+fn standby_site(observations: &Observations, groups: &[GroupState<'_>], verdict: &mut ClusterVerdict) {
+    let standbys: Vec<_> = observations.members.iter().filter(|member| member.is_standby).collect();
+    let Some(first) = standbys.first() else { return };
+    let answering: Vec<_> = standbys.iter().filter(|member| member.report.is_some()).collect();
+    let text = if 2 * answering.len() <= standbys.len() {
+        format!(
+            "The standby site cannot take over: {} of {} standbys answer.",
+            answering.len(),
+            standbys.len()
+        )
+    } else if answering.iter().all(|member| standby(member, groups).is_some()) {
+        "The standby site would take over with old data: no standby is current.".to_owned()
+    } else {
+        verdict.tolerance.sites = usize::from(!groups.iter().any(GroupState::is_lost));
+        return;
+    };
+    let remedy = "Check the standbys and the network between the sites.";
+    verdict.findings.push(FindingKind::StandbySiteDown.at(
+        ServicePart::Site(first.site.clone()),
+        text,
+        remedy,
+    ));
+}

@@ -1,0 +1,138 @@
+//! The input of the verdict: the topology, and what each manager reports.
+//!
+//! Times are durations on the monotonic clock of the reporting manager, so a wrong wall clock changes no verdict.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::findings::ServicePart;
+use crate::register::ProcessSighting;
+
+/// What an observer has learned by asking every manager once. Managers are named by their node ids.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Observations {
+    /// The members of the newest topology.
+    pub members: Vec<ObservedMember>,
+    /// The groups that not every manager holds, with the voters that the topology gives them.
+    pub placed: BTreeMap<u32, Vec<u64>>,
+    /// The new group of a split in progress. It is judged once the split has ended.
+    pub opening_group: Option<u32>,
+    pub failing_work: Vec<FailingWork>,
+    /// Deletion by age is behind, after a long stop or a jump of all clocks.
+    pub has_time_jumped: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ObservedMember {
+    pub node: u64,
+    pub name: String,
+    /// Site and zone are empty if they have no name.
+    pub site: String,
+    pub zone: String,
+    pub is_standby: bool,
+    /// `None` if the manager does not answer.
+    pub report: Option<ManagerReport>,
+    /// Why the manager does not answer.
+    pub error: String,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ManagerReport {
+    /// Empty before version 0.4.0.
+    pub version: String,
+    /// The manager supports a higher level than the cluster has.
+    pub supports_higher_level: bool,
+    /// The manager is drained, or leaves the cluster.
+    pub is_withdrawn: bool,
+    pub refuses_requests: bool,
+    /// The groups that are open at this manager. Group 0 is the system group.
+    pub groups: Vec<GroupReport>,
+    /// `None` if unknown, as before version 0.4.0.
+    pub processes: Option<Vec<ProcessSighting>>,
+    /// The manager has served for only some seconds, so a dispatcher may not have connected yet.
+    pub is_new: bool,
+    /// Responses with 503 in the last minute.
+    pub recent_refusals: u64,
+    pub is_disk_low: bool,
+    /// The manager refuses new state for lack of this resource.
+    pub shortage: Option<ScarceResource>,
+    /// The pairs of members whose states were found to differ.
+    pub diverged: Vec<[u64; 2]>,
+    /// The names of the managers whose clocks differ from the majority, and by how many milliseconds each clock is ahead.
+    pub wrong_clocks: Vec<(String, i64)>,
+    pub restriction: Option<ClusterRestriction>,
+}
+
+/// One group, as one manager sees it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct GroupReport {
+    pub group: u32,
+    pub term: u64,
+    /// `None` while this manager is in contact with a leader that has a majority. `Duration::MAX` if the time is unknown.
+    pub leaderless_for: Option<Duration>,
+    pub voters: Vec<u64>,
+    /// Only from the leader: for each replica, the time since it last had all committed entries. Empty before version 0.4.0.
+    pub lags: BTreeMap<u64, Duration>,
+    /// The last committed entry at this manager; 0 if unknown. It is compared only if no leader reports lags.
+    pub committed: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ScarceResource {
+    Disk,
+    Memory,
+}
+
+/// Why a restored cluster has no effect outside.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClusterRestriction {
+    Drill,
+    /// The backup was restored under another secret.
+    Held,
+}
+
+/// Work in the background whose last attempt failed.
+#[derive(Clone, Debug, PartialEq)]
+pub struct FailingWork {
+    pub area: WorkArea,
+    /// Such as `billing` or `connector teams`.
+    pub title: String,
+    /// A finding quotes only the reason of the clock, because other reasons may name users.
+    pub reason: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WorkArea {
+    Billing,
+    Clock,
+    /// Any other work that the operator has set up.
+    Operator,
+    /// Work that a tenant has ordered. A tenant's mistake is no fault of the cluster.
+    Tenant,
+}
+
+impl Observations {
+    pub(crate) fn member(&self, node: u64) -> Option<&ObservedMember> {
+        self.members.iter().find(|member| member.node == node)
+    }
+
+    /// Returns the members of the site that serves.
+    pub(crate) fn serving_site(&self) -> impl Iterator<Item = &ObservedMember> {
+        self.members.iter().filter(|member| !member.is_standby)
+    }
+
+    /// Returns the members that answer, with their reports.
+    pub(crate) fn reports(&self) -> impl Iterator<Item = (&ObservedMember, &ManagerReport)> {
+        self.members.iter().filter_map(|member| Some((member, member.report.as_ref()?)))
+    }
+}
+
+impl ObservedMember {
+    pub(crate) fn group(&self, group: u32) -> Option<&GroupReport> {
+        self.report.as_ref()?.groups.iter().find(|report| report.group == group)
+    }
+
+    pub(crate) fn part(&self) -> ServicePart {
+        ServicePart::Manager(self.name.clone())
+    }
+}

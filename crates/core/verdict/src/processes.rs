@@ -1,0 +1,136 @@
+//! Judges the dispatchers and API servers, by the registers of the managers of the serving site.
+
+use std::time::Duration;
+
+use crate::findings::{ClusterVerdict, Finding, FindingKind, PhonesServed, ServicePart};
+use crate::observations::{Observations, ObservedMember};
+use crate::register::{MAX_SILENCE, ProcessRole, ProcessSighting};
+use crate::words;
+
+/// The reports of the managers may be this far apart. An announced stop counts unless another contact is clearly later.
+const REPORT_SKEW: Duration = Duration::from_secs(2);
+
+pub fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
+    let processes = merged(observations);
+    let is_dispatcher = |process: &&ProcessSighting| process.contact.role == ProcessRole::Dispatcher;
+    let running: Vec<_> =
+        processes.iter().filter(is_dispatcher).filter(|process| process.is_running()).collect();
+    let is_held =
+        |listener: &String| running.iter().any(|process| process.contact.listeners.contains(listener));
+
+    for process in processes.iter().filter(|process| !process.is_running()) {
+        let lost = words::list(
+            process.contact.listeners.iter().filter(|listener| !is_held(listener)).map(String::as_str),
+        );
+        if !lost.is_empty() {
+            verdict.served = verdict.served.min(PhonesServed::Partly);
+        }
+        verdict.findings.push(down(process, &lost));
+    }
+    for listener in running
+        .iter()
+        .flat_map(|process| &process.contact.absent_listeners)
+        .filter(|listener| !is_held(listener))
+    {
+        let has_other = running.iter().any(|process| !process.contact.listeners.is_empty());
+        verdict.served = verdict.served.min(if has_other { PhonesServed::Partly } else { PhonesServed::No });
+        let text = format!(
+            "No running dispatcher has the address {listener}, so the phones that use it are not served."
+        );
+        let remedy = "Move the virtual address to the host of a running dispatcher; check keepalived.";
+        verdict.findings.push(FindingKind::AddressUnassigned.at(
+            ServicePart::Listener(listener.clone()),
+            text,
+            remedy,
+        ));
+    }
+    if running.is_empty() && are_all_known(observations) {
+        verdict.served = PhonesServed::No;
+        let remedy = "Start a dispatcher, or read its log and check `dispatcher.directory`.";
+        verdict.findings.push(FindingKind::NoDispatcher.at(
+            ServicePart::Cluster,
+            "No dispatcher is connected to a manager.",
+            remedy,
+        ));
+    }
+    let staying: Vec<_> = running.iter().filter(|process| !process.contact.is_leaving).collect();
+    let cut_off: Vec<_> = staying.iter().filter_map(|process| cut_off(observations, process)).collect();
+    verdict.tolerance.dispatchers = (staying.len() - cut_off.len()).saturating_sub(1);
+    verdict.findings.extend(cut_off);
+    verdict.processes = processes;
+}
+
+/// Returns the latest sighting of each process that runs or has failed.
+fn merged(observations: &Observations) -> Vec<ProcessSighting> {
+    let mut all: Vec<_> = observations.serving_site().filter_map(sightings).flatten().cloned().collect();
+    all.sort_by_cached_key(|process| {
+        let skew = if process.contact.is_leaving { Duration::ZERO } else { REPORT_SKEW };
+        (process.contact.role, process.contact.name.clone(), process.silent_for.saturating_add(skew))
+    });
+    all.dedup_by(|one, other| is_same(one, other));
+    all.retain(|process| {
+        process.is_running() || !(process.contact.is_leaving || process.contact.version.is_empty())
+    });
+    all
+}
+
+fn down(process: &ProcessSighting, lost_listeners: &str) -> Finding {
+    let name = &process.contact.name;
+    let (kind, part, role) = match process.contact.role {
+        ProcessRole::Dispatcher => {
+            (FindingKind::DispatcherDown, ServicePart::Dispatcher(name.clone()), "Dispatcher")
+        }
+        ProcessRole::ApiServer => {
+            (FindingKind::ApiServerDown, ServicePart::ApiServer(name.clone()), "API server")
+        }
+    };
+    let mut text =
+        format!("{role} {name} has had no contact with the managers{}.", words::lasting(process.silent_for));
+    if !lost_listeners.is_empty() {
+        text += &format!(
+            " Phones that use {lost_listeners} are not served until they change to another address."
+        );
+    }
+    kind.at(part, text, "Start it or a replacement, or check its network. It is forgotten after an hour.")
+}
+
+/// A manager cannot send NOTIFYs through a dispatcher that is connected only to other managers.
+fn cut_off(observations: &Observations, dispatcher: &ProcessSighting) -> Option<Finding> {
+    let is_connected = |process: &ProcessSighting| is_same(process, dispatcher) && process.is_running();
+    let mut all = observations.serving_site().filter_map(sightings).flatten();
+    // A dispatcher that has just started or stopped is not at all managers.
+    if dispatcher.silent_for > REPORT_SKEW
+        || !all.any(|process| is_connected(process) && process.connected_for > MAX_SILENCE)
+    {
+        return None;
+    }
+    let serving = observations
+        .reports()
+        .filter(|(member, report)| !member.is_standby && !report.is_new && !report.is_withdrawn);
+    let unreached =
+        serving.filter(|(member, _)| sightings(member).is_some_and(|seen| !seen.iter().any(is_connected)));
+    let managers = words::list(unreached.map(|(member, _)| member.name.as_str()));
+    if managers.is_empty() {
+        return None;
+    }
+    let name = &dispatcher.contact.name;
+    let text = format!(
+        "Dispatcher {name} is not connected to {managers}, so some of its phones may get no updates."
+    );
+    let remedy = "Read its log, and check the network and the firewall on the way to `manager.sip`.";
+    Some(FindingKind::DispatcherCutOff.at(ServicePart::Dispatcher(name.clone()), text, remedy))
+}
+
+/// Returns whether a manager of the serving site answers, and all that answer report their processes.
+fn are_all_known(observations: &Observations) -> bool {
+    let mut answering = observations.serving_site().filter(|member| member.report.is_some()).peekable();
+    answering.peek().is_some() && answering.all(|member| sightings(member).is_some())
+}
+
+fn sightings(member: &ObservedMember) -> Option<&[ProcessSighting]> {
+    member.report.as_ref()?.processes.as_deref()
+}
+
+fn is_same(one: &ProcessSighting, other: &ProcessSighting) -> bool {
+    one.contact.role == other.contact.role && one.contact.name == other.contact.name
+}

@@ -1,0 +1,206 @@
+//! The dispatchers and API servers that one manager has seen.
+//!
+//! These processes are not in the topology, and may start anywhere. So a process counts as failed if it falls silent without having
+//! announced its stop, until it returns, a new process of its role replaces it, or an hour has passed.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A process without contact for longer is down. Dispatchers and API servers make contact at least once a second.
+pub(crate) const MAX_SILENCE: Duration = Duration::from_secs(5);
+const FORGET_AFTER: Duration = Duration::from_secs(3_600);
+const MAX_PROCESSES: usize = 1_024;
+const MAX_ANNOUNCEMENT_BYTES: usize = 320;
+
+/// `now` is the time since any fixed moment, on a monotonic clock.
+#[derive(Clone, Debug, Default)]
+pub struct ProcessRegister {
+    entries: BTreeMap<(ProcessRole, String), Entry>,
+}
+
+/// What a process reports with each ping or probe.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProcessContact {
+    pub role: ProcessRole,
+    pub name: String,
+    /// Empty before version 0.4.0. Such a process cannot announce its stop, so its silence is no fault.
+    pub version: String,
+    /// The process stops as planned, or another process has replaced it.
+    pub is_leaving: bool,
+    /// The UDP listeners from which a dispatcher can send, and those whose address its host lacks.
+    pub listeners: Vec<String>,
+    pub absent_listeners: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProcessSighting {
+    pub contact: ProcessContact,
+    pub silent_for: Duration,
+    /// For how long the process had been in contact without a break.
+    pub connected_for: Duration,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ProcessRole {
+    #[default]
+    Dispatcher,
+    ApiServer,
+}
+
+#[derive(Clone, Debug)]
+struct Entry {
+    contact: ProcessContact,
+    connected_since: Duration,
+    last_seen: Duration,
+    /// The first contact; `None` once this process has replaced another process.
+    new_since: Option<Duration>,
+}
+
+impl ProcessRegister {
+    /// Records a contact. Returns false if the register was full, and has dropped the process with the oldest contact.
+    pub fn record(&mut self, contact: ProcessContact, now: Duration) -> bool {
+        let key = (contact.role, contact.name.clone());
+        let known = self.entries.get(&key);
+        let new_since = known.map_or(Some(now), |known| known.new_since);
+        let connected = known.filter(|known| known.silent_for(now) <= MAX_SILENCE);
+        let connected_since = connected.map_or(now, |known| known.connected_since);
+        self.entries.insert(key, Entry { contact, connected_since, last_seen: now, new_since });
+        if self.entries.len() <= MAX_PROCESSES {
+            return true;
+        }
+        let oldest = self.entries.iter().min_by_key(|(_, entry)| entry.last_seen);
+        if let Some(key) = oldest.map(|(key, _)| key.clone()) {
+            self.entries.remove(&key);
+        }
+        false
+    }
+
+    /// Returns the processes. Those that have left are included, because another manager may have missed their last contact.
+    pub fn sightings(&mut self, now: Duration) -> Vec<ProcessSighting> {
+        self.entries.retain(|_, entry| entry.silent_for(now) < FORGET_AFTER);
+        self.mark_replaced(now);
+        let sighting = |entry: &Entry| ProcessSighting {
+            contact: entry.contact.clone(),
+            silent_for: entry.silent_for(now),
+            connected_for: entry.last_seen.saturating_sub(entry.connected_since),
+        };
+        self.entries.values().map(sighting).collect()
+    }
+
+    fn mark_replaced(&mut self, now: Duration) {
+        let staying = self.entries.values_mut().filter(|entry| !entry.contact.is_leaving);
+        let (failed, mut running): (Vec<_>, Vec<_>) =
+            staying.partition(|entry| entry.silent_for(now) > MAX_SILENCE);
+        for entry in failed {
+            let successors = running.iter_mut().filter(|other| {
+                other.contact.role == entry.contact.role && other.new_since > Some(entry.last_seen)
+            });
+            if let Some(successor) = successors.min_by_key(|other| other.new_since) {
+                successor.new_since = None;
+                entry.contact.is_leaving = true;
+            }
+        }
+    }
+}
+
+impl ProcessContact {
+    /// The header of a dispatcher's ping, and the metadata of an API server's probe, that has the announcement.
+    pub const HEADER: &str = "vedette-process";
+
+    /// Returns the announcement of a process of this build, such as `0.4.0 running 10.0.0.1:7000`.
+    pub fn announcement(name: &str, is_leaving: bool) -> String {
+        let state = if is_leaving { "leaving" } else { "running" };
+        format!("{} {state} {name}", env!("CARGO_PKG_VERSION"))
+    }
+
+    /// Reads an announcement. A later version may add words.
+    pub fn announced(role: ProcessRole, announcement: &[u8]) -> Option<ProcessContact> {
+        if announcement.len() > MAX_ANNOUNCEMENT_BYTES {
+            return None;
+        }
+        let mut words = str::from_utf8(announcement).ok()?.split_whitespace();
+        let version = words.next()?.to_owned();
+        let is_leaving = words.next()? == "leaving";
+        let name = words.next()?.to_owned();
+        Some(ProcessContact { role, name, version, is_leaving, ..ProcessContact::default() })
+    }
+}
+
+impl ProcessSighting {
+    pub fn is_running(&self) -> bool {
+        self.silent_for <= MAX_SILENCE
+    }
+}
+
+impl ProcessRole {
+    pub fn name(self) -> &'static str {
+        match self {
+            ProcessRole::Dispatcher => "dispatcher",
+            ProcessRole::ApiServer => "api_server",
+        }
+    }
+}
+
+impl Entry {
+    fn silent_for(&self, now: Duration) -> Duration {
+        now.saturating_sub(self.last_seen)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_process_replaces_one_failed_process_and_an_older_process_replaces_none() {
+        let mut register = ProcessRegister::default();
+        for (name, second) in [("a", 0), ("b", 0), ("old", 0), ("old", 10)] {
+            register.record(contact(name), Duration::from_secs(second));
+        }
+        assert_eq!(failed(&mut register, 10), ["a", "b"]);
+
+        register.record(contact("new"), Duration::from_secs(11));
+
+        assert_eq!(failed(&mut register, 11), ["b"]);
+        assert_eq!(failed(&mut register, 12), ["b"]);
+        assert_eq!(failed(&mut register, 4_000), [""; 0]);
+    }
+
+    #[test]
+    fn a_full_register_drops_the_oldest_contact() {
+        let mut register = ProcessRegister::default();
+        for number in 0..MAX_PROCESSES as u64 {
+            assert!(register.record(contact(&number.to_string()), Duration::from_millis(number)));
+        }
+
+        assert!(!register.record(contact("new"), Duration::from_secs(2)));
+
+        let sightings = register.sightings(Duration::from_secs(2));
+        assert_eq!((sightings.len(), &*sightings[0].contact.name), (MAX_PROCESSES, "1"));
+    }
+
+    #[test]
+    fn an_announcement_is_read_as_it_is_written() {
+        let read = |text: &str| ProcessContact::announced(ProcessRole::Dispatcher, text.as_bytes());
+        let version = env!("CARGO_PKG_VERSION").to_owned();
+
+        assert_eq!(
+            read(&ProcessContact::announcement("a:1", true)),
+            Some(ProcessContact { version, is_leaving: true, ..contact("a:1") })
+        );
+        assert_eq!(read("0.4.0 running"), None);
+        assert_eq!(read(&"a ".repeat(500)), None);
+    }
+
+    fn contact(name: &str) -> ProcessContact {
+        ProcessContact { name: name.into(), ..ProcessContact::default() }
+    }
+
+    fn failed(register: &mut ProcessRegister, second: u64) -> Vec<String> {
+        let sightings = register.sightings(Duration::from_secs(second)).into_iter();
+        sightings
+            .filter(|seen| !seen.is_running() && !seen.contact.is_leaving)
+            .map(|seen| seen.contact.name)
+            .collect()
+    }
+}

@@ -1,0 +1,221 @@
+use std::time::Duration;
+
+use super::*;
+
+const LONG: Duration = Duration::from_secs(300);
+const NONE: [&str; 0] = [];
+
+#[test]
+fn three_managers_in_three_zones_survive_one_failure_of_each_kind() {
+    let verdict = judge(&cluster("abc", 3));
+
+    assert_eq!((verdict.served, &verdict.findings[..]), (PhonesServed::Yes, &[][..]));
+    assert_eq!(verdict.tolerance, FailureTolerance { managers: 1, zones: 1, sites: 1, dispatchers: 1 });
+}
+
+#[test]
+fn a_weak_layout_is_a_warning() {
+    for (zones, expected) in
+        [("a", "few_managers"), ("   ", "no_zones"), ("aaabbb", "critical_zone a, critical_zone b")]
+    {
+        let observed = cluster(zones, 0);
+
+        assert_eq!(found(&observed).join(", "), expected);
+        assert!(judge(&observed).is_well());
+        assert_eq!(judge(&observed).tolerance.zones, 0);
+    }
+}
+
+#[test]
+fn a_manager_that_answers_without_a_current_replica_does_not_count() {
+    let mut observed = cluster("abc", 0);
+    report(&mut observed, 1).groups[2].lags.insert(3, LONG);
+
+    let verdict = judge(&observed);
+
+    assert_eq!(verdict.findings[0].text, "Manager m3 has no current copy of group 2.");
+    assert_eq!(
+        (verdict.served, verdict.tolerance.managers, verdict.is_well()),
+        (PhonesServed::Yes, 0, false)
+    );
+    assert!(verdict.is_missing("m3") && !verdict.is_missing("m2"));
+    assert!(verdict.findings[0].kind.prevents_upgrade());
+}
+
+#[test]
+fn under_a_leader_without_lags_the_positions_are_compared() {
+    let mut observed = cluster("abc", 0);
+    report(&mut observed, 1).groups[1].lags.clear();
+    assert_eq!(found(&observed), NONE);
+
+    report(&mut observed, 2).groups[1].committed = 5;
+
+    assert_eq!(found(&observed), ["replica_behind m2"]);
+}
+
+#[test]
+fn a_replaced_disk_is_a_missing_replica_until_its_manager_votes() {
+    let mut observed = cluster("abc", 0);
+    observed.members[2].node = 9;
+
+    assert_eq!(found(&observed), ["replica_behind m3"]);
+    assert_eq!(judge(&observed).tolerance.managers, 0);
+}
+
+#[test]
+fn an_election_becomes_an_outage_although_one_manager_keeps_restarting() {
+    let without_leader = |seconds: [u64; 3]| {
+        let mut observed = cluster("abc", 0);
+        for (node, seconds) in (1..).zip(seconds) {
+            report(&mut observed, node).groups[1].leaderless_for = Some(Duration::from_secs(seconds));
+        }
+        judge(&observed)
+    };
+
+    assert!(without_leader([1, 1, 1]).is_well());
+    let verdict = without_leader([1, 300, 300]);
+    assert_eq!(verdict.served, PhonesServed::Partly);
+    assert!(verdict.findings[0].text.starts_with("Group 1 has been out of service for 5 minutes"));
+}
+
+#[test]
+fn a_promotion_is_advised_only_if_standbys_answer_and_most_of_the_serving_site_does_not() {
+    let advises = |silent, standbys| {
+        let mut observed = cluster("abc", standbys);
+        for node in 1..=3 {
+            report(&mut observed, node).groups[0].leaderless_for = Some(LONG);
+        }
+        observed.members.iter_mut().take(silent).for_each(|member| member.report = None);
+        let verdict = judge(&observed);
+        assert_eq!(verdict.served, PhonesServed::No);
+        verdict.findings[0].remedy.contains("site promote")
+    };
+
+    assert!(advises(2, 1) && advises(3, 1));
+    assert!(!advises(1, 1) && !advises(2, 0) && !advises(3, 0));
+}
+
+#[test]
+fn the_serving_site_reports_standbys_that_are_behind_or_down() {
+    let mut observed = cluster("abc", 1);
+
+    report(&mut observed, 1).groups[1].lags.insert(4, LONG);
+    assert_eq!(found(&observed), ["standby_site_down", "standby_behind m4"]);
+
+    observed.members[3].report = None;
+    assert_eq!(found(&observed), ["standby_site_down", "standby_down m4"]);
+    assert_eq!(judge(&observed).tolerance.sites, 0);
+}
+
+#[test]
+fn a_silent_dispatcher_is_a_fault_unless_a_manager_has_seen_its_stop() {
+    let mut observed = cluster("abc", 0);
+
+    dispatcher(&mut observed, 1).silent_for = LONG;
+    assert_eq!(found(&observed), ["dispatcher_cut_off d1"]);
+
+    dispatcher(&mut observed, 2).silent_for = LONG;
+    dispatcher(&mut observed, 3).silent_for = LONG;
+    assert_eq!(found(&observed), ["dispatcher_down d1"]);
+
+    dispatcher(&mut observed, 2).contact.is_leaving = true;
+    assert_eq!(found(&observed), NONE);
+}
+
+#[test]
+fn a_virtual_address_must_be_at_a_running_dispatcher() {
+    let mut observed = cluster("a", 0);
+    dispatcher(&mut observed, 1).contact.absent_listeners = vec!["192.0.2.1:5060".into()];
+    assert!(judge(&observed).names(&ServicePart::Listener("192.0.2.1:5060".into())));
+
+    report(&mut observed, 1).processes.as_mut().unwrap()[1].contact.listeners = vec!["192.0.2.1:5060".into()];
+
+    assert!(judge(&observed).is_well());
+}
+
+#[test]
+fn dispatchers_are_missed_only_if_the_managers_can_report_them() {
+    let mut observed = cluster("abc", 0);
+    for node in 1..=3 {
+        report(&mut observed, node).processes = Some(Vec::new());
+    }
+    assert_eq!(found(&observed), ["no_dispatcher"]);
+
+    report(&mut observed, 3).processes = None;
+    report(&mut observed, 3).version.clear();
+
+    assert_eq!(found(&observed), ["mixed_versions"]);
+}
+
+#[test]
+fn a_wrong_clock_is_named_once_and_no_reason_of_other_work_is_quoted() {
+    let mut observed = cluster("abc", 0);
+    for node in 1..=3 {
+        report(&mut observed, node).wrong_clocks = vec![("m2".into(), 7_200_000)];
+    }
+    for (area, title) in [(WorkArea::Clock, "clock"), (WorkArea::Billing, "billing")] {
+        observed.failing_work.push(FailingWork { area, title: title.into(), reason: "alice".into() });
+    }
+
+    assert_eq!(found(&observed), ["clock_wrong m2", "billing_failing billing"]);
+    assert!(!format!("{:?}", judge(&observed)).contains("alice"));
+}
+
+#[test]
+fn the_manual_lists_every_kind_with_its_severity() {
+    let manual = include_str!("../../../../docs/operations.md");
+
+    for kind in FindingKind::ALL {
+        assert!(manual.contains(&format!("| `{}` | {} |", kind.name(), kind.severity().name())), "{kind:?}");
+    }
+    assert!(FindingKind::ALL.is_sorted_by_key(|kind| kind.severity()));
+}
+
+/// Returns a healthy cluster with a voter for each letter of `zones`, and two dispatchers. Manager m1 leads its three groups.
+fn cluster(zones: &str, standbys: u64) -> Observations {
+    let voters = zones.len() as u64;
+    let nodes = || 1..=voters + standbys;
+    let sighting = |name: &str| ProcessSighting {
+        contact: ProcessContact { name: name.into(), version: "1".into(), ..ProcessContact::default() },
+        silent_for: Duration::ZERO,
+        connected_for: LONG,
+    };
+    let member = |node: u64| {
+        let group = |group| GroupReport {
+            group,
+            voters: (1..=voters).collect(),
+            lags: nodes().filter(|_| node == 1).map(|replica| (replica, Duration::ZERO)).collect(),
+            committed: 9_000,
+            ..GroupReport::default()
+        };
+        ObservedMember {
+            node,
+            name: format!("m{node}"),
+            zone: zones.get(node as usize - 1..node as usize).unwrap_or_default().trim().to_owned(),
+            is_standby: node > voters,
+            report: Some(ManagerReport {
+                version: "1".into(),
+                groups: (0..3).map(group).collect(),
+                processes: Some(vec![sighting("d1"), sighting("d2")]),
+                ..ManagerReport::default()
+            }),
+            ..ObservedMember::default()
+        }
+    };
+    Observations { members: nodes().map(member).collect(), ..Observations::default() }
+}
+
+fn report(observed: &mut Observations, node: usize) -> &mut ManagerReport {
+    observed.members[node - 1].report.as_mut().unwrap()
+}
+
+/// Returns dispatcher d1, as a manager has seen it.
+fn dispatcher(observed: &mut Observations, node: usize) -> &mut ProcessSighting {
+    &mut report(observed, node).processes.as_mut().unwrap()[0]
+}
+
+fn found(observed: &Observations) -> Vec<String> {
+    let line =
+        |finding: &Finding| format!("{} {}", finding.kind.name(), finding.part.name()).trim_end().to_owned();
+    judge(observed).findings.iter().map(line).collect()
+}
