@@ -2,9 +2,11 @@
 """Loses a site under load, promotes the other one, and starts the lost one again.
 
     sudo scripts/chaos/sites.py FOLDER --binary FILE --before leader
+    sudo scripts/chaos/sites.py FOLDER --binary FILE --switchover
 
 Each site has three managers in network namespaces. The dispatcher's address moves to the second site. FOLDER must not exist; it gets
 configurations, data and logs. The exit status is 1 after a violation, such as a lost write from before the last second.
+With --switchover no site is lost: the service changes to the second site and back, and no write may be lost.
 """
 
 import argparse
@@ -18,6 +20,7 @@ import sys
 import time
 from collections.abc import Callable
 from functools import partial
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -96,12 +99,17 @@ class User:
         self.watcher = Watcher(network, self.publisher, 0)
         self.acknowledged: dict[int, float] = {}
         self.tags: set[str | None] = set()
+        self.is_stopped = False
+        self.must_lose_nothing = False
 
     async def publish(self) -> None:
         """Returns when a number is acknowledged."""
         publisher = self.publisher
         await publisher.publish()
         while publisher.acknowledged < publisher.published:
+            # After a lost write the next PUBLISH fails, because it quotes the entity-tag of that write.
+            if self.must_lose_nothing and await self.lost():
+                self.network.violation("no acknowledged write is lost", user=publisher.user, number=publisher.acknowledged)
             await publisher.publish()
         if publisher.tag in self.tags:
             self.network.violation("no entity-tag is used twice", user=publisher.user, tag=publisher.tag)
@@ -109,7 +117,7 @@ class User:
         self.acknowledged[publisher.acknowledged] = time.monotonic()
 
     async def keep_publishing(self) -> None:
-        while True:
+        while not self.is_stopped:
             await self.publish()
             await asyncio.sleep(PAUSE_SECONDS)
 
@@ -132,6 +140,31 @@ async def disturb(sites: Sites, kind: str | None) -> None:
         await until("a new leader", lambda: sites.leaders()[0] not in (former, None))
 
 
+async def switch_and_return(sites: Sites, users: list[User], options: argparse.Namespace) -> None:
+    for user in users:
+        user.must_lose_nothing = True
+    for serving, standbys in ((SECOND, FIRST), (FIRST, SECOND)):
+        leader = int(str((await asyncio.to_thread(sites.leaders))[0])[1:])
+        begun = time.monotonic()
+        command = asyncio.create_task(asyncio.to_thread(sites.ctl, "site", "switchover"))
+        if options.switchover == "crash":
+            await until("the switchover", partial(sites.are_in_state, serving, "switching"))
+            sites.kill(leader)
+            await asyncio.sleep(options.gap)
+            sites.start_managers((leader,))
+        done = await command
+        print(done.stderr + done.stdout, end="")
+        if done.returncode != 0:
+            raise TimeoutError("the switchover has failed")
+        took = time.monotonic() - begun
+        await until("the new site", partial(sites.are_in_state, serving, "serving"))
+        await until("the former site as the standby", partial(sites.are_in_state, standbys, "standby"))
+        await asyncio.sleep(LOAD_SECONDS)
+        times = sorted(at for user in users for at in user.acknowledged.values() if at > begun)
+        pause = max(later - earlier for earlier, later in pairwise([begun, *times, time.monotonic()]))
+        print(f"the command took {took:.1f} s; no PUBLISH was acknowledged for {pause:.1f} s")
+
+
 async def play(sites: Sites, options: argparse.Namespace, cleanup: contextlib.ExitStack) -> list[Any]:
     sites.start_managers(FIRST + SECOND)
     sites.start_dispatcher(FIRST)
@@ -144,6 +177,13 @@ async def play(sites: Sites, options: argparse.Namespace, cleanup: contextlib.Ex
     await asyncio.gather(*(user.watcher.subscribe(3600) for user in users))
     publishing = [asyncio.create_task(user.keep_publishing()) for user in users]
     await asyncio.sleep(LOAD_SECONDS)
+    if options.switchover:
+        await switch_and_return(sites, users, options)
+        for user in users:
+            user.is_stopped = True
+        await asyncio.wait_for(asyncio.gather(*publishing), PATIENCE_SECONDS)
+        await publish_to_watchers(users)
+        return list(network.violations)
     await disturb(sites, options.before)
     await asyncio.sleep(options.gap)
 
@@ -187,6 +227,9 @@ def main() -> None:
     parser.add_argument("--writes", type=int, default=1000, metavar="N", help="further PUBLISHes a second [1000]")
     parser.add_argument("--before", choices=["leader", "split"], help="the loss follows a new leader or a split")
     parser.add_argument("--gap", type=float, default=1.5, metavar="S", help="the seconds from that to the loss [1.5]")
+    parser.add_argument(
+        "--switchover", nargs="?", const="calm", choices=["calm", "crash"], help="instead of the loss; crash: a leader is away for --gap"
+    )
     options = parser.parse_args()
     with contextlib.ExitStack() as cleanup:
         sites = Sites(options, cleanup)

@@ -16,7 +16,7 @@ use crate::membership::succession::{has_majority, successor};
 /// Longer than the founder needs.
 const AGREEMENT: Duration = Duration::from_secs(600);
 /// In milliseconds. The founder's clock alone decides the length of the outage, and the first positions and epochs.
-const MAX_CLOCK_ERROR: u64 = 300_000;
+pub(super) const MAX_CLOCK_ERROR: u64 = 300_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotPromoted {
@@ -24,7 +24,9 @@ pub enum NotPromoted {
     NoStandby(String),
     #[error("{0}")]
     NoCopy(String),
-    #[error("a majority of the managers of the serving site answers: stop them first")]
+    #[error(
+        "a majority of the managers of the serving site answers: stop them first, or run `vedette ctl site switchover`, which loses nothing"
+    )]
     StillServes,
     #[error(
         "the clock of {0} differs from the serving site by over 5 minutes, so watchers would lose their subscriptions: set that \
@@ -40,16 +42,16 @@ pub enum NotPromoted {
 }
 
 impl Members {
-    /// Returns whether this node has ended as a standby, because another standby has founded the next cluster.
-    pub fn is_replaced_standby(&self) -> bool {
-        self.is_standby() && self.local.is_replaced()
+    /// Returns whether this node has ended because a manager of one of its two sites has founded the next cluster.
+    pub fn is_replaced_by_promotion(&self) -> bool {
+        !self.local.topology().standby.is_empty() && self.local.is_replaced()
     }
 
     /// Agrees that `founder`, this node or another standby, founds the next cluster.
     pub async fn agree_to_promotion(&self, founder: NodeId) -> Result<(), NotPromoted> {
         let me = self.local.identity().id;
         let topology = self.local.topology();
-        if let Some(other) = [me, founder].into_iter().find(|node| !topology.standby.contains(node)) {
+        if let Some(other) = [me, founder].into_iter().find(|node| !topology.is_promotable(*node)) {
             return Err(NotPromoted::NoStandby(topology.name_of(other)));
         }
         if me == founder {
@@ -70,7 +72,7 @@ impl Members {
         let mut agreed = self.agreed.lock();
         let now = Instant::now();
         match agreed
-            .filter(|(other, until)| *other != founder && now < *until && topology.standby.contains(other))
+            .filter(|(other, until)| *other != founder && now < *until && topology.is_promotable(*other))
         {
             Some((other, _)) => Err(NotPromoted::OtherFounder(topology.name_of(other))),
             None => {
@@ -88,6 +90,6 @@ impl Members {
     /// An agreement also ends when its founder has joined the serving site again, which it does under a new id.
     pub fn agreed_founder(&self) -> Option<NodeId> {
         let (founder, until) = (*self.agreed.lock())?;
-        (Instant::now() < until && self.local.topology().standby.contains(&founder)).then_some(founder)
+        (Instant::now() < until && self.local.topology().is_promotable(founder)).then_some(founder)
     }
 }

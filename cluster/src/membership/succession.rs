@@ -1,6 +1,6 @@
 //! Relates a restored cluster to the lost one, so that managers of the lost cluster that come back stop, and do not stop it.
 
-use placement::{ClusterId, Topology};
+use placement::{ClusterId, NodeId, Topology};
 
 use crate::membership::node_info::{Answer, NodeInfo};
 
@@ -16,11 +16,13 @@ pub fn successor(cluster: ClusterId, answers: &[Answer]) -> Option<ClusterId> {
     serving.map(|topology| topology.cluster).find(|other| other.succeeds(cluster))
 }
 
-/// Returns whether most members of the site that serves are among the answers.
+/// Returns whether most members of the site that serves are among the answers; during a switchover, most members of each site.
 pub fn has_majority(topology: &Topology, answers: &[Answer]) -> bool {
-    let running =
-        topology.active().filter(|id| answers.iter().filter_map(Answer::expected).any(|info| info.id == *id));
-    running.count() > topology.active().count() / 2
+    let runs = |node: &NodeId| answers.iter().filter_map(Answer::expected).any(|info| info.id == *node);
+    let most_voters_run = topology.active().filter(runs).count() > topology.active().count() / 2;
+    let most_standbys_run =
+        topology.standby.iter().copied().filter(runs).count() > topology.standby.len() / 2;
+    most_voters_run && (most_standbys_run || !topology.is_switching_sites)
 }
 
 /// Returns the answers as if the members of lost clusters were silent. `own`: the cluster of this node.

@@ -29,11 +29,19 @@ impl World {
         (0..self.hosts.len())
             .filter(|host| *host != founder)
             .for_each(|host| self.hosts[host].kill(u64::MAX));
+        self.promote(founder)
+    }
+
+    /// Promotes the second site, whose other site has just been lost. Returns when all hosts have joined the new cluster.
+    pub(super) fn promote(&mut self, founder: usize) -> Result<(), String> {
         let lost_at = self.now;
         self.run_until(lost_at + OPERATOR, World::step)?;
         self.history.allow_loss_since(lost_at - MAY_BE_LOST);
 
         self.ask_for_promotion(founder)?.map_err(|reason| format!("the promotion is refused: {reason}"))?;
+        for host in (0..self.hosts.len()).filter(|host| *host != founder) {
+            self.hosts[host].kill(u64::MAX);
+        }
         self.hosts[founder]
             .found_cluster(self.now)
             .map_err(|reason| format!("the promotion fails: {reason}"))?;

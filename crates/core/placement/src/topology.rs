@@ -15,17 +15,19 @@
 //! removed here once no group counts its vote. The withdrawal is stored outside the member's record, which each start of
 //! the member overwrites.
 //!
-//! A member that joins from another site than that of the voters is a standby: it follows every log, never votes and serves nothing. It stays
-//! one for the life of its id, so that renaming a site changes no majority.
+//! A member that joins from another site than that of the voters is a standby: it follows every log, never votes and serves nothing. Only a
+//! switchover changes its role, so that renaming a site changes no majority.
 //!
 //! One group is split at a time. The topology announces the split, an entry in the log of the parent performs it, and the table of slots
 //! follows when a majority has the new group. No member is admitted or removed in between, because the new group has the voters of that entry.
 
 mod replicas;
+mod switchover;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::replicas::GroupReplicas;
+pub use self::switchover::{SWITCHOVER_LEVEL, SwitchoverRefused};
 use crate::{ClusterId, GroupId, NodeId, Slot, SlotTable, Split};
 
 /// The replicated state. It begins as [`Topology::default`], and every member calls [`Topology::apply`] for each log entry,
@@ -49,6 +51,8 @@ pub struct Topology {
     pub barred: BTreeMap<String, u64>,
     /// The members of the second site. Always empty below [`SITE_LEVEL`].
     pub standby: BTreeSet<NodeId>,
+    /// The sites have exchanged their roles, and standbys may still vote or lead.
+    pub is_switching_sites: bool,
     /// The split that has begun and not ended.
     pub splitting: Option<Split>,
     /// For each group that a split has made, the group that had its slots before.
@@ -150,6 +154,14 @@ pub enum TopologyChange {
         group: GroupId,
         moving_since: u64,
     },
+    /// Exchanges the roles of the sites. Refused unless `version` is the present one. From [`SWITCHOVER_LEVEL`] on.
+    SwitchoverBegun {
+        version: u64,
+    },
+    /// No standby votes in any group.
+    SwitchoverEnded {
+        seen: MembersVersion,
+    },
 }
 
 /// The [`Topology::members_version`] on which a change of the members is based. Of two changes with the same one, the
@@ -199,6 +211,8 @@ pub enum ChangeRefused {
         "the cluster is at level {0}, at which groups are not split: finish the upgrade (`vedette ctl upgrade finish`)"
     )]
     SplitLevel(u32),
+    #[error(transparent)]
+    Switchover(#[from] SwitchoverRefused),
 }
 
 pub const MAX_MEMBERS: usize = 64;
@@ -249,6 +263,7 @@ impl Topology {
             withdrawn: BTreeMap::new(),
             barred: BTreeMap::new(),
             standby: BTreeSet::new(),
+            is_switching_sites: false,
             splitting: None,
             parents: BTreeMap::new(),
             copies: 0,
@@ -320,6 +335,7 @@ impl Topology {
         let leaving = self.members.keys().find(|node| self.is_leaving(**node));
         match (&self.splitting, leaving) {
             _ if self.level < SPLIT_LEVEL => Err(ChangeRefused::SplitLevel(self.level)),
+            _ if self.is_switching_sites => Err(SwitchoverRefused::InProgress.into()),
             (Some(other), _) => Err(ChangeRefused::Splitting(other.parent)),
             (_, Some(node)) => Err(ChangeRefused::Leaving(*node)),
             _ if self.is_moving(split.parent) => Err(ChangeRefused::Moving(split.parent)),
@@ -343,6 +359,23 @@ impl Topology {
                 if let Some(split) = &self.splitting =>
             {
                 return Err(ChangeRefused::Splitting(split.parent));
+            }
+            TopologyChange::MemberReplaced { .. }
+            | TopologyChange::MemberAdded { .. }
+            | TopologyChange::MemberWithdrawn { .. }
+            | TopologyChange::CopiesSet(_)
+            | TopologyChange::GroupPlaced { .. }
+                if self.is_switching_sites =>
+            {
+                return Err(SwitchoverRefused::InProgress.into());
+            }
+            TopologyChange::SwitchoverBegun { version } if version != self.version => {
+                return Err(ChangeRefused::Overtaken);
+            }
+            TopologyChange::SwitchoverBegun { .. } => self.begin_switchover(position)?,
+            TopologyChange::SwitchoverEnded { seen } => {
+                self.check_version(seen)?;
+                self.is_switching_sites = false;
             }
             TopologyChange::SplitBegun(split) => {
                 self.check_split(&split)?;
@@ -408,6 +441,7 @@ impl Topology {
         if (&before.members, &before.withdrawn, &before.barred, &before.splitting)
             != (&self.members, &self.withdrawn, &self.barred, &self.splitting)
             || (before.copies, &before.replicas) != (self.copies, &self.replicas)
+            || before.is_switching_sites != self.is_switching_sites
         {
             self.version = position;
             self.level = self.level.max(lowest_level(&self.members));

@@ -138,8 +138,15 @@ impl Router {
     }
 
     pub fn set_topology(&mut self, topology: Arc<Topology>, now: Instant) {
-        // A standby has all groups, and gets no requests.
-        self.routes.is_placed |= topology.is_placed() && !topology.standby.contains(&self.node);
+        if !topology.standby.contains(&self.node) {
+            self.routes.is_placed |= topology.is_placed();
+        } else if std::mem::take(&mut self.routes.is_placed) {
+            // A switchover has made this manager a standby, which has all groups and gets no requests.
+            self.routes.slots = self.routes.slots.with_moved(Slot::all().zip(topology.slots.iter()));
+            for group in self.routes.slots.groups() {
+                self.agents.entry(group).or_insert_with(|| LocalAgent::new(group, AgentState::default()));
+            }
+        }
         // A manager with all groups follows a split when its own replica has applied the split.
         if self.routes.is_placed {
             self.routes.slots = self.routes.slots.with_moved(Slot::all().zip(topology.slots.iter()));

@@ -253,6 +253,7 @@ meanwhile. Groups are never merged.")]
     #[command(after_help = "\
 Examples:
   vedette ctl site             the managers of both sites, and what each standby has
+  vedette ctl site switchover  a planned change to the other site, which loses nothing
   vedette ctl site promote     after the serving site was lost or stopped; it returns as the second site")]
     Site {
         #[command(subcommand)]

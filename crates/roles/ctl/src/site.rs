@@ -1,4 +1,6 @@
-//! `vedette ctl site`: shows both sites, and promotes the second one.
+//! `vedette ctl site`: shows both sites, switches between them, and promotes the second one.
+
+mod switchover;
 
 use std::io::Write;
 use std::time::Duration;
@@ -16,6 +18,12 @@ use super::view::{newest, nodes, or_dash, span};
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Step {
+    /// Let the other site serve, without losing a change; the same command goes back. Both sites must run
+    Switchover {
+        /// The site that is to serve, or - for a site without a name. Does nothing if that site serves already
+        #[arg(long, value_name = "SITE")]
+        to: Option<String>,
+    },
     /// Make the standbys the cluster; returns when it serves. Changes that had not reached them are lost
     Promote {
         /// Do not ask whether the serving site is stopped
@@ -35,9 +43,18 @@ pub async fn run(
     as_json: bool,
     out: &mut impl Write,
 ) -> Result<(), Failure> {
-    let Some(Step::Promote { yes }) = step else {
-        return super::answer(out, as_json, &client.call(routes::STATUS).await?, sites);
-    };
+    match step {
+        None => super::answer(out, as_json, &client.call(routes::STATUS).await?, sites),
+        Some(Step::Switchover { to }) => {
+            super::answer(out, as_json, &switchover::run(client, to, as_json).await?, switchover::summary)
+        }
+        Some(Step::Promote { yes }) => {
+            super::answer(out, as_json, &promote(client, yes, as_json).await?, promoted)
+        }
+    }
+}
+
+async fn promote(client: &Client, yes: bool, as_json: bool) -> Result<Promotion, Failure> {
     if !yes {
         confirm(
             "A site that still runs loses its later changes when it meets the new cluster. Is the serving site stopped?",
@@ -53,7 +70,7 @@ pub async fn run(
         eprintln!("vedette: {} founds the new cluster", printable(&promotion.founder));
     }
     until_served(client, &promotion).await?;
-    super::answer(out, as_json, &promotion, promoted)
+    Ok(promotion)
 }
 
 async fn until_served(client: &Client, promotion: &Promotion) -> Result<(), Failure> {
@@ -139,6 +156,7 @@ fn sites(cluster: &ClusterStatus) -> String {
         let least = copies.into_iter().flatten().max_by_key(|copy| copy.lag_ms);
         let state = match node {
             None => "away",
+            Some(_) if newest.is_switching_sites => "switching",
             Some(_) if member.is_standby => least.map_or("copying", |_| "standby"),
             Some(node) if node.groups.iter().all(|group| group.leader != 0) => "serving",
             Some(node) if node.groups.iter().any(|group| group.group == 0 && group.leader != 0) => {

@@ -1,10 +1,10 @@
 //! The steps of a standby's process when its site is promoted: it stops, the founder restores its own data folder, and it starts again.
 
-use std::io;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
+use std::{fs, io};
 
 use anyhow::Context;
 use cluster::{Founder, GroupStart};
@@ -16,6 +16,8 @@ use crate::{restore, telemetry};
 
 /// The time for the answer to the operator to leave.
 const ANSWER: Duration = Duration::from_millis(100);
+/// This file is in the data folder while the founder restores that folder.
+const UNFINISHED: &str = "promotion.unfinished";
 
 /// Stops a promoted manager. Closes the HTTP port only after another stop: a liveness probe would end a long restore.
 pub async fn order_stops(promoted: CancellationToken, stop: CancellationToken, http: CancellationToken) {
@@ -27,9 +29,26 @@ pub async fn order_stops(promoted: CancellationToken, stop: CancellationToken, h
     stop.cancel();
 }
 
+/// Founds the cluster if the previous process ended while it replaced the files for that. Before or after that step the folder is whole.
+pub async fn resume(data: &Path) -> anyhow::Result<()> {
+    let mark = data.join(UNFINISHED);
+    if !mark.exists() {
+        return Ok(());
+    }
+    if cluster::has_interrupted_restore(data) {
+        info!("The promotion of this manager was interrupted, and continues");
+        found_cluster(data.to_owned()).await?;
+    }
+    fs::remove_file(&mark).with_context(|| format!("cannot remove {}", mark.display()))
+}
+
 /// Does what `vedette restore DATA --data DATA` does.
 pub async fn found_cluster(data: PathBuf) -> anyhow::Result<()> {
     let found = move || {
+        // The next start removes the mark. A full disk must not prevent the restore, which releases the reserve.
+        if let Err(error) = fs::write(data.join(UNFINISHED), "") {
+            warn!(%error, "Cannot mark the promotion, so it would not continue after a failure");
+        }
         let founder = Founder { data: &data, replace: true, name: None, now: restore::now() };
         let mut converter = GroupConverter::default();
         let convert = |lost, start: &GroupStart<'_>| converter.convert(lost, start);

@@ -1,5 +1,7 @@
 //! The state of the cluster.
 
+use std::collections::BTreeSet;
+
 use placement::ClusterId;
 use presence::time::Timestamp;
 use proto::v1;
@@ -51,6 +53,9 @@ pub struct NodeStatus {
     /// It belongs to the second site, where it neither votes nor serves. So its groups name no leader.
     #[serde(default)]
     pub is_standby: bool,
+    /// The sites have exchanged their roles, and standbys may still vote or lead.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_switching_sites: bool,
     /// It is drained, or leaves the cluster; `GET /v1/members` says which.
     #[serde(default)]
     pub is_withdrawn: bool,
@@ -83,6 +88,13 @@ pub struct GroupHolders {
 }
 
 impl NodeStatus {
+    /// Returns whether this manager is a standby that has all these groups, and lags little enough for a switchover.
+    pub fn follows_closely(&self, groups: &BTreeSet<u32>) -> bool {
+        const MAX_LAG_MS: u64 = 3_000;
+        let copies = || self.groups.iter().filter_map(|group| group.standby.as_ref());
+        groups.iter().all(|group| copies().any(|copy| copy.group == *group && copy.lag_ms <= MAX_LAG_MS))
+    }
+
     /// Returns the members that vote in a group, or will after its move.
     pub fn replicas_of(&self, group: u32) -> impl Iterator<Item = &Member> {
         let group = self.splitting.filter(|split| split.child == group).map_or(group, |split| split.group);
@@ -205,6 +217,14 @@ pub struct Promote {
     pub first_site_is_stopped: bool,
 }
 
+/// The body of `POST /v1/site/switchover`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Switchover {
+    /// The site that is to serve; empty if it has no name.
+    pub to: String,
+}
+
 /// The body of `POST /v1/clock/confirmation`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -322,6 +342,7 @@ impl From<v1::NodeStatus> for NodeStatus {
             level,
             directory,
             diverged,
+            is_switching_sites,
             is_standby,
             splitting,
             copies,
@@ -342,6 +363,7 @@ impl From<v1::NodeStatus> for NodeStatus {
             directory,
             diverged: diverged.into_iter().map(Into::into).collect(),
             uptime,
+            is_switching_sites,
             is_standby,
             is_withdrawn,
             members: members.into_iter().map(Into::into).collect(),

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::description::RoutePace;
 use crate::json::{
-    ClusterStatus, ConfirmTime, GroupSplit, Members, NewGroup, Promote, Promotion, UpgradeStatus,
+    ClusterStatus, ConfirmTime, GroupSplit, Members, NewGroup, Promote, Promotion, Switchover, UpgradeStatus,
 };
 use crate::names::FILE;
 use crate::route::NotJson;
@@ -64,6 +64,17 @@ routes! {
         performs(op::SplitGroup::INFO);
         example(json!({ "split_from": 1 }));
         returns(202, "The split has begun.");
+    }
+
+    /// Change the serving site without a loss
+    ///
+    /// The standbys get the votes, and the managers of the serving site become their standbys. `GET /v1/status` has
+    /// `is_switching_sites` until that is done. Refused with 409 unless all managers answer and the standbys are up to date.
+    /// Repeating it is harmless.
+    SWITCH_SITES: Post "/v1/site/switchover", body Switchover {
+        performs(op::SwitchSites::INFO);
+        example(json!({ "to": "berlin" }));
+        returns(204, "The switchover has begun, or that site serves already.");
     }
 
     /// Make the second site the cluster

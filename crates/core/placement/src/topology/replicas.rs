@@ -63,7 +63,7 @@ impl Topology {
     /// Returns the members that should neither lead this group nor notify its watchers.
     pub fn withdrawn_from(&self, group: GroupId) -> impl Iterator<Item = NodeId> {
         let former = self.replicas_of(group).into_iter().flat_map(|replicas| &replicas.former);
-        self.withdrawn.keys().chain(former).copied()
+        self.withdrawn.keys().chain(former).chain(&self.standby).copied()
     }
 
     pub(super) fn set_copies(&mut self, copies: usize) -> Result<(), ChangeRefused> {

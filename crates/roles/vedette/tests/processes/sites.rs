@@ -4,6 +4,22 @@ use crate::cluster::{Cluster, until};
 use crate::office::Office;
 
 #[test]
+fn a_switchover_and_back_keeps_the_data_and_the_dialogs() {
+    let mut cluster = Cluster::start_with_second_site(2);
+    let mut office = Office::fill(&mut cluster);
+    cluster.start_manager(2);
+
+    for (site, standbys) in [("second", 1..=3), ("-", 4..=6)] {
+        // The command is refused while a manager is slow.
+        until("the switchover", || cluster.ctl(&["site", "switchover", "--to", site])["to"].is_string());
+
+        cluster.until_standby(standbys);
+        office.assert_continues(&cluster, &format!("served by {site}"));
+    }
+    assert!((1..=6).all(|manager| !cluster.data(manager).join("quarantine-1").exists()));
+}
+
+#[test]
 fn a_promoted_site_continues_the_dialogs_and_the_former_one_returns_as_its_standby() {
     let mut cluster = Cluster::start_with_second_site(2);
     let mut office = Office::fill(&mut cluster);

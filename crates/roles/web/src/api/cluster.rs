@@ -78,6 +78,17 @@ pub async fn confirm_time(
     Ok(StatusCode::NO_CONTENT)
 }
 
+pub async fn switch_sites(
+    service: Shared,
+    caller: Caller,
+    sent: Sent<json::Switchover>,
+) -> Result<StatusCode, ApiError> {
+    service.gate.access.check::<op::SwitchSites>(&caller)?;
+    let switchover = body(sent, r#"send the site that is to serve, as in {"to": "berlin"}"#)?;
+    service.cluster.switch_sites(&caller, switchover.to).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
 pub async fn promote(
     service: Shared,
     caller: Caller,

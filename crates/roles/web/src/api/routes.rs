@@ -77,6 +77,7 @@ pub fn all() -> Vec<BoundRoute> {
         bind(routes::DRAIN_MEMBER, cluster::drain_member),
         bind(routes::REMOVE_MEMBER, cluster::remove_member),
         bind(routes::SPLIT_GROUP, cluster::split_group),
+        bind(routes::SWITCH_SITES, cluster::switch_sites),
         bind(routes::PROMOTE_SITE, cluster::promote),
         bind(routes::CONFIRM_TIME, cluster::confirm_time),
         bind(routes::UPGRADE, cluster::upgrade),

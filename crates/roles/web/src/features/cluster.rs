@@ -153,19 +153,38 @@ impl ClusterApi {
         })
     }
 
+    /// Begins the switchover to the site `to`, unless that site serves already.
+    pub async fn switch_sites(&self, caller: &Caller, to: String) -> Result<(), ApiError> {
+        let request = self.gate.admit::<op::SwitchSites>(caller, v1::SwitchSitesRequest { to }).await?;
+        let conflict =
+            |error: &str| ApiError::new(StatusCode::CONFLICT, error, "`vedette ctl site` shows both sites");
+        let answers = self.managers.status().await.into_iter().filter_map(|(_, status)| status.ok());
+        let nodes: Vec<_> = answers.map(http_api::json::NodeStatus::from).collect();
+        if let Some(name) = lagging_standby(&nodes, &request.to) {
+            return Err(conflict(&format!(
+                "the standby {name} lags behind the serving site: wait until it has caught up. If that site is lost, run \
+                 `vedette ctl site promote`"
+            )));
+        }
+        match self.managers.perform::<op::SwitchSites>(caller, request).await {
+            Ok(_) => Ok(()),
+            Err(status) if status.code() == Code::FailedPrecondition => Err(conflict(status.message())),
+            Err(status) => Err(status.into()),
+        }
+    }
+
     /// Begins to make the standbys the cluster. Returns the status of the founder.
     pub async fn promote(&self, caller: &Caller) -> Result<v1::NodeStatus, ApiError> {
         self.gate.admit::<op::Promote>(caller, Default::default()).await?;
         let conflict =
             |error: &str| ApiError::new(StatusCode::CONFLICT, error, "`vedette ctl site` shows both sites");
         let managers = self.managers.status().await.into_iter();
-        let standbys = managers
-            .filter_map(|(address, status)| Some((address, status.ok().filter(|status| status.is_standby)?)));
-        let standbys: Vec<_> = standbys.collect();
+        let standbys =
+            promotable(managers.filter_map(|(address, status)| Some((address, status.ok()?))).collect());
         let (chosen, founder) = best_founder(&standbys).ok_or_else(|| {
             conflict("no standby answers: the cluster has none, they are not reachable, or they have been promoted already")
         })?;
-        let all = founder.members.iter().filter(|member| member.is_standby).count();
+        let all = founder.members.iter().filter(|member| member.is_standby == founder.is_standby).count();
         if 2 * standbys.len() <= all {
             let error = format!(
                 "only {} of {all} standbys answer, so another one may have been promoted",
@@ -208,6 +227,25 @@ impl ClusterApi {
             }
         })
     }
+}
+
+/// Returns the name of a standby of this site for which a switchover would have to wait while no site serves.
+fn lagging_standby<'a>(nodes: &'a [http_api::json::NodeStatus], site: &str) -> Option<&'a str> {
+    let newest = nodes.iter().max_by_key(|node| node.directory).filter(|node| !node.is_switching_sites)?;
+    let groups = nodes.iter().flat_map(|node| &node.groups).map(|group| group.group).collect();
+    let mut standbys = newest.members.iter().filter(|member| member.is_standby && member.site == site);
+    let lags = |id| nodes.iter().any(|node| node.node == id && !node.follows_closely(&groups));
+    standbys.find(|member| lags(member.node)).map(|member| member.name.as_str())
+}
+
+/// Returns the standbys. During a switchover either site may be lost, so it returns the new site if most of its managers answer.
+fn promotable(answers: Vec<(String, v1::NodeStatus)>) -> Vec<(String, v1::NodeStatus)> {
+    let (standbys, mut new_site): (Vec<_>, Vec<_>) =
+        answers.into_iter().partition(|(_, status)| status.is_standby);
+    new_site.retain(|(_, status)| status.is_switching_sites);
+    let members = new_site.iter().take(1).flat_map(|(_, status)| &status.members);
+    let size = members.filter(|member| !member.is_standby).count();
+    if 2 * new_site.len() > size { new_site } else { standbys }
 }
 
 /// Returns a higher value for a manager whose backup has more: it has a majority, or else the longest logs; then it has the record.
