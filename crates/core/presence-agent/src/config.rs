@@ -1,4 +1,4 @@
-//! The configuration of the agent, which never changes while it runs. `Shard::apply` reads none of it, so nodes with different
+//! The configuration of the agent, of which only rates and quotas change while it runs. `Shard::apply` reads none of it, so nodes with different
 //! settings hold the same state.
 
 use placement::{ClusterId, GroupId, NodeId, SlotTable};

@@ -200,6 +200,10 @@ impl Forwarder {
         self.trusted_peers.iter().any(|network| network.contains(&source.to_canonical()))
     }
 
+    pub fn set_trusted_peers(&mut self, trusted_peers: &[IpNet]) {
+        self.trusted_peers = trusted_peers.to_vec();
+    }
+
     /// Records the route twice (RFC 5658): the public listener for the phone's later requests, and above it the inner address with
     /// the flow token for the manager's NOTIFYs. Also within a dialog, because the phone may have a new flow. A REGISTER has it as
     /// Path (RFC 3327).

@@ -45,6 +45,10 @@ impl OversizeRequests {
         OversizeRequests { policy, max_datagram, unreachable: Cache::new(MAX_UNREACHABLE) }
     }
 
+    pub fn set_max_datagram(&mut self, bytes: usize) {
+        self.max_datagram = bytes;
+    }
+
     /// Returns what to do with a request of this length; `None` if it is small enough for a normal datagram.
     pub fn policy(&self, phone: SocketAddr, length: usize, now: Instant) -> Option<OversizePolicy> {
         match self.policy {

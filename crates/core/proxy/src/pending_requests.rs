@@ -36,6 +36,8 @@ const CROSSING: Duration = Duration::from_secs(2);
 
 pub struct PendingRequests {
     limits: ProxyLimits,
+    /// The highest limits since the start, for requests and for bytes. A lowered limit removes no request.
+    widest_window: (usize, usize),
     timings: ProxyTimings,
     entries: BTreeMap<Key, PendingRequest>,
     answered: Answered,
@@ -79,6 +81,7 @@ impl PendingRequests {
         let (manager_timeout, pause) = (at_least(timings.manager_timeout), at_least(timings.pause));
         PendingRequests {
             limits: *limits,
+            widest_window: (limits.window, limits.window_bytes),
             timings: ProxyTimings { manager_timeout, pause, ..*timings },
             entries: BTreeMap::new(),
             answered: Answered::new(limits.answered, timings.give_up),
@@ -236,6 +239,12 @@ impl PendingRequests {
         self.entries.is_empty()
     }
 
+    pub fn set_window(&mut self, requests: usize, bytes: usize) {
+        self.limits.window = requests;
+        self.limits.window_bytes = bytes;
+        self.widest_window = (self.widest_window.0.max(requests), self.widest_window.1.max(bytes));
+    }
+
     fn is_full_for(&self, priority: RequestPriority, length: usize) -> bool {
         let (requests, bytes) = match priority {
             RequestPriority::InDialog | RequestPriority::InLocalDialog => {
@@ -282,8 +291,8 @@ impl PendingRequests {
         self.timers.remove(&(entry.due, key));
         entry.due = (now + wait).min(entry.gives_up_at(&self.timings).max(now));
         self.timers.insert((entry.due, key));
-        debug_assert!(self.entries.len() <= self.limits.window, "the pending requests have a limit");
-        debug_assert!(self.bytes <= self.limits.window_bytes, "their bytes have a limit");
+        debug_assert!(self.entries.len() <= self.widest_window.0, "the pending requests have a limit");
+        debug_assert!(self.bytes <= self.widest_window.1, "their bytes have a limit");
     }
 
     fn refuse(&mut self, key: Key, now: Instant) {

@@ -50,6 +50,7 @@ mod peers;
 mod phone_side;
 mod registering;
 mod registers;
+mod reload;
 mod remote_side;
 mod reports;
 mod restart;

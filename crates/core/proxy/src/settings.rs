@@ -58,11 +58,14 @@ pub struct ProxySettings {
     /// Whether an upstream receives the requests that are not for the managers.
     #[serde(skip)]
     pub has_upstream: bool,
+    /// Identifies the server of that upstream, with the same text at every dispatcher.
+    #[serde(skip)]
+    pub upstream_server: String,
     /// Whether any server of the upstream can be reached over TLS.
     #[serde(skip)]
     pub has_upstream_tls: bool,
     /// The upstreams that have domains of their own. The positions of all upstreams count from 0: the default one, if `has_upstream`,
-    /// then these.
+    /// then these. [`crate::Proxy::reload`] returns the positions after a change.
     #[serde(skip)]
     pub domain_upstreams: Vec<DomainUpstream>,
     /// Calls and messages to users that begin with this code go to the managers; empty: none do.
@@ -80,6 +83,8 @@ pub struct ProxySettings {
 /// An upstream for the phones of some domains.
 #[derive(Clone, Debug)]
 pub struct DomainUpstream {
+    /// As [`ProxySettings::upstream_server`].
+    pub server: String,
     /// In lower case.
     pub domains: Vec<String>,
     /// Whether any of its servers can be reached over TLS.
@@ -197,6 +202,7 @@ impl Default for ProxySettings {
             trusted_peers: Vec::new(),
             peer_domains: Vec::new(),
             has_upstream: false,
+            upstream_server: String::new(),
             has_upstream_tls: false,
             feature_code: String::new(),
             keeps_messages: true,

@@ -45,7 +45,7 @@ pub struct Upstream {
     /// The served domains whose phones use this upstream.
     served: Vec<String>,
     standing: Standing,
-    /// Names an added upstream in routes; empty for an upstream of the settings.
+    /// Names the upstream in routes.
     server_id: String,
     servers: ServerList,
     /// A random number in the branches of the OPTIONS of this proxy, so that third parties cannot forge a response.
@@ -84,15 +84,15 @@ const FIRST_REQUEST: Duration = Duration::from_secs(65);
 
 impl Upstream {
     /// `probe_key` is random.
-    fn new(settings: &ProxySettings, domains: Vec<String>, has_tls: bool, probe_key: u64) -> Upstream {
+    fn new(settings: &ProxySettings, server_id: String, probe_key: u64) -> Upstream {
         Upstream {
             failover: Failover::new(&settings.limits, settings.timings),
             health: UpstreamHealth::new(settings.timings, Instant(0)),
-            has_tls,
-            domains,
+            has_tls: false,
+            domains: Vec::new(),
             served: Vec::new(),
-            standing: Standing::Configured,
-            server_id: String::new(),
+            standing: Standing::Added,
+            server_id,
             servers: ServerList::default(),
             probe_key,
             probes: 0,

@@ -90,7 +90,8 @@ fn a_connection_at_another_dispatcher_is_reached_in_one_hop() {
 
 #[test]
 fn an_upstream_gets_and_reaches_only_the_phones_of_its_domains() {
-    let domain_upstreams = vec![DomainUpstream { domains: vec!["other.test".into()], has_tls: false }];
+    let domain_upstreams =
+        vec![DomainUpstream { server: OTHER_PBX.into(), domains: vec!["other.test".into()], has_tls: false }];
     let mut lab =
         Lab::new(1, ProxySettings { has_upstream: true, domain_upstreams, ..ProxySettings::default() });
     lab.proxy.set_servers_of(0, servers(PBX));

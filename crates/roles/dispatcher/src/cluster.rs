@@ -69,6 +69,11 @@ impl Cluster {
         }
     }
 
+    /// Returns the gRPC addresses of the members.
+    pub fn grpc_addresses(&self) -> Vec<String> {
+        self.members.borrow().iter().map(|member| member.grpc.clone()).collect()
+    }
+
     pub(super) fn members(&self) -> watch::Receiver<Vec<DirectoryMember>> {
         self.members.subscribe()
     }

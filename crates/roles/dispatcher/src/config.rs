@@ -9,8 +9,9 @@ use std::time::Duration;
 use dns::{Dns, DnsSettings};
 use ipnet::IpNet;
 use proxy::local_addresses::ListenerProtocol;
-use proxy::upstream::locate::Destination;
-use sip::Secret;
+use proxy::upstream::locate::{Destination, Search};
+use proxy::upstream::servers::ServerList;
+use sip::{Secret, Transport};
 use tokio::sync::watch;
 
 use crate::cluster::Cluster;
@@ -197,6 +198,38 @@ impl DispatcherConfig {
             limits: SocketLimits::default(),
             timings: SocketTimings::default(),
         }
+    }
+
+    /// Returns `proxy` together with the upstreams.
+    pub(crate) fn proxy_settings(&self) -> proxy::ProxySettings {
+        let listed = self.domain_upstreams.iter().map(|(domains, upstream)| proxy::DomainUpstream {
+            server: upstream.server(),
+            domains: domains.clone(),
+            has_tls: upstream.tls.is_some(),
+        });
+        proxy::ProxySettings {
+            has_upstream: self.upstream.is_some(),
+            has_upstream_tls: self.upstream.as_ref().is_some_and(|upstream| upstream.tls.is_some()),
+            upstream_server: self.upstream.as_ref().map(UpstreamConfig::server).unwrap_or_default(),
+            domain_upstreams: listed.collect(),
+            ..self.proxy.clone()
+        }
+    }
+}
+
+impl UpstreamConfig {
+    /// Returns the servers that the configuration names by address.
+    pub(crate) fn known(&self) -> ServerList {
+        Search::new(&self.destination, self.transports()).found()
+    }
+
+    pub(crate) fn transports(&self) -> &'static [Transport] {
+        if self.tls.is_some() { dns::TRANSPORTS } else { dns::PLAIN_TRANSPORTS }
+    }
+
+    /// Returns a text that identifies the destination. A release that writes another text routes the dialogs by their domains.
+    fn server(&self) -> String {
+        format!("{:?}", self.destination)
     }
 }
 

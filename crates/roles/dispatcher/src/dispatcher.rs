@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use proto::v1::FollowDomainsRequest;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
-use proxy::{DomainUpstream, Proxy, Queue};
+use proxy::{Proxy, Queue};
 use sip::{Message, Transport};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -28,16 +28,18 @@ use crate::members::Members;
 use crate::metrics::Metrics;
 use crate::outbox::Outbox;
 use crate::receiver::Receiver;
+use crate::reload::DispatcherReloader;
 use crate::status::DispatcherStatus;
 use crate::tasks::phone::PhoneListener;
-use crate::tasks::{hop_link, manager_link, outbound, servers};
+use crate::tasks::servers::Servers;
+use crate::tasks::{hop_link, manager_link, outbound};
 use crate::topology::domains;
 use crate::tracer::Tracer;
 use crate::transport::connections::Connections;
 use crate::transport::descriptors::Descriptors;
 use crate::transport::outbound_connections::{ConnectRequest, OutboundConnections};
 use crate::transport::{self, DispatcherStartError};
-use crate::upstream::{UpstreamLink, UpstreamLinks, UpstreamOrigin};
+use crate::upstream::{self, UpstreamLinks};
 use crate::virtual_addresses;
 
 /// The longest time for which requests wait in the sockets at the start, until a manager has listed the PBXs.
@@ -56,7 +58,7 @@ pub struct Dispatcher {
 
 impl Dispatcher {
     /// Binds all configured addresses. Nothing is read or sent yet.
-    pub async fn bind(mut config: DispatcherConfig) -> Result<Dispatcher, DispatcherStartError> {
+    pub async fn bind(config: DispatcherConfig) -> Result<Dispatcher, DispatcherStartError> {
         Dispatcher::check(&config)?;
         let mut phone_listeners = Vec::new();
         let mut ports = Vec::new();
@@ -88,23 +90,10 @@ impl Dispatcher {
         let inner_name = known_as(&config.inner, inner_address);
         let local = LocalAddresses::new(inner_name, &advertised, &config.domains);
         let local = Arc::new(local.with_public_name(config.public_name.clone()));
-        let upstreams = upstreams(&config, &local)?;
-        let others = config.domain_upstreams.iter();
-        config.proxy.domain_upstreams = others
-            .map(|(domains, upstream)| DomainUpstream {
-                domains: domains.clone(),
-                has_tls: upstream.tls.is_some(),
-            })
-            .collect();
-        config.proxy.has_upstream = config.upstream.is_some();
-        config.proxy.has_upstream_tls =
-            config.upstream.as_ref().is_some_and(|upstream| upstream.tls.is_some());
+        upstream::check(&config, &local)?;
         let probe_key = RandomState::new().hash_one(0);
-        let mut proxy = Proxy::new(config.proxy.clone(), local.clone(), &config.secret, probe_key);
+        let mut proxy = Proxy::new(config.proxy_settings(), local.clone(), &config.secret, probe_key);
         proxy.set_awaits_upstreams(config.awaits_pbxs);
-        for (position, upstream) in upstreams.all() {
-            proxy.set_servers_of(position, upstream.known());
-        }
         let (hop_links, wanted_hops) = HopLinks::new(config.limits);
         let (outbound_connections, connect_requests) = OutboundConnections::new();
         let receiver = Arc::new(Receiver {
@@ -122,7 +111,8 @@ impl Dispatcher {
             hep: config.hep.clone().map(crate::hep::Hep::new),
             local,
             ports,
-            upstreams,
+            upstreams: UpstreamLinks::default(),
+            reloaded: watch::Sender::new(Arc::new(config.clone())),
             hop_links,
             outbound_connections,
             config,
@@ -160,6 +150,15 @@ impl Dispatcher {
         self.inner_address
     }
 
+    /// Returns the advertised inner address, by which the managers know this dispatcher.
+    pub fn name(&self) -> String {
+        self.receiver.local.inner().to_string()
+    }
+
+    pub fn reloader(&self) -> DispatcherReloader {
+        DispatcherReloader(self.receiver.clone())
+    }
+
     /// Whether at least one manager serves.
     pub fn live(&self) -> watch::Receiver<bool> {
         self.receiver.health.live()
@@ -182,7 +181,8 @@ impl Dispatcher {
         tasks.spawn(closing.clone().run_until_cancelled_owned(outbound_connections));
         let hops = open_hops(self.wanted_hops, receiver.clone(), tasks.clone(), closing.clone());
         tasks.spawn(closing.clone().run_until_cancelled_owned(hops));
-        let request = FollowDomainsRequest { upstream_domains: ruled_domains(&receiver.config) };
+        let config = receiver.reloaded.subscribe();
+        let request = move || FollowDomainsRequest { upstream_domains: ruled_domains(&config.borrow()) };
         let (listed, lists) = watch::channel(None);
         let waiting = shutdown.child_token();
         let domains = domains::follow(
@@ -191,7 +191,7 @@ impl Dispatcher {
             request,
             listed,
         );
-        let servers = servers::run(receiver.clone(), lists, waiting.clone());
+        let servers = Servers::new(receiver.clone()).run(lists, waiting.clone());
         tasks.spawn(closing.clone().run_until_cancelled_owned(domains));
         tasks.spawn(closing.clone().run_until_cancelled_owned(servers));
         // Already the first ping must not offer a listener whose address is at another host.
@@ -274,28 +274,6 @@ fn known_as(endpoint: &Endpoint, bound: SocketAddr) -> SocketAddr {
     }
 }
 
-/// Returns the default upstream, if there is one, and then the others.
-fn upstreams(
-    config: &DispatcherConfig,
-    local: &LocalAddresses,
-) -> Result<UpstreamLinks, DispatcherStartError> {
-    let default = config.upstream.iter().map(|upstream| (upstream, UpstreamOrigin::Default));
-    let others = config.domain_upstreams.iter().zip(1..);
-    let others = others.map(|((_, upstream), number)| (upstream, UpstreamOrigin::Listed(number)));
-    let links = UpstreamLinks::default();
-    for (position, (upstream, origin)) in default.chain(others).enumerate() {
-        if upstream.destination.over_tls() && upstream.tls.is_none() {
-            return Err(DispatcherStartError::UpstreamTrust);
-        }
-        let link = UpstreamLink::new(upstream.clone(), origin);
-        if let Some(address) = proxy::upstream::unfaced(&link.known(), local) {
-            return Err(DispatcherStartError::UpstreamFamily(address));
-        }
-        links.set(position, Arc::new(link));
-    }
-    Ok(links)
-}
-
 /// Returns the domains that have an upstream in the settings, if call rules apply to their calls. `*` stands for all domains.
 fn ruled_domains(config: &DispatcherConfig) -> Vec<String> {
     if !config.proxy.call_rules {
@@ -307,11 +285,9 @@ fn ruled_domains(config: &DispatcherConfig) -> Vec<String> {
     config.domain_upstreams.iter().flat_map(|(domains, _)| domains.clone()).collect()
 }
 
-/// Returns the TLS of all connections to upstreams and PBXs.
+/// Returns the TLS of the connections to PBXs. [`Servers`] reloads the files of the other upstreams.
 fn client_tls(config: &DispatcherConfig) -> Vec<Arc<tls::ExternalTls>> {
-    let others = config.domain_upstreams.iter().map(|(_, upstream)| upstream);
-    let of_upstreams = config.upstream.iter().chain(others).map(|upstream| &upstream.tls);
-    of_upstreams.chain([&config.added_upstream_tls, &config.pbx_tls]).flatten().cloned().collect()
+    config.added_upstream_tls.iter().chain(&config.pbx_tls).cloned().collect()
 }
 
 /// Receives at the UDP port of a public listener, if it has one.

@@ -17,6 +17,7 @@ pub mod metrics;
 pub mod origins;
 mod outbox;
 mod receiver;
+mod reload;
 mod status;
 mod tasks;
 pub mod topology;
@@ -30,5 +31,6 @@ pub use config::{
 };
 pub use dispatcher::Dispatcher;
 pub use proxy::local_addresses::ListenerProtocol;
+pub use reload::DispatcherReloader;
 pub use status::DispatcherStatus;
 pub use transport::DispatcherStartError;

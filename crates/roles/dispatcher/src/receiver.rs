@@ -17,6 +17,7 @@ use proxy::local_addresses::{Flow, LocalAddresses};
 use proxy::managers::{ManagerId, Pong};
 use proxy::{DropReason, Proxy, Queue, ServerAddress};
 use sip::{Frame, Framed, Instant, Message, Transport};
+use tokio::sync::watch;
 use tracing::{debug, info, trace};
 
 use crate::config::{DispatcherConfig, ManagerAddress};
@@ -41,7 +42,10 @@ pub struct Receiver {
     /// Locked for one message at a time, so messages are sent in the order of their arrival.
     pub proxy: Mutex<Proxy>,
     pub local: Arc<LocalAddresses>,
+    /// As at the start.
     pub config: DispatcherConfig,
+    /// The latest configuration. Read only the settings from it that a reload changes.
+    pub reloaded: watch::Sender<Arc<DispatcherConfig>>,
     pub metrics: Metrics,
     pub tracer: Tracer,
     pub connections: Connections,
@@ -190,7 +194,7 @@ impl Receiver {
 
     /// Whether connections from this address begin with a PROXY protocol header.
     pub fn is_proxy(&self, source: IpAddr) -> bool {
-        self.config.proxies.iter().any(|network| network.contains(&source.to_canonical()))
+        self.reloaded.borrow().proxies.iter().any(|network| network.contains(&source.to_canonical()))
     }
 
     /// Replaces the members. Returns the new links, which the caller must run.

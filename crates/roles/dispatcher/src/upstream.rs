@@ -5,13 +5,12 @@ use std::io;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
-use proxy::upstream::locate::Search;
-use proxy::upstream::servers::ServerList;
-use sip::Transport;
+use proxy::local_addresses::LocalAddresses;
 use tokio::net::TcpStream;
 
-use crate::config::UpstreamConfig;
+use crate::config::{DispatcherConfig, UpstreamConfig};
 use crate::metrics::UpstreamMetrics;
+use crate::transport::DispatcherStartError;
 
 pub mod port_check;
 
@@ -34,6 +33,28 @@ pub enum UpstreamOrigin {
     Listed(usize),
     /// In the entry of the PBX of this domain.
     Pbx(String),
+}
+
+/// Returns the upstreams of the settings: the default upstream, if there is one, and then the others.
+pub(crate) fn configured(
+    config: &DispatcherConfig,
+) -> impl Iterator<Item = (&UpstreamConfig, UpstreamOrigin)> {
+    let default = config.upstream.iter().map(|upstream| (upstream, UpstreamOrigin::Default));
+    let others = config.domain_upstreams.iter().zip(1..);
+    default.chain(others.map(|((_, upstream), number)| (upstream, UpstreamOrigin::Listed(number))))
+}
+
+/// Rejects an upstream of the settings to which the dispatcher cannot send.
+pub(crate) fn check(config: &DispatcherConfig, local: &LocalAddresses) -> Result<(), DispatcherStartError> {
+    for (upstream, _) in configured(config) {
+        if upstream.destination.over_tls() && upstream.tls.is_none() {
+            return Err(DispatcherStartError::UpstreamTrust);
+        }
+        if let Some(address) = proxy::upstream::unfaced(&upstream.known(), local) {
+            return Err(DispatcherStartError::UpstreamFamily(address));
+        }
+    }
+    Ok(())
 }
 
 impl UpstreamLinks {
@@ -79,15 +100,6 @@ impl UpstreamLink {
         });
         metrics.set_live(true);
         UpstreamLink { config, origin, metrics }
-    }
-
-    /// Returns the servers that the configuration names by address.
-    pub fn known(&self) -> ServerList {
-        Search::new(&self.config.destination, self.transports()).found()
-    }
-
-    pub fn transports(&self) -> &'static [Transport] {
-        if self.config.tls.is_some() { dns::TRANSPORTS } else { dns::PLAIN_TRANSPORTS }
     }
 
     /// Opens TLS to a server, which must have a certificate for the configured name, not for the one that the DNS returned (RFC 5922

@@ -19,6 +19,7 @@ mod catalogue;
 mod commits;
 pub mod driver;
 mod other_groups;
+mod reload;
 mod splits;
 #[cfg(test)]
 pub(crate) mod testing;

@@ -11,7 +11,7 @@ use crate::auth::identity::{self, Authenticator, Claim};
 use crate::auth::{
     Authorisation, AuthorisationRequest, BillingDecision, LoginFailure, LoginRefused, Proof, Subject,
 };
-use crate::config::AgentConfig;
+use crate::config::{AgentConfig, AgentLimits};
 use crate::context::{AgentOutput, Context};
 use crate::features::vouches::lookups::VouchLookups;
 use crate::requests::intent::{ClientRequest, Intent};
@@ -41,6 +41,16 @@ impl Senders {
             vouches: VouchLookups::default(),
             rates: RateLimiter::new(limits.requests_per_account, limits.requesting_accounts),
             wrong_passwords: RateLimiter::new(limits.wrong_passwords, limits.requesting_accounts),
+        }
+    }
+
+    /// Begins the counts of a changed rate anew.
+    pub fn set_rates(&mut self, before: &AgentLimits, newer: &AgentLimits) {
+        if newer.requests_per_account != before.requests_per_account {
+            self.rates = RateLimiter::new(newer.requests_per_account, before.requesting_accounts);
+        }
+        if newer.wrong_passwords != before.wrong_passwords {
+            self.wrong_passwords = RateLimiter::new(newer.wrong_passwords, before.requesting_accounts);
         }
     }
 

@@ -47,10 +47,15 @@ impl Proxy {
     pub fn set_added_upstreams(&mut self, added: &[AddedUpstream], now: Instant) -> Vec<Option<usize>> {
         let positions = self.upstreams.set_added(added, &self.settings, &self.local, now);
         self.update_pbx_addresses();
-        if self.observer.is_none() && self.settings.observe_calls && !added.is_empty() {
+        self.start_observer();
+        positions
+    }
+
+    /// Begins to observe calls when the first upstream appears.
+    pub(super) fn start_observer(&mut self) {
+        if self.observer.is_none() && self.settings.observe_calls && !self.upstreams.is_empty() {
             self.observer = Some(Observer::new(&self.settings, self.observer_seed));
         }
-        positions
     }
 
     /// Returns the position of an upstream with a server at this address.

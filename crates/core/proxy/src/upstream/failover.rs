@@ -136,6 +136,10 @@ impl<R: Clone> Failover<R> {
         }
     }
 
+    pub fn set_max_of_source(&mut self, requests: usize) {
+        self.shares.set_max_of_source(requests);
+    }
+
     /// Adds a request and sends it to the first of these servers. A retransmission goes to the server that responded; without a
     /// response it is ignored, because this proxy retransmits itself.
     pub fn admit(

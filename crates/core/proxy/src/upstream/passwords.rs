@@ -19,6 +19,7 @@ use crate::throttle::Admission;
 
 pub(crate) struct PasswordAttempts {
     burst: u32,
+    max_entries: usize,
     counts: RateLimiter<(AccountHash, SourceNetwork)>,
     /// The SUBSCRIBEs that have passed beyond `counts`.
     further_keys: RateLimiter<(AccountHash, SourceNetwork)>,
@@ -55,6 +56,7 @@ impl PasswordAttempts {
     pub fn new(rate: Rate, max_entries: usize) -> PasswordAttempts {
         PasswordAttempts {
             burst: rate.burst,
+            max_entries,
             counts: RateLimiter::new(rate, max_entries),
             further_keys: RateLimiter::new(Rate { burst: MAX_KEYS, ..rate }, max_entries),
             refused: Cache::new(max_entries),
@@ -63,6 +65,13 @@ impl PasswordAttempts {
             open: Cache::new(MAX_REQUESTS),
             admitted: Cache::new(MAX_REQUESTS),
         }
+    }
+
+    /// Begins all counts anew. Registered phones stay exempt.
+    pub fn set_rate(&mut self, rate: Rate) {
+        self.burst = rate.burst;
+        self.counts = RateLimiter::new(rate, self.max_entries);
+        self.further_keys = RateLimiter::new(Rate { burst: MAX_KEYS, ..rate }, self.max_entries);
     }
 
     /// Counts a request for the upstream with this position, and returns whether it is admitted.

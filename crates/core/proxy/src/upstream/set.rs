@@ -20,7 +20,7 @@ use crate::branch::Key;
 use crate::forward::route_uri;
 use crate::hop::Hops;
 use crate::local_addresses::LocalAddresses;
-use crate::settings::{AddedUpstream, ProxySettings};
+use crate::settings::{AddedUpstream, DomainUpstream, ProxySettings};
 
 /// Indexed by position; see [`ProxySettings::domain_upstreams`]. Added upstreams follow those of the settings.
 pub struct Upstreams {
@@ -46,7 +46,7 @@ pub type Positions = SmallVec<[usize; 2]>;
 
 /// The parameter of a Record-Route with a domain of the dialog's upstream. Within a dialog From may have any host.
 const DOMAIN: &str = "domain";
-/// The parameter of a Record-Route with the [`server_id`] of an added upstream.
+/// The parameter of a Record-Route with the [`server_id`] of the upstream.
 const SERVER: &str = "pbx";
 /// Includes removed upstreams. A further server is not used.
 const MAX_UPSTREAMS: usize = 4_096;
@@ -56,18 +56,10 @@ const LAST_CALLS: Duration = Duration::from_secs(24 * 3_600);
 impl Upstreams {
     /// `probe_key` is random.
     pub fn new(settings: &ProxySettings, local: &LocalAddresses, probe_key: u64) -> Upstreams {
-        let default = settings.has_upstream.then(|| (Vec::new(), settings.has_upstream_tls));
-        let others = settings.domain_upstreams.iter().map(|other| (other.domains.clone(), other.has_tls));
-        let upstreams = default
-            .into_iter()
-            .chain(others)
-            .zip(0..)
-            .map(|((domains, has_tls), at)| Upstream::new(settings, domains, has_tls, probe_key ^ at))
-            .collect();
         let mut set = Upstreams {
-            upstreams,
+            upstreams: Vec::new(),
             probe_key,
-            default: settings.has_upstream.then_some(0),
+            default: None,
             sole: None,
             entries: Vec::new(),
             has_vouching: false,
@@ -76,8 +68,39 @@ impl Upstreams {
             by_server: BTreeMap::new(),
             by_address: BTreeMap::new(),
         };
-        set.index_domains(local);
+        set.set_configured(settings, local, Instant(0));
         set
+    }
+
+    /// Replaces the upstreams of the settings. Returns the position of each, beginning with the default upstream.
+    pub fn set_configured(
+        &mut self,
+        settings: &ProxySettings,
+        local: &LocalAddresses,
+        now: Instant,
+    ) -> Vec<Option<usize>> {
+        let mut positions = Vec::new();
+        self.default = None;
+        if settings.has_upstream {
+            let default = DomainUpstream {
+                server: settings.upstream_server.clone(),
+                domains: Vec::new(),
+                has_tls: settings.has_upstream_tls,
+            };
+            self.default = self.configure(&default, settings);
+            positions.push(self.default);
+        }
+        for listed in &settings.domain_upstreams {
+            positions.push(self.configure(listed, settings));
+        }
+        for (position, upstream) in self.upstreams.iter_mut().enumerate() {
+            if upstream.standing == Standing::Configured && !positions.contains(&Some(position)) {
+                remove(upstream, now);
+            }
+        }
+        self.index_domains(local);
+        self.index_addresses();
+        positions
     }
 
     /// Replaces the added upstreams. Returns the position of each.
@@ -94,8 +117,7 @@ impl Upstreams {
                 upstream.standing = Standing::Added;
                 upstream.domains.clear();
             } else if upstream.standing == Standing::Added {
-                upstream.standing = Standing::Removed { until: now + LAST_CALLS };
-                upstream.health.suspend();
+                remove(upstream, now);
             }
         }
         self.entries.clear();
@@ -200,7 +222,8 @@ impl Upstreams {
 
     /// Returns the upstream for a request of a phone.
     pub fn of_request(&self, request: &Message, local: &LocalAddresses) -> Option<usize> {
-        if self.by_domain.is_empty() && self.by_server.is_empty() {
+        let has_only_default = self.upstreams.len() == usize::from(self.default.is_some());
+        if has_only_default {
             return self.default;
         }
         if let Some(position) = self.of_dialog(request) {
@@ -256,11 +279,10 @@ impl Upstreams {
     pub fn parameter(&self, position: usize) -> String {
         let Upstream { domains, server_id, .. } = &self[position];
         match domains.first() {
-            Some(domain) if server_id.is_empty() => format!(";{DOMAIN}={domain}"),
             // The domain serves a dispatcher that has started after the server was renamed.
             Some(domain) => format!(";{DOMAIN}={domain};{SERVER}={server_id}"),
-            None if self.by_domain.is_empty() => String::new(),
-            None => format!(";{DOMAIN}=default"),
+            None if self.by_domain.is_empty() => format!(";{SERVER}={server_id}"),
+            None => format!(";{DOMAIN}=default;{SERVER}={server_id}"),
         }
     }
 
@@ -268,20 +290,23 @@ impl Upstreams {
     fn of_dialog(&self, request: &Message) -> Option<usize> {
         request.to().ok()?.tag().filter(|_| request.method() != Method::Register)?;
         let mut routes = request.values(Name::Route).filter_map(route_uri).map(|uri| uri.params);
-        let recorded = routes.find(|params| params.get(DOMAIN).is_some() || Hops::is_named(*params))?;
-        // A dialog without a domain began while the default upstream was the only upstream.
-        let Some(domain) = recorded.get(DOMAIN).flatten() else { return self.default };
+        let recorded = routes.find(|params| {
+            params.get(SERVER).is_some() || params.get(DOMAIN).is_some() || Hops::is_named(*params)
+        })?;
         let server = recorded.get(SERVER).flatten().and_then(|id| self.by_server.get(id)).copied();
-        server.filter(|at| self[*at].standing != Standing::Vacant).or_else(|| self.of_domain(domain))
+        if let Some(position) = server.filter(|at| self[*at].standing != Standing::Vacant) {
+            return Some(position);
+        }
+        match recorded.get(DOMAIN).flatten() {
+            Some(domain) => self.of_domain(domain),
+            // A dialog without a domain began while the default upstream was the only upstream.
+            None => self.default,
+        }
     }
 
     /// Adds an entry. Returns the position of its server.
     fn add(&mut self, entry: &AddedUpstream, settings: &ProxySettings) -> Option<usize> {
-        let id = server_id(&entry.server);
-        let position = match self.by_server.get(&id) {
-            Some(position) => *position,
-            None => self.add_server(id, settings)?,
-        };
+        let position = self.position_for(server_id(&entry.server), settings)?;
         let upstream = &mut self.upstreams[position];
         upstream.has_tls = entry.has_tls;
         upstream.domains.extend(entry.domains.iter().cloned());
@@ -289,15 +314,29 @@ impl Upstreams {
         Some(position)
     }
 
-    fn add_server(&mut self, id: String, settings: &ProxySettings) -> Option<usize> {
+    /// Adds or updates an upstream of the settings. Returns its position.
+    fn configure(&mut self, listed: &DomainUpstream, settings: &ProxySettings) -> Option<usize> {
+        // Several upstreams and a PBX may name one server, each with its own CA.
+        let domain = listed.domains.first().map_or("", String::as_str);
+        let position = self.position_for(server_id(&format!("{domain} {}", listed.server)), settings)?;
+        let upstream = &mut self.upstreams[position];
+        upstream.standing = Standing::Configured;
+        upstream.has_tls = listed.has_tls;
+        upstream.domains.clone_from(&listed.domains);
+        Some(position)
+    }
+
+    /// Returns the position of a server, and adds the server if it is new.
+    fn position_for(&mut self, id: String, settings: &ProxySettings) -> Option<usize> {
+        if let Some(position) = self.by_server.get(&id) {
+            return Some(*position);
+        }
         let vacant = self.upstreams.iter().position(|upstream| upstream.standing == Standing::Vacant);
         let position = vacant.unwrap_or(self.upstreams.len());
         if position >= MAX_UPSTREAMS {
             return None;
         }
-        let mut upstream = Upstream::new(settings, Vec::new(), false, self.probe_key ^ position as u64);
-        upstream.standing = Standing::Added;
-        upstream.server_id.clone_from(&id);
+        let upstream = Upstream::new(settings, id.clone(), self.probe_key ^ position as u64);
         match self.upstreams.get_mut(position) {
             Some(former) => {
                 self.by_server.remove(&former.server_id);
@@ -337,6 +376,11 @@ impl IndexMut<usize> for Upstreams {
     fn index_mut(&mut self, position: usize) -> &mut Upstream {
         &mut self.upstreams[position]
     }
+}
+
+fn remove(upstream: &mut Upstream, now: Instant) {
+    upstream.standing = Standing::Removed { until: now + LAST_CALLS };
+    upstream.health.suspend();
 }
 
 /// Returns a short name of a server that is the same at every dispatcher.

@@ -40,6 +40,11 @@ impl Shares {
         }
     }
 
+    /// Changes the limit of each source. Requests that were admitted stay.
+    pub fn set_max_of_source(&mut self, requests: usize) {
+        self.max_of_source = Shares::new(self.max.requests, self.max.bytes, requests).max_of_source;
+    }
+
     pub fn take(&mut self, cost: Cost) -> Result<(), NoRoom> {
         let after = self.taken.with(cost.bytes);
         if after.exceeds(self.max) {

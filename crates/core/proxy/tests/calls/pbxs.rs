@@ -73,6 +73,80 @@ fn a_call_stays_at_its_server_when_the_entry_is_changed_or_removed() {
 }
 
 #[test]
+fn a_call_stays_at_its_server_when_a_reload_changes_or_removes_the_upstream() {
+    for (has_upstream, next) in [(true, server(OTHER_PBX)), (false, None)] {
+        let mut lab = Lab::with_upstream(1);
+        lab.receive(&call_of("alice@lab.test"), udp(PHONE));
+        let (_, invite) = lab.sent.to_servers.pop().unwrap();
+        let routes: Vec<_> =
+            invite.values(Name::RecordRoute).map(|route| str::from_utf8(route).unwrap()).collect();
+
+        let newer =
+            ProxySettings { has_upstream, upstream_server: OTHER_PBX.into(), ..ProxySettings::default() };
+        for position in lab.proxy.reload(&newer, NOW) {
+            lab.proxy.set_servers_of(position.unwrap(), servers(OTHER_PBX));
+        }
+
+        lab.receive(&parse(ResponseWriter::new(&invite, 200).to_tag("b").finish()), udp(PBX));
+        assert_eq!(lab.statuses(), [200]);
+        assert_eq!(lab.server_for(&in_dialog("BYE", [routes[1], routes[0]])), server(PBX));
+        assert_eq!(lab.server_for(&call_of("bob@lab.test")), next);
+    }
+}
+
+#[test]
+fn a_reload_adds_an_upstream_beside_a_pbx_and_keeps_it_when_the_pbxs_change() {
+    let mut lab = Lab::with_entry(1, entry(PBX));
+    let listed =
+        DomainUpstream { server: OTHER_PBX.into(), domains: vec!["other.test".into()], has_tls: false };
+    let newer = ProxySettings { domain_upstreams: vec![listed], ..ProxySettings::default() };
+
+    assert_eq!(lab.proxy.reload(&newer, NOW), [Some(1)]);
+    lab.proxy.set_servers_of(1, servers(OTHER_PBX));
+    lab.set_entries(&[entry(PBX)]);
+    assert_eq!(lab.proxy.reload(&newer, NOW), [Some(1)]);
+
+    assert_eq!(lab.server_for(&call_of("101@lab.test")), server(PBX));
+    assert_eq!(lab.server_for(&call_of("101@other.test")), server(OTHER_PBX));
+}
+
+#[test]
+fn a_reload_changes_rates_and_trusted_peers_and_keeps_the_counts_of_an_unchanged_rate() {
+    let mut lab = Lab::with_upstream(1);
+    let mut newer = ProxySettings { has_upstream: true, ..ProxySettings::default() };
+    newer.limits.requests_per_source = sip::Rate { per_second: 1.0, burst: 1 };
+    let mut passes = |settings: &ProxySettings, number| {
+        lab.proxy.reload(settings, NOW);
+        lab.server_for(&numbered(&call_of("alice@lab.test"), number)).is_some()
+    };
+
+    assert!(passes(&newer, 1));
+    assert!(!passes(&newer, 2));
+    newer.trusted_peers = vec!["198.51.100.0/24".parse().unwrap()];
+    assert!(passes(&newer, 3));
+    newer.trusted_peers.clear();
+    assert!(!passes(&newer, 4));
+}
+
+#[test]
+fn a_lowered_window_refuses_new_requests_and_keeps_the_pending_requests() {
+    let mut lab = Lab::new(1, ProxySettings::default());
+    let subscribe = request("SUBSCRIBE", "sip:bob@lab.test", "alice@lab.test", "Event: presence\r\n");
+    for number in 0..12 {
+        lab.receive(&numbered(&subscribe, number), udp(PHONE));
+    }
+    let mut newer = ProxySettings::default();
+    newer.limits.window = 10;
+
+    lab.proxy.reload(&newer, NOW);
+    lab.receive(&numbered(&subscribe, 12), udp(PHONE));
+    lab.proxy.handle_timeout(NOW + newer.timings.manager_timeout, &mut lab.sent);
+
+    assert_eq!(lab.statuses(), [503]);
+    assert_eq!(lab.proxy.pending_at_managers(), 12);
+}
+
+#[test]
 fn a_removed_pbx_cancels_its_call_but_starts_none_and_gets_no_probes() {
     let mut lab = Lab::with_entry(1, entry(PBX));
     let (register, _) = lab.register(udp(PHONE));

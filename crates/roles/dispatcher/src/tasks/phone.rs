@@ -157,7 +157,8 @@ impl Phone {
 
     /// Records the phone that a trusted reverse proxy names in the handshake of a WebSocket, to count its wrong passwords.
     pub fn note_client(&self, headers: &HeaderMap) {
-        let settings = &self.receiver.config.proxy;
+        let config = self.receiver.reloaded.borrow().clone();
+        let settings = &config.proxy;
         let is_proxy = |address: IpAddr| {
             let mut networks = settings.reverse_proxies.iter().chain(&settings.trusted_peers);
             networks.any(|network| network.contains(&address.to_canonical()))

@@ -1,12 +1,12 @@
 //! Keeps the proxy's upstreams and peers up to date: follows their servers in the DNS, and adds and removes the upstreams that the
-//! managers list.
+//! settings and the managers list.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use dns::{Dns, FoundServers};
 use futures_util::StreamExt;
-use futures_util::future::{AbortHandle, Abortable, BoxFuture, abortable};
+use futures_util::future::{AbortHandle, Abortable, BoxFuture, OptionFuture, abortable};
 use futures_util::stream::FuturesUnordered;
 use proto::v1::{AddedDomains, UpstreamPbx};
 use proxy::AddedUpstream;
@@ -17,15 +17,18 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::config::UpstreamConfig;
+use crate::config::{DispatcherConfig, UpstreamConfig};
 use crate::receiver::Receiver;
-use crate::upstream::{UpstreamLink, UpstreamOrigin};
+use crate::upstream::{UpstreamLink, UpstreamOrigin, configured};
 
-struct Servers {
+pub struct Servers {
     receiver: Arc<Receiver>,
     dns: Dns,
     /// All searches run in one task, so an aborted search cannot set the servers of the next upstream at its position.
     searches: FuturesUnordered<Abortable<BoxFuture<'static, ()>>>,
+    config: watch::Receiver<Arc<DispatcherConfig>>,
+    /// The upstreams of the settings, each with its search.
+    configured: Vec<(Arc<UpstreamLink>, AbortHandle)>,
     /// The upstreams that the managers list, by position.
     added: BTreeMap<usize, Added>,
     /// The last known kind of each listed server.
@@ -38,40 +41,83 @@ struct Added {
     search: AbortHandle,
 }
 
-/// Applies each change of `listed`, and cancels `waiting` after the first change.
-pub async fn run(
-    receiver: Arc<Receiver>,
-    mut listed: watch::Receiver<Option<AddedDomains>>,
-    waiting: CancellationToken,
-) {
-    let dns = receiver.config.limits.dns(&receiver.config.name_servers);
-    let mut servers = Servers {
-        receiver: receiver.clone(),
-        dns,
-        searches: FuturesUnordered::new(),
-        added: BTreeMap::new(),
-        kinds: BTreeMap::new(),
-    };
-    for (position, link) in receiver.upstreams.all() {
-        servers.start(follow_upstream(position, link, servers.dns.clone(), receiver.clone()));
+impl Servers {
+    /// Gives the proxy the servers that the settings name by address, so call this before the first request is read.
+    pub fn new(receiver: Arc<Receiver>) -> Servers {
+        let mut servers = Servers {
+            receiver: receiver.clone(),
+            dns: receiver.config.limits.dns(&receiver.config.name_servers),
+            searches: FuturesUnordered::new(),
+            config: receiver.reloaded.subscribe(),
+            configured: Vec::new(),
+            added: BTreeMap::new(),
+            kinds: BTreeMap::new(),
+        };
+        servers.apply_config();
+        for (position, destination) in receiver.config.peer_servers.iter().enumerate() {
+            servers.start(follow_peer(position, destination.clone(), servers.dns.clone(), receiver.clone()));
+        }
+        servers
     }
-    for (position, destination) in receiver.config.peer_servers.iter().enumerate() {
-        servers.start(follow_peer(position, destination.clone(), servers.dns.clone(), receiver.clone()));
-    }
-    loop {
-        tokio::select! {
-            Ok(()) = listed.changed() => {
-                let added = listed.borrow_and_update().clone();
-                servers.apply(&added.unwrap_or_default());
-                waiting.cancel();
+
+    /// Applies each reload and each change of `listed`, and cancels `waiting` after the first such change.
+    pub async fn run(
+        mut self,
+        mut listed: watch::Receiver<Option<AddedDomains>>,
+        waiting: CancellationToken,
+    ) {
+        loop {
+            tokio::select! {
+                Ok(()) = listed.changed() => {
+                    let added = listed.borrow_and_update().clone();
+                    self.apply(&added.unwrap_or_default());
+                    waiting.cancel();
+                }
+                Ok(()) = self.config.changed() => self.apply_config(),
+                Some(_) = self.searches.next() => {}
+                else => return,
             }
-            Some(_) = servers.searches.next() => {}
-            else => return,
         }
     }
-}
 
-impl Servers {
+    /// Changes settings and upstreams under one lock, so that no request finds a new upstream without its link.
+    fn apply_config(&mut self) {
+        let config = self.config.borrow_and_update().clone();
+        let receiver = self.receiver.clone();
+        let mut proxy = receiver.proxy.lock();
+        let positions = proxy.reload(&config.proxy_settings(), receiver.now());
+        let silent = proxy.silent_upstreams();
+
+        for (link, search) in self.configured.drain(..) {
+            search.abort();
+            // A gauge cannot be removed, and a 0 would keep its alert firing.
+            link.metrics.set_live(true);
+        }
+        for ((upstream, origin), position) in configured(&config).zip(positions) {
+            let link = Arc::new(UpstreamLink::new(upstream.clone(), origin));
+            let Some(position) = position else {
+                warn!(
+                    upstream = link.name(),
+                    "An upstream gets no requests, because there are too many: remove unused PBXs"
+                );
+                continue;
+            };
+            link.metrics.set_live(silent.iter().all(|(at, _)| *at != position));
+            // An unchanged name keeps its servers until the new search has a result.
+            let known = upstream.known();
+            if !known.is_empty() {
+                proxy.set_servers_of(position, known);
+            }
+            receiver.upstreams.set(position, link.clone());
+            let following = follow_upstream(position, link.clone(), self.dns.clone(), receiver.clone());
+            let refreshing = OptionFuture::from(upstream.tls.clone().map(ExternalTls::keep_fresh));
+            let search = self.start(async move {
+                tokio::join!(following, refreshing);
+            });
+            self.configured.push((link, search));
+        }
+    }
+
     fn start(&self, search: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
         let search: BoxFuture<'static, ()> = Box::pin(search);
         let (search, handle) = abortable(search);
@@ -108,7 +154,7 @@ impl Servers {
             info!(upstream = server, "A PBX is added as an upstream");
             let origin = UpstreamOrigin::Pbx(domains.into_iter().next().unwrap_or_default());
             let link = Arc::new(UpstreamLink::new(config, origin));
-            proxy.set_servers_of(position, link.known());
+            proxy.set_servers_of(position, link.config.known());
             receiver.upstreams.set(position, link.clone());
             let search =
                 self.start(follow_upstream(position, link.clone(), self.dns.clone(), receiver.clone()));
@@ -164,7 +210,7 @@ fn read(pbx: &UpstreamPbx, tls: Option<&Arc<ExternalTls>>) -> Option<(AddedUpstr
 
 async fn follow_upstream(position: usize, link: Arc<UpstreamLink>, dns: Dns, receiver: Arc<Receiver>) {
     let upstream = link.name();
-    let mut known = link.known();
+    let mut known = link.config.known();
     let store = |found: &FoundServers| {
         if found.servers.is_empty() {
             warn!(
@@ -177,7 +223,7 @@ async fn follow_upstream(position: usize, link: Arc<UpstreamLink>, dns: Dns, rec
         if let Some(address) = proxy::upstream::unfaced(&found.servers, &receiver.local) {
             warn!(upstream, %address, "No listener can send to the upstream: add an address of its family to `dispatcher.listen`");
         }
-        // The upstreams of the settings are checked at the start.
+        // The upstreams of the settings are checked when they are read.
         if matches!(link.origin, UpstreamOrigin::Pbx(_))
             && let Some(address) =
                 found.servers.addresses().find(|address| receiver.local.listener(*address).is_some())
@@ -190,7 +236,7 @@ async fn follow_upstream(position: usize, link: Arc<UpstreamLink>, dns: Dns, rec
             receiver.proxy.lock().set_servers_of(position, known.clone());
         }
     };
-    dns.follow(&link.config.destination, link.transports(), store).await;
+    dns.follow(&link.config.destination, link.config.transports(), store).await;
 }
 
 /// The last servers stay while the DNS names no server. The managers log that.

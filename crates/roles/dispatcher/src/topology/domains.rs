@@ -48,7 +48,7 @@ struct Lists {
 pub async fn follow(
     cluster: Arc<Cluster>,
     internal_tls: InternalTls,
-    request: FollowDomainsRequest,
+    request: impl Fn() -> FollowDomainsRequest,
     listed: watch::Sender<Option<AddedDomains>>,
 ) {
     let mut members = cluster.members();
@@ -69,6 +69,7 @@ pub async fn follow(
             listed.send_replace(Some(AddedDomains::default()));
         }
         let id = cluster.id();
+        let request = request();
         if cluster.level() >= LEVEL
             && let Ok(Some(opened)) = timeout(FIRST_LIST, open_any(addresses, &request, &internal_tls)).await
         {

@@ -27,6 +27,8 @@ pub struct Connections {
 
 #[derive(Default)]
 struct Table {
+    max_open: usize,
+    max_per_source: usize,
     open: HashMap<u64, Connection>,
     sources: HashMap<IpAddr, usize>,
 }
@@ -51,8 +53,19 @@ impl Connections {
             budget: Arc::new(Budget::new(limits.connection_queues)),
             partial_messages: Arc::new(Budget::new(limits.partial_messages)),
             next: AtomicU64::new(first),
-            table: RwLock::default(),
+            table: RwLock::new(Table {
+                max_open: limits.connections,
+                max_per_source: limits.connections_per_source,
+                ..Table::default()
+            }),
         }
+    }
+
+    /// Changes the limits of the number of connections. Open connections stay.
+    pub fn set_limits(&self, limits: &SocketLimits) {
+        let mut table = self.table.write();
+        table.max_open = limits.connections;
+        table.max_per_source = limits.connections_per_source;
     }
 
     /// Adds a connection; returns `None` at the limit of all connections or of this source.
@@ -68,7 +81,7 @@ impl Connections {
     fn add(&self, source: IpAddr, queue: usize) -> Option<Connection> {
         let mut table = self.table.write();
         let from_source = table.sources.get(&source).copied().unwrap_or(0);
-        if table.open.len() >= self.limits.connections || from_source >= self.limits.connections_per_source {
+        if table.open.len() >= table.max_open || from_source >= table.max_per_source {
             return None;
         }
         let connection = Connection {
@@ -94,9 +107,8 @@ impl Connections {
     pub fn attribute(&self, number: u64, source: IpAddr) -> bool {
         let mut table = self.table.write();
         let from_source = table.sources.get(&source).copied().unwrap_or(0);
-        let Some(connection) =
-            table.open.get_mut(&number).filter(|_| from_source < self.limits.connections_per_source)
-        else {
+        let has_room = from_source < table.max_per_source;
+        let Some(connection) = table.open.get_mut(&number).filter(|_| has_room) else {
             return false;
         };
         let proxy = std::mem::replace(&mut connection.source, source);

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use dispatcher::{Dispatcher, DispatcherConfig, DispatcherStatus, ManagerAddress};
+use dispatcher::{Dispatcher, DispatcherConfig, DispatcherReloader, DispatcherStatus, ManagerAddress};
 use sip::{Frame, Message, MessageLimits, Method, Name, ResponseWriter, Secret, StreamFramer};
 use tls::{InternalTls, Protocol};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -26,6 +26,7 @@ pub struct Running {
     pub inner: SocketAddr,
     pub has_manager: watch::Receiver<bool>,
     pub status: DispatcherStatus,
+    pub reloader: DispatcherReloader,
     pub drain: CancellationToken,
     pub shutdown: CancellationToken,
     pub task: JoinHandle<()>,
@@ -38,8 +39,9 @@ impl Running {
         let (public, inner, has_manager) = (listeners[0], dispatcher.inner(), dispatcher.live());
         let (status, drain, shutdown) =
             (dispatcher.status(), CancellationToken::new(), CancellationToken::new());
+        let reloader = dispatcher.reloader();
         let task = tokio::spawn(dispatcher.serve_until(drain.clone(), shutdown.clone()));
-        Running { public, listeners, inner, has_manager, status, drain, shutdown, task }
+        Running { public, listeners, inner, has_manager, status, reloader, drain, shutdown, task }
     }
 
     pub async fn live(&mut self) {

@@ -45,6 +45,23 @@ async fn a_registration_goes_to_the_upstream_over_tcp() {
 }
 
 #[tokio::test]
+async fn a_reload_replaces_the_upstream_unless_no_listener_can_send_to_the_new_upstream() {
+    let manager = FakeManager::start().await;
+    let [phone, first, second] = [Phone::new().await, Phone::new().await, Phone::new().await];
+    let server = Running::start(before(&manager, &first.address().to_string())).await;
+
+    assert!(server.reloader.apply(before(&manager, &format!("[::1]:{}", first.address().port()))).is_err());
+    phone.send(request(Method::Register, "UDP", phone.address(), "1"), server.public).await;
+    while first.receive().await.0.method() != Method::Register {}
+
+    server.reloader.apply(before(&manager, &second.address().to_string())).unwrap();
+    // The test has one thread, and the task that applies the reload is ready to run.
+    tokio::task::yield_now().await;
+    phone.send(request(Method::Register, "UDP", phone.address(), "2"), server.public).await;
+    while second.receive().await.0.method() != Method::Register {}
+}
+
+#[tokio::test]
 async fn an_ambiguous_response_does_not_reach_the_upstream() {
     let manager = FakeManager::start().await;
     let (upstream, phone) = (Phone::new().await, Phone::new().await);

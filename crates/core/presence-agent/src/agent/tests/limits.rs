@@ -4,11 +4,22 @@ use presence::status::Status;
 
 use crate::agent::testing::{Manager, config, now};
 use crate::api::ApiReply;
+use crate::config::AgentLimits;
 use crate::shard::Bound;
 use crate::values::Now;
 
 const BODY: &str = "<presence xmlns=\"urn:ietf:params:xml:ns:pidf\" entity=\"sip:bob@lab.test\">\
     <tuple id=\"a\"><status><basic>open</basic></status></tuple></presence>";
+
+#[test]
+fn a_reload_changes_quotas_but_not_the_sizes_of_tables() {
+    let mut manager = Manager::start(config(true), None);
+
+    manager.agent.set_limits(&AgentLimits { document: 10, pending: 0, ..AgentLimits::default() }, 1);
+
+    assert_eq!(manager.request("PUBLISH sip:bob@lab.test", "", BODY), 413);
+    assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", "", ""), 200);
+}
 
 #[test]
 fn a_notify_and_its_retransmission_wait_until_they_are_allowed() {
