@@ -24,7 +24,7 @@ Prints `ok`, or one line for each problem and exits with 2.")]
 pub struct Args {
     #[command(flatten)]
     config: RoleArgs,
-    /// The role to check [default: each role that has settings in the file]
+    /// The role to check [default: each role that has settings in the file, or `up` if no setting connects separate roles]
     #[arg(long, value_enum)]
     role: Option<Role>,
 }
@@ -55,17 +55,35 @@ fn examine(args: &Args) -> anyhow::Result<()> {
     let (mut settings, mut problems) = args.config.read()?;
     settings.warnings.iter().for_each(|warning| eprintln!("vedette: {warning}"));
     settings.dispatcher.assume_found();
-    if args.role == Some(Role::Up) {
+    let mut role = args.role;
+    if role.is_none() && !connects_roles(&settings) {
+        eprintln!("vedette: checking the settings for `vedette up`; --role selects another role");
+        role = Some(Role::Up);
+    }
+    if role == Some(Role::Up) {
         problems.take(up::assume_started(&mut settings), ());
     }
     match settings.tls.internal_tls() {
         Ok(internal_tls) => settings.internal_tls = internal_tls,
         Err(error) => problems.refuse("tls".into(), format!("{error:#}")),
     }
-    for role in chosen(args.role, &settings) {
+    for role in chosen(role, &settings) {
         problems.take(check(role, &settings), ());
     }
     problems.end()
+}
+
+/// Returns whether a setting is given that only separate processes need: `up` chooses these values itself.
+fn connects_roles(settings: &Settings) -> bool {
+    let Settings { dispatcher, manager, auth, tls, .. } = settings;
+    dispatcher.inner.is_some()
+        || !dispatcher.directory.is_empty()
+        || !manager.name.is_empty()
+        || manager.data.is_some()
+        || auth.listen.is_some()
+        || tls.cert.is_some()
+        || has_settings(Role::Manager, settings)
+        || has_settings(Role::Http, settings)
 }
 
 fn chosen(role: Option<Role>, settings: &Settings) -> Vec<Role> {
@@ -180,6 +198,7 @@ mod tests {
         let up = ["--config", packaged, "--role", "up"];
 
         assert!(examined(&up).is_empty(), "{:?}", examined(&up));
+        assert_eq!(examined(&["--config", packaged]), [""; 0]);
         let found =
             examined(&[&up[..], &["--set=auth.accounts=/none.toml", "--set=dispatcher.listen=[]"]].concat());
         assert!(found.len() == 1 && found[0].contains("/none.toml"), "{found:?}");
@@ -198,7 +217,8 @@ mod tests {
         }
         assert_eq!(found.len(), named.len(), "{found:#?}");
 
-        let found = examined(&["--set=dispatcher.listen=127.0.0.1:5060"]);
+        let found = examined(&["--set=dispatcher.inner=127.0.0.1:7000"]);
+        assert!(!found.is_empty());
         assert!(found.iter().all(|line| !line.contains("`manager.")), "{found:#?}");
     }
 

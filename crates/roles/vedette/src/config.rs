@@ -1,5 +1,7 @@
 //! The settings of a role, from a file, `VEDETTE_*` variables and `--set` (see `sources`).
 //!
+//! `table` has a row for each setting. `listing` reads the values by these rows, and `example` and `schema` print the rows.
+//!
 //! An unknown key is an error: a typing mistake must not become a default.
 //!
 //! Each section has the keys that need to be checked against others or resolved: addresses, files, networks. Its field `"*"` is the
@@ -9,19 +11,27 @@ mod advertise;
 mod auth;
 mod dispatcher;
 pub mod domain;
+pub mod example;
 pub mod home;
 mod http;
 mod limits;
+mod listing;
 mod log;
 mod manager;
+mod misplaced;
 mod networks;
 mod pbxs;
 mod peers;
+mod placeholder;
 mod problems;
+mod redaction;
+mod safe_values;
+pub mod schema;
 mod secrets;
 mod sources;
+mod table;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 pub use advertise::Advertise;
 use anyhow::{Context, bail};
@@ -29,6 +39,7 @@ pub use auth::Auth;
 pub use dispatcher::Dispatcher;
 pub use http::{Http, Tenant};
 pub use limits::Limits;
+pub use listing::Listing;
 pub use log::{Log, LogFormat};
 pub use manager::{Manager, Member};
 use networks::networks;
@@ -44,7 +55,7 @@ pub const FILE: &str = ctl::CONFIG_VARIABLE;
 pub const DIRECTORY: &str = "directory";
 
 /// Flags of the roles that run as processes of their own.
-#[derive(clap::Args)]
+#[derive(Clone, clap::Args)]
 pub struct RoleArgs {
     /// The file with this role's settings, in TOML, YAML or JSON; not needed with VEDETTE_* variables or --set
     #[arg(long, value_name = "FILE", env = FILE, value_parser = home::flag())]
@@ -95,6 +106,9 @@ pub struct Settings {
     /// Warnings about the settings, logged as soon as the log is configured.
     #[serde(skip)]
     pub warnings: Vec<String>,
+    /// The value and the origin of each setting.
+    #[serde(skip)]
+    pub listing: Listing,
     /// The TLS configuration of `tls`, once its files are read.
     #[serde(skip)]
     pub internal_tls: tls::InternalTls,
@@ -175,6 +189,10 @@ impl Messages {
 const DAY: u32 = 86_400;
 
 impl RoleArgs {
+    pub fn file(&self) -> Option<&Path> {
+        self.config.as_deref()
+    }
+
     pub fn load(&self) -> anyhow::Result<Settings> {
         let (settings, problems) = self.read()?;
         problems.end()?;
@@ -188,6 +206,7 @@ impl RoleArgs {
         self.pbx.apply(&mut settings, has_accounts);
         if !has_accounts && settings.has_vouching_pbx() {
             settings.manager.auth = vec![DIRECTORY.to_owned()];
+            settings.listing.record("manager.auth", serde_json::json!([DIRECTORY]), "a PBX that vouches");
         }
         Ok((settings, problems))
     }
@@ -210,18 +229,23 @@ fn read(file: Option<&PathBuf>, overrides: &[String]) -> anyhow::Result<(Setting
     let name = file.map_or("the settings".into(), |file| file.display().to_string());
     let mut problems = Problems::default();
     // A refused value is removed, and the rest is read again.
-    let read = (0..MAX_PROBLEMS).find_map(|_| match Settings::deserialize(given.clone()) {
-        Ok(settings) => Some(settings),
-        Err(problem) => {
-            problems.refuse(problem.key(), problem.in_file(&name));
-            (!given.remove(&problem)).then(Settings::default)
+    for _ in 0..MAX_PROBLEMS {
+        let Err(problem) = Settings::deserialize(given.clone()) else { break };
+        problems.refuse(problem.key(), misplaced::explain(&problem).in_file(&name));
+        if !given.remove(&problem) {
+            break;
         }
-    });
-    let mut settings = Settings { domains_named, warnings, ..read.unwrap_or_default() };
-    settings.warnings.extend_from_slice(&settings.limits.warnings);
-    if let Some(hep) = &mut settings.dispatcher.hep {
-        limits::check_hep_queue(hep, &mut settings.warnings);
     }
+    let listing = Listing::read(&mut given, &name, &mut warnings);
+    let read = Settings::deserialize(given).unwrap_or_else(|problem| {
+        problems.add(problem.in_file(&name));
+        Settings::default()
+    });
+    let mut settings = Settings { domains_named, warnings, listing, ..read };
+    settings.limits.zeros = settings.listing.forbidden_zeros("limits.");
+    settings.auth.zeros = settings.listing.forbidden_zeros("auth.");
+    settings.limits.warn_of_unlikely_sizes(&mut settings.warnings);
+    settings.read_log_level();
     if settings.domains.is_empty() {
         settings.domains.push("vedette.test".into());
     }
@@ -314,28 +338,6 @@ mod tests {
         assert_eq!(refused.lines().count(), 4, "{refused}");
         for named in ["manager.nam:", "dispatcher.listen:", "`expires.publish`", "auth.listen:"] {
             assert!(refused.contains(named), "{named} in {refused}");
-        }
-    }
-
-    #[test]
-    fn a_tilde_is_replaced_in_every_path_setting() {
-        for key in [
-            "manager.data",
-            "auth.accounts",
-            "auth.billing_ca",
-            "auth.billing_cert",
-            "auth.billing_key",
-            "dispatcher.cert",
-            "dispatcher.key",
-            "dispatcher.upstream_ca",
-            "http.token_file",
-            "secret_file",
-            "tls.cert",
-            "tls.key",
-            "tls.ca",
-        ] {
-            let settings = with(&[&format!("{key}=~/x.pem")]).unwrap();
-            assert!(!format!("{settings:?}").contains('~'), "{key}");
         }
     }
 

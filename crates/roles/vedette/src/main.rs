@@ -13,6 +13,7 @@ mod ports;
 mod promotion;
 mod restore;
 mod roles;
+mod show_settings;
 mod shutdown;
 mod telemetry;
 mod up;
@@ -54,6 +55,8 @@ enum Command {
     Http(config::RoleArgs),
     /// Check settings without starting anything
     Check(check::Args),
+    /// Print each setting with its value and its origin, without secrets
+    Settings(show_settings::Args),
     /// Query and control a running cluster, watch a presentity, set a status
     Ctl(ctl::Args),
     /// Create a new cluster from a backup or from one manager's data folder, when the old one is lost
@@ -109,6 +112,7 @@ async fn run() -> ExitCode {
         Command::Auth(args) => roles::auth(args).await,
         Command::Http(args) => roles::http(args).await,
         Command::Check(args) => check::run(&args),
+        Command::Settings(args) => show_settings::text(&args).and_then(|text| print(text.as_bytes())),
         Command::Restore(args) => restore::run(&args),
         Command::Completions { shell } => print(&manual::completions(Cli::command(), shell)),
         Command::Manual => print(manual::page(Cli::command()).as_bytes()),

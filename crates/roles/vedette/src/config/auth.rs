@@ -34,6 +34,9 @@ pub struct Auth {
     pub drain_seconds: Option<u64>,
     #[serde(rename = "*")]
     pub rules: Rules,
+    /// The keys that are 0 although no request would then be served.
+    #[serde(skip)]
+    pub(super) zeros: Vec<&'static str>,
 }
 
 /// Changed accounts must take effect within a day.
@@ -77,18 +80,7 @@ impl Auth {
 
     pub fn check_rules(&self) -> anyhow::Result<()> {
         let (rules, mut problems) = (&self.rules, Problems::default());
-        for (key, is_zero) in [
-            ("deadline_ms", rules.deadline.is_zero()),
-            ("cache_entries", rules.cache_entries == 0),
-            ("in_flight", rules.in_flight == 0),
-            ("breaker.failures", rules.breaker.failures == 0),
-        ] {
-            if is_zero {
-                problems.add(format!(
-                    "`auth.{key}` is 0, so no request would be answered: write a larger number"
-                ));
-            }
-        }
+        problems.add_zeros(&self.zeros);
         if rules.life.as_secs() > MAX_CACHE_SECONDS {
             problems.add(format!(
                 "`auth.cache_seconds` is {}, which is more than a day: write at most {MAX_CACHE_SECONDS}",

@@ -10,7 +10,7 @@ use presence_agent::Tenants;
 use serde::Deserialize;
 use web::{Rates, Rights, TokenSecret};
 
-use super::{Problems, Settings, domain, home, networks, secrets};
+use super::{Problems, Settings, domain, home, networks, placeholder, secrets};
 use crate::shutdown;
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -211,13 +211,15 @@ impl Settings {
 
 /// Reads the tokens of a file, one per line.
 fn tokens_in(file: &Path) -> anyhow::Result<Vec<String>> {
-    let tokens = secrets::lines("http.token_file", file)?;
+    let mut tokens = secrets::lines("http.token_file", file)?;
     if tokens.is_empty() {
         bail!(
             "`http.token_file`: {} is empty: write a token to it, as from `openssl rand -hex 16`",
             file.display()
         );
     }
+    // A placeholder can be guessed, so it grants no rights.
+    tokens.retain(|token| !placeholder::is_whole(token));
     Ok(tokens)
 }
 

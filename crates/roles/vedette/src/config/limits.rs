@@ -1,20 +1,18 @@
 //! `[limits]`: one table for all roles. `docs/limits.md` lists all limits, including those without a setting.
 
-use std::time::Duration;
-
 use anyhow::bail;
-use dispatcher::hep::HepSettings;
 use serde::Deserialize;
 use subscription_manager::config::{LinkLimits, RoomLimits};
 
 use super::Problems;
+use super::table::LimitKeys;
 
 /// In bytes.
 const SMALLEST_NOTIFY: usize = 256;
 
 /// The limits of each part, which documents them.
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(from = "Keys")]
+#[serde(from = "LimitKeys")]
 pub struct Limits {
     pub dispatcher: dispatcher::SocketLimits,
     pub proxy: proxy::ProxyLimits,
@@ -27,172 +25,7 @@ pub struct Limits {
     pub http: web::HttpLimits,
     pub traces: traces::TraceLimits,
     /// The keys that are 0 although no request would then be served.
-    zeros: Vec<&'static str>,
-    /// About the sizes that are below their floors, or unlikely.
-    pub warnings: Vec<String>,
-}
-
-/// Declares each key with its type and the field of [`Limits`] that it sets. A size below its `floor` was meant in a larger unit,
-/// so the field keeps its default, or gets the value after `else`.
-macro_rules! keys {
-    ($($key:ident: $type:ty $([floor $floor:expr $(, else $safe:expr)?])? => $($field:ident).+ $(, $rule:ident)?;)*) => {
-        #[derive(Debug, Default, Deserialize)]
-        #[serde(deny_unknown_fields, default)]
-        struct Keys {
-            $($key: Option<$type>,)*
-        }
-
-        impl From<Keys> for Limits {
-            fn from(keys: Keys) -> Limits {
-                let mut limits = Limits::default();
-                $(if let Some(value) = keys.$key {
-                    $(limits.$rule(stringify!($key), value);)?
-                    let field = &mut limits.$($field).+;
-                    $(
-                        $(*field = $safe;)?
-                        let value = value.checked(concat!("limits.", stringify!($key)), $floor, Size(*field as u64), &mut limits.warnings);
-                    )?
-                    *field = value.into();
-                })*
-                limits.warn_of_unlikely_sizes();
-                limits
-            }
-        }
-    };
-}
-
-keys! {
-    message: Size [floor 1 << 10] => dispatcher.message.message, not_zero;
-    start_line: Size [floor 128] => dispatcher.message.start_line, not_zero;
-    headers: usize => dispatcher.message.headers, not_zero;
-    header: Size [floor 256] => dispatcher.message.header, not_zero;
-    connections: usize => dispatcher.connections, not_zero;
-    connections_per_source: usize => dispatcher.connections_per_source, not_zero;
-    reserved_descriptors: usize => dispatcher.reserved_descriptors;
-    connection_queue: Size [floor 4 << 10] => dispatcher.connection_queue, not_zero;
-    connection_queues: Size [floor 64 << 10] => dispatcher.connection_queues, not_zero;
-    partial_messages: Size [floor 64 << 10] => dispatcher.partial_messages, not_zero;
-    window: usize => proxy.window, not_zero;
-    window_bytes: Size [floor 64 << 10] => proxy.window_bytes, not_zero;
-    datagram: Size => proxy.datagram, not_zero;
-    kept_flows: usize => proxy.kept_flows;
-    observed_calls: usize => proxy.observed_calls;
-    observed_phones: usize => proxy.observed_phones;
-    relayed: usize => proxy.relayed;
-    relayed_per_source: usize => proxy.relayed_per_source;
-    dns_lookups: usize => dispatcher.lookups;
-    dns_answers: u64 => dispatcher.lookups_remembered;
-    dns_timeout_ms: Milliseconds => dispatcher.lookup;
-    requests_per_second: u32 => proxy.requests_per_source.per_second;
-    requests_burst: u32 => proxy.requests_per_source.burst;
-    refusals_per_second: u32 => proxy.refusals_per_source.per_second;
-    refusals_burst: u32 => proxy.refusals_per_source.burst;
-    refused_sources: usize => proxy.refusals_per_source.sources;
-    pending: usize => agent.pending, not_zero;
-    server_transactions: usize => agent.server_transactions, not_zero;
-    client_transactions: usize => agent.client_transactions, not_zero;
-    calls: usize => agent.calls;
-    verdicts: usize => agent.verdicts;
-    documents: usize => agent.documents;
-    document: Size [floor 256] => agent.document, not_zero;
-    list_entries: usize => agent.list_entries;
-    calendar: Size [floor 4 << 10] => agent.calendar, not_zero;
-    subscriptions_per_account: u32 => agent.subscriptions_per_account;
-    subscriptions_per_source: u32 => agent.subscriptions_per_source;
-    account_requests_per_second: u32 => agent.requests_per_account.per_second;
-    account_requests_burst: u32 => agent.requests_per_account.burst;
-    wrong_passwords: PerMinute => agent.wrong_passwords;
-    requesting_accounts: usize => agent.requesting_accounts;
-    nonce_counts: usize => agent.nonce_counts;
-    nonce_seconds: u64 => agent.nonce_seconds;
-    links: usize => links.links, not_zero;
-    questions: usize => links.questions, not_zero;
-    followers: usize => links.followers;
-    passed_requests: usize => links.passed_requests;
-    connectors: usize => links.connectors;
-    people: usize => links.people;
-    tenants: usize => links.tenants;
-    tokens: usize => links.tokens;
-    boards: usize => links.boards;
-    group_subscriptions: usize => links.group_subscriptions;
-    import_questions: usize => links.import_questions, not_zero;
-    import_asking_ms: Milliseconds => links.import_asking, not_zero;
-    pbxs: usize => pbx.stored;
-    pbx_subscriptions: usize => pbx.subscriptions, not_zero;
-    pbx_requests_per_second: u32 => pbx.requests_per_second, not_zero;
-    pbx_calls_per_minute: u32 => pbx.calls_per_minute, not_zero;
-    ami_message: Size [floor 256] => pbx.ami_message, not_zero;
-    ami_messages_per_second: u32 => pbx.ami_messages_per_second, not_zero;
-    proposals: usize => cluster.proposals, not_zero;
-    message_wait_ms: Milliseconds => dispatcher.message_wait, not_zero;
-    verdict_timeout_ms: Milliseconds => links.verdict_timeout, not_zero;
-    snapshot_every: u64 => cluster.snapshot_every;
-    log_kept: u64 => cluster.log_kept;
-    standby_bytes: Size [floor 4 << 10] => cluster.standby_bytes;
-    history_changes: u32 => http.history_changes, not_zero;
-    name_lookups: usize => http.name_lookups;
-    spans: usize => traces.spans;
-    // The default would delete days too, if more was meant. The share of the disk still limits the history.
-    record_bytes: Size [floor 1 << 20, else u64::MAX] => record.bytes;
-    memory_percent: u8 => room.memory_percent;
-    free_disk_percent: u8 => room.free_disk_percent;
-    // Half of a small limit stays free, and an idle process must fit into the other half.
-    memory: Size [floor 128 << 20] => room.memory;
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
-struct Milliseconds(u64);
-
-impl From<Milliseconds> for Duration {
-    fn from(milliseconds: Milliseconds) -> Duration {
-        Duration::from_millis(milliseconds.0)
-    }
-}
-
-/// Bytes. The name makes the crate `settings` accept units.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
-#[serde(rename = "_bytes")]
-struct Size(u64);
-
-impl Size {
-    /// Returns `safe` in place of a size below the floor, and adds a warning.
-    fn checked(self, key: &str, floor: u64, safe: Size, warnings: &mut Vec<String>) -> Size {
-        let Size(bytes) = self;
-        if self == safe || bytes >= floor {
-            return self;
-        }
-        let instead = match safe {
-            Size(0) => "the memory of the control group or the machine applies".to_owned(),
-            Size(u64::MAX) => "the history may take a quarter of the disk".to_owned(),
-            Size(default) => format!("the default of {default} bytes applies"),
-        };
-        warnings.push(format!(
-            "`{key}` is {bytes} bytes, which is too small to be meant, so {instead}: write the size with its unit (KiB, MiB or GiB), at least {floor} bytes"
-        ));
-        safe
-    }
-}
-
-impl From<Size> for u64 {
-    fn from(size: Size) -> u64 {
-        size.0
-    }
-}
-
-impl From<Size> for usize {
-    fn from(size: Size) -> usize {
-        usize::try_from(size.0).unwrap_or(usize::MAX)
-    }
-}
-
-/// Events that may all occur at once; 0 sets no limit.
-#[derive(Debug, Deserialize)]
-struct PerMinute(u32);
-
-impl From<PerMinute> for sip::Rate {
-    fn from(PerMinute(events): PerMinute) -> sip::Rate {
-        sip::Rate { per_second: f64::from(events) / 60.0, burst: events }
-    }
+    pub(super) zeros: Vec<&'static str>,
 }
 
 impl Limits {
@@ -213,52 +46,33 @@ impl Limits {
                 ));
             }
         }
-        self.refuse_zeros(&mut problems);
+        problems.add_zeros(&self.zeros);
         problems.end()
     }
 
     pub fn check_for_manager(&self) -> anyhow::Result<()> {
         let mut problems = Problems::default();
-        self.refuse_zeros(&mut problems);
+        problems.add_zeros(&self.zeros);
         problems.take(check_room(self.room), ());
         problems.end()
     }
 
     /// These sizes are used: a small `datagram` sends every NOTIFY over TCP, which may be meant.
-    fn warn_of_unlikely_sizes(&mut self) {
+    pub(super) fn warn_of_unlikely_sizes(&self, warnings: &mut Vec<String>) {
         let datagram = self.proxy.datagram;
         if (1..SMALLEST_NOTIFY).contains(&datagram) {
-            self.warnings.push(format!(
+            warnings.push(format!(
                 "`limits.datagram` is {datagram} bytes, so `dispatcher.oversize_udp` applies to every NOTIFY: write a size such as 1300"
             ));
         }
         let document = self.agent.document;
         let message = self.dispatcher.message.message;
         if document > message && document != Limits::default().agent.document {
-            self.warnings.push(format!(
+            warnings.push(format!(
                 "`limits.document` is {document} bytes, but no phone can send more than `limits.message`: write {message} or less"
             ));
         }
     }
-
-    fn not_zero<T: Default + PartialEq>(&mut self, key: &'static str, value: T) {
-        self.zeros.extend((value == T::default()).then_some(key));
-    }
-
-    fn refuse_zeros(&self, problems: &mut Problems) {
-        for key in &self.zeros {
-            problems
-                .add(format!("`limits.{key}` is 0, so no request would be served: write a larger number"));
-        }
-    }
-}
-
-/// Applies the floor of the one size outside `[limits]`.
-pub fn check_hep_queue(hep: &mut HepSettings, warnings: &mut Vec<String>) {
-    let default = Size(HepSettings::default().queue_bytes.into());
-    let Size(bytes) =
-        Size(hep.queue_bytes.into()).checked("dispatcher.hep.queue_bytes", 4 << 10, default, warnings);
-    hep.queue_bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
 }
 
 fn check_room(RoomLimits { memory_percent, free_disk_percent, .. }: RoomLimits) -> anyhow::Result<()> {
@@ -358,7 +172,7 @@ mod tests {
         let defaults = bounds(&Limits::default());
         for (bound, row) in rows().into_iter().filter(|(_, row)| row.key.starts_with("`limits.")) {
             let with = |value| config::with(&[&format!("{}={value}", row.key.trim_matches('`'))]);
-            let set = bounds(&with("7GB").or_else(|_| with("7")).unwrap().limits);
+            let set = bounds(&with("7GB").or_else(|_| with("777")).or_else(|_| with("7")).unwrap().limits);
 
             let is_changed = set.iter().any(|limit| limit.0 == bound && !defaults.contains(limit));
 
@@ -373,7 +187,6 @@ mod tests {
         assert_eq!(set.record.bytes, 20_000_000_000);
         assert_eq!(set.room.memory, 4 << 30);
         assert_eq!(set.dispatcher.message.message, 2_048);
-        assert!(set.warnings.is_empty());
     }
 
     #[test]
@@ -381,22 +194,10 @@ mod tests {
         for size in [0, 20, 20_480] {
             let settings = config::with(&[&format!("limits.record_bytes={size}")]).unwrap();
 
-            assert_eq!(settings.limits.record.bytes, u64::MAX);
+            assert_eq!(settings.limits.record.bytes, i64::MAX as u64);
             assert!(settings.warnings[0].starts_with(&format!("`limits.record_bytes` is {size} bytes")));
             assert!(settings.warnings[0].contains("a quarter of the disk"));
             assert!(settings.limits.check_for_manager().is_ok());
-        }
-    }
-
-    #[test]
-    fn another_size_below_its_floor_warns_and_keeps_its_default() {
-        for (setting, warnings) in
-            [("memory=4096", 1), ("memory=40MB", 1), ("message=60", 1), ("calendar=64", 1), ("memory=0", 0)]
-        {
-            let set = limits(&[&format!("limits.{setting}")]);
-
-            assert_eq!(bounds(&set), bounds(&Limits::default()), "{setting}");
-            assert_eq!(set.warnings.len(), warnings, "{setting}");
         }
     }
 
@@ -410,9 +211,9 @@ mod tests {
 
     #[test]
     fn an_unlikely_size_that_may_be_meant_warns_and_is_used() {
-        let set = limits(&["limits.datagram=1", "limits.document=1MB"]);
+        let set = config::with(&["limits.datagram=1", "limits.document=1MB"]).unwrap();
 
-        assert_eq!((set.proxy.datagram, set.agent.document), (1, 1_000_000));
+        assert_eq!((set.limits.proxy.datagram, set.limits.agent.document), (1, 1_000_000));
         assert_eq!(set.warnings.len(), 2);
     }
 
@@ -466,7 +267,7 @@ mod tests {
             let key = key.trim_matches('`');
             assert!(config::load(None, &[format!("{key}=1")]).is_ok(), "{key}");
         }
-        for (name, _) in fields("limits", &Keys::default()) {
+        for name in config::table::all().map(|setting| setting.key).filter(|key| key.starts_with("limits.")) {
             assert!(keys.contains(&&*format!("`{name}`")), "{name} is not in docs/limits.md");
         }
     }

@@ -4,6 +4,13 @@ use anyhow::{Context, bail};
 use serde::Deserialize;
 use traces::{Collector, CollectorUrl};
 use tracing::{info, warn};
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::LevelFilter;
+
+use super::Settings;
+
+/// Overrides `log.level`.
+const VARIABLE: &str = "VEDETTE_LOG";
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -31,7 +38,37 @@ impl Default for Log {
     }
 }
 
+impl Settings {
+    /// Applies [`VARIABLE`], and warns of a mistake in the level.
+    pub(super) fn read_log_level(&mut self) {
+        let mut name = "`log.level`";
+        if let Some(level) = std::env::var(VARIABLE).ok().filter(|level| !level.trim().is_empty()) {
+            self.listing.record("log.level", level.as_str().into(), VARIABLE);
+            self.log.level = Some(level);
+            name = VARIABLE;
+        }
+        if let Some(mistake) = self.log.mistake() {
+            self.warnings.push(format!("{name}: {mistake}"));
+        }
+    }
+}
+
 impl Log {
+    /// Returns the filter of the level. `default` applies without a level, and in place of a mistake.
+    pub fn filter(&self, default: &str) -> EnvFilter {
+        let mut directives = self.directives();
+        // The filter reads a misspelt level as the name of a module, and would turn all other modules off.
+        let lacks_level = self.unknown_word().is_some() && !self.has_general_level();
+        if directives.is_empty() || lacks_level {
+            directives.insert(0, default);
+        }
+        // At `info` openraft logs each heartbeat.
+        if !directives.iter().any(|directive| directive.contains("openraft")) {
+            directives.push("openraft=off");
+        }
+        directives.join(",").parse().unwrap_or_else(|_| EnvFilter::new(default))
+    }
+
     pub fn check(&self) -> anyhow::Result<()> {
         if !(0.0..=1.0).contains(&self.trace_ratio) {
             bail!("`log.trace_ratio` is {}: write a fraction from 0 to 1, such as 0.001", self.trace_ratio);
@@ -59,5 +96,85 @@ impl Log {
                 Ok(Collector::default())
             }
         }
+    }
+
+    fn mistake(&self) -> Option<String> {
+        let level = self.directives().join(",");
+        if level.is_empty() {
+            return None;
+        }
+        if level.parse::<EnvFilter>().is_err() {
+            return Some(format!("{level:?} cannot be read, so the default applies: write it as info,dispatcher=debug"));
+        }
+        if let Some(word) = self.unknown_word() {
+            return Some(format!(
+                "{word:?} is no level: write error, warn, info, debug, trace or off, and for a module info,dispatcher=debug"
+            ));
+        }
+        if !self.has_general_level() {
+            return Some(format!("{level:?} turns off the log of all other modules, even their errors: write info,{level}"));
+        }
+        None
+    }
+
+    fn directives(&self) -> Vec<&str> {
+        let level = self.level.as_deref().unwrap_or_default();
+        level.split(',').map(str::trim).filter(|directive| !directive.is_empty()).collect()
+    }
+
+    fn has_general_level(&self) -> bool {
+        self.directives().into_iter().any(is_level)
+    }
+
+    fn unknown_word(&self) -> Option<&str> {
+        self.directives().into_iter().find(|directive| !directive.contains('=') && !is_level(directive))
+    }
+}
+
+fn is_level(word: &str) -> bool {
+    word.parse::<LevelFilter>().is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mistake_in_the_level_gets_a_warning_and_leaves_the_log_on() {
+        for level in ["degub", "warning", "Verbose", "dispatcher=loud", "inof,dispatcher=debug", "${LEVEL}", "info debug"] {
+            assert!(log(level).mistake().unwrap().contains("write "), "{level}");
+            assert!(has_directive(level, "warn"), "{level}");
+        }
+    }
+
+    #[test]
+    fn a_valid_level_replaces_the_default() {
+        for level in ["info", "DEBUG", "off", "info, dispatcher=debug"] {
+            assert_eq!(log(level).mistake(), None);
+            assert!(!has_directive(level, "warn"), "{level}");
+        }
+        assert!(has_directive(" ", "warn"));
+    }
+
+    #[test]
+    fn a_module_alone_gets_a_warning_and_is_logged() {
+        for level in ["dispatcher", "dispatcher=trace"] {
+            assert!(log(level).mistake().is_some(), "{level}");
+            assert!(has_directive(level, "dispatcher=trace"), "{level}");
+        }
+    }
+
+    #[test]
+    fn openraft_logs_only_if_the_level_names_it() {
+        assert!(has_directive("info,dispatcher=debug", "openraft=off"));
+        assert!(!has_directive("info,openraft=debug", "openraft=off"));
+    }
+
+    fn log(level: &str) -> Log {
+        Log { level: Some(level.to_owned()), ..Log::default() }
+    }
+
+    fn has_directive(level: &str, expected: &str) -> bool {
+        log(level).filter("warn").to_string().split(',').any(|directive| directive == expected)
     }
 }

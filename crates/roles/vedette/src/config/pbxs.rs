@@ -11,7 +11,7 @@ use tls::{ExternalTls, ExternalTlsFiles};
 use super::{Problems, Settings, networks};
 
 // The same flags for `up` and for the roles.
-#[derive(clap::Args)]
+#[derive(Clone, clap::Args)]
 pub struct PbxFlags {
     /// The PBX of the served domains, at which phones register and call through Vedette: 192.0.2.20 or pbx.example.com:5080. Without a
     /// source of accounts it vouches for the phones. Of separate roles, each manager needs the flag
@@ -51,6 +51,15 @@ impl PbxFlags {
         entry.kind = self.pbx_kind.clone().or(entry.kind.take());
         entry.upstream = true;
         entry.vouches |= !has_accounts;
+        let amended = serde_json::json!({
+            "domain": entry.domain,
+            "domains": entry.domains,
+            "server": entry.server,
+            "kind": entry.kind,
+            "upstream": entry.upstream,
+            "vouches": entry.vouches,
+        });
+        settings.listing.amend("manager.pbxs", place, amended, "--pbx");
     }
 }
 

@@ -28,6 +28,13 @@ impl Problems {
         self.refused.push(key);
     }
 
+    /// Adds a problem for each key that must not be 0.
+    pub fn add_zeros(&mut self, keys: &[&str]) {
+        for key in keys {
+            self.add(format!("`{key}` is 0, so no request would be served: write a larger number"));
+        }
+    }
+
     /// Returns the value. For an error it adds the problem and returns `other`, which is never used, because [`Problems::end`] then
     /// fails.
     pub fn take<T>(&mut self, read: anyhow::Result<T>, other: T) -> T {

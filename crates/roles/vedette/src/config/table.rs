@@ -1,0 +1,62 @@
+//! The table of all settings, by section.
+//!
+//! A new setting needs a row here and a field in the struct of its role; the tests fail if the two disagree.
+//! `UPDATE_SETTINGS=1 cargo test --workspace --bin vedette` then writes `vedette.toml` and `vedette.schema.json`.
+
+mod auth;
+mod common;
+mod dispatcher;
+mod http;
+mod limits;
+mod manager;
+mod setting;
+
+pub use limits::LimitKeys;
+pub use setting::{Preset, Privacy, Setting, SettingKind, size_with_unit};
+
+pub struct Section {
+    /// Empty for the top level.
+    pub name: &'static str,
+    pub help: &'static str,
+    /// Rows with a [`Preset::Block`] come last, because in TOML all keys after a header belong to that header.
+    pub settings: &'static [Setting],
+}
+
+pub const SECTIONS: &[Section] = &[
+    Section { name: "", help: "", settings: common::TOP },
+    Section { name: "dispatcher", help: "The SIP proxy for phones.", settings: dispatcher::SETTINGS },
+    Section { name: "manager", help: "A member of the cluster.", settings: manager::SETTINGS },
+    Section { name: "auth", help: "The auth-adapter, and the source of its accounts.", settings: auth::SETTINGS },
+    Section { name: "http", help: "The API, the pages, health checks and metrics.", settings: http::SETTINGS },
+    Section {
+        name: "tls",
+        help: "Mutual TLS on every connection between the roles. PEM files, read again when they change. Every holder of a certificate of\n\
+               this CA can connect, so use the CA for nothing else. A certificate needs serverAuth and clientAuth.",
+        settings: common::TLS,
+    },
+    Section { name: "expires", help: "Lifetimes in seconds.", settings: common::EXPIRES },
+    Section {
+        name: "history",
+        help: "The recorded changes of each presentity, with their sources and times, on the disks of the managers.",
+        settings: common::HISTORY,
+    },
+    Section {
+        name: "messages",
+        help: "Messages for users whose phones neither the managers nor the upstream reach.",
+        settings: common::MESSAGES,
+    },
+    Section { name: "log", help: "Logs go to standard error.", settings: common::LOG },
+    Section {
+        name: "limits",
+        help: "docs/limits.md lists all limits, with their metrics and what happens at each.",
+        settings: limits::SETTINGS,
+    },
+];
+
+/// Returns the rows of all sections.
+pub fn all() -> impl Iterator<Item = &'static Setting> {
+    SECTIONS.iter().flat_map(|section| section.settings)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,239 @@
+//! The rows of `[limits]`. The limits are spread over the structs of many crates, so each row also names the field that it sets.
+
+use std::time::Duration;
+
+use notation::TimeUnit;
+use serde::Deserialize;
+
+use super::setting::{Setting, SettingKind};
+use crate::config::Limits;
+
+/// Declares the rows, and the struct that reads them into [`Limits`].
+macro_rules! limits {
+    ($($(#[doc = $help:literal])+ $key:ident: $type:ident => $($field:ident).+ $(, $property:ident($($value:expr)?))*;)*) => {
+        pub const SETTINGS: &[Setting] = &[$(
+            Setting::new(concat!("limits.", stringify!($key)), kind_of!($type), &[$($help),+])$(.$property($($value)?))*
+        ),*];
+
+        #[derive(Default, Deserialize)]
+        #[serde(deny_unknown_fields, default)]
+        pub struct LimitKeys {
+            $($key: Option<$type>,)*
+        }
+
+        impl From<LimitKeys> for Limits {
+            fn from(keys: LimitKeys) -> Limits {
+                let mut limits = Limits::default();
+                $(if let Some(value) = keys.$key {
+                    limits.$($field).+ = value.into();
+                })*
+                limits
+            }
+        }
+    };
+}
+
+macro_rules! kind_of {
+    (Size) => { SettingKind::Bytes };
+    (Milliseconds) => { SettingKind::Time(TimeUnit::Milliseconds) };
+    (Seconds) => { SettingKind::Time(TimeUnit::Seconds) };
+    ($count:ident) => { SettingKind::Count };
+}
+
+limits! {
+    /// Bytes of a phone's message: 413. The defaults of `message`, `headers`, `header` and `start_line` are the most that managers
+    /// accept.
+    message: Size => dispatcher.message.message, default(r#""60KiB""#), floor(1 << 10), not_zero();
+    /// Header lines: 400.
+    headers: usize => dispatcher.message.headers, default("120"), not_zero();
+    /// Bytes of a header line: 400.
+    header: Size => dispatcher.message.header, default(r#""8KiB""#), floor(256), not_zero();
+    /// Bytes of the first line: 414.
+    start_line: Size => dispatcher.message.start_line, default(r#""8KiB""#), floor(128), not_zero();
+    /// Phones' connections to one dispatcher: a new one is closed.
+    connections: usize => dispatcher.connections, default("100000"), not_zero(), reloadable();
+    /// Connections of one address to one dispatcher: a new one is closed.
+    connections_per_source: usize => dispatcher.connections_per_source, default("10000"), not_zero(), reloadable();
+    /// File descriptors that phones' connections may not use: a new connection is closed.
+    reserved_descriptors: usize => dispatcher.reserved_descriptors, default("256");
+    /// Queued bytes to one connection: it is closed, because the phone reads too slowly.
+    connection_queue: Size => dispatcher.connection_queue, default(r#""256KiB""#), floor(4 << 10), not_zero();
+    /// Queued bytes to all connections: those with a queue are closed when more is added.
+    connection_queues: Size => dispatcher.connection_queues, default(r#""512MiB""#), floor(64 << 10), not_zero();
+    /// Bytes of incomplete messages on all connections: a connection that sends more of one is closed.
+    partial_messages: Size => dispatcher.partial_messages, default(r#""64MiB""#), floor(64 << 10), not_zero();
+    /// The longest time from the first to the last byte of a message: its connection is closed.
+    message_wait_ms: Milliseconds => dispatcher.message_wait, default("32000"), floor(100), not_zero();
+    /// Pending requests at one dispatcher: 503.
+    window: usize => proxy.window, default("65536"), not_zero(), reloadable();
+    /// Phones on UDP with a keep-alive at one dispatcher: others get no datagrams.
+    kept_flows: usize => proxy.kept_flows, default("100000");
+    /// Calls to and from the upstream, at one dispatcher: others light no lamp.
+    observed_calls: usize => proxy.observed_calls, default("100000");
+    /// Phones with a known user, at one dispatcher: calls of others light no lamp.
+    observed_phones: usize => proxy.observed_phones, default("500000");
+    /// Connectors from the API for one domain, and for all domains: 409.
+    connectors: usize => links.connectors, default("16"), reloadable();
+    /// People in the directory: 409.
+    people: usize => links.people, default("1000000"), reloadable();
+    /// Tenants in the directory: 409.
+    tenants: usize => links.tenants, default("10000"), reloadable();
+    /// Tokens that the administrators of one tenant make: 409.
+    tokens: usize => links.tokens, default("1000"), reloadable();
+    /// Boards that are open at one manager: 503.
+    boards: usize => links.boards, default("10000");
+    /// A Raft group with more is split; 0 splits none.
+    group_subscriptions: usize => links.group_subscriptions, default("1000000");
+    /// Questions of one import of people to billing at a time: the others wait.
+    import_questions: usize => links.import_questions, default("16"), not_zero(), reloadable();
+    /// The time for the questions of one import to billing: the import warns of the addresses that were not checked.
+    import_asking_ms: Milliseconds => links.import_asking, default("10000"), floor(100), not_zero(), reloadable();
+    /// PBXs from the API: 409.
+    pbxs: usize => pbx.stored, default("1000");
+    /// Subscriptions at one PBX per group, and names from its AMI: others have no state.
+    pbx_subscriptions: usize => pbx.subscriptions, default("5000"), not_zero();
+    /// New requests to one PBX: the next one waits.
+    pbx_requests_per_second: u32 => pbx.requests_per_second, default("50"), not_zero();
+    /// Calls through the API at one PBX, per group: 429.
+    pbx_calls_per_minute: u32 => pbx.calls_per_minute, default("60"), not_zero();
+    /// Bytes of an AMI message: it is skipped.
+    ami_message: Size => pbx.ami_message, default(r#""16KiB""#), floor(256), not_zero();
+    /// Messages of one AMI connection: reading pauses.
+    ami_messages_per_second: u32 => pbx.ami_messages_per_second, default("5000"), not_zero();
+    /// Bytes of a NOTIFY over UDP: see dispatcher.oversize_udp.
+    datagram: Size => proxy.datagram, default("1300"), not_zero(), reloadable();
+    /// Requests that the upstream has not answered, at one dispatcher: 503.
+    relayed: usize => proxy.relayed, default("16384");
+    /// Unanswered requests to the upstream of one address: 480; trusted_peers are exempt.
+    relayed_per_source: usize => proxy.relayed_per_source, default("4096"), reloadable();
+    /// Simultaneous DNS queries: the next one waits.
+    dns_lookups: usize => dispatcher.lookups, default("16");
+    /// Cached DNS answers: the least recently used are removed.
+    dns_answers: u64 => dispatcher.lookups_remembered, default("256");
+    /// The longest time for a DNS answer: the query is repeated once, or sent to the next server.
+    dns_timeout_ms: Milliseconds => dispatcher.lookup, default("2000"), floor(10);
+    /// Bytes of pending requests: 503.
+    window_bytes: Size => proxy.window_bytes, default(r#""128MiB""#), floor(64 << 10), not_zero(), reloadable();
+    /// Requests waiting for billing or the log, per group: 503.
+    pending: usize => agent.pending, default("16384"), not_zero();
+    /// Stored answers for retransmissions, per group: 503.
+    server_transactions: usize => agent.server_transactions, default("200000"), not_zero();
+    /// Unanswered NOTIFYs, per group: further NOTIFYs wait.
+    client_transactions: usize => agent.client_transactions, default("8192"), not_zero();
+    /// Calls to feature codes that wait for their ACK: 503.
+    calls: usize => agent.calls, default("1024");
+    /// Cached decisions of billing: they are removed.
+    verdicts: usize => agent.verdicts, default("100000");
+    /// Cached composed documents: they are removed.
+    documents: usize => agent.documents, default("50000");
+    /// Clients with a stored nc, with check_nc: their nonces become stale early.
+    nonce_counts: usize => agent.nonce_counts, default("100000");
+    /// Connections of dispatchers to one manager: a new one is closed.
+    links: usize => links.links, default("256"), not_zero();
+    /// Pending requests to billing: 503.
+    questions: usize => links.questions, default("1024"), not_zero();
+    /// Programs that follow presentities, per group: RESOURCE_EXHAUSTED.
+    followers: usize => links.followers, default("1024"), reloadable();
+    /// Records of requests passed on to another manager, per group: the older half is dropped.
+    passed_requests: usize => links.passed_requests, default("65536");
+    /// Bytes of a PUBLISH body: 413.
+    document: Size => agent.document, default(r#""32KiB""#), floor(256), not_zero(), reloadable();
+    /// Users in one list subscription: 413.
+    list_entries: usize => agent.list_entries, default("2000"), reloadable();
+    /// Bytes of a calendar, also after decompression: 413, or its `health` fails.
+    calendar: Size => agent.calendar, default(r#""64MiB""#), floor(4 << 10), not_zero();
+    /// Uncommitted commands, per group: 503.
+    proposals: usize => cluster.proposals, default("16384"), not_zero();
+    /// Log entries between two snapshots, if the state is small.
+    snapshot_every: u64 => cluster.snapshot_every, default("10000");
+    /// Log entries kept behind a snapshot, for managers that lag.
+    log_kept: u64 => cluster.log_kept, default("1000");
+    /// Changes that a standby keeps for groups which it is still splitting off.
+    standby_bytes: Size => cluster.standby_bytes, default(r#""64MiB""#), floor(4 << 10);
+    /// Size of the history at each manager; the oldest days go first.
+    record_bytes: Size => record.bytes, default(r#""10GiB""#), floor(1 << 20),
+        // The default would delete days too, if more was meant.
+        unlimited_below_floor("the history may take a quarter of the disk");
+    /// Changes in the answer about the history of one user: 400.
+    history_changes: u32 => http.history_changes, default("50000"), not_zero(), reloadable();
+    /// Names of one rule or list that billing is asked about: others are judged by their spelling.
+    name_lookups: usize => http.name_lookups, default("32"), reloadable();
+    /// Queued spans for log.otlp: others are lost.
+    spans: usize => traces.spans, default("4096");
+    /// The memory that a manager may use, in percent of the limit of its control group, or of its own and the free memory; 100: no limit.
+    /// At least 96 MiB stay free too, or half of a limit below 192 MiB. Memory that the kernel can reclaim does not count. Beyond it
+    /// nothing new is stored: 503 with Retry-After, RESOURCE_EXHAUSTED (429) for programs; existing state can still be refreshed,
+    /// modified and removed.
+    memory_percent: u8 => room.memory_percent, default("85"), reloadable();
+    /// The part of the disk with manager.data that stays free; 16 GiB are always enough. 0: no limit. Below it nothing new is stored.
+    free_disk_percent: u8 => room.free_disk_percent, default("10"), reloadable();
+    /// Bytes that this process may use, if there is no limit of a control group; 0: the memory of the control group or the machine.
+    // Half of a small limit stays free, and an idle process must fit into the other half.
+    memory: Size => room.memory, default("0"), floor(128 << 20), reloadable();
+    /// The longest time for an answer of billing: 503; a dispatcher tries the next manager after 1 s.
+    verdict_timeout_ms: Milliseconds => links.verdict_timeout, default("800"), floor(10), not_zero();
+    /// The lifetime of a nonce.
+    nonce_seconds: Seconds => agent.nonce_seconds, default("300"), floor(1);
+    /// Subscriptions of one account, if billing sets no number; 0: no limit. Beyond it 480.
+    subscriptions_per_account: u32 => agent.subscriptions_per_account, default("10000"), reloadable();
+    /// Subscriptions of one address or one IPv6 /64; 0: no limit. Beyond it 480; peers that assert identities are exempt.
+    subscriptions_per_source: u32 => agent.subscriptions_per_source, default("100000"), reloadable();
+    /// Requests of one account that change state, at one manager. Beyond it 480. 0: no limit.
+    account_requests_per_second: u32 => agent.requests_per_account.per_second, default("100"), reloadable();
+    /// The burst of `account_requests_per_second`.
+    account_requests_burst: u32 => agent.requests_per_account.burst, default("10000"), floor(1), reloadable();
+    /// Wrong passwords of one account from one address or one IPv6 /64, per minute; 0: no limit. Beyond it 480, or 429.
+    wrong_passwords: PerMinute => agent.wrong_passwords, default("10"), reloadable();
+    /// Accounts with a counter: the least recently active are removed.
+    requesting_accounts: usize => agent.requesting_accounts, default("100000");
+    /// All requests of one address or one IPv6 /64 at one dispatcher. Beyond it 480, or no answer. 0: no limit; trusted_peers are exempt.
+    requests_per_second: u32 => proxy.requests_per_source.per_second, default("20000"), reloadable();
+    /// The burst of `requests_per_second`.
+    requests_burst: u32 => proxy.requests_per_source.burst, default("200000"), floor(1), reloadable();
+    /// Refusals (4xx, mostly challenges) by one dispatcher to one address or one IPv6 /64; each success subtracts one. Beyond it requests
+    /// without credentials and outside a dialog are answered 480, or not at all. 0: no limit; trusted_peers are exempt.
+    refusals_per_second: u32 => proxy.refusals_per_source.per_second, default("100"), reloadable();
+    /// The burst of `refusals_per_second`.
+    refusals_burst: u32 => proxy.refusals_per_source.burst, default("10000"), floor(1), reloadable();
+    /// Addresses with a counter: the least recently active are removed.
+    refused_sources: usize => proxy.refusals_per_source.sources, default("65536");
+}
+
+type Seconds = u64;
+
+#[derive(Deserialize)]
+struct Milliseconds(u64);
+
+impl From<Milliseconds> for Duration {
+    fn from(milliseconds: Milliseconds) -> Duration {
+        Duration::from_millis(milliseconds.0)
+    }
+}
+
+/// Bytes. The name makes the crate `settings` accept units.
+#[derive(Deserialize)]
+#[serde(rename = "_bytes")]
+struct Size(u64);
+
+impl From<Size> for u64 {
+    fn from(size: Size) -> u64 {
+        size.0
+    }
+}
+
+impl From<Size> for usize {
+    fn from(size: Size) -> usize {
+        usize::try_from(size.0).unwrap_or(usize::MAX)
+    }
+}
+
+/// Events that may all occur at once; 0 sets no limit.
+#[derive(Deserialize)]
+struct PerMinute(u32);
+
+impl From<PerMinute> for sip::Rate {
+    fn from(PerMinute(events): PerMinute) -> sip::Rate {
+        sip::Rate { per_second: f64::from(events) / 60.0, burst: events }
+    }
+}
+
