@@ -72,7 +72,9 @@ impl Listing {
 
     pub fn changes(&self, newer: &Listing) -> Vec<SettingChange> {
         let changed = self.0.iter().zip(&newer.0).filter(|(old, new)| old.value != new.value);
-        changed.map(|(old, _)| SettingChange { key: old.setting.key, is_reloadable: old.setting.is_reloadable }).collect()
+        changed
+            .map(|(old, _)| SettingChange { key: old.setting.key, is_reloadable: old.setting.is_reloadable })
+            .collect()
     }
 
     /// Takes the reloadable values of `newer`. The other values stay in force until a restart.
@@ -87,7 +89,8 @@ impl Listing {
 
     /// Returns the keys with this prefix that are 0 although their rows forbid it.
     pub(super) fn forbidden_zeros(&self, prefix: &str) -> Vec<&'static str> {
-        let zeros = self.0.iter().filter(|entry| entry.setting.refuses_zero && entry.value == Some(Json::from(0)));
+        let zeros =
+            self.0.iter().filter(|entry| entry.setting.refuses_zero && entry.value == Some(Json::from(0)));
         zeros.map(|entry| entry.setting.key).filter(|key| key.starts_with(prefix)).collect()
     }
 

@@ -104,7 +104,9 @@ impl Log {
             return None;
         }
         if level.parse::<EnvFilter>().is_err() {
-            return Some(format!("{level:?} cannot be read, so the default applies: write it as info,dispatcher=debug"));
+            return Some(format!(
+                "{level:?} cannot be read, so the default applies: write it as info,dispatcher=debug"
+            ));
         }
         if let Some(word) = self.unknown_word() {
             return Some(format!(
@@ -112,7 +114,9 @@ impl Log {
             ));
         }
         if !self.has_general_level() {
-            return Some(format!("{level:?} turns off the log of all other modules, even their errors: write info,{level}"));
+            return Some(format!(
+                "{level:?} turns off the log of all other modules, even their errors: write info,{level}"
+            ));
         }
         None
     }
@@ -141,7 +145,15 @@ mod tests {
 
     #[test]
     fn a_mistake_in_the_level_gets_a_warning_and_leaves_the_log_on() {
-        for level in ["degub", "warning", "Verbose", "dispatcher=loud", "inof,dispatcher=debug", "${LEVEL}", "info debug"] {
+        for level in [
+            "degub",
+            "warning",
+            "Verbose",
+            "dispatcher=loud",
+            "inof,dispatcher=debug",
+            "${LEVEL}",
+            "info debug",
+        ] {
             assert!(log(level).mistake().unwrap().contains("write "), "{level}");
             assert!(has_directive(level, "warn"), "{level}");
         }

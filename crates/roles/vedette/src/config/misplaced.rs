@@ -22,7 +22,9 @@ fn remedy(problem: &Problem, found: &str, known: &[&str]) -> Option<String> {
     let origin = problem.origin.as_ref();
     // The fields of one kind of connector are unknown to the other kinds.
     places.retain(|place| place.key != format!("{section}.{found}") || found.contains('.'));
-    if let Some(place) = places.iter().find(|place| letters(&place.key) == letters(&format!("{section}{found}"))) {
+    if let Some(place) =
+        places.iter().find(|place| letters(&place.key) == letters(&format!("{section}{found}")))
+    {
         return Some(format!("write {}", place.spelling(origin)));
     }
 
@@ -118,7 +120,8 @@ mod tests {
 
             let refusal = refusal(settings::toml(&format!("[{wrong}]\n{name} = 1")).unwrap());
 
-            let place = if section.is_empty() { "at the top".to_owned() } else { format!("under [{section}]") };
+            let place =
+                if section.is_empty() { "at the top".to_owned() } else { format!("under [{section}]") };
             assert!(refusal.contains(&format!("`{name}` {place}")), "{refusal}");
         }
     }

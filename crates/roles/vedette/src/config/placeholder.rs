@@ -41,7 +41,15 @@ mod tests {
 
     #[test]
     fn the_placeholders_of_common_tools_are_found() {
-        for text in ["${TOKEN}", "${TOKEN:-}", "$API_TOKEN", "$(openssl rand -hex 16)", "{{ .Values.token }}", "%API_TOKEN%", "<your token>"] {
+        for text in [
+            "${TOKEN}",
+            "${TOKEN:-}",
+            "$API_TOKEN",
+            "$(openssl rand -hex 16)",
+            "{{ .Values.token }}",
+            "%API_TOKEN%",
+            "<your token>",
+        ] {
             assert!(is_whole(text), "{text}");
         }
         assert!(is_in("Bearer ${TOKEN}"));
@@ -50,7 +58,15 @@ mod tests {
 
     #[test]
     fn passwords_and_the_templates_of_vedette_are_no_placeholders() {
-        for text in ["", "$", "$ABCDEF0123456789", "pa$(word", "<x7Kq9>", "Bearer {token}", r#"{"a": {"id": "{user}"}}"#] {
+        for text in [
+            "",
+            "$",
+            "$ABCDEF0123456789",
+            "pa$(word",
+            "<x7Kq9>",
+            "Bearer {token}",
+            r#"{"a": {"id": "{user}"}}"#,
+        ] {
             assert!(!is_in(text), "{text}");
         }
     }

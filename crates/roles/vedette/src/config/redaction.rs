@@ -37,7 +37,8 @@ fn public(kind: SettingKind, value: &Json) -> String {
         (SettingKind::Url, Json::String(url)) => quoted(&server_of(url)),
         (_, Json::String(text)) if text.contains("://") => quoted(&server_of(text)),
         (_, Json::Object(entries)) => {
-            let pairs = entries.iter().map(|(key, value)| format!("{} = {}", quoted(key), public(kind, value)));
+            let pairs =
+                entries.iter().map(|(key, value)| format!("{} = {}", quoted(key), public(kind, value)));
             format!("{{ {} }}", pairs.collect::<Vec<_>>().join(", "))
         }
         _ => value.to_string(),
@@ -60,7 +61,11 @@ fn server_of(url: &str) -> String {
         Some((_, host)) => format!("{scheme}{HIDDEN}@{host}"),
         None => format!("{scheme}{authority}"),
     };
-    if PLAIN_ENDINGS.contains(&ending) { server + ending } else { format!("{server}{}{HIDDEN}", &ending[..1]) }
+    if PLAIN_ENDINGS.contains(&ending) {
+        server + ending
+    } else {
+        format!("{server}{}{HIDDEN}", &ending[..1])
+    }
 }
 
 fn quoted(text: &str) -> String {

@@ -85,7 +85,9 @@ fn check_placeholders(setting: &Setting, meaning: &Json, value: &mut Value) -> O
     } else {
         "that text itself is used"
     };
-    Some(format!("has a placeholder that nothing has replaced, so {effect}: write the value; Vedette expands no variables in settings"))
+    Some(format!(
+        "has a placeholder that nothing has replaced, so {effect}: write the value; Vedette expands no variables in settings"
+    ))
 }
 
 fn has_placeholder(value: &Json) -> bool {

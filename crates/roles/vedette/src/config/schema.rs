@@ -72,10 +72,18 @@ fn of_kind(kind: SettingKind) -> Json {
         SettingKind::Bytes => number("integer", r"^\s*[0-9.,eE+]+[^0-9A-Za-z]*([kKmMgGtT][iI]?)?[bB]?\s*$"),
         SettingKind::Time(_) => number("integer", "[0-9]"),
         // A text without quotes in YAML, such as the user 199, is a number or a boolean for a validator.
-        SettingKind::Text | SettingKind::Path | SettingKind::Url => json!({ "type": ["string", "number", "boolean", "null"] }),
-        SettingKind::Word(words) => json!({ "type": ["string", "null"], "pattern": in_any_case(words), "examples": words }),
-        SettingKind::List(SettingKind::Table(fields)) => json!({ "type": ["array", "object", "string", "null"], "items": table(fields) }),
-        SettingKind::List(&item) => json!({ "type": ["array", "string", "number", "null"], "items": of_kind(item) }),
+        SettingKind::Text | SettingKind::Path | SettingKind::Url => {
+            json!({ "type": ["string", "number", "boolean", "null"] })
+        }
+        SettingKind::Word(words) => {
+            json!({ "type": ["string", "null"], "pattern": in_any_case(words), "examples": words })
+        }
+        SettingKind::List(SettingKind::Table(fields)) => {
+            json!({ "type": ["array", "object", "string", "null"], "items": table(fields) })
+        }
+        SettingKind::List(&item) => {
+            json!({ "type": ["array", "string", "number", "null"], "items": of_kind(item) })
+        }
         SettingKind::Table(fields) => table(fields),
         SettingKind::Any => json!({}),
     }

@@ -26,8 +26,16 @@ pub const SECTIONS: &[Section] = &[
     Section { name: "", help: "", settings: common::TOP },
     Section { name: "dispatcher", help: "The SIP proxy for phones.", settings: dispatcher::SETTINGS },
     Section { name: "manager", help: "A member of the cluster.", settings: manager::SETTINGS },
-    Section { name: "auth", help: "The auth-adapter, and the source of its accounts.", settings: auth::SETTINGS },
-    Section { name: "http", help: "The API, the pages, health checks and metrics.", settings: http::SETTINGS },
+    Section {
+        name: "auth",
+        help: "The auth-adapter, and the source of its accounts.",
+        settings: auth::SETTINGS,
+    },
+    Section {
+        name: "http",
+        help: "The API, the pages, health checks and metrics.",
+        settings: http::SETTINGS,
+    },
     Section {
         name: "tls",
         help: "Mutual TLS on every connection between the roles. PEM files, read again when they change. Every holder of a certificate of\n\

@@ -34,10 +34,18 @@ macro_rules! limits {
 }
 
 macro_rules! kind_of {
-    (Size) => { SettingKind::Bytes };
-    (Milliseconds) => { SettingKind::Time(TimeUnit::Milliseconds) };
-    (Seconds) => { SettingKind::Time(TimeUnit::Seconds) };
-    ($count:ident) => { SettingKind::Count };
+    (Size) => {
+        SettingKind::Bytes
+    };
+    (Milliseconds) => {
+        SettingKind::Time(TimeUnit::Milliseconds)
+    };
+    (Seconds) => {
+        SettingKind::Time(TimeUnit::Seconds)
+    };
+    ($count:ident) => {
+        SettingKind::Count
+    };
 }
 
 limits! {
@@ -236,4 +244,3 @@ impl From<PerMinute> for sip::Rate {
         sip::Rate { per_second: f64::from(events) / 60.0, burst: events }
     }
 }
-

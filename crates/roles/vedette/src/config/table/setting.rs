@@ -145,7 +145,8 @@ impl Setting {
             notes.push("A change needs no restart.".to_owned());
         }
         let notes = notes.join(" ");
-        let mut lines: Vec<&str> = self.help.iter().map(|line| line.strip_prefix(' ').unwrap_or(line)).collect();
+        let mut lines: Vec<&str> =
+            self.help.iter().map(|line| line.strip_prefix(' ').unwrap_or(line)).collect();
         if !notes.is_empty() {
             lines.push(&notes);
         }
@@ -175,7 +176,9 @@ impl SettingKind {
             Self::List(kind) => value.into_list().into_iter().filter_map(|item| kind.read(item)).collect(),
             Self::Table(fields) => {
                 let mut entries = value.into_table().ok()?;
-                let read = |field: &Setting| Some((field.key.to_owned(), field.kind.read(entries.remove(field.key)?)?));
+                let read = |field: &Setting| {
+                    Some((field.key.to_owned(), field.kind.read(entries.remove(field.key)?)?))
+                };
                 Json::Object(fields.iter().filter_map(read).collect())
             }
             Self::Any => Json::deserialize(value).ok()?,
@@ -205,7 +208,8 @@ impl SettingKind {
 
 /// Returns a size in the largest unit that divides it.
 pub fn size_with_unit(bytes: u64) -> Option<String> {
-    let units = [("GiB", 1 << 30), ("GB", 1_000_000_000), ("MiB", 1 << 20), ("MB", 1_000_000), ("KiB", 1 << 10)];
+    let units =
+        [("GiB", 1 << 30), ("GB", 1_000_000_000), ("MiB", 1 << 20), ("MB", 1_000_000), ("KiB", 1 << 10)];
     let (name, unit) = units.into_iter().find(|(_, unit)| bytes > 0 && bytes.is_multiple_of(*unit))?;
     Some(format!("{}{name}", bytes / unit))
 }

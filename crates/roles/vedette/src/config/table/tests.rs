@@ -36,7 +36,11 @@ fn the_table_and_the_structs_have_the_same_keys() {
     }
 
     for (prefix, names) in tables {
-        let known = if prefix == "manager.connectors." { keys_of_connectors() } else { keys_beside(&format!("{prefix}a = 1")) };
+        let known = if prefix == "manager.connectors." {
+            keys_of_connectors()
+        } else {
+            keys_beside(&format!("{prefix}a = 1"))
+        };
 
         assert_eq!(names, known, "{prefix}");
     }
@@ -83,7 +87,8 @@ fn each_setting_takes_the_spellings_of_its_kind() {
             let given = settings::toml(&format!("{} = '{value}'", setting.key)).unwrap();
             Settings::deserialize(given).map(meaning)
         };
-        let assert_same = |one: &str, other: &str| assert_eq!(read(one).unwrap(), read(other).unwrap(), "{}", setting.key);
+        let assert_same =
+            |one: &str, other: &str| assert_eq!(read(one).unwrap(), read(other).unwrap(), "{}", setting.key);
 
         match setting.kind {
             SettingKind::Switch => assert_same("yes", "true"),
@@ -101,7 +106,9 @@ fn each_setting_takes_the_spellings_of_its_kind() {
 #[test]
 fn each_list_of_words_is_that_of_its_enum() {
     for (key, setting) in with_fields() {
-        let (SettingKind::Word(words) | SettingKind::List(&SettingKind::Word(words))) = setting.kind else { continue };
+        let (SettingKind::Word(words) | SettingKind::List(&SettingKind::Word(words))) = setting.kind else {
+            continue;
+        };
         let mut text = format!("{key} = 'x'");
         if key == "manager.connectors.kind" {
             text += "\nmanager.connectors.name = 'a'";
@@ -188,7 +195,8 @@ fn keys_beside(text: &str) -> BTreeSet<String> {
 
 /// A refusal names only the keys of one kind of connector, and none of the keys that all kinds share.
 fn keys_of_connectors() -> BTreeSet<String> {
-    let mut keys = BTreeSet::from(["name", "kind", "domains", "connections", "presentities"].map(String::from));
+    let mut keys =
+        BTreeSet::from(["name", "kind", "domains", "connections", "presentities"].map(String::from));
     for kind in ["webhook", "graph", "http"] {
         keys.extend(keys_beside(&format!("manager.connectors = {{ name = 'a', kind = '{kind}', a = 1 }}")));
     }
@@ -214,7 +222,8 @@ fn meaning(mut settings: Settings) -> String {
     settings.warnings.clear();
     settings.domains_named = false;
     if let Some(names) = settings.manager.algorithms.take() {
-        settings.manager.agent.algorithms = names.iter().map(|name| Algorithm::parse(name).unwrap()).collect();
+        settings.manager.agent.algorithms =
+            names.iter().map(|name| Algorithm::parse(name).unwrap()).collect();
     }
     let web = &settings.http.web;
     format!("{settings:?} {:?} {}", web.call_state, web.event_streams)
