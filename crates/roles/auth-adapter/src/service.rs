@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
+use proto::SupportReporter;
 use proto::v1::account_list_server::{AccountList, AccountListServer};
 use proto::v1::auth_server::{Auth, AuthServer};
 use proto::v1::billing_health_server::{BillingHealth, BillingHealthServer};
+use proto::v1::support_server::{Support, SupportServer};
 use proto::v1::{
-    AuthoriseRequest, AuthoriseResponse, BillingHealthRequest, Health, InvalidateAccountsRequest,
-    InvalidatedAccounts, ListAccountsRequest,
+    AuthoriseRequest, AuthoriseResponse, BillingHealthRequest, CollectReportsRequest, CollectedReports,
+    Health, InvalidateAccountsRequest, InvalidatedAccounts, ListAccountsRequest,
 };
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -45,6 +47,7 @@ pub struct AuthAdapter {
     internal_tls: tls::InternalTls,
     authoriser: Arc<Authoriser>,
     backend: Arc<dyn Backend>,
+    reporter: Option<SupportReporter>,
     /// Why the role is not ready.
     waiting: watch::Sender<Option<String>>,
 }
@@ -74,6 +77,7 @@ impl AuthAdapter {
                 internal_tls: config.internal_tls,
                 authoriser,
                 backend,
+                reporter: None,
                 waiting,
             })
         };
@@ -96,6 +100,11 @@ impl AuthAdapter {
         move || waiting.borrow().clone().map_or(Ok(()), Err)
     }
 
+    /// Sets the source of this process's part of a support archive.
+    pub fn set_reporter(&mut self, reporter: SupportReporter) {
+        self.reporter = Some(reporter);
+    }
+
     /// Serves until `shutdown`.
     pub async fn serve(self, shutdown: CancellationToken) -> Result<(), tonic::transport::Error> {
         let service = Service { authoriser: self.authoriser.clone(), shutdown: shutdown.clone() };
@@ -104,6 +113,7 @@ impl AuthAdapter {
             .http2_keepalive_interval(Some(PING_EVERY))
             .http2_max_pending_accept_reset_streams(Some(tls::MAX_PENDING_RESETS))
             .add_service(BillingHealthServer::new(service.clone()))
+            .add_service(SupportServer::new(OwnReport(self.reporter)))
             .add_service(AccountListServer::new(Lister(self.backend)))
             .add_service(AuthServer::new(service).max_decoding_message_size(MAX_QUESTION))
             .serve_with_incoming_shutdown(
@@ -159,6 +169,19 @@ impl AccountList for Lister {
         _: Request<ListAccountsRequest>,
     ) -> Result<Response<AccountPieces>, Status> {
         self.0.list().await.map(Response::new)
+    }
+}
+
+struct OwnReport(Option<SupportReporter>);
+
+#[tonic::async_trait]
+impl Support for OwnReport {
+    async fn collect_reports(
+        &self,
+        _: Request<CollectReportsRequest>,
+    ) -> Result<Response<CollectedReports>, Status> {
+        let reports = self.0.iter().map(|report| report()).collect();
+        Ok(Response::new(CollectedReports { reports, ..CollectedReports::default() }))
     }
 }
 

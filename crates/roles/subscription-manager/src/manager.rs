@@ -10,6 +10,7 @@ use anyhow::Context;
 use cluster::{DiskSpace, Group, GroupEvents, HISTORY_FOLDER, Members, Node, Startup};
 use history::Recorder;
 use placement::rendezvous;
+use proto::SupportReporter;
 use proto::v1::people_server::People;
 use proto::v1::presence_server::Presence;
 use router::RouterLimits;
@@ -34,6 +35,7 @@ use crate::links::integrations::Integrations;
 use crate::links::managers::{GroupsService, ManagerLinks};
 use crate::links::pbx_client::PbxClient;
 use crate::links::pbxs::{PbxHubs, PbxLinksService};
+use crate::reload::ManagerReloader;
 use crate::routing::boards::Boards;
 use crate::routing::demux::{Demux, DemuxConfig};
 use crate::services::ManagerServices;
@@ -41,6 +43,7 @@ use crate::services::ManagerServices;
 /// A manager whose ports are bound and whose data folder is locked.
 pub struct Manager {
     config: ManagerConfig,
+    reloader: ManagerReloader,
     startup: Startup,
     auth: Option<AuthLink>,
     api: ApiLink,
@@ -90,6 +93,7 @@ impl Manager {
         let api = ApiLink::default();
         let services = ManagerServices::new(&config, &api);
         Ok(Manager {
+            reloader: ManagerReloader::new(&config),
             groups: GroupsService::default(),
             pbx_links: PbxLinksService::default(),
             config,
@@ -148,6 +152,15 @@ impl Manager {
         (self.services.people.clone(), self.services.presence.clone())
     }
 
+    pub fn reloader(&self) -> ManagerReloader {
+        self.reloader.clone()
+    }
+
+    /// Sets the source of this process's part of a support archive.
+    pub fn set_reporter(&mut self, reporter: SupportReporter) {
+        self.services.support.reporter = Some(reporter);
+    }
+
     /// Returns the members of the cluster, once this manager is one.
     pub fn members(&self) -> Arc<OnceLock<Members>> {
         self.members.clone()
@@ -181,6 +194,7 @@ impl Manager {
                 let demux = self.demux.get_or_init(|| new_demux(&self.config, &node)).clone();
                 let active = ActiveManager {
                     config: self.config,
+                    reloader: self.reloader,
                     auth: self.auth,
                     api: self.api,
                     services: self.services,
@@ -203,6 +217,7 @@ impl Manager {
 /// A manager that is a member of a cluster and serves.
 struct ActiveManager {
     config: ManagerConfig,
+    reloader: ManagerReloader,
     auth: Option<AuthLink>,
     api: ApiLink,
     services: ManagerServices,
@@ -242,7 +257,7 @@ impl ActiveManager {
             has_accounts: matches!(self.config.auth, Auth::Directory),
             auth: self.auth.clone(),
             boards: boards.clone(),
-            limits: self.config.limits,
+            limits: self.reloader.subscribe(),
             demux: self.demux.clone(),
             splits: self.node.splits(),
             integrations: integrations.clone(),
@@ -285,7 +300,7 @@ impl ActiveManager {
             peers.spawn(crate::links::peers::keep_located(server, own_domain.clone(), self.demux.clone()));
         }
         let (sender, shortage) = watch::channel(None);
-        tokio::spawn(shortage::monitor(self.config.node.data.clone(), self.config.room, sender));
+        tokio::spawn(shortage::monitor(self.config.node.data.clone(), self.reloader.subscribe(), sender));
         let data = self.config.node.data.clone();
         let vitals = tokio::spawn(crate::health::vitals::record(
             self.api.clone(),
@@ -308,6 +323,7 @@ impl ActiveManager {
             system: self.node.system(),
             links: links.clone(),
             shortage,
+            limits: self.reloader.subscribe(),
             auth: self.auth.clone(),
             demux: self.demux.clone(),
             integrations,

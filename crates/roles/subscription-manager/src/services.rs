@@ -10,6 +10,7 @@ mod pbxs;
 mod people;
 mod presence;
 mod readers;
+mod support;
 mod views;
 mod writes;
 
@@ -27,6 +28,8 @@ use proto::v1::people_server::PeopleServer;
 use proto::v1::presence_server::PresenceServer;
 use proto::v1::readers_server::ReadersServer;
 use proto::v1::record_server::RecordServer;
+use proto::v1::support_links_server::SupportLinksServer;
+use proto::v1::support_server::SupportServer;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
@@ -39,6 +42,7 @@ use self::pbxs::PbxsService;
 use self::people::PeopleService;
 use self::presence::PresenceService;
 use self::readers::ReadersService;
+use self::support::SupportService;
 use crate::config::ManagerConfig;
 use crate::groups::api_link::{ApiLink, OnceJoined};
 use crate::health::backups::BackupHealth;
@@ -53,6 +57,7 @@ pub struct ManagerServices {
     pub presence: PresenceService,
     pub people: PeopleService,
     pub admin: AdminService,
+    pub support: SupportService,
     readers: ReadersService,
     logins: LoginsService,
     history: HistoryService,
@@ -89,6 +94,7 @@ impl ManagerServices {
                 vitals: Vitals::default(),
                 promoted: CancellationToken::new(),
             },
+            support: SupportService::new(link.clone()),
             logins: LoginsService {
                 link: link.clone(),
                 issuers: issuers.cloned(),
@@ -112,6 +118,8 @@ impl ManagerServices {
             .add_service(RecordServer::new(self.history.clone()))
             .add_service(ConnectorsServer::new(ConnectorsService { link: self.link.clone() }))
             .add_service(PbxsServer::new(PbxsService::new(self.link.clone())))
+            .add_service(SupportServer::new(self.support.clone()))
+            .add_service(SupportLinksServer::new(self.support.clone()))
             .add_service(AdminServer::new(self.admin.clone()))
             .add_service(BackupHealthServer::new(self.admin.clone()))
     }

@@ -63,6 +63,9 @@ pub struct ApiConfig {
     pub needs_manager: bool,
     #[serde(skip)]
     pub metrics: health::RenderMetrics,
+    /// The source of this process's part of a support archive.
+    #[serde(skip)]
+    pub reporter: Option<proto::SupportReporter>,
     /// Cancelled when the process begins to drain. Each HTTP/1.1 connection then ends with its next response.
     #[serde(skip)]
     pub draining: CancellationToken,
@@ -112,6 +115,7 @@ impl Default for ApiConfig {
             ready: Arc::new(|| Ok(None)),
             needs_manager: true,
             metrics: Arc::new(String::new),
+            reporter: None,
             draining: CancellationToken::new(),
         }
     }

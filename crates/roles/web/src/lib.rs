@@ -10,6 +10,7 @@
 //! |---|---|
 //! | `pages`, `api`, `xcap`, `grpc` | the doors, which only translate |
 //! | `follow` | follows the states of people, for streams and pages |
+//! | `reload` | the settings that change while the role runs |
 //! | `service` | the list of the parts that the doors share |
 //! | `features` | the operations, a type for each feature |
 //! | `gate` | identifies a client, reads its addresses, and decides its rights |
@@ -32,6 +33,7 @@ mod managers;
 pub mod metrics;
 mod pages;
 mod refusals;
+mod reload;
 pub mod server;
 mod service;
 mod xcap;
@@ -41,7 +43,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
-use ipnet::IpNet;
+use parking_lot::RwLock;
 use tokio_util::sync::CancellationToken;
 
 use crate::clients::caller::{Access, OpenReads};
@@ -52,6 +54,7 @@ pub use crate::clients::tokens::{BadToken, Token, TokenSecret};
 pub use crate::config::*;
 use crate::grpc::reflection;
 use crate::managers::{Managers, writes};
+pub use crate::reload::ApiReloader;
 pub use crate::server::base_path::{BadBasePath, BasePath};
 pub use crate::server::cors::{BadCorsOrigin, CorsOrigin};
 pub use crate::server::health;
@@ -66,6 +69,7 @@ pub struct Web {
     managers: Arc<Managers>,
     access: Access,
     sessions: pages::Sessions,
+    reloader: ApiReloader,
 }
 
 impl Web {
@@ -88,7 +92,8 @@ impl Web {
             None if server.address().ip().is_loopback() => OpenReads::Local,
             _ => OpenReads::None,
         };
-        Ok(Web { config, server, managers, access: Access { tokens, open_reads }, sessions })
+        let reloader = ApiReloader::new(&config);
+        Ok(Web { config, server, managers, access: Access { tokens, open_reads }, sessions, reloader })
     }
 
     /// Returns the listening address, with the actual port if the configured one was 0.
@@ -96,12 +101,22 @@ impl Web {
         self.server.address()
     }
 
+    pub fn reloader(&self) -> ApiReloader {
+        self.reloader.clone()
+    }
+
+    /// Returns a function that lists the gRPC addresses of the present managers.
+    pub fn manager_addresses(&self) -> impl Fn() -> Vec<String> + Send + Sync + use<> {
+        let managers = self.managers.clone();
+        move || managers.own_addresses()
+    }
+
     /// Serves until `shutdown`, then finishes the requests in progress. Event streams end at once.
     pub async fn serve(self, shutdown: CancellationToken) {
-        let Web { config, server, managers, access, sessions } = self;
+        let Web { config, server, managers, access, sessions, reloader } = self;
         let service = Arc::new(Service::new(managers.clone(), access, &config, shutdown.clone()));
         let ready = if config.needs_manager { both(config.ready, managers.clone()) } else { config.ready };
-        let trusted_proxies: Arc<[IpNet]> = config.trusted_proxies.into();
+        let trusted_proxies: proxies::TrustedProxies = Arc::new(RwLock::new(config.trusted_proxies.into()));
         // The timeout of a call begins with its first byte, not when its message is complete.
         let calls = Router::new()
             .route(grpc::PATH, grpc::Grpc::presence(service.clone()))
@@ -116,13 +131,14 @@ impl Web {
             .merge(pages)
             .layer(from_fn(refusals::record))
             .layer(from_fn(writes::record_begin))
-            .layer(from_fn_with_state(trusted_proxies, proxies::use_client_address))
+            .layer(from_fn_with_state(trusted_proxies.clone(), proxies::use_client_address))
             .merge(reflection::router(shutdown.clone()))
             .merge(health::router(ready, config.metrics, &grpc::SERVICES, shutdown.clone()))
             .layer(from_fn_with_state(config.draining, server::close_while_draining));
         tokio::select! {
             () = server.serve(config.base_path.serve(router), shutdown) => {}
             () = managers.probe() => {}
+            () = reloader.follow(&service, &trusted_proxies) => {}
             () = service.addresses.domains.follow(&managers) => {}
         }
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use parking_lot::RwLock;
 use tokio_util::sync::CancellationToken;
 
 use crate::clients::caller::Access;
@@ -18,6 +19,7 @@ use crate::features::pbxs::PbxApi;
 use crate::features::people::PeopleApi;
 use crate::features::statuses::StatusApi;
 use crate::features::streams::SharedByStreams;
+use crate::features::support::SupportApi;
 use crate::features::tenants::TenantApi;
 use crate::gate::ApiGate;
 use crate::gate::addresses::AddressReader;
@@ -35,6 +37,7 @@ pub struct Service {
     pub people: PeopleApi,
     pub imports: ImportApi,
     pub cluster: ClusterApi,
+    pub support: SupportApi,
     pub connectors: ConnectorApi,
     pub pbxs: PbxApi,
     pub streams: SharedByStreams,
@@ -43,7 +46,7 @@ pub struct Service {
     pub addresses: Arc<AddressReader>,
     pub readers: Arc<Readers>,
     pub managers: Arc<Managers>,
-    pub limits: HttpLimits,
+    pub limits: RwLock<HttpLimits>,
     /// Cancelled when the process shuts down.
     pub closing: CancellationToken,
 }
@@ -94,6 +97,11 @@ impl Service {
                 addresses: addresses.clone(),
             },
             cluster: ClusterApi { managers: managers.clone(), gate: gate.clone() },
+            support: SupportApi {
+                managers: managers.clone(),
+                gate: gate.clone(),
+                reporter: config.reporter.clone(),
+            },
             connectors: ConnectorApi { managers: managers.clone(), gate: gate.clone() },
             pbxs: PbxApi { managers: managers.clone(), gate: gate.clone() },
             streams: SharedByStreams::new(config.event_streams),
@@ -103,8 +111,13 @@ impl Service {
             addresses,
             readers,
             managers,
-            limits: config.limits,
+            limits: RwLock::new(config.limits),
             closing,
         }
+    }
+
+    /// Returns the limits in force.
+    pub fn limits(&self) -> HttpLimits {
+        *self.limits.read()
     }
 }

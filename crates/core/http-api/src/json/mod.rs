@@ -123,6 +123,7 @@ mod person_export;
 mod policy;
 mod presence;
 mod states;
+mod support;
 mod tenants;
 mod typed;
 
@@ -139,6 +140,7 @@ pub use person_export::*;
 pub use policy::*;
 pub use presence::*;
 pub use states::*;
+pub use support::*;
 pub use tenants::*;
 use utoipa::ToSchema;
 use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};

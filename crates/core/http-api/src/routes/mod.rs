@@ -54,6 +54,7 @@ mod pbxs;
 mod people;
 mod presence;
 mod server;
+mod support;
 
 pub use self::cluster::*;
 pub use self::credentials::*;
@@ -62,6 +63,7 @@ pub use self::pbxs::*;
 pub use self::people::*;
 pub use self::presence::*;
 pub use self::server::*;
+pub use self::support::*;
 use crate::description::RouteDescription;
 
 const ADDRESS: &str = "An address of the person. The domain may be left out if the token covers only one.";
@@ -74,6 +76,7 @@ pub fn all() -> impl Iterator<Item = RouteDescription> {
         credentials::descriptions(),
         pbxs::descriptions(),
         cluster::descriptions(),
+        support::descriptions(),
         server::descriptions(),
     ];
     topics.into_iter().flatten()

@@ -24,6 +24,7 @@ use crate::links::billing::AuthLink;
 use crate::links::integrations::Integrations;
 use crate::links::pbx_client::PbxClient;
 use crate::links::pbxs::PbxLinksService;
+use crate::reload::ManagerLimits;
 use crate::routing::boards::Boards;
 use crate::routing::demux::Demux;
 use crate::routing::input::Input;
@@ -65,7 +66,7 @@ pub struct Api {
     /// `None` without billing and without an accounts file.
     pub auth: Option<AuthLink>,
     pub boards: Boards,
-    pub limits: LinkLimits,
+    pub limits: watch::Receiver<ManagerLimits>,
     pub demux: Demux,
     pub splits: Splits,
     pub integrations: Integrations,
@@ -227,6 +228,11 @@ impl ApiLink {
 }
 
 impl Api {
+    /// Returns the limits in force.
+    pub(crate) fn limits(&self) -> LinkLimits {
+        self.limits.borrow().links
+    }
+
     /// Returns the groups, and whether these are all. During a split it waits for the new group, which may serve before it is known here.
     pub async fn all_groups(&self) -> (Vec<GroupId>, bool) {
         let expected = {

@@ -97,8 +97,8 @@ impl Api {
 
     /// Refuses to add so many people if they would exceed the limit.
     pub fn check_room(&self, served: &Served, added: usize) -> Result<(), Status> {
-        match added > 0 && served.catalogue.len() + added > self.limits.people {
-            true => Err(full("people", self.limits.people)),
+        match added > 0 && served.catalogue.len() + added > self.limits().people {
+            true => Err(full("people", self.limits().people)),
             false => Ok(()),
         }
     }

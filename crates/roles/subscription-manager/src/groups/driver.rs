@@ -36,6 +36,7 @@ use crate::links::jobs::JobLink;
 use crate::links::pbxs::{PbxHubs, PbxLink};
 use crate::links::spans::Tracer;
 use crate::metrics::{Gauges, Meters};
+use crate::reload::ManagerLimits;
 use crate::routing::boards::Boards;
 use crate::routing::demux::{Demux, Routes};
 use crate::routing::input::Input;
@@ -51,6 +52,7 @@ pub struct Driver {
     reached: watch::Receiver<BTreeMap<SocketAddr, LinkId>>,
     /// The resource that is short, if any.
     shortage: watch::Receiver<Option<Bound>>,
+    limits: watch::Receiver<ManagerLimits>,
     /// The deadlines of writes arrive in its log time.
     system: Group,
     /// As last reported to the router.
@@ -80,6 +82,7 @@ enum Signal {
     Dispatchers,
     AddressReturned,
     Shortage,
+    Limits,
     ShowCounts,
 }
 
@@ -90,6 +93,7 @@ pub struct Neighbours {
     pub system: Group,
     pub links: Links,
     pub shortage: watch::Receiver<Option<Bound>>,
+    pub limits: watch::Receiver<ManagerLimits>,
     pub auth: Option<AuthLink>,
     pub demux: Demux,
     pub integrations: Integrations,
@@ -126,6 +130,7 @@ impl Driver {
             system,
             links,
             shortage,
+            limits,
             auth,
             demux,
             integrations,
@@ -180,6 +185,7 @@ impl Driver {
             routes,
             reached,
             shortage,
+            limits,
             system,
             status: None,
             last_ticket,
@@ -292,6 +298,7 @@ impl Driver {
             changes(&self.reached, Signal::Dispatchers),
             changes(&self.shell.links.regained(), Signal::AddressReturned),
             changes(&self.shortage, Signal::Shortage),
+            changes(&self.limits, Signal::Limits),
             stream::poll_fn(move |cx| ticks.poll_tick(cx).map(|_| Some(Signal::ShowCounts))).boxed(),
         ])
     }
@@ -316,6 +323,10 @@ impl Driver {
                 }
             }
             Signal::Shortage => self.agent.set_shortage(*self.shortage.borrow()),
+            Signal::Limits => {
+                let limits = *self.limits.borrow();
+                self.agent.set_limits(&limits.agent, limits.links.people);
+            }
             Signal::ShowCounts => self.show_counts(),
         }
     }

@@ -152,6 +152,12 @@ impl AuthLink {
         });
     }
 
+    /// Returns the address and the connection of each adapter.
+    pub fn channels(&self) -> Vec<(String, tonic::transport::Channel)> {
+        let adapters = self.adapters.all();
+        adapters.iter().map(|adapter| (self.adapters.name_of(adapter), adapter.channel.channel())).collect()
+    }
+
     /// Returns the health of billing as the adapters see it, or why none of them answers.
     pub async fn billing_health(&self) -> Result<Health, String> {
         let ask = |adapter: Arc<Adapter>| async move {

@@ -92,7 +92,7 @@ pub async fn open(
     if content == Content::States {
         let program = codec::program(request.program).map_err(Status::invalid_argument)?;
         board.authorise().await?;
-        board.marks.count_as_program(&program, &api.demux.slots(), api.limits.followers).map_err(full)?;
+        board.marks.count_as_program(&program, &api.demux.slots(), api.limits().followers).map_err(full)?;
     } else {
         board.marks.count_as_board().map_err(full)?;
         board.authorise().await?;

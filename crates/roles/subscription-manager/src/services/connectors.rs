@@ -130,9 +130,9 @@ fn checked(
         BadConnectors::NoCa => Status::failed_precondition(bad.to_string()),
         bad => Status::invalid_argument(bad.to_string()),
     })?;
-    if let Some(full) = full(&api.integrations.entries(), &typed, api.limits.connectors) {
+    if let Some(full) = full(&api.integrations.entries(), &typed, api.limits().connectors) {
         counter!(FULL, "bound" => "connectors").increment(1);
-        let error = format!("there are {} connectors for {full}, the limit", api.limits.connectors);
+        let error = format!("there are {} connectors for {full}, the limit", api.limits().connectors);
         let hint = "remove one, or ask the operator to raise `limits.connectors`";
         return Err(refused(Code::FailedPrecondition, error, hint));
     }

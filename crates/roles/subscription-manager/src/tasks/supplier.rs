@@ -77,7 +77,7 @@ pub async fn run(link: ApiLink, auth: AuthLink, health: watch::Sender<Option<Hea
 
 /// Returns why accounts were passed over; `None` if billing has no list.
 async fn compare(link: &ApiLink, auth: &AuthLink) -> Result<Option<Vec<String>>, Status> {
-    match auth.accounts(link.api()?.limits.people).await? {
+    match auth.accounts(link.api()?.limits().people).await? {
         Some(accounts) => supply(link, accounts, true).await.map(Some),
         None => Ok(None),
     }

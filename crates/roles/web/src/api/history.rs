@@ -62,7 +62,7 @@ pub async fn history(
     let since = since.as_deref().map_or(Ok(Since::Ever), Since::parse)?;
     let to = end(to.as_deref())?;
     check_range(since.request().from, to)?;
-    let (max, is_default) = (service.limits.history_changes, !has_range && limit.is_none());
+    let (max, is_default) = (service.limits().history_changes, !has_range && limit.is_none());
     let limit = match limit.as_deref().map(notation::whole_number) {
         None if has_range => u32::MAX,
         // One more shows whether there are earlier ones.

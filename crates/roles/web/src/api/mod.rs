@@ -26,6 +26,7 @@ mod presence;
 mod routes;
 pub mod rules;
 mod states;
+mod support;
 mod uploads;
 
 use std::sync::Arc;

@@ -164,7 +164,7 @@ async fn aliases_of_exceptions(
             }
             Watchers::Many { .. } => None,
         });
-    let users: Vec<_> = users.take(service.limits.name_lookups).collect();
+    let users: Vec<_> = users.take(service.limits().name_lookups).collect();
     if !users.is_empty() {
         service.documents.check_writer(caller, subject).await?;
     }

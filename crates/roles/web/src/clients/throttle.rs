@@ -60,6 +60,7 @@ pub struct Throttle {
 }
 
 struct Tables {
+    rates: Rates,
     reads: RateLimiter<Subject>,
     writes: RateLimiter<Subject>,
     wrong_tokens: RateLimiter<SourceNetwork>,
@@ -74,20 +75,35 @@ enum Subject {
     Token(TokenId),
 }
 
-impl Throttle {
-    pub fn new(rates: Rates) -> Throttle {
+impl Tables {
+    fn new(rates: Rates) -> Tables {
         let Rate { per_second, burst } = rates.failures;
         let passwords_per_source =
             Rate { per_second: per_second * f64::from(ACCOUNTS), burst: burst.saturating_mul(ACCOUNTS) };
-        let tables = Tables {
+        Tables {
+            rates,
             reads: RateLimiter::new(rates.reads, MAX_KEYS),
             writes: RateLimiter::new(rates.writes, MAX_KEYS),
             wrong_tokens: RateLimiter::new(rates.failures, MAX_KEYS),
             lookups: RateLimiter::new(rates.reads, MAX_KEYS),
             passwords: RateLimiter::new(passwords_per_source, MAX_KEYS),
             accounts: RateLimiter::new(rates.failures, MAX_KEYS),
-        };
-        Throttle { started: time::Instant::now(), hasher: RandomState::new(), tables: Mutex::new(tables) }
+        }
+    }
+}
+
+impl Throttle {
+    pub fn new(rates: Rates) -> Throttle {
+        let tables = Mutex::new(Tables::new(rates));
+        Throttle { started: time::Instant::now(), hasher: RandomState::new(), tables }
+    }
+
+    /// Begins all counts anew if a rate differs.
+    pub fn set_rates(&self, rates: Rates) {
+        let mut tables = self.tables.lock();
+        if tables.rates != rates {
+            *tables = Tables::new(rates);
+        }
     }
 
     /// Counts a request for its source and its token.

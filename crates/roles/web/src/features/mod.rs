@@ -13,4 +13,5 @@ pub mod pbxs;
 pub mod people;
 pub mod statuses;
 pub mod streams;
+pub mod support;
 pub mod tenants;

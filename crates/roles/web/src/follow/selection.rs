@@ -162,7 +162,7 @@ impl PeopleSelector<'_> {
         });
         // A word that is refused without a lookup goes before all others.
         words.sort_by_cached_key(|index| check_form(&names[*index], &addresses[*index]).is_ok());
-        let unchecked = words.split_off(words.len().min(self.service.limits.name_lookups));
+        let unchecked = words.split_off(words.len().min(self.service.limits().name_lookups));
         ::metrics::counter!(metrics::UNCHECKED_NAMES).increment(unchecked.len() as u64);
         let mut refusal =
             unchecked.iter().find_map(|index| check_form(&names[*index], &addresses[*index]).err());

@@ -9,6 +9,7 @@ pub mod domains;
 mod outages;
 mod probing;
 pub mod readers;
+mod support;
 pub mod writes;
 
 use std::error::Error;

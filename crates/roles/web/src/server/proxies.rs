@@ -17,6 +17,7 @@ use http_client::forwarded::{
     FORWARDED, FORWARDED_FOR, client_address, forwarded_for, forwarded_values, x_forwarded_for,
 };
 use ipnet::IpNet;
+use parking_lot::RwLock;
 
 use crate::server::ClientAddress;
 use crate::server::base_path::BasePath;
@@ -27,6 +28,9 @@ const FORWARDED_PREFIX: &str = "x-forwarded-prefix";
 /// Headers that show that a proxy has forwarded the request.
 const OF_PROXIES: [&str; 6] =
     [FORWARDED_FOR, FORWARDED_PROTO, "x-forwarded-host", "x-real-ip", FORWARDED, "via"];
+
+/// A reload replaces the list.
+pub type TrustedProxies = Arc<RwLock<Arc<[IpNet]>>>;
 
 /// The client is connected to a configured proxy with TLS. An extension of the request.
 #[derive(Clone, Copy)]
@@ -39,10 +43,11 @@ pub struct Local;
 /// Replaces the proxy's address by the client's, and marks the requests that were sent with TLS or from this machine. Uses the
 /// proxy's base path unless one is configured.
 pub async fn use_client_address(
-    Shared(proxies): Shared<Arc<[IpNet]>>,
+    Shared(proxies): Shared<TrustedProxies>,
     mut request: Request,
     next: Next,
 ) -> Response {
+    let proxies = proxies.read().clone();
     if let Some(&ClientAddress(peer)) = request.extensions().get::<ClientAddress>() {
         let source = source(peer, request.headers(), &proxies);
         if is_https(peer, request.headers(), &proxies) {

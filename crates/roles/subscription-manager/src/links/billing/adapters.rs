@@ -72,6 +72,12 @@ impl Adapters {
         self.known.read().clone()
     }
 
+    /// Returns the address of an adapter, or its host while that is not resolved.
+    pub fn name_of(&self, adapter: &Adapter) -> String {
+        let AdapterUrl { host, port, .. } = &self.urls[adapter.url];
+        adapter.address.map_or_else(|| format!("{host}:{port}"), |address| address.to_string())
+    }
+
     /// Returns the adapters in the order in which to use them.
     pub fn in_turn(&self) -> Vec<Arc<Adapter>> {
         let mut order = self.all();

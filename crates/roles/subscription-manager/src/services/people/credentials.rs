@@ -48,9 +48,9 @@ pub async fn add(
         let credential = api.editor(served, &rights).new_credential(typed.clone(), now).map_err(refusal)?;
         if credential.kind() == PassKind::Token
             && !rights.is_operator
-            && served.credentials(&rights, PassKind::Token, "", now).len() >= api.limits.tokens
+            && served.credentials(&rights, PassKind::Token, "", now).len() >= api.limits().tokens
         {
-            return Err(full("tokens", api.limits.tokens));
+            return Err(full("tokens", api.limits().tokens));
         }
         let entry =
             entry(&write.audit_entry(), served, &credential, ["token made", "person invited", "logged in"]);

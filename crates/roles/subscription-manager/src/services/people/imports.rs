@@ -71,7 +71,7 @@ pub async fn import(
     };
     let mut plan = allocator::spawn_large(plan).await.map_err(|error| Status::internal(error.to_string()))?;
     if api.auth.is_some() && source != ImportSource::Accounts {
-        skip_aliases(link, &api.limits, &mut plan).await;
+        skip_aliases(link, &api.limits(), &mut plan).await;
     }
     for (person, _) in
         plan.changes.iter_mut().filter(|(person, _)| !has_accounts && person.role() != v1::Role::User)
@@ -183,7 +183,7 @@ async fn of_accounts(api: &Api, served: &Served, rights: &ConnectorRights) -> Re
     let no_list = |why: &str| refusal(BadChangeKind::Conflict.because(why, "import a file instead"));
     let auth =
         api.auth.as_ref().ok_or_else(|| no_list("this cluster has neither billing nor an accounts file"))?;
-    let accounts = auth.accounts(api.limits.people).await?.ok_or_else(|| {
+    let accounts = auth.accounts(api.limits().people).await?.ok_or_else(|| {
         no_list(
             "billing does not list its accounts (`AccountList`), or the auth-adapter is of an older release",
         )

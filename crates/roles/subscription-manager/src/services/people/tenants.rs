@@ -28,8 +28,8 @@ pub async fn set(
         let change = served.change_tenant(request).map_err(refusal)?;
         check_revision(write, "the tenant", revision(served, name))?;
         if let Kind::SetTenant(tenant) = &change {
-            if tenant.revision == 0 && served.catalogue.tenants().len() >= api.limits.tenants {
-                return Err(full("tenants", api.limits.tenants));
+            if tenant.revision == 0 && served.catalogue.tenants().len() >= api.limits().tenants {
+                return Err(full("tenants", api.limits().tenants));
             }
             if let Some(issuer) = tenant.issuer.as_ref().filter(|_| request.issuer.is_some()) {
                 check_issuer(service, issuer)?;

@@ -36,7 +36,7 @@ async fn lookup(service: &Service, address: &PresentityKey) -> Account {
 
 /// Returns how many of these names billing is asked about.
 fn lookups(service: &Service, names: usize) -> usize {
-    let asked = names.min(service.limits.name_lookups);
+    let asked = names.min(service.limits().name_lookups);
     ::metrics::counter!(metrics::UNCHECKED_NAMES).increment((names - asked) as u64);
     asked
 }
@@ -116,7 +116,7 @@ async fn is_list(service: &Service, address: &PresentityKey) -> bool {
 /// As [`settle`], for the entries of a list: the name of another list, such as `department.sales`, is meant as that list.
 pub async fn settle_entries(service: &Service, domain: &str, doubts: Vec<Doubt>) -> Result<(), ApiError> {
     let check = async |(place, doubt): (usize, Doubt)| {
-        let is_asked = place < service.limits.name_lookups && doubt.user.domain() == domain;
+        let is_asked = place < service.limits().name_lookups && doubt.user.domain() == domain;
         (!(is_asked && is_list(service, &doubt.user).await)).then_some(doubt)
     };
     let left = join_all(doubts.into_iter().enumerate().map(check).collect::<Vec<_>>()).await;

@@ -36,7 +36,7 @@ pub async fn warning(service: &Service, subject: &PresentityKey, rule: &Rule, ru
         None => PresentityKey::read(text).ok().filter(|_| text != "*"),
     });
     let users = [subject.clone()].into_iter().chain(named);
-    let samples = watchers.iter().take(service.limits.name_lookups).map(async |text| {
+    let samples = watchers.iter().take(service.limits().name_lookups).map(async |text| {
         let mut sample = Sample::of(text);
         let user = PresentityKey::restored(&sample.address);
         if !text.starts_with('*') && user.domain() == subject.domain() {

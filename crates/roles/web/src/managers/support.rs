@@ -1,0 +1,29 @@
+//! Asks all managers for the reports of a support archive, also standbys and managers that do not serve.
+
+use futures_util::future::join_all;
+use proto::op;
+use proto::v1::{CollectReportsRequest, CollectedReports};
+use tokio::time::{Instant, timeout_at};
+use tonic::Request;
+
+use super::{Managers, OPERATE_TIMEOUT, send};
+
+impl Managers {
+    /// Returns the answers that arrive in time.
+    pub async fn collect_reports(&self, request: CollectReportsRequest) -> Vec<CollectedReports> {
+        let deadline = Instant::now() + OPERATE_TIMEOUT;
+        let request = Request::new(request);
+        self.find_members().await;
+        let mut calls = Vec::new();
+        for manager in self.in_turn() {
+            calls.push(timeout_at(deadline, send::<op::CollectReports>(manager.channel.clone(), &request)));
+        }
+        join_all(calls).await.into_iter().flatten().flatten().collect()
+    }
+
+    /// Returns the addresses of the managers of this cluster.
+    pub fn own_addresses(&self) -> Vec<String> {
+        let used = self.used();
+        used.iter().filter(|manager| !manager.is_foreign()).map(|manager| manager.address.clone()).collect()
+    }
+}

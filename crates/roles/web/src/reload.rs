@@ -1,0 +1,52 @@
+//! The settings that change while the role runs.
+
+use ipnet::IpNet;
+use tokio::sync::watch;
+
+use crate::clients::throttle::Rates;
+use crate::config::{ApiConfig, HttpLimits};
+use crate::server::proxies::TrustedProxies;
+use crate::service::Service;
+
+#[derive(Clone)]
+pub struct ApiReloader(watch::Sender<Reloaded>);
+
+#[derive(Clone)]
+struct Reloaded {
+    rates: Rates,
+    limits: HttpLimits,
+    trusted_proxies: Vec<IpNet>,
+}
+
+impl ApiReloader {
+    pub(crate) fn new(config: &ApiConfig) -> ApiReloader {
+        ApiReloader(watch::Sender::new(Reloaded::of(config)))
+    }
+
+    /// Takes the rates, the limits and the trusted proxies of `newer`, whose rates have passed [`Rates::check`].
+    pub fn apply(&self, newer: &ApiConfig) {
+        self.0.send_replace(Reloaded::of(newer));
+    }
+
+    /// Passes each change on. Never returns, because `self` has the sender.
+    pub(crate) async fn follow(&self, service: &Service, proxies: &TrustedProxies) {
+        let mut changes = self.0.subscribe();
+        changes.mark_changed();
+        while changes.changed().await.is_ok() {
+            let Reloaded { rates, limits, trusted_proxies } = changes.borrow_and_update().clone();
+            service.gate.throttle.set_rates(rates);
+            *service.limits.write() = limits;
+            *proxies.write() = trusted_proxies.into();
+        }
+    }
+}
+
+impl Reloaded {
+    fn of(config: &ApiConfig) -> Reloaded {
+        Reloaded {
+            rates: config.rates,
+            limits: config.limits,
+            trusted_proxies: config.trusted_proxies.clone(),
+        }
+    }
+}
