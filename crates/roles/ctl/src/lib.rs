@@ -28,6 +28,7 @@ mod site;
 mod sse;
 mod status;
 mod stored_tokens;
+mod support;
 mod table;
 mod tenant;
 mod terminal;
@@ -292,6 +293,8 @@ Exits with 0 if the service answers and tells phones to use the same address; ot
     Probe(probe::Args),
     /// Write a backup of the cluster, from which `vedette restore` creates a new one
     Backup(backup::Args),
+    /// Write one archive for a bug report, with the state of all processes and no secrets
+    Support(support::Args),
     /// Test a billing server against the gRPC interface vedette.v1.Auth
     Auth(auth::Args),
 }
@@ -469,6 +472,7 @@ async fn perform(
         Command::Upgrade { step } => upgrade::run(client, step, as_json, out).await,
         Command::Probe(args) => answer(out, as_json, &probe::run(&args).await?, ToString::to_string),
         Command::Backup(args) => backup::run(client, &args, as_json, out).await,
+        Command::Support(args) => support::run(client, &args, as_json, out).await,
         Command::Auth(auth) => auth::run(auth, as_json, out).await,
     }
 }

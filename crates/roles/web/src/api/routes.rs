@@ -5,7 +5,7 @@ use http_api::routes;
 use super::binding::{BoundRoute, bind};
 use super::{
     calendars, call_state, calls, cluster, connectors, credentials, description, history, imports, pbxs,
-    people, person_export, policy, presence, rules, states,
+    people, person_export, policy, presence, rules, states, support,
 };
 use crate::api::events;
 
@@ -83,6 +83,7 @@ pub fn all() -> Vec<BoundRoute> {
         bind(routes::UPGRADE, cluster::upgrade),
         bind(routes::FINISH_UPGRADE, cluster::finish_upgrade),
         bind(routes::BACKUP, cluster::backup),
+        bind(routes::SUPPORT, support::support),
         bind(routes::INDEX, description::index),
         bind(routes::OPENAPI, description::openapi),
     ]
