@@ -53,6 +53,7 @@ pub async fn manager(args: RoleArgs) -> anyhow::Result<()> {
     let kubernetes = own.kubernetes.as_deref().map(|set| Kubernetes::of_this_pod(set, &own.name));
     let (kubernetes, data, stop) =
         (kubernetes.transpose()?, config.node.data.clone(), CancellationToken::new());
+    promotion::resume(&data).await?;
     let manager = Manager::bind(config).await?;
     let ready = without_warning(manager.ready());
     let (closed, program) = (CancellationToken::new(), std::env::current_exe());
@@ -67,7 +68,7 @@ pub async fn manager(args: RoleArgs) -> anyhow::Result<()> {
     if promoted.is_cancelled() {
         promotion::found_cluster(data.clone()).await?;
     }
-    if promoted.is_cancelled() || members.get().is_some_and(Members::is_replaced_standby) {
+    if promoted.is_cancelled() || members.get().is_some_and(Members::is_replaced_by_promotion) {
         return if shutdown.is_cancelled() { Ok(()) } else { Err(promotion::restart(program).await) };
     }
     served?;

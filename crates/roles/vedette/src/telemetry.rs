@@ -70,7 +70,12 @@ pub fn start(default: &str, settings: &mut Settings) -> anyhow::Result<RenderMet
     describe_metrics();
     metrics::start();
     tokio::spawn(keep_up(handle.clone(), UPKEEP));
-    Ok(Arc::new(move || handle.render() + &metrics::process()))
+    Ok(Arc::new(move || without_ended_series(&handle.render()) + &metrics::process()))
+}
+
+/// The recorder cannot remove a series, so a gauge that has stopped to apply is set to NaN.
+fn without_ended_series(page: &str) -> String {
+    page.split_inclusive('\n').filter(|line| !line.ends_with(" NaN\n")).collect()
 }
 
 /// Sends the queued spans before the process ends.
