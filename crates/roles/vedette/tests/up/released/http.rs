@@ -39,7 +39,20 @@ pub fn request(server: &Server, method: &str, path: &str, headers: &str, body: &
     send(server, method, path, &format!("Authorization: Bearer {TOKEN}\r\n{headers}"), body)
 }
 
+/// Sends a request, and repeats it as a client may: after a 503, which has changed nothing, and a GET also after a 504.
 pub fn send(server: &Server, method: &str, path: &str, headers: &str, body: &str) -> HttpMessage {
+    let deadline = Instant::now() + MAX_WAIT;
+    loop {
+        let response = send_once(server, method, path, headers, body);
+        let may_repeat = matches!((method, response.status()), (_, "503") | ("GET", "504"));
+        if !may_repeat || Instant::now() >= deadline {
+            return response;
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
+fn send_once(server: &Server, method: &str, path: &str, headers: &str, body: &str) -> HttpMessage {
     let mut stream = TcpStream::connect(server.http).expect("the API listens");
     // With HTTP/1.0 no response has chunks.
     let head = format!("{method} {path} HTTP/1.0\r\nHost: api\r\n{headers}");
@@ -48,14 +61,9 @@ pub fn send(server: &Server, method: &str, path: &str, headers: &str, body: &str
     HttpMessage::read(&stream).expect("the API responds")
 }
 
-/// Returns the 200 to a GET. Asks again while no manager answers in time.
+/// Returns the 200 to a GET.
 pub fn get(server: &Server, path: &str) -> HttpMessage {
-    let deadline = Instant::now() + MAX_WAIT;
-    let mut response = request(server, "GET", path, "", "");
-    while matches!(response.status(), "503" | "504") && Instant::now() < deadline {
-        std::thread::sleep(Duration::from_millis(100));
-        response = request(server, "GET", path, "", "");
-    }
+    let response = request(server, "GET", path, "", "");
     assert_eq!(response.status(), "200", "{path}: {response:?}");
     response
 }
