@@ -63,6 +63,7 @@ finish() {
   local failed
   failed=$(awk '$2 != "ok" { printf " %s", $1 }' "$CI_RECORDS"/{steps,suites})
   if [[ -n $failed ]]; then
+    sed -n '/^failures:$/,/^test result:/p' "$CI_RECORDS"/*.log | grep -A 3 ' panicked at ' | cut -c 1-400 || true
     grep -h '^test .* FAILED$' "$CI_RECORDS"/*.log || true
     echo "== failed after $SECONDS s:$failed"
     exit 1
