@@ -28,7 +28,7 @@ pub enum Planted {
     LongerLogIgnored,
     /// A leader does not send records again that a member has lost.
     OlderDiskStaysBehind,
-    /// A leader reports every replica as current.
+    /// A node reports every replica as current.
     ReplicasNeverLag,
     /// A leader reports a replica as behind although it has caught up.
     LagNeverEnds,

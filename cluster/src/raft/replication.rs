@@ -66,7 +66,8 @@ impl RaftGroup {
     pub fn replication(&self) -> GroupReplication {
         let members = self.members();
         let voters: BTreeSet<_> = members.voters.into_iter().flatten().collect();
-        let leaderless_for = (!self.is_led()).then(|| self.0.led_at.lock().elapsed());
+        let is_led = self.is_led() || Planted::ReplicasNeverLag.is_on();
+        let leaderless_for = (!is_led).then(|| self.0.led_at.lock().elapsed());
         let mut replicas = Vec::new();
         if self.leader_state().role().is_leading() && leaderless_for.is_none() {
             let acknowledgements = self.0.network.acknowledgements.lock();

@@ -8,6 +8,7 @@
 //! * No two nodes have the lease of the owner at the same time, and no two get true from `leads_with_lease`.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -73,6 +74,13 @@ impl History {
 
     pub fn is_acknowledged(&self, number: u64) -> bool {
         matches!(self.0.lock().swaps[number as usize].outcome, Outcome::Acknowledged { .. })
+    }
+
+    /// Returns whether clients invoked swaps of a group in the first and in the last second of this time.
+    pub fn has_waited(&self, group: GroupId, time: Range<u64>) -> bool {
+        let swaps = &self.0.lock().swaps;
+        let is_invoked = |second: Range<u64>| swaps.iter().any(|swap| swap.group == group && second.contains(&swap.invoked));
+        is_invoked(time.start..time.start + 1_000) && is_invoked(time.end - 1_000..time.end)
     }
 
     /// Allows the loss of the swaps that were acknowledged since this time.

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -31,13 +32,13 @@ use crate::raft::disk::Disk;
 use crate::raft::log_writer::LogWriter;
 use crate::raft::watermark::Watermark;
 use crate::random::SeededRandom;
-use crate::{Founder, Group, GroupStart, LostGroup, Members, NodeConfig, NotRestored, Splits, Startup};
+use crate::{Backups, Clocks, Founder, Group, GroupStart, LostGroup, Members, NodeConfig, NotRestored, Splits, Startup};
 
 /// The wall clocks at the start of the world, besides their errors.
 const WALL: u64 = 1_800_000_000_000;
 /// The largest error of a good clock, and the error of the first host's clock, in milliseconds.
 const SKEW: u64 = 5_000;
-const WRONG_BY: i64 = 730 * 86_400_000;
+pub const WRONG_BY: i64 = 730 * 86_400_000;
 /// The time from the end of a process to its next start, as a service manager has it.
 const RESTART: u64 = 1_000;
 
@@ -63,7 +64,7 @@ struct Parts {
     number: usize,
     network: Network,
     history: History,
-    wall_error: i64,
+    wall_error: AtomicI64,
     state: Mutex<MachineState>,
 }
 
@@ -82,10 +83,18 @@ struct MachineState {
 pub struct Serving {
     pub members: Members,
     pub splits: Splits,
+    pub clocks: Clocks,
+    pub backups: Backups,
     pub topology: watch::Receiver<Arc<Topology>>,
     /// Also the system group.
     pub groups: Vec<Group>,
     pub replicas: Vec<Replica>,
+}
+
+/// A snapshot of a host's disk.
+pub struct DiskImage {
+    folder: TempDir,
+    log: Arc<CrashDisk>,
 }
 
 struct Process {
@@ -119,6 +128,7 @@ impl Host {
             skew if skew % 2 == 0 => WRONG_BY,
             _ => -WRONG_BY,
         };
+        let wall_error = AtomicI64::new(wall_error);
         let machine =
             Machine(Arc::new(Parts { number, network, history, wall_error, state: Mutex::new(state) }));
         Host { config, folder: tempfile::tempdir().expect("a folder"), machine, process: None, wakes_at: 0 }
@@ -195,17 +205,46 @@ impl Host {
         self.folder = tempfile::tempdir().expect("a folder");
     }
 
+    pub fn disk_image(&self) -> DiskImage {
+        let folder = tempfile::tempdir().expect("a folder");
+        copy_folder(self.folder.path(), folder.path()).expect("the files can be copied");
+        DiskImage { folder, log: self.machine.0.state.lock().disk.copy() }
+    }
+
+    /// Ends the process, and replaces the disk by its snapshot.
+    pub fn revert(&mut self, image: DiskImage, restart_at: u64) {
+        self.kill(restart_at);
+        self.folder = image.folder;
+        self.machine.0.state.lock().disk = image.log;
+    }
+
+    pub fn set_wall_error(&self, error: i64) {
+        self.machine.0.wall_error.store(error, Ordering::Relaxed);
+    }
+
+    pub fn has_wrong_clock(&self) -> bool {
+        self.machine.0.wall_error.load(Ordering::Relaxed).unsigned_abs() > SKEW
+    }
+
     /// Ends the process, and replaces the data by the first state of a new cluster.
     pub fn found_cluster(&mut self, now: u64) -> Result<(), NotRestored> {
+        self.restore(now, None)
+    }
+
+    /// Founds a new cluster from a backup, or else from the data of this host.
+    pub fn restore(&mut self, now: u64, backup: Option<&[u8]>) -> Result<(), NotRestored> {
         self.kill(now);
         let (data, Parts { wall_error, history, state, .. }) = (self.folder.path(), &*self.machine.0);
         let founder =
-            Founder { data, replace: true, name: None, now: (WALL + now).saturating_add_signed(*wall_error) };
+            Founder { data, replace: true, name: None, now: (WALL + now).saturating_add_signed(wall_error.load(Ordering::Relaxed)) };
         let convert = |lost: LostGroup, start: &GroupStart<'_>| {
             history.check_unused(start.index).map(|()| replica::carry_over(&lost))
         };
         CURRENT.set(Some(self.machine.clone()));
-        let founded = crate::restore_folder(data, founder, convert, |_| {});
+        let founded = match backup {
+            Some(backup) => crate::restore(backup, founder, convert, |_| {}),
+            None => crate::restore_folder(data, founder, convert, |_| {}),
+        };
         CURRENT.set(None);
         state.lock().disk = CrashDisk::new(Fault::None);
         founded.map(drop)
@@ -278,7 +317,7 @@ impl Machine {
     }
 
     pub fn wall(&self) -> u64 {
-        (WALL + self.now()).saturating_add_signed(self.0.wall_error)
+        (WALL + self.now()).saturating_add_signed(self.0.wall_error.load(Ordering::Relaxed))
     }
 
     /// Returns whether a good clock can have shown this time in the run so far.
@@ -339,7 +378,7 @@ impl Machine {
         let groups: Vec<_> =
             replicas.iter().map(|replica| replica.group.clone()).chain([node.system()]).collect();
         let (members, splits, topology) = (node.members(), node.splits(), node.topology());
-        self.0.state.lock().node = Some(Serving { members, splits, topology, groups, replicas });
+        self.0.state.lock().node = Some(Serving { members, splits, clocks: node.clocks(), backups: node.backups(), topology, groups, replicas });
         loop {
             tokio::select! {
                 reason = node.ended() => return Ok(reason),
@@ -363,4 +402,18 @@ impl FormatTime for LogTime {
         Machine::current()
             .map_or(Ok(()), |machine| write!(line, "{:6} host {}", machine.now(), machine.number()))
     }
+}
+
+fn copy_folder(from: &Path, to: &Path) -> std::io::Result<()> {
+    for entry in std::fs::read_dir(from)? {
+        let entry = entry?;
+        let copy = to.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            std::fs::create_dir(&copy)?;
+            copy_folder(&entry.path(), &copy)?;
+        } else {
+            std::fs::copy(entry.path(), copy)?;
+        }
+    }
+    Ok(())
 }

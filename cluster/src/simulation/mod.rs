@@ -3,7 +3,7 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `world` | one run: steps the hosts, makes the faults, and heals them at the end |
+//! | `world` | one run: steps the hosts, makes the faults, heals them at the end, and checks the verdict throughout |
 //! | `host` | a machine, and the process of a node on it; the first host has a wrong clock |
 //! | `network` | connections with delays and partitions |
 //! | `replica` | the consumer of a group: a register, and an owner that the leader replaces when it is silent |
@@ -11,7 +11,7 @@
 //!
 //! `SIM_FROM=0 SIM_SEEDS=1000 cargo test --release -p cluster --lib every_seed -- --nocapture` plays more seeds; those from 1000 on split groups,
 //! those from 2000 on also move them between the hosts, those from 3000 on end with the promotion of a second site, and those from 4000
-//! on play only that.
+//! on play only that. In those from 5000 on a host returns in another state, and then a second host fails.
 //! `RUST_LOG=cluster=info` adds the log of the nodes to the report of a failure.
 //!
 //! tokio draws the order of `select!` and of wake-ups from the system's random numbers and from a counter of the process. So each run has
@@ -28,11 +28,11 @@ use std::ops::Range;
 use std::process::Command;
 
 pub use self::host::Machine;
-use self::world::World;
+use self::world::{Return, World};
 use crate::planted::Planted;
 use crate::random::SeededRandom;
 
-const PLANTS: [Planted; 9] = [
+const PLANTS: [Planted; 15] = [
     Planted::CommitsWithoutMajority,
     Planted::LeaseWithoutMajority,
     Planted::LeaseFromArrival,
@@ -42,6 +42,12 @@ const PLANTS: [Planted; 9] = [
     Planted::EarlyAppendsDropped,
     Planted::StandbyGetsOldRecords,
     Planted::OwnClockDecides,
+    Planted::LeadershipResumed,
+    Planted::OlderDiskVotes,
+    Planted::LongerLogIgnored,
+    Planted::OlderDiskStaysBehind,
+    Planted::ReplicasNeverLag,
+    Planted::LagNeverEnds,
 ];
 /// A run of a debug build takes some seconds.
 const USUAL_SEEDS: u64 = 5;
@@ -53,6 +59,8 @@ const MOVES_FROM: u64 = 2_000;
 const PROMOTIONS_FROM: u64 = 3_000;
 /// These have no faults and no moves, and lose the site while the standby is likely to lag: after a split, or with an odd seed after a new leader.
 const LAGS_FROM: u64 = 4_000;
+/// These play one [`Return`] each, and have no other faults.
+const RETURNS: Range<u64> = 5_000..6_000;
 /// Begins the line of a run that has the result.
 const RESULT: &str = "result: ";
 
@@ -106,6 +114,15 @@ fn a_promoted_site_lacks_at_most_the_last_second_and_the_lost_site_returns_as_it
 #[test]
 fn a_standby_keeps_up_after_a_split_and_after_a_new_leader() {
     for seed in LAGS_FROM..LAGS_FROM + 4 {
+        let (result, report) = play(seed, None);
+
+        assert!(result.starts_with("ok"), "seed {seed}:\n{report}");
+    }
+}
+
+#[test]
+fn a_host_that_returns_in_another_state_does_no_harm_when_a_second_host_fails() {
+    for seed in RETURNS.take(Return::ALL.len()) {
         let (result, report) = play(seed, None);
 
         assert!(result.starts_with("ok"), "seed {seed}:\n{report}");
@@ -177,6 +194,27 @@ fn a_failure_that_is_not_true_is_found() {
 }
 
 #[test]
+#[ignore = "long: .ci/full planted"]
+fn a_loss_by_an_older_disk_is_found() {
+    assert_found_among(Planted::LeadershipResumed, Return::LeaderOnSnapshot.seeds(), "differs");
+    assert_found_among(Planted::LongerLogIgnored, Return::NeededOnSnapshot.seeds(), "differs");
+    assert_found_among(Planted::OlderDiskVotes, Return::NeededOnSnapshotAndLeftAlone.seeds(), "differs");
+}
+
+#[test]
+#[ignore = "long: .ci/full planted"]
+fn the_verdict_names_a_host_that_stays_behind_on_an_older_disk() {
+    assert_found_among(Planted::OlderDiskStaysBehind, Return::OnSnapshot.seeds(), "not well: ReplicaBehind");
+}
+
+#[test]
+#[ignore = "long: .ci/full planted"]
+fn a_verdict_that_hides_a_fault_or_outlasts_it_is_found() {
+    assert_found_among(Planted::ReplicasNeverLag, Return::WithoutAddress.seeds(), "does not name");
+    assert_found_among(Planted::LagNeverEnds, Return::WithoutAddress.seeds(), "not well");
+}
+
+#[test]
 #[ignore = "the other tests start it in a process of its own"]
 fn one_run() {
     IS_CLOCK_STOPPED.set(true);
@@ -200,7 +238,11 @@ fn one_run() {
 
 /// `first` is a seed that finds the fault. A change of the code changes the runs, so later seeds count too.
 fn assert_found(planted: Planted, first: u64, violation: &str) {
-    let seed = (first..first + 200).find(|seed| play(*seed, Some(planted)).0.contains(violation));
+    assert_found_among(planted, first..first + 200, violation);
+}
+
+fn assert_found_among(planted: Planted, mut seeds: impl Iterator<Item = u64>, violation: &str) {
+    let seed = seeds.find(|seed| play(*seed, Some(planted)).0.contains(violation));
 
     println!("{planted:?} is found by seed {}", seed.expect("a seed finds it"));
 }

@@ -40,6 +40,8 @@ struct State {
     opened: u64,
     /// The hosts of the second site.
     far: BTreeSet<usize>,
+    /// The hosts to which no connection can be opened.
+    unaddressed: BTreeSet<usize>,
 }
 
 /// From one host to another.
@@ -77,9 +79,9 @@ pub struct Dialer(pub Network, pub usize);
 
 impl Network {
     pub fn new(seed: u64) -> Network {
-        let (links, listeners, pipes, far) = Default::default();
+        let (links, listeners, pipes, far, unaddressed) = Default::default();
         let random = SeededRandom::new(seed);
-        Network(Arc::new(Mutex::new(State { now: 0, random, links, listeners, pipes, opened: 0, far })))
+        Network(Arc::new(Mutex::new(State { now: 0, random, links, listeners, pipes, opened: 0, far, unaddressed })))
     }
 
     pub fn address(host: usize) -> String {
@@ -106,8 +108,14 @@ impl Network {
         self.0.lock().far.insert(host);
     }
 
+    pub fn remove_address(&self, host: usize) {
+        self.0.lock().unaddressed.insert(host);
+    }
+
     pub fn heal(&self) {
-        self.0.lock().links.clear();
+        let mut state = self.0.lock();
+        state.links.clear();
+        state.unaddressed.clear();
     }
 
     /// Delivers what is due.
@@ -148,7 +156,7 @@ impl Network {
         let (listener, first) = {
             let mut state = self.0.lock();
             state.opened += 2;
-            (state.listeners.get(&to).cloned(), state.opened)
+            (state.listeners.get(&to).filter(|_| !state.unaddressed.contains(&to)).cloned(), state.opened)
         };
         let [(to_client, at_client), (to_server, at_server)] = [(); 2].map(|()| mpsc::unbounded_channel());
         let socket = |pipe, direction, other, arrived| Socket {

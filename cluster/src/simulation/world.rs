@@ -2,12 +2,16 @@
 
 mod absence;
 mod promotion;
+mod returns;
+mod verdicts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use placement::Slot;
 
+pub use self::returns::Return;
+use self::verdicts::Verdicts;
 use super::history::History;
 use super::host::{Host, Serving};
 use super::network::Network;
@@ -38,6 +42,9 @@ pub struct World {
     hosts: Vec<Host>,
     /// The hosts whose removal was asked for.
     removed: BTreeSet<usize>,
+    /// The hosts that may set their stores aside.
+    outdated: BTreeSet<usize>,
+    verdicts: Verdicts,
     splits_groups: bool,
     moves_groups: bool,
     loses_site: bool,
@@ -49,7 +56,7 @@ impl World {
     pub fn new(seed: u64) -> World {
         let mut random = SeededRandom::new(seed);
         let (founders, groups) = ([3, 3, 5][random.position(3)], 1 + u32::from(random.one_in(4)));
-        let loses_site = seed >= super::PROMOTIONS_FROM;
+        let loses_site = seed >= super::PROMOTIONS_FROM && Return::of(seed).is_none();
         let first = founders + usize::from(seed % 4 == 3 || loses_site);
         let site = |host| if host < founders { String::new() } else { SECOND_SITE.to_owned() };
         let member =
@@ -65,6 +72,8 @@ impl World {
             declared,
             hosts: Vec::new(),
             removed: BTreeSet::new(),
+            outdated: BTreeSet::new(),
+            verdicts: Verdicts::default(),
             splits_groups: seed >= super::SPLITS_FROM,
             moves_groups: (super::MOVES_FROM..super::LAGS_FROM).contains(&seed),
             loses_site,
@@ -76,7 +85,11 @@ impl World {
 
     /// Returns a summary, or the first violation. Prints each fault.
     pub fn run(mut self) -> Result<String, String> {
-        self.play().map_err(|violation| format!("at {} ms {violation}", self.now))
+        let result = match Return::of(self.seed) {
+            Some(kind) => self.play_return(kind),
+            None => self.play(),
+        };
+        result.map_err(|violation| format!("at {} ms {violation}", self.now))
     }
 
     fn play(&mut self) -> Result<String, String> {
@@ -107,8 +120,11 @@ impl World {
         }
         println!("{:6} all faults end", self.now);
         self.network.heal();
+        self.end_faults();
         self.until_all_serve()?;
         let recovery = self.now - end;
+        self.until_well()?;
+        self.begin_faults();
         let mut acknowledged = self.check_data()?;
         if self.loses_site {
             self.lose_site()?;
@@ -117,6 +133,8 @@ impl World {
             self.lose_host()?;
             acknowledged = self.check_data()?;
         }
+        self.end_faults();
+        self.until_well()?;
         Ok(format!(
             "{} hosts, {} splits, {} copies removed, {acknowledged} swaps acknowledged, all served after {recovery} ms",
             self.hosts.len(),
@@ -144,7 +162,8 @@ impl World {
         }
         self.now += STEP;
         self.check_standbys()?;
-        self.history.check(self.now)
+        self.history.check(self.now)?;
+        self.check_verdict()
     }
 
     fn fault(&mut self) -> String {
@@ -384,7 +403,7 @@ impl World {
             }
         };
         if let Some(host) =
-            self.staying().find(|host| self.hosts[*host].has_quarantine() && !self.is_promoted)
+            self.staying().find(|host| self.hosts[*host].has_quarantine() && !self.is_promoted && !self.outdated.contains(host))
         {
             return Err(format!("host {host} has set a sound store aside"));
         }
@@ -417,6 +436,8 @@ impl World {
             limits: NodeLimits {
                 snapshot_every: 40,
                 log_kept: match self.seed {
+                    // A host on an older disk catches up by a snapshot, or with an odd seed by the log.
+                    seed if Return::of(seed).is_some() && seed.is_multiple_of(2) => 10,
                     // A new leader has many records to search.
                     super::LAGS_FROM.. => 1_000,
                     // As with the default, a standby without faults needs no snapshot.
