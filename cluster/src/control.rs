@@ -8,6 +8,7 @@
 //! | `splits`, `moves` | new groups, and the places of their replicas |
 //! | `clock_comparison` | reads the clocks of the members, reports wrong ones, and confirms the time |
 //! | `promotion` | whether a standby may found the next cluster |
+//! | `switchover` | moves the votes to the second site |
 //! | `upgrade` | raises the cluster's level when every member supports more |
 
 pub mod clock_comparison;
@@ -18,4 +19,5 @@ pub mod members;
 pub mod moves;
 pub mod promotion;
 pub mod splits;
+pub mod switchover;
 pub mod upgrade;

@@ -122,17 +122,20 @@ impl GroupMetrics {
     }
 }
 
+/// Whether this process has exported [`LEADER`]. A series cannot be removed, so after a switchover the series of the former role are NaN,
+/// which `/metrics` leaves out.
+static HAS_BEEN_VOTER: AtomicBool = AtomicBool::new(false);
+
 /// The handles of one group's election metrics.
 pub(crate) struct ElectionMetrics {
     pub elections: Counter,
     pub prevotes_refused: Counter,
     pub leases_lost: Counter,
     pub leads_spread: Counter,
-    leader: Gauge,
+    group: GroupId,
     term: Gauge,
     voters: Gauge,
-    /// Only at a standby.
-    lag: Option<Gauge>,
+    is_standby: AtomicBool,
     leads: AtomicBool,
 }
 
@@ -140,21 +143,35 @@ impl ElectionMetrics {
     pub fn new(group: GroupId, is_standby: bool) -> ElectionMetrics {
         let counter = |name| metrics::counter!(name, "group" => group.to_string());
         let gauge = |name| metrics::gauge!(name, "group" => group.to_string());
+        if !is_standby {
+            HAS_BEEN_VOTER.store(true, Ordering::Relaxed);
+            gauge(LEADER).increment(0);
+        }
         ElectionMetrics {
             elections: counter(ELECTIONS_BEGUN),
             prevotes_refused: counter(PREVOTES_REFUSED),
             leases_lost: counter(LEASES_LOST),
             leads_spread: counter(LEADS_SPREAD),
-            leader: if is_standby { Gauge::noop() } else { gauge(LEADER) },
-            lag: is_standby.then(|| gauge(STANDBY_LAG)),
+            group,
+            is_standby: AtomicBool::new(is_standby),
             term: gauge(TERM),
             voters: gauge(VOTERS),
             leads: AtomicBool::new(false),
         }
     }
 
-    pub fn show_lag(&self, milliseconds: impl Fn() -> u64) {
-        self.lag.iter().for_each(|lag| lag.set(milliseconds() as f64 / 1e3));
+    pub fn show_role(&self, is_standby: bool, lag_ms: impl Fn() -> u64) {
+        let was_standby = self.is_standby.swap(is_standby, Ordering::Relaxed);
+        if is_standby {
+            self.gauge(STANDBY_LAG).set(lag_ms() as f64 / 1e3);
+            if HAS_BEEN_VOTER.load(Ordering::Relaxed) {
+                self.gauge(LEADER).set(f64::NAN);
+            }
+        } else if was_standby {
+            HAS_BEEN_VOTER.store(true, Ordering::Relaxed);
+            self.gauge(STANDBY_LAG).set(f64::NAN);
+            self.gauge(LEADER).set(f64::from(self.leads.load(Ordering::Relaxed)));
+        }
     }
 
     pub fn show(&self, leads: bool, term: u64, voters: usize) {
@@ -162,17 +179,21 @@ impl ElectionMetrics {
         self.voters.set(voters as f64);
         // Managers in one process share this gauge, so each adds and removes only its own part.
         match (self.leads.swap(leads, Ordering::Relaxed), leads) {
-            (false, true) => self.leader.increment(1),
-            (true, false) => self.leader.decrement(1),
+            (false, true) => self.gauge(LEADER).increment(1),
+            (true, false) => self.gauge(LEADER).decrement(1),
             _ => {}
         }
+    }
+
+    fn gauge(&self, name: &'static str) -> Gauge {
+        metrics::gauge!(name, "group" => self.group.to_string())
     }
 }
 
 impl Drop for ElectionMetrics {
     fn drop(&mut self) {
         if *self.leads.get_mut() {
-            self.leader.decrement(1);
+            self.gauge(LEADER).decrement(1);
         }
     }
 }

@@ -113,6 +113,7 @@ impl Node {
             groups: groups.clone(),
             read: read.clone(),
             leave_grace: config.timings.leave_grace,
+            lease: config.timings.lease,
         };
         let balanced = groups.clone();
         tasks.spawn(leader_transfer::balance_leaders(
@@ -141,6 +142,7 @@ impl Node {
         tasks.spawn(moves.run(config.timings.settle));
         let members = Members::new(local.clone(), requests, groups.clone(), discovery);
         tasks.spawn(supervisor::report_majority(groups.clone(), peers, members.clone()));
+        tasks.spawn(members.clone().end_switchovers());
         tasks.spawn(members.clone().remove_departed(topology_group, read));
         for raft in groups.all() {
             starter.tasks_of(raft.id()).spawn(member_sync::sync_members(raft, guide.clone()));

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 use tracing::{debug, info};
 
 use crate::control::keeper::AppliedPosition;
+use crate::control::switchover;
 use crate::groups::open_groups::OpenGroups;
 use crate::membership::local_node::LocalNode;
 use crate::membership::reconfiguration::{LeaveDeadlines, MemberStep};
@@ -26,12 +27,13 @@ pub struct MemberSync {
     pub read: AppliedPosition,
     /// See `Timings::leave_grace`.
     pub leave_grace: Duration,
+    pub lease: Duration,
 }
 
 /// Changes the members of a group to match the topology while this node leads the group.
 pub async fn sync_members(
     group: RaftGroup,
-    MemberSync { local, system, groups, read, leave_grace }: MemberSync,
+    MemberSync { local, system, groups, read, leave_grace, lease }: MemberSync,
 ) {
     let me = local.identity().id;
     let name = group.id().to_string();
@@ -42,6 +44,11 @@ pub async fn sync_members(
         let topology = local.topology();
         let members = group.members();
         let leads = group.is_leader();
+        // This needs no current topology: the system group moves too, and the members do not change during a switchover.
+        if leads && switchover::has_votes_to_move(&topology, &members) {
+            switchover::move_votes(&group, &local, lease).await;
+            continue;
+        }
         // Only a leader knows which members are silent.
         let live = if leads { members.live.clone() } else { topology.members.keys().copied().collect() };
         let wanted = match topology.replicas_of(group.id()) {

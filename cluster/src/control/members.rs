@@ -144,8 +144,8 @@ impl Members {
     /// Returns why this node does not vote in every group that needs it, or as a standby does not follow it, if so. Sends no requests.
     pub fn votes_here(&self) -> Result<(), String> {
         let me = self.local.identity().id;
-        if self.is_standby() {
-            let behind = self.groups.all().into_iter().find(|group| !group.members().learners.contains(&me));
+        if self.local.topology().is_promotable(me) {
+            let behind = self.groups.all().into_iter().find(|group| !group.members().contains(me));
             return behind.map_or(Ok(()), |group| {
                 Err(format!("this standby has no copy of group {} yet", group.id()))
             });

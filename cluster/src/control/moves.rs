@@ -86,7 +86,7 @@ impl Moves {
                 continue;
             }
             self.settle(&topology).await;
-            if !self.system.is_leader() {
+            if !self.system.is_leader() || topology.is_switching_sites {
                 continue;
             }
             if copies != topology.copies && topology.level >= SPLIT_LEVEL {

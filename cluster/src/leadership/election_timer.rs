@@ -44,6 +44,8 @@ pub struct ElectionTimer {
     not_before: Instant,
     /// How long the disks take for an election at present.
     syncs: Duration,
+    /// How much longer than usual the answer of a voter may take.
+    distance: Duration,
     round: Option<PreVoteRound>,
     rounds: u64,
 }
@@ -83,6 +85,7 @@ impl ElectionTimer {
             candidate_seen_at: None,
             not_before: now,
             syncs: Duration::ZERO,
+            distance: Duration::ZERO,
             round: None,
             rounds: 0,
         };
@@ -121,6 +124,10 @@ impl ElectionTimer {
         self.syncs = (SYNCS * sync).min(LONGEST_SYNCS);
     }
 
+    pub fn set_distance(&mut self, distance: Duration) {
+        self.distance = distance;
+    }
+
     /// Answers a pre-vote request: returns whether this node receives messages of a leader, or of a candidate that
     /// may become one. `quorum_at`: when a majority had last acknowledged this node as leader.
     pub fn has_leader(&self, role: &RaftRole, quorum_at: Option<Instant>, now: Instant) -> bool {
@@ -131,7 +138,7 @@ impl ElectionTimer {
                 self.leader_is_alive(now)
                     || self
                         .candidate_seen_at
-                        .is_some_and(|at| within(at, self.timings.answer_wait() + self.syncs, now))
+                        .is_some_and(|at| within(at, self.answer_wait() + self.syncs, now))
             }
         }
     }
@@ -172,7 +179,7 @@ impl ElectionTimer {
         }
         self.restart(now);
         self.rounds += 1;
-        let until = now + self.timings.answer_wait();
+        let until = now + self.answer_wait();
         self.round = Some(PreVoteRound { number: self.rounds, until, agreed: BTreeSet::from([self.me]) });
         ElectionStep::Ask { round: self.rounds }
     }
@@ -183,8 +190,12 @@ impl ElectionTimer {
         let spread = election_max.saturating_sub(election_min).as_micros() as u64;
         let drawn = Duration::from_micros(self.random.below(spread.max(1)));
         self.timeout = election_min + drawn;
-        self.not_before = now + self.timings.answer_wait() + drawn;
+        self.not_before = now + self.answer_wait() + drawn;
         self.round = None;
+    }
+
+    fn answer_wait(&self) -> Duration {
+        self.timings.answer_wait() + self.distance
     }
 
     fn leader_is_alive(&self, now: Instant) -> bool {

@@ -280,6 +280,10 @@ impl LeaderState {
         election_timer.next_step(role, Instant::now())
     }
 
+    pub fn set_voter_distance(&self, distance: Duration) {
+        self.known.lock().election_timer.set_distance(distance);
+    }
+
     /// Records a granted pre-vote. Returns whether this node must start an election now.
     pub fn pre_vote_granted(&self, round: u64, voter: NodeId) -> bool {
         let mut known = self.known.lock();

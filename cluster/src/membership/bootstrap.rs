@@ -114,7 +114,7 @@ pub enum StartRefusal {
     )]
     OldCopy { name: String, latest: u64, ours: u64 },
     #[error(
-        "the data folder is an old copy, from the time when {0} was the only manager; \
+        "the data folder is an old copy, from the time when {0} was the only voting manager; \
          it joins as a new member when it starts while the other managers have a majority"
     )]
     Outgrown(String),

@@ -190,6 +190,11 @@ impl GroupMembers {
         !self.voters.is_empty() && self.voters.iter().all(|set| set.contains(&node))
     }
 
+    /// Returns whether the node is a learner, or a voter of any set.
+    pub fn contains(&self, node: NodeId) -> bool {
+        self.learners.contains(&node) || self.voters.iter().any(|set| set.contains(&node))
+    }
+
     /// Returns whether the node is neither a voter nor a learner of the group.
     pub fn excludes(&self, node: NodeId) -> bool {
         self.committed

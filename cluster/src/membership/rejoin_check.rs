@@ -123,7 +123,7 @@ fn after_restore(me: &NodeInfo, own: &Topology, answers: &[Answer], phase: Phase
     let lost = infos().filter_map(NodeInfo::cluster).find(|theirs| own.cluster.succeeds(*theirs))?;
     let theirs = newest_topology(answers, lost).filter(|theirs| has_majority(theirs, answers))?;
     // A founder that only exited would be started again and again, and replace the cluster with old data at the site's next outage.
-    Some(match theirs.standby.iter().any(|node| theirs.name_of(*node) == me.name) {
+    Some(match theirs.id_of(&me.name).is_some_and(|node| theirs.is_promotable(node)) {
         true => RejoinAction::UseNewId(StartRefusal::SiteReturned(lost)),
         false => RejoinAction::Refuse(StartRefusal::NotLost(lost)),
     })
@@ -132,8 +132,9 @@ fn after_restore(me: &NodeInfo, own: &Topology, answers: &[Answer], phase: Phase
 /// Returns a refusal if `newest` shows that the data folder is an old copy.
 fn old_copy(me: &NodeInfo, own: &Topology, newest: &Topology, phase: Phase) -> Option<StartRefusal> {
     let name = me.name.clone();
-    // The only voter saves each admission before it answers. With this copy it would elect itself beside the leader of the others.
-    if phase == Phase::Start && own.active().eq([me.id]) && newest.members.len() > own.members.len() + 1 {
+    // The only voter saves an admission or a switchover before it shares its vote. With this copy it would elect itself beside the leader.
+    let has_shared_vote = newest.members.len() > own.members.len() + 1 || newest.standby.contains(&me.id) && !newest.is_switching_sites;
+    if phase == Phase::Start && own.active().eq([me.id]) && has_shared_vote {
         return Some(StartRefusal::Outgrown(name));
     }
     let latest = newest.members.get(&me.id).map_or(0, |member| member.incarnation);

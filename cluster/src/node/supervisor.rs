@@ -166,6 +166,9 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers, members: Members)
             Some(MajorityChange::Lost) if members.agreed_founder().is_some() => {
                 info!("This standby receives no more changes; it has agreed to a promotion");
             }
+            Some(MajorityChange::Lost) if topology.is_switching_sites => {
+                info!("This manager waits for the switchover of the sites");
+            }
             Some(MajorityChange::Lost) if is_standby => {
                 warn!(
                     "This standby receives no changes from the serving site. If that site is lost, run `vedette ctl site promote`"

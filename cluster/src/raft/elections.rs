@@ -77,8 +77,8 @@ impl Elections {
             if let Some(leader_id) = role.leader_id.filter(|_| role.is_leading()) {
                 self.network.acknowledgements.lock().set_members(leader_id, &role.members, Instant::now());
             }
-            // A standby owns nothing and gets no lease, so it is left out of the members.
-            role.members.retain(|node| !self.network.peers.local.is_standby(*node));
+            // A standby owns nothing and gets no lease, so it is left out of the members, once a switchover has taken its vote.
+            role.members.retain(|node| role.voters.contains(*node) || !self.network.peers.local.is_standby(*node));
             let leading = role.is_leading();
             self.leader_state.set_role(role);
             let wake = self.step().await.min(self.watch_lease());
@@ -96,6 +96,7 @@ impl Elections {
     /// Does what the election timer requires now. Returns when to check again.
     async fn step(&mut self) -> Instant {
         self.group.note_append_in_progress();
+        self.leader_state.set_voter_distance(self.group.voter_distance());
         let retry = Instant::now() + self.answer_wait;
         match self.leader_state.election_step(self.group.sync_time()) {
             _ if self.group.is_transferring() => retry,
@@ -117,13 +118,13 @@ impl Elections {
         let last = self.group.last_log();
         let may_lack_records = self.group.may_lack_records();
         let has_seen_longer_log = Arc::new(AtomicBool::new(false));
-        let others_answer_until = Instant::now() + self.answer_wait / 2;
+        let others_answer_until = Instant::now() + self.answer_wait / 2 + self.group.voter_distance();
         for voter in self.leader_state.role().voters.all() {
             if voter == self.network.header.node {
                 continue;
             }
             let link = self.network.link(voter);
-            let wait = self.answer_wait;
+            let wait = self.answer_wait + self.group.voter_distance();
             let sender = self.sender.clone();
             let has_seen_longer_log = has_seen_longer_log.clone();
             tokio::spawn(async move {

@@ -61,7 +61,7 @@ impl RaftGroup {
                 tokio::time::sleep(LOOK).await;
             }
         };
-        let is_ready = tokio::time::timeout(CATCH_UP, caught_up).await.is_ok();
+        let is_ready = tokio::time::timeout(CATCH_UP + 2 * self.voter_distance(), caught_up).await.is_ok();
         let handed_over = is_ready && self.find_successor(Some(successor)).await;
         self.0.transferring.store(false, Ordering::Relaxed);
         handed_over
@@ -156,7 +156,7 @@ impl RaftGroup {
             if tokio::time::timeout(self.election_time(), self.wait_for_new_leader()).await.is_ok() {
                 return true;
             }
-            if !link.has_leader(MESSAGES).await {
+            if !link.has_leader(MESSAGES + self.voter_distance()).await {
                 return false;
             }
         }
@@ -165,7 +165,7 @@ impl RaftGroup {
     /// Returns the time that an election takes with syncs as slow as the latest ones.
     fn election_time(&self) -> Duration {
         // Each sync may wait for an earlier one.
-        MESSAGES + 2 * SYNCS * self.0.log.sync_time()
+        MESSAGES + self.voter_distance() + 2 * SYNCS * self.0.log.sync_time()
     }
 
     /// The other voters that are reachable.
@@ -190,7 +190,7 @@ impl RaftGroup {
         node == self.0.network.header.node || last_heard.is_some_and(|at| at.elapsed() < TRANSFER_TIMEOUT)
     }
 
-    /// Returns whether the member may lead; a drained or leaving one may not, nor a former replica.
+    /// Returns whether the member may lead; a drained or leaving one may not, nor a former replica or a standby.
     pub fn may_lead(&self, node: NodeId) -> bool {
         self.0.network.peers.local.topology().withdrawn_from(self.id()).all(|withdrawn| withdrawn != node)
     }

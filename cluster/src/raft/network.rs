@@ -279,7 +279,9 @@ impl GroupLink {
             return Ok(AppendEntriesResponse::Success);
         }
         let reply = self.network.appends.call(target, message);
-        let wait = if self.is_to_standby() { 2 * FAR_WAIT } else { self.network.append_wait };
+        // During a switchover a standby leads the managers of the other site.
+        let may_be_far = self.is_to_standby() || self.network.peers.local.is_standby(self.network.header.node);
+        let wait = if may_be_far { 2 * FAR_WAIT } else { self.network.append_wait };
         let reply = tokio::time::timeout(wait, reply)
             .await
             .map_err(|late| RPCError::Network(NetworkError::new(&late)))?;

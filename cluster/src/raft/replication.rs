@@ -53,15 +53,6 @@ struct Acknowledged {
     is_reverted: bool,
 }
 
-/// The time-out of an append to the second site.
-const MAX_LAG: Duration = FAR_WAIT.saturating_mul(2);
-
-impl ReplicaLag {
-    pub fn is_current(&self) -> bool {
-        self.lag <= MAX_LAG
-    }
-}
-
 impl RaftGroup {
     pub fn replication(&self) -> GroupReplication {
         let members = self.members();
@@ -114,7 +105,7 @@ impl Acknowledgements {
         }
         member.stored = stored;
         member.is_reverted = false;
-        if Planted::LagNeverEnds.is_on() && sent > member.current_at + MAX_LAG {
+        if Planted::LagNeverEnds.is_on() && sent > member.current_at + 2 * FAR_WAIT {
             return;
         }
         if let Some((_, at)) = member.goal.take_if(|(goal, _)| stored >= *goal) {

@@ -12,6 +12,8 @@ use crate::raft::group::RaftGroup;
 
 /// A change that is not committed in this time is checked again.
 const STEP_WAIT: Duration = Duration::from_secs(5);
+/// A round trip between the sites, of up to 300 ms, with a reserve.
+const SITES_ROUND_TRIP: Duration = Duration::from_millis(500);
 
 impl RaftGroup {
     pub fn members(&self) -> GroupMembers {
@@ -39,6 +41,16 @@ impl RaftGroup {
         let is_current =
             self.leader_state().lease_until(applied).is_some() && applied >= self.status().committed;
         is_current.then(|| self.members())
+    }
+
+    /// Returns how much longer than usual the answer of a voter may take: zero, unless both sites vote during a switchover.
+    pub(super) fn voter_distance(&self) -> Duration {
+        let standby = &self.0.network.peers.local.topology().standby;
+        if standby.is_empty() {
+            return Duration::ZERO;
+        }
+        let voters = self.leader_state().role().voters.all();
+        if voters.is_subset(standby) || voters.is_disjoint(standby) { Duration::ZERO } else { SITES_ROUND_TRIP }
     }
 
     /// Transfers the leadership to the preferred leader among the other members that are not withdrawn.

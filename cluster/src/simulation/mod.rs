@@ -61,6 +61,8 @@ const PROMOTIONS_FROM: u64 = 3_000;
 const LAGS_FROM: u64 = 4_000;
 /// These play one [`Return`] each, and have no other faults.
 const RETURNS: Range<u64> = 5_000..6_000;
+/// These only switch to the second site and back.
+const SWITCHOVERS_FROM: u64 = 9_000;
 /// Begins the line of a run that has the result.
 const RESULT: &str = "result: ";
 
@@ -109,6 +111,15 @@ fn a_promoted_site_lacks_at_most_the_last_second_and_the_lost_site_returns_as_it
     let (result, report) = play(PROMOTIONS_FROM, None);
 
     assert!(result.starts_with("ok") && report.contains("the first site returns"), "{report}");
+}
+
+#[test]
+fn a_switchover_and_back_loses_no_swap_unless_a_site_is_lost() {
+    for seed in SWITCHOVERS_FROM..SWITCHOVERS_FROM + 4 {
+        let (result, report) = play(seed, None);
+
+        assert!(result.starts_with("ok"), "seed {seed}:\n{report}");
+    }
 }
 
 #[test]
@@ -230,7 +241,8 @@ fn one_run() {
         std::process::exit(1);
     }));
 
-    match World::new(seed).run() {
+    let result = if seed >= SWITCHOVERS_FROM { World::run_switchovers(seed) } else { World::new(seed).run() };
+    match result {
         Ok(summary) => println!("{RESULT}ok, {summary}"),
         Err(violation) => println!("{RESULT}{violation}"),
     }

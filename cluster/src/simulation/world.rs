@@ -4,6 +4,7 @@ mod absence;
 mod promotion;
 mod returns;
 mod verdicts;
+mod switchover;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -50,6 +51,8 @@ pub struct World {
     loses_site: bool,
     /// The second site serves.
     is_promoted: bool,
+    /// Some host does not have its role after a switchover yet.
+    is_switching: bool,
 }
 
 impl World {
@@ -78,6 +81,7 @@ impl World {
             moves_groups: (super::MOVES_FROM..super::LAGS_FROM).contains(&seed),
             loses_site,
             is_promoted: false,
+            is_switching: false,
         };
         (0..first).for_each(|_| world.add_host());
         world
@@ -326,6 +330,9 @@ impl World {
 
     /// A standby has no vote and no lease.
     fn check_standbys(&mut self) -> Result<(), String> {
+        if self.is_switching {
+            return Ok(());
+        }
         let acts =
             |group: &Group| group.voters().contains(&group.node()) || group.lease_until(u64::MAX).is_some();
         let standbys: Vec<_> = (0..self.hosts.len()).filter(|host| self.is_standby(*host)).collect();

@@ -66,6 +66,7 @@ pub fn record(topology: &Topology) -> v1::DirectoryRecord {
     v1::DirectoryRecord {
         splitting: topology.splitting.as_ref().map(split),
         parents: parents.collect(),
+        is_switching_sites: topology.is_switching_sites,
         state: Some(state(topology)),
         members_version: topology.members_version,
         gone: gone.collect(),
@@ -84,6 +85,7 @@ pub fn read_record(record: v1::DirectoryRecord) -> Result<Topology, BadRecord> {
         cluster: ClusterId(state.cluster),
         version: state.version,
         members_version: record.members_version,
+        is_switching_sites: record.is_switching_sites,
         level: state.level,
         copies: state.copies as usize,
         replicas: state.holders.into_iter().map(read_replicas).collect::<Result<_, _>>()?,
@@ -152,6 +154,8 @@ pub fn change(change: &TopologyChange) -> Bytes {
         TopologyChange::NameAllowed { name } => Kind::NameAllowed(name.clone()),
         TopologyChange::SplitBegun(begun) => Kind::SplitBegun(split(begun)),
         TopologyChange::SplitEnded(child) => Kind::SplitEnded(child.0),
+        TopologyChange::SwitchoverBegun { version } => Kind::SwitchoverBegun(*version),
+        TopologyChange::SwitchoverEnded { seen } => Kind::SwitchoverEnded(seen.0),
         TopologyChange::CopiesSet(copies) => Kind::CopiesSet(*copies as u32),
         TopologyChange::GroupPlaced { version, group, voters } => Kind::Placed(v1::GroupPlaced {
             version: *version,
@@ -209,6 +213,8 @@ pub fn read_change(bytes: Bytes) -> Result<TopologyChange, BadRecord> {
         Kind::NameAllowed(name) => TopologyChange::NameAllowed { name },
         Kind::SplitBegun(begun) => TopologyChange::SplitBegun(read_split(begun)?),
         Kind::SplitEnded(child) => TopologyChange::SplitEnded(GroupId(child)),
+        Kind::SwitchoverBegun(version) => TopologyChange::SwitchoverBegun { version },
+        Kind::SwitchoverEnded(seen) => TopologyChange::SwitchoverEnded { seen: MembersVersion(seen) },
         Kind::CopiesSet(copies) => TopologyChange::CopiesSet(copies as usize),
         Kind::Placed(v1::GroupPlaced { version, group, voters }) => TopologyChange::GroupPlaced {
             version,
@@ -266,6 +272,7 @@ mod tests {
         let topology = Topology {
             version: 40,
             members_version: 30,
+            is_switching_sites: true,
             level: 2,
             gone: [(NodeId(4), 30)].into(),
             withdrawn: [(NodeId(1), Withdrawal::Drained), (NodeId(2), Withdrawal::Leaving)].into(),
