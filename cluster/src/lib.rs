@@ -65,7 +65,9 @@ pub use events::{CaptureReply, CommittedEntry, GroupEvent, GroupEvents, Snapshot
 pub use groups::Group;
 pub use leadership::leader_state::Leading;
 pub use membership::bootstrap::StartRefusal;
-pub use membership::data_folder::{BACKUP_HEALTH, HISTORY_FOLDER, empty_folder, has_interrupted_restore, holds_a_member};
+pub use membership::data_folder::{
+    BACKUP_HEALTH, HISTORY_FOLDER, empty_folder, has_interrupted_restore, holds_a_member,
+};
 pub use membership::member_changes::{MemberAction, NotChanged};
 pub use membership::releases::{ReleaseTooOld, check_releases};
 pub use node::startup::Startup;

@@ -133,7 +133,8 @@ fn after_restore(me: &NodeInfo, own: &Topology, answers: &[Answer], phase: Phase
 fn old_copy(me: &NodeInfo, own: &Topology, newest: &Topology, phase: Phase) -> Option<StartRefusal> {
     let name = me.name.clone();
     // The only voter saves an admission or a switchover before it shares its vote. With this copy it would elect itself beside the leader.
-    let has_shared_vote = newest.members.len() > own.members.len() + 1 || newest.standby.contains(&me.id) && !newest.is_switching_sites;
+    let has_shared_vote = newest.members.len() > own.members.len() + 1
+        || newest.standby.contains(&me.id) && !newest.is_switching_sites;
     if phase == Phase::Start && own.active().eq([me.id]) && has_shared_vote {
         return Some(StartRefusal::Outgrown(name));
     }

@@ -78,7 +78,8 @@ impl Elections {
                 self.network.acknowledgements.lock().set_members(leader_id, &role.members, Instant::now());
             }
             // A standby owns nothing and gets no lease, so it is left out of the members, once a switchover has taken its vote.
-            role.members.retain(|node| role.voters.contains(*node) || !self.network.peers.local.is_standby(*node));
+            role.members
+                .retain(|node| role.voters.contains(*node) || !self.network.peers.local.is_standby(*node));
             let leading = role.is_leading();
             self.leader_state.set_role(role);
             let wake = self.step().await.min(self.watch_lease());

@@ -241,9 +241,11 @@ impl RaftGroup {
         let members = self.members();
         let voters: BTreeSet<_> = members.voters.iter().flatten().collect();
         self.0.elections.show(status.role == Role::Leader, status.term, voters.len());
-        self.0.elections.show_role(self.is_standby(), || match self.0.clock.complete_until().calendar_time() {
-            0 => millis(self.0.started.elapsed()),
-            complete => self.0.clock.estimate().calendar_time().saturating_sub(complete),
+        self.0.elections.show_role(self.is_standby(), || {
+            match self.0.clock.complete_until().calendar_time() {
+                0 => millis(self.0.started.elapsed()),
+                complete => self.0.clock.estimate().calendar_time().saturating_sub(complete),
+            }
         });
     }
 

@@ -280,7 +280,8 @@ impl GroupLink {
         }
         let reply = self.network.appends.call(target, message);
         // During a switchover a standby leads the managers of the other site.
-        let may_be_far = self.is_to_standby() || self.network.peers.local.is_standby(self.network.header.node);
+        let may_be_far =
+            self.is_to_standby() || self.network.peers.local.is_standby(self.network.header.node);
         let wait = if may_be_far { 2 * FAR_WAIT } else { self.network.append_wait };
         let reply = tokio::time::timeout(wait, reply)
             .await

@@ -50,7 +50,11 @@ impl RaftGroup {
             return Duration::ZERO;
         }
         let voters = self.leader_state().role().voters.all();
-        if voters.is_subset(standby) || voters.is_disjoint(standby) { Duration::ZERO } else { SITES_ROUND_TRIP }
+        if voters.is_subset(standby) || voters.is_disjoint(standby) {
+            Duration::ZERO
+        } else {
+            SITES_ROUND_TRIP
+        }
     }
 
     /// Transfers the leadership to the preferred leader among the other members that are not withdrawn.

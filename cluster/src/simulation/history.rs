@@ -79,7 +79,9 @@ impl History {
     /// Returns whether clients invoked swaps of a group in the first and in the last second of this time.
     pub fn has_waited(&self, group: GroupId, time: Range<u64>) -> bool {
         let swaps = &self.0.lock().swaps;
-        let is_invoked = |second: Range<u64>| swaps.iter().any(|swap| swap.group == group && second.contains(&swap.invoked));
+        let is_invoked = |second: Range<u64>| {
+            swaps.iter().any(|swap| swap.group == group && second.contains(&swap.invoked))
+        };
         is_invoked(time.start..time.start + 1_000) && is_invoked(time.end - 1_000..time.end)
     }
 

@@ -32,7 +32,9 @@ use crate::raft::disk::Disk;
 use crate::raft::log_writer::LogWriter;
 use crate::raft::watermark::Watermark;
 use crate::random::SeededRandom;
-use crate::{Backups, Clocks, Founder, Group, GroupStart, LostGroup, Members, NodeConfig, NotRestored, Splits, Startup};
+use crate::{
+    Backups, Clocks, Founder, Group, GroupStart, LostGroup, Members, NodeConfig, NotRestored, Splits, Startup,
+};
 
 /// The wall clocks at the start of the world, besides their errors.
 const WALL: u64 = 1_800_000_000_000;
@@ -235,8 +237,12 @@ impl Host {
     pub fn restore(&mut self, now: u64, backup: Option<&[u8]>) -> Result<(), NotRestored> {
         self.kill(now);
         let (data, Parts { wall_error, history, state, .. }) = (self.folder.path(), &*self.machine.0);
-        let founder =
-            Founder { data, replace: true, name: None, now: (WALL + now).saturating_add_signed(wall_error.load(Ordering::Relaxed)) };
+        let founder = Founder {
+            data,
+            replace: true,
+            name: None,
+            now: (WALL + now).saturating_add_signed(wall_error.load(Ordering::Relaxed)),
+        };
         let convert = |lost: LostGroup, start: &GroupStart<'_>| {
             history.check_unused(start.index).map(|()| replica::carry_over(&lost))
         };
@@ -378,7 +384,15 @@ impl Machine {
         let groups: Vec<_> =
             replicas.iter().map(|replica| replica.group.clone()).chain([node.system()]).collect();
         let (members, splits, topology) = (node.members(), node.splits(), node.topology());
-        self.0.state.lock().node = Some(Serving { members, splits, clocks: node.clocks(), backups: node.backups(), topology, groups, replicas });
+        self.0.state.lock().node = Some(Serving {
+            members,
+            splits,
+            clocks: node.clocks(),
+            backups: node.backups(),
+            topology,
+            groups,
+            replicas,
+        });
         loop {
             tokio::select! {
                 reason = node.ended() => return Ok(reason),

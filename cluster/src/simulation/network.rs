@@ -81,7 +81,16 @@ impl Network {
     pub fn new(seed: u64) -> Network {
         let (links, listeners, pipes, far, unaddressed) = Default::default();
         let random = SeededRandom::new(seed);
-        Network(Arc::new(Mutex::new(State { now: 0, random, links, listeners, pipes, opened: 0, far, unaddressed })))
+        Network(Arc::new(Mutex::new(State {
+            now: 0,
+            random,
+            links,
+            listeners,
+            pipes,
+            opened: 0,
+            far,
+            unaddressed,
+        })))
     }
 
     pub fn address(host: usize) -> String {

@@ -3,8 +3,8 @@
 mod absence;
 mod promotion;
 mod returns;
-mod verdicts;
 mod switchover;
+mod verdicts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -409,9 +409,9 @@ impl World {
                 _ => self.step()?,
             }
         };
-        if let Some(host) =
-            self.staying().find(|host| self.hosts[*host].has_quarantine() && !self.is_promoted && !self.outdated.contains(host))
-        {
+        if let Some(host) = self.staying().find(|host| {
+            self.hosts[*host].has_quarantine() && !self.is_promoted && !self.outdated.contains(host)
+        }) {
             return Err(format!("host {host} has set a sound store aside"));
         }
         orders.iter().map(|(group, order)| self.history.check_order(*group, order)).sum()

@@ -99,7 +99,9 @@ impl World {
                 self.kill_all(self.now + MOMENT);
                 self.hosts[host].revert(image, self.now);
             }
-            Return::NeededOnSnapshot | Return::NeededOnSnapshotAndLeftAlone => host = self.revert_needed_host(kind)?,
+            Return::NeededOnSnapshot | Return::NeededOnSnapshotAndLeftAlone => {
+                host = self.revert_needed_host(kind)?
+            }
             Return::OnOldCopy => {
                 let image = self.hosts[host].disk_image();
                 self.hosts[host].kill(self.now);
@@ -116,7 +118,8 @@ impl World {
             }
             Return::WithWrongClock => {
                 self.hosts[host].kill(self.now);
-                self.hosts[host].set_wall_error([WRONG_BY, -WRONG_BY, TWO_HOURS, -TWO_HOURS][self.random.position(4)]);
+                self.hosts[host]
+                    .set_wall_error([WRONG_BY, -WRONG_BY, TWO_HOURS, -TWO_HOURS][self.random.position(4)]);
                 self.swap_for(LONG)?;
             }
             Return::FromBackup => host = self.restore_backup()?,
@@ -145,7 +148,8 @@ impl World {
         let knows_its_loss = |group: &Group| {
             let status = group.status();
             let before = before[&group.id()];
-            let has_same_leader = group.raft().leader_state().last_append().is_some() && status.term == before.term;
+            let has_same_leader =
+                group.raft().leader_state().last_append().is_some() && status.term == before.term;
             has_same_leader || status.last_log >= before.last_log
         };
         self.step_until("a leader reaches the host", |world| {
@@ -169,7 +173,9 @@ impl World {
         self.swap_for(SWAPS)?;
         self.kill_all(u64::MAX);
         self.history.allow_loss_since(taken_at - MOMENT);
-        self.hosts[founder].restore(self.now, Some(&backup)).map_err(|reason| format!("the restore fails: {reason}"))?;
+        self.hosts[founder]
+            .restore(self.now, Some(&backup))
+            .map_err(|reason| format!("the restore fails: {reason}"))?;
         self.outdated.extend(0..self.hosts.len());
         self.until_serving(vec![founder])?;
         self.swap_for(SWAPS)?;
@@ -180,14 +186,16 @@ impl World {
     }
 
     fn take_backup(&mut self, host: usize) -> Result<Vec<u8>, String> {
-        let Serving { backups, groups, .. } = self.hosts[host].serving(self.now).ok_or("the host does not serve")?;
+        let Serving { backups, groups, .. } =
+            self.hosts[host].serving(self.now).ok_or("the host does not serve")?;
         let order = BackupOrder {
             reached: Some(groups.iter().map(|group| (group.id(), group.status().applied)).collect()),
             release: String::new(),
             lacks: Vec::new(),
             open_history: Box::new(|| Ok(Vec::new())),
         };
-        let mut pieces = self.hosts[host].enter(|| backups.begin(order, drop).ok()).flatten().ok_or("no backup begins")?;
+        let mut pieces =
+            self.hosts[host].enter(|| backups.begin(order, drop).ok()).flatten().ok_or("no backup begins")?;
         let mut backup = Vec::new();
         loop {
             match pieces.try_recv() {

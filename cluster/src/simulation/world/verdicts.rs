@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use placement::{GroupId, NodeId, Topology};
-use verdict::{ClusterVerdict, FindingKind, GroupReport, ManagerReport, Observations, ObservedMember, ServicePart};
+use verdict::{
+    ClusterVerdict, FindingKind, GroupReport, ManagerReport, Observations, ObservedMember, ServicePart,
+};
 
 use super::World;
 use crate::simulation::host::{Host, Serving};
@@ -103,9 +105,15 @@ impl World {
                 continue;
             }
             let lacks_entry = |sample: &Sample, host: usize| {
-                sample.applied.get(group).and_then(|applied| applied.get(&host)).is_some_and(|index| *index < newest)
+                sample
+                    .applied
+                    .get(group)
+                    .and_then(|applied| applied.get(&host))
+                    .is_some_and(|index| *index < newest)
             };
-            hosts.extend(self.staying().filter(|host| samples.iter().all(|sample| lacks_entry(sample, *host))));
+            hosts.extend(
+                self.staying().filter(|host| samples.iter().all(|sample| lacks_entry(sample, *host))),
+            );
         }
         for host in self.staying().filter(|host| hosts.contains(host)) {
             let name = self.hosts[host].name();
@@ -153,7 +161,10 @@ fn observations(topology: &Topology, mut reports: BTreeMap<NodeId, ManagerReport
         report: reports.remove(node),
         ..ObservedMember::default()
     });
-    let placed = topology.replicas.keys().filter_map(|group| Some((group.0, ids(&topology.replicas_of(*group)?.voters))));
+    let placed = topology
+        .replicas
+        .keys()
+        .filter_map(|group| Some((group.0, ids(&topology.replicas_of(*group)?.voters))));
     Observations {
         members: members.collect(),
         placed: placed.collect(),
