@@ -78,7 +78,7 @@ fn restricted(restriction: ClusterRestriction) -> Finding {
         ClusterRestriction::Held => FindingKind::Held.at(
             ServicePart::Cluster,
             "This cluster was restored under another secret and is held: it contacts no connector, PBX or peer.",
-            "If it replaces production, run `vedette ctl release`.",
+            "If it replaces production, run `vedette ctl hold release`.",
         ),
     }
 }

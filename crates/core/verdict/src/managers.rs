@@ -24,8 +24,7 @@ fn down(member: &ObservedMember) -> Finding {
         (FindingKind::ManagerDown, "Manager")
     };
     let reason = if error.is_empty() { String::new() } else { format!(": {error}") };
-    let remedy =
-        "Start it, or check the network to it. If it is gone for good, run `vedette ctl member remove NAME`.";
+    let remedy = "Start it, or check its network. If it is gone for good, run `vedette ctl member remove`.";
     kind.at(member.part(), format!("{role} {name} does not answer{reason}."), remedy)
 }
 

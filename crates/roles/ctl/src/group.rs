@@ -8,6 +8,7 @@ use http_api::json::{ClusterStatus, GroupHolders, GroupSplit, Member, NewGroup, 
 use http_api::routes;
 use serde::Serialize;
 use tokio::time::Instant;
+use verdict::FindingKind;
 
 use super::client::Client;
 use super::failure::Failure;
@@ -69,8 +70,8 @@ impl Progress {
     /// Returns whether there was a new line.
     pub fn show(&mut self, cluster: &ClusterStatus) -> bool {
         let (lines, known) = (progress(cluster), self.shown.len());
-        // A group has no leader for a moment at each handover, and the remedy would seem to last through two of them.
-        for line in lines.iter().filter(|line| self.before.contains(line) && *line != REMEDY) {
+        // A group has no leader for a moment at each handover.
+        for line in lines.iter().filter(|line| self.before.contains(line)) {
             if self.shown.insert(line.clone()) {
                 eprintln!("vedette: {line}");
             }
@@ -85,8 +86,6 @@ const SPLIT: Duration = Duration::from_secs(120);
 /// A split that takes longer shows its progress.
 const USUAL_SPLIT: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// For groups without a leader.
-const REMEDY: &str = "an election takes a second. If this lasts, start these managers; if most have lost their disks, take a backup and restore it";
 
 pub async fn run(
     client: &Client,
@@ -109,8 +108,22 @@ pub async fn run(
     super::answer(out, as_json, &Groups::of(&cluster), Groups::view)
 }
 
-/// Returns a line for each split or move in progress, and for each group without a leader.
+/// Returns the [`changes`], and a line for each group that is out of service.
 pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
+    let mut lines = changes(cluster);
+    for finding in
+        cluster.verdict().findings.iter().filter(|finding| finding.kind == FindingKind::GroupDown.name())
+    {
+        lines.push(printable(&format!(
+            "not served: group {} has no leader; `vedette ctl status` has the remedy",
+            finding.name
+        )));
+    }
+    lines
+}
+
+/// Returns a line for each split or move in progress.
+pub fn changes(cluster: &ClusterStatus) -> Vec<String> {
     let Some(newest) = newest(cluster) else { return Vec::new() };
     let placed = |group| newest.holders.iter().find(|holders| holders.group == group);
     let split = newest.splitting.map(|GroupSplit { group, child }| {
@@ -130,28 +143,9 @@ pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
             away => format!("moving: {text} (away: {away})"),
         }
     });
-    let is_led = |group| {
-        nodes(cluster).any(|node| node.groups.iter().any(|own| own.group == group && own.leader == node.node))
-    };
-    let mut lost: Vec<_> = newest
-        .holders
-        .iter()
-        .filter(|holders| !is_led(holders.group))
-        .map(|holders| {
-            let names = names(newest.replicas_of(holders.group).chain(newest.leavers_of(holders.group)));
-            format!("not served: group {} has no leader; it is at {}", holders.group, names.join(", "))
-        })
-        .collect();
-    let (present, absent): (Vec<_>, Vec<_>) =
-        newest.replicas_of(0).partition(|member| answers(cluster, member));
-    if !newest.holders.is_empty() && !is_led(0) && present.len() <= absent.len() {
-        lost.push("not served: every group, until more than half of the voters run".to_owned());
-    } else if !lost.is_empty() {
-        lost.push(REMEDY.to_owned());
-    }
     let left = Some(steps_left(cluster)).filter(|count| *count > 0);
     let left = left.map(|count| format!("splits and moves still to come: {count}"));
-    split.into_iter().chain(moves).chain(left).chain(lost).map(|line| printable(&line)).collect()
+    split.into_iter().chain(moves).chain(left).map(|line| printable(&line)).collect()
 }
 
 async fn until_ended(
@@ -311,7 +305,8 @@ mod tests {
     fn the_list_names_replicas_that_are_away_and_counts_the_steps_to_come() {
         let mut leader = up(1, "leader");
         leader.status.as_mut().unwrap().steps_left = 4;
-        let mut cluster = ClusterStatus { managers: vec![leader, up(2, "follower"), away(3)], work: vec![] };
+        let mut cluster =
+            ClusterStatus { managers: vec![leader, up(2, "follower"), away(3)], ..Default::default() };
         cluster
             .managers
             .iter_mut()
@@ -340,29 +335,10 @@ splits and moves still to come: 4";
             node.groups.retain(|group| group.group == 0 || node.node == 1);
         }
 
-        let text = Groups::of(&ClusterStatus { managers, work: vec![] }).view();
+        let text = Groups::of(&ClusterStatus { managers, ..Default::default() }).view();
 
         assert!(text.contains("  m1 (leaving: m2) (away: m3)\n"), "{text}");
         assert!(text.contains("moving: group 1 leaves m2, and will be at m1, m3 (away: m3)"), "{text}");
-    }
-
-    #[test]
-    fn an_election_of_the_system_group_is_no_outage_while_most_managers_answer() {
-        let lines = |mut managers: Vec<http_api::json::ManagerStatus>| {
-            for node in managers.iter_mut().filter_map(|manager| manager.status.as_mut()) {
-                node.holders.push(GroupHolders {
-                    group: 1,
-                    voters: vec![1, 2, 3],
-                    former: vec![],
-                    is_moving: false,
-                });
-                node.groups.iter_mut().filter(|group| group.group == 0).for_each(|group| group.leader = 0);
-            }
-            progress(&ClusterStatus { managers, work: vec![] }).join("\n")
-        };
-
-        assert_eq!(lines(vec![up(1, "leader"), up(2, "follower"), away(3)]), "");
-        assert!(lines(vec![up(1, "leader"), away(2), away(3)]).contains("not served: every group"));
     }
 
     #[test]
@@ -371,7 +347,7 @@ splits and moves still to come: 4";
             let mut leader = up(1, "leader");
             let holders = GroupHolders { group, voters: vec![1, 2, 3], former: vec![], is_moving: false };
             leader.status.as_mut().unwrap().holders.push(holders);
-            ClusterStatus { managers: vec![leader], work: vec![] }
+            ClusterStatus { managers: vec![leader], ..Default::default() }
         };
         let mut progress = Progress::default();
 
@@ -385,7 +361,7 @@ splits and moves still to come: 4";
             let node = leader.status.as_mut().unwrap();
             (node.cluster, node.groups[1].slots) = (cluster.to_owned(), slots);
             node.groups.push(http_api::json::GroupStatus { group: 2, ..node.groups[1].clone() });
-            ClusterStatus { managers: vec![leader], work: vec![] }
+            ClusterStatus { managers: vec![leader], ..Default::default() }
         };
         let (split, before) = (GroupSplit { group: 1, child: 2 }, status("lost", 512));
 
@@ -402,7 +378,7 @@ splits and moves still to come: 4";
             node.splitting = Some(GroupSplit { group: 1, child: 2 });
             node.groups.push(http_api::json::GroupStatus { group: 2, ..node.groups[1].clone() });
             node.holders.push(GroupHolders { group: 1, voters, former: vec![], is_moving: false });
-            progress(&ClusterStatus { managers: vec![manager], work: vec![] }).join("\n")
+            progress(&ClusterStatus { managers: vec![manager], ..Default::default() }).join("\n")
         };
 
         assert!(line(vec![1, 2]).contains("1 of 2 managers"));
@@ -410,14 +386,13 @@ splits and moves still to come: 4";
     }
 
     #[test]
-    fn a_group_without_a_leader_is_named_with_its_replicas_although_they_answer() {
+    fn a_group_without_a_leader_is_named() {
         let mut leader = up(1, "leader");
         let holders = GroupHolders { group: 2, voters: vec![3, 1, 2], former: vec![], is_moving: false };
         leader.status.as_mut().unwrap().holders.push(holders);
 
-        let lines = progress(&ClusterStatus { managers: vec![leader], work: vec![] });
+        let lines = progress(&ClusterStatus { managers: vec![leader], ..Default::default() });
 
-        assert_eq!(lines[0], "not served: group 2 has no leader; it is at m1, m2, m3");
-        assert!(lines[1].contains("take a backup"), "{lines:?}");
+        assert_eq!(lines, ["not served: group 2 has no leader; `vedette ctl status` has the remedy"]);
     }
 }

@@ -171,7 +171,8 @@ mod tests {
 
     #[test]
     fn a_leader_without_subscriptions_is_not_drained_yet() {
-        let cluster = ClusterStatus { managers: vec![up(1, "leader"), up(2, "follower")], work: vec![] };
+        let cluster =
+            ClusterStatus { managers: vec![up(1, "leader"), up(2, "follower")], ..Default::default() };
 
         assert_eq!(["m1", "m2"].map(|name| duties(&cluster, name)), [(0, 2), (0, 0)]);
     }

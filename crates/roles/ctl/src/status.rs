@@ -1,19 +1,95 @@
-//! `vedette ctl status`: the members and groups, with what the commands about sites, groups and PBXs know.
+//! `vedette ctl status`: the verdict, then the processes and totals, and last the positions in the logs.
 
 use std::io::Write;
 
-use http_api::json::ClusterStatus;
+use http_api::json::{ClusterStatus, SeenProcess, SeenRole, Verdict};
 use http_api::routes;
 
 use crate::client::Client;
 use crate::failure::Failure;
-use crate::{answer, group, pbx, site, view};
+use crate::table::Align::{Left, Whole};
+use crate::table::{Table, WIDTH, printable, printable_lines};
+use crate::{answer, group, pbx, view};
+
+/// The width of the severity before a finding.
+const LABEL: usize = "warning: ".len();
 
 pub async fn run(client: &Client, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
-    answer(out, as_json, &client.call(routes::STATUS).await?, text)?;
-    if as_json { Ok(()) } else { pbx::add_to_status(client, out).await }
+    let mut cluster: ClusterStatus = client.call(routes::STATUS).await?;
+    cluster.verdict = Some(cluster.verdict());
+    answer(out, as_json, &cluster, text)?;
+    if !as_json {
+        pbx::add_to_status(client, out).await?;
+        write!(out, "{}", printable_lines(&view::positions(&cluster)))?;
+    }
+    Ok(())
 }
 
+/// Prints only the verdict, and fails unless the cluster is well.
+pub async fn check(client: &Client, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+    let verdict = client.call(routes::STATUS).await?.verdict();
+    // A reader that ends early must not turn the exit status into a success.
+    let printed = answer(out, as_json, &verdict, verdict_text);
+    if verdict.is_well { printed } else { Err(Failure::NotDone("the cluster is not well".to_owned())) }
+}
+
+/// Formats the status without the PBXs and the positions.
 pub fn text(cluster: &ClusterStatus) -> String {
-    view::status(cluster, site::silent_site(cluster).into_iter().chain(group::progress(cluster)))
+    let verdict = cluster.verdict();
+    let managers = view::status(cluster, group::changes(cluster).into_iter());
+    format!("{}\n{}{managers}", verdict_text(&verdict), processes(&verdict.processes))
+}
+
+/// Findings in a row that have the same remedy show it once.
+pub fn verdict_text(verdict: &Verdict) -> String {
+    let mut text = format!("{}\n{}\n", verdict.headline(), verdict.tolerance());
+    for alike in verdict.findings.chunk_by(|one, other| one.remedy == other.remedy) {
+        for finding in alike {
+            text += &wrapped(&format!("{}:", finding.severity), &finding.text);
+        }
+        text += &wrapped("", &alike[0].remedy);
+    }
+    text
+}
+
+fn wrapped(label: &str, text: &str) -> String {
+    let mut lines = String::new();
+    let mut line = format!("{label:LABEL$}");
+    for word in printable(text).split_whitespace() {
+        if line.len() > LABEL && line.len() + word.len() > WIDTH {
+            lines += &format!("{}\n", line.trim_end());
+            line = " ".repeat(LABEL);
+        }
+        line += &format!("{word} ");
+    }
+    format!("{lines}{}\n", line.trim_end())
+}
+
+fn processes(all: &[SeenProcess]) -> String {
+    if all.is_empty() {
+        return String::new();
+    }
+    let mut table = Table::new([
+        ("PROCESS", Whole),
+        ("ADDRESS", Left),
+        ("STATE", Whole),
+        ("VERSION", Whole),
+        ("UDP LISTENERS", Left),
+    ]);
+    for process in all {
+        let role = if process.role == SeenRole::ApiServer { "API server" } else { process.role.as_str() };
+        let state = match (process.is_running, process.is_leaving) {
+            (false, _) => format!("away for {}", view::span(process.silent_ms / 1_000)),
+            (true, true) => "stopping".to_owned(),
+            (true, false) => "up".to_owned(),
+        };
+        let mut listeners = process.listeners.clone();
+        listeners
+            .extend(process.absent_listeners.iter().map(|listener| format!("{listener} (not at this host)")));
+        table.row(
+            [role.to_owned(), process.name.clone(), state, process.version.clone(), listeners.join(", ")]
+                .map(view::or_dash),
+        );
+    }
+    table.render() + "\n"
 }

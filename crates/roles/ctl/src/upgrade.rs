@@ -3,8 +3,9 @@
 use std::io::Write;
 
 use cluster::{LEVEL, ReleaseTooOld};
-use http_api::json::{ClusterStatus, Diverged, MemberRole, MemberState, Members, UpgradeStatus};
+use http_api::json::{ClusterStatus, MemberRole, Members, UpgradeStatus};
 use http_api::routes;
+use verdict::FindingKind;
 
 use super::client::Client;
 use super::failure::Failure;
@@ -66,17 +67,15 @@ impl State {
     /// Returns the reasons why an upgrade, which restarts one manager after the other, would interrupt the service or could not be
     /// finished.
     fn obstacles(&self) -> Vec<String> {
-        let mut found = self.absent();
+        let mut findings = self.status.verdict().findings;
+        findings
+            .retain(|finding| FindingKind::named(&finding.kind).is_some_and(FindingKind::prevents_upgrade));
+        let mut found: Vec<_> =
+            findings.iter().map(|finding| format!("{} {}", finding.text, finding.remedy)).collect();
         found.extend(self.too_old().map(|refusal| refusal.to_string()));
-        found.extend(view::leaderless(&self.status));
-        for MemberState { name, state, .. } in self.members.iter().flat_map(|members| &members.members) {
-            match state {
-                MemberRole::Learner => {
-                    found.push(format!("{name} is joining: wait until it votes in every group"))
-                }
-                MemberRole::Leaving => found.push(format!("{name} is leaving: wait until it is removed")),
-                _ => {}
-            }
+        let members = self.members.iter().flat_map(|members| &members.members);
+        for member in members.filter(|member| member.state == MemberRole::Leaving) {
+            found.push(format!("{} is leaving: wait until it is removed", member.name));
         }
         match &self.upgrade {
             Some(upgrade) if upgrade.next != 0 => found.push(format!(
@@ -88,16 +87,6 @@ impl State {
             }
             _ => {}
         }
-        let names = view::Names::of(&self.status);
-        let mut pairs: Vec<_> = view::nodes(&self.status).flat_map(|node| &node.diverged).collect();
-        pairs.sort_unstable();
-        pairs.dedup();
-        found.extend(pairs.into_iter().map(|Diverged { one, other }| {
-            let (one, other) = (names.name(*one), names.name(*other));
-            format!(
-                "{one} and {other} have different states: start one of them with an empty data folder, so that it joins again"
-            )
-        }));
         found
     }
 
@@ -108,20 +97,14 @@ impl State {
         let mut answering = upgrade.members.iter().filter(|member| member.error.is_empty());
         answering.find_map(|member| ReleaseTooOld::of(&member.name, member.supports, LEVEL))
     }
-
-    fn absent(&self) -> Vec<String> {
-        let members = self.members.iter().flat_map(|members| &members.members);
-        let silent = members.filter(|member| !member.error.is_empty());
-        silent.map(|member| format!("{} {}", member.name, member.error)).collect()
-    }
 }
 
 #[cfg(test)]
 mod tests {
-    use http_api::json::MemberSupport;
+    use http_api::json::{Diverged, MemberState, MemberSupport};
 
     use super::*;
-    use crate::view::tests::up;
+    use crate::view::tests::{away, up};
 
     #[test]
     fn an_upgrade_can_begin_if_all_members_vote() {
@@ -154,11 +137,14 @@ mod tests {
             change(&mut state.members.as_mut().unwrap().members[2]);
             state
         };
-        has(
-            member(|member| member.error = "does not answer at m3:7201".into()),
-            "m3 does not answer at m3:7201",
-        );
-        has(member(|member| member.state = "learner".into()), "m3 is joining");
+        let mut state = healthy();
+        state.status.managers[2] = away(3);
+        has(state, "m3 does not answer: Connection refused");
+        let mut state = healthy();
+        for manager in &mut state.status.managers {
+            manager.status.as_mut().unwrap().groups[1].voters = vec![1, 2];
+        }
+        has(state, "m3 is joining");
         has(member(|member| member.state = "leaving".into()), "m3 is leaving");
 
         let mut state = healthy();
@@ -173,16 +159,17 @@ mod tests {
         for manager in &mut state.status.managers {
             manager.status.as_mut().unwrap().diverged = vec![Diverged { one: 1, other: 3 }];
         }
-        has(state, "m1 and m3 have different states");
+        assert!(state.obstacles()[0].contains("m1 and m3 have different states"));
         let mut state = healthy();
         state.status.managers[0].status.as_mut().unwrap().groups[1].leader = 0;
-        has(state, "no leader at m1");
+        has(state, "m1 has no current copy of group 1");
     }
 
     #[test]
     fn a_drained_member_is_no_obstacle() {
         let mut state = healthy();
         state.members.as_mut().unwrap().members[0].state = "drained".into();
+        state.status.managers[0].status.as_mut().unwrap().is_withdrawn = true;
 
         assert_eq!(state.obstacles(), [""; 0]);
     }
@@ -199,7 +186,7 @@ mod tests {
         State {
             status: ClusterStatus {
                 managers: vec![up(1, "leader"), up(2, "follower"), up(3, "follower")],
-                work: vec![],
+                ..Default::default()
             },
             upgrade: Some(UpgradeStatus { level: 2, next: 0, prevented: String::new(), members: vec![] }),
             members: Some(Members { members: (1..=3).map(member).collect(), removed: vec![] }),

@@ -1,5 +1,6 @@
 //! Formats the API's answers as text and tables. Pure.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -11,26 +12,10 @@ use http_api::json::{
 use super::table::Align::{Left, Right, Whole};
 use super::table::{Table, WIDTH, cut, printable, printable_lines};
 
-/// Formats the members, the state of each group at each node, and the counts of each node. `remarks` follow the summary.
+/// Formats the managers, the totals and the work in the background. `remarks` follow the summary.
 pub fn status(cluster: &ClusterStatus, remarks: impl Iterator<Item = String>) -> String {
-    let names = Names::of(cluster);
-    let failing = cluster
-        .work
-        .iter()
-        .filter(|work| work.is_failing() && !work.is_of_tenant)
-        .map(|work| format!("failing: {}", printable(&work.title())));
-    let summary = [summary(cluster)]
-        .into_iter()
-        .chain(leaderless(cluster))
-        .chain(withdrawn(cluster))
-        .chain(remarks)
-        .chain(failing)
-        .collect::<Vec<_>>()
-        .join("\n");
-    let mut text = format!("{summary}\n\n{}", members(cluster));
-    if nodes(cluster).any(|node| !node.groups.is_empty()) {
-        text += &format!("\n{}\n{}", groups(cluster, &names), counts(cluster, &names));
-    }
+    let summary: Vec<_> = [summary(cluster)].into_iter().chain(totals(cluster)).chain(remarks).collect();
+    let mut text = format!("{}\n\n{}", summary.join("\n"), members(cluster));
     if !cluster.work.is_empty() {
         text += &format!("\n{}", work(&cluster.work));
     }
@@ -40,6 +25,15 @@ pub fn status(cluster: &ClusterStatus, remarks: impl Iterator<Item = String>) ->
         }
     }
     text
+}
+
+/// Formats the counts of each node, and the state of each group at each node.
+pub fn positions(cluster: &ClusterStatus) -> String {
+    if nodes(cluster).all(|node| node.groups.is_empty()) {
+        return String::new();
+    }
+    let names = Names::of(cluster);
+    format!("\n{}\n{}", counts(cluster, &names), groups(cluster, &names))
 }
 
 /// Formats the state of a presentity with its document.
@@ -275,19 +269,23 @@ fn summary(cluster: &ClusterStatus) -> String {
     [managers].into_iter().chain(clusters).collect::<Vec<_>>().join("; ")
 }
 
-/// Returns a warning about managers without a leader in some group.
-pub fn leaderless(cluster: &ClusterStatus) -> Option<String> {
-    let knows_none =
-        |node: &&NodeStatus| !node.is_standby && node.groups.iter().any(|group| group.leader == 0);
-    let names: Vec<_> = nodes(cluster).filter(knows_none).map(|node| node.name.as_str()).collect();
-    let reason = "an election is in progress, or no majority answers";
-    (!names.is_empty())
-        .then(|| cut(&printable(&format!("no leader at {}: {reason}", names.join(", "))), WIDTH))
-}
-
-fn withdrawn(cluster: &ClusterStatus) -> Option<String> {
-    let names: Vec<_> = nodes(cluster).filter(|node| node.is_withdrawn).map(|node| &*node.name).collect();
-    (!names.is_empty()).then(|| printable(&format!("drained or leaving: {}", names.join(", "))))
+/// Counts each group once, at the replica that has applied the most.
+fn totals(cluster: &ClusterStatus) -> Option<String> {
+    let mut groups: Vec<_> =
+        nodes(cluster).flat_map(|node| &node.groups).filter(|group| group.group != 0).collect();
+    groups.sort_by_key(|group| (group.group, Reverse(group.applied)));
+    groups.dedup_by_key(|group| group.group);
+    if groups.is_empty() {
+        return None;
+    }
+    let sum = |count: fn(&GroupCounts) -> u64| groups.iter().map(|group| count(&group.counts)).sum::<u64>();
+    Some(format!(
+        "totals: presentities {}, publications {}, bindings {}, subscriptions {}",
+        sum(|counts| counts.presentities),
+        sum(|counts| counts.publications),
+        sum(|counts| counts.bindings),
+        sum(|counts| counts.subscriptions)
+    ))
 }
 
 fn members(cluster: &ClusterStatus) -> String {
@@ -326,18 +324,21 @@ fn members(cluster: &ClusterStatus) -> String {
     rows.sort();
     let mut table = Table::new(head);
     rows.into_iter().for_each(|row| table.row(row));
-    table.render() + &zones(cluster)
+    let zones = nodes(cluster).flat_map(|node| &node.members).map(|member| (&*member.zone, &*member.name));
+    let versions = nodes(cluster).map(|node| (&*node.version, &*node.name));
+    table.render() + &managers_by("zone", zones) + &managers_by("version", versions)
 }
 
-/// Formats a line with the managers of each zone.
-fn zones(cluster: &ClusterStatus) -> String {
-    let mut zones = BTreeMap::<_, BTreeSet<_>>::new();
-    for member in nodes(cluster).flat_map(|node| &node.members).filter(|member| !member.zone.is_empty()) {
-        zones.entry(&member.zone).or_default().insert(member.name.as_str());
+/// Formats a line with the managers for each value of a property. `managers` has pairs of a value and a name.
+fn managers_by<'a>(property: &str, managers: impl Iterator<Item = (&'a str, &'a str)>) -> String {
+    let mut by_value = BTreeMap::<_, BTreeSet<_>>::new();
+    for (value, name) in managers.filter(|(value, _)| !value.is_empty()) {
+        by_value.entry(value).or_default().insert(name);
     }
-    let line =
-        |(zone, names)| printable(&format!("zone {zone}: {}", Vec::from_iter(names).join(", "))) + "\n";
-    zones.into_iter().map(line).collect()
+    let line = |(value, names): (&str, BTreeSet<&str>)| {
+        printable(&format!("{property} {value}: {}", Vec::from_iter(names).join(", "))) + "\n"
+    };
+    by_value.into_iter().map(line).collect()
 }
 
 /// Formats the row of a manager that did not answer.

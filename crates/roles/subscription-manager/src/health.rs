@@ -3,6 +3,7 @@
 pub(crate) mod backups;
 pub(crate) mod clocks;
 pub(crate) mod memory;
+pub(crate) mod observer;
 pub(crate) mod shortage;
 pub(crate) mod vitals;
 pub(crate) mod work;

@@ -10,6 +10,7 @@ pub(crate) mod managers;
 pub(crate) mod pbx_client;
 pub(crate) mod pbxs;
 pub(crate) mod peers;
+pub(crate) mod processes;
 pub(crate) mod refusals;
 pub(crate) mod spans;
 pub(crate) mod stand_in;

@@ -15,6 +15,14 @@ use proto::v1::VitalsSample;
 use sip::Method;
 
 metric_list! {
+    gauge VERDICT_WELL = "vedette_verdict_well"
+        "1 while the verdict at this manager has only warnings, else 0.";
+    gauge VERDICT_SERVING = "vedette_verdict_serving"
+        "Whether phones are served, by the verdict at this manager: 1 all, 0.5 some, 0 none.";
+    gauge VERDICT_FINDINGS = "vedette_verdict_findings"
+        "Findings in the verdict at this manager, by `kind` and `severity` (outage, fault, warning).";
+    gauge VERDICT_TOLERATED = "vedette_verdict_tolerated_failures"
+        "Further failures `of` a manager, zone, site or dispatcher that the service would survive.";
     gauge WORK_FAILING = "vedette_work_failing"
         "Work in the background whose last attempt at this manager failed, by `kind` (billing, backup, catalogue, connector, pbx, calendars) and `name`; what was ordered through the API is summed under the name (tenants).";
     gauge UNMOVED_SLOTS = "vedette_manager_catalogue_unmoved_slots"

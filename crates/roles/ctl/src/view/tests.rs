@@ -3,31 +3,40 @@ use std::time::Duration;
 use http_api::json::{Change, Contact, Follower, GroupStatus, Member, PresentityCounts, Watcher};
 
 use super::*;
-use crate::status::text as status;
 
 #[test]
-fn status_shows_members_leaders_positions_and_counts() {
-    let cluster = ClusterStatus { managers: vec![away(3), up(2, "follower"), up(1, "leader")], work: vec![] };
+fn status_begins_with_the_verdict_and_ends_with_the_positions() {
+    let cluster =
+        ClusterStatus { managers: vec![away(3), up(2, "follower"), up(1, "leader")], ..Default::default() };
 
     let expected = "\
+Phones are served, but a part has failed.
+Can fail without harm: nothing.
+fault:   Manager m3 does not answer: Connection refused (os error 111).
+         Start it, or check its network. If it is gone for good, run `vedette ctl member remove`.
+warning: Managers without a zone may share a machine or a data centre, and fail together.
+         Set `manager.zone` at each manager.
+
 3 managers, 1 not answering; cluster 0000000000000abc, level 1
+totals: presentities 3, publications 2, bindings 0, subscriptions 5
 
 NAME  ADDRESS         SIP             STATE  UPTIME  LEADS      ID
 m1    127.0.0.1:7101  127.0.0.1:7201  up     1h 02m  system, 1   1
 m2    127.0.0.1:7102  127.0.0.1:7202  up     1h 02m  -           2
 m3    127.0.0.1:7103  127.0.0.1:7203  away        -  -           3
 
-GROUP   NODE  ROLE      LEADER  TERM  LAST LOG  COMMITTED  APPLIED  SNAPSHOT
-system  m1    leader    m1         2        42         41       41        10
-system  m2    follower  m1         2        42         41       41        10
-1       m1    leader    m1         2        42         41       41        10
-1       m2    follower  m1         2        42         41       41        10
+127.0.0.1:7103 does not answer: Connection refused (os error 111)
 
 NODE  PRESENTITIES  PUBLICATIONS  SOURCES  BINDINGS  SUBSCRIPTIONS  OWNED  DIRTY
 m1               3             2        0         0              5      0      0
 m2               3             2        0         0              5      0      0
 
-127.0.0.1:7103 does not answer: Connection refused (os error 111)";
+GROUP   NODE  ROLE      LEADER  TERM  LAST LOG  COMMITTED  APPLIED  SNAPSHOT
+system  m1    leader    m1         2        42         41       41        10
+system  m2    follower  m1         2        42         41       41        10
+1       m1    leader    m1         2        42         41       41        10
+1       m2    follower  m1         2        42         41       41        10
+";
     assert_eq!(status(&cluster), expected);
 }
 
@@ -38,7 +47,7 @@ fn status_names_the_managers_of_each_zone() {
         member.zone = zone.into();
     }
 
-    let text = status(&ClusterStatus { managers: vec![manager], work: vec![] });
+    let text = status(&ClusterStatus { managers: vec![manager], ..Default::default() });
 
     assert!(text.contains("\nzone a: m1, m3\nzone b: m2\n"), "{text}");
 }
@@ -71,12 +80,12 @@ fn managers_without_a_leader_are_reported() {
     let mut cut_off = up(2, "follower");
     cut_off.status.as_mut().unwrap().groups[1].leader = 0;
 
-    let text =
-        status(&ClusterStatus { managers: vec![up(1, "leader"), cut_off, up(3, "follower")], work: vec![] });
+    let text = status(&ClusterStatus {
+        managers: vec![up(1, "leader"), cut_off, up(3, "follower")],
+        ..Default::default()
+    });
 
-    let second = text.lines().nth(1).unwrap();
-    assert_eq!(second, "no leader at m2: an election is in progress, or no majority answers");
-    assert!(!status(&ClusterStatus { managers: vec![up(1, "leader")], work: vec![] }).contains("no leader"));
+    assert_eq!(text.lines().nth(2), Some("fault:   Manager m2 has no current copy of group 1."));
 }
 
 #[test]
@@ -84,29 +93,17 @@ fn a_drained_manager_is_named_above_the_tables() {
     let mut drained = up(2, "follower");
     drained.status.as_mut().unwrap().is_withdrawn = true;
 
-    let text = status(&ClusterStatus { managers: vec![up(1, "leader"), drained], work: vec![] });
+    let text = status(&ClusterStatus { managers: vec![up(1, "leader"), drained], ..Default::default() });
 
-    assert_eq!(text.lines().nth(1), Some("drained or leaving: m2"));
-}
-
-#[test]
-fn a_site_that_does_not_answer_is_reported() {
-    let second_line = |node| {
-        let mut manager = up(node, "follower");
-        let answer = manager.status.as_mut().unwrap();
-        (answer.is_standby, answer.members[2].is_standby) = (node == 3, true);
-        status(&ClusterStatus { managers: vec![manager], work: vec![] }).lines().nth(1).unwrap().to_owned()
-    };
-
-    assert!(second_line(1).starts_with("no standby answers"));
-    assert!(second_line(3).ends_with("`vedette ctl site promote`"));
+    assert!(text.contains("\nwarning: Manager m2 is drained or leaving.\n"), "{text}");
 }
 
 #[test]
 fn a_cluster_without_any_answer_is_still_displayed() {
-    let text = status(&ClusterStatus { managers: vec![away(1)], work: vec![] });
+    let text = status(&ClusterStatus { managers: vec![away(1)], ..Default::default() });
 
-    assert!(text.starts_with("1 manager, 1 not answering\n\nNAME"), "{text}");
+    assert!(text.starts_with("Phones are not served."), "{text}");
+    assert!(text.contains("1 manager, 1 not answering\n\nNAME"), "{text}");
     assert!(!text.contains("GROUP"), "{text}");
 }
 
@@ -119,7 +116,7 @@ fn status_fits_the_screen_with_long_names_and_large_numbers() {
     let group = &mut status_of.groups[0];
     (group.leader, group.last_log, group.applied) = (0, 1_000_000_000_000, 1_000_000_000_000);
 
-    let text = status(&ClusterStatus { managers: vec![node], work: vec![] });
+    let text = status(&ClusterStatus { managers: vec![node], ..Default::default() });
 
     assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
     assert!(text.contains("none"), "{text}");
@@ -292,6 +289,10 @@ fn the_choice_available_is_answered_with_the_status_that_results() {
     assert_eq!(published(&done, &set), "sip:a@b has no chosen status, and is unreachable, position 9.0");
 }
 
+fn status(cluster: &ClusterStatus) -> String {
+    format!("{}\n{}", crate::status::text(cluster).trim_end(), positions(cluster))
+}
+
 fn alice() -> PresentityState {
     PresentityState {
         presentity: "sip:alice@vedette.test".into(),
@@ -335,9 +336,13 @@ pub fn up(node: u64, role: &str) -> ManagerStatus {
     let (name, cluster) = (format!("m{node}"), "0000000000000abc".into());
     let (members, groups) = ((1..=3).map(member).collect(), vec![system, group]);
     let status = NodeStatus {
+        version: String::new(),
+        refuses_requests: false,
+        observed: None,
         copies: 0,
         holders: Vec::new(),
         steps_left: 0,
+        is_switching_sites: false,
         node,
         name,
         cluster,

@@ -1,5 +1,7 @@
 //! Describes wrong clocks and jumps of the time, for the status and the log.
 
+use std::time::Duration;
+
 use cluster::ClockReport;
 use proto::v1::Health;
 use tracing::{info, warn};
@@ -63,12 +65,8 @@ fn jump(report: &ClockReport) -> Option<String> {
     })
 }
 
-/// Writes milliseconds in the largest unit that gives at least 2.
 fn rounded(milliseconds: u64) -> String {
-    let units = [(86_400_000, "days"), (3_600_000, "hours"), (60_000, "minutes")];
-    let fitting = units.into_iter().find(|(length, _)| milliseconds >= length * 19 / 10);
-    let (length, unit) = fitting.unwrap_or((1_000, "seconds"));
-    format!("{} {unit}", milliseconds.saturating_add(length / 2) / length)
+    verdict::rounded_duration(Duration::from_millis(milliseconds))
 }
 
 #[cfg(test)]

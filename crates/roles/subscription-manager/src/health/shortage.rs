@@ -20,6 +20,7 @@ use tracing::{info, warn};
 use crate::config::RoomLimits;
 use crate::health::memory::{Memory, SystemFiles};
 use crate::metrics::{DISK_FREE, DISK_NEEDED, DISK_SIZE, MEMORY_LIMIT, MEMORY_USABLE, MEMORY_USED};
+use crate::reload::ManagerLimits;
 
 /// Interval of disk measurements, and of memory measurements while memory cannot become short within it.
 const EVERY: Duration = Duration::from_secs(1);
@@ -88,13 +89,18 @@ fn percent(whole: u64, percent: u8) -> u64 {
 }
 
 /// Measures until all receivers are dropped.
-pub async fn monitor(data: PathBuf, limits: RoomLimits, sender: watch::Sender<Option<Bound>>) {
+pub async fn monitor(
+    data: PathBuf,
+    in_force: watch::Receiver<ManagerLimits>,
+    sender: watch::Sender<Option<Bound>>,
+) {
     let files = SystemFiles::default();
-    let own_limit = (limits.memory > 0).then_some(limits.memory);
     let mut shortage = Shortage::default();
     let mut disk_due = Instant::now();
     let mut reserve_due = Instant::now();
     loop {
+        let limits = in_force.borrow().room;
+        let own_limit = (limits.memory > 0).then_some(limits.memory);
         let files = files.clone();
         let folder = data.clone();
         let now = Instant::now();
@@ -246,7 +252,7 @@ mod tests {
         let missing = tempfile::tempdir().unwrap().path().join("missing");
         let (sender, _receiver) = watch::channel(None);
 
-        tokio::spawn(monitor(missing, RoomLimits::default(), sender));
+        tokio::spawn(monitor(missing, watch::channel(ManagerLimits::default()).1, sender));
         tokio::time::sleep(Duration::from_secs(60)).await;
 
         assert_eq!(log.text().matches("Cannot reserve disk space").count(), 1, "{}", log.text());

@@ -1,7 +1,7 @@
 //! The last hour at this manager, for `Admin.Vitals`: samples of ten seconds, and recent events.
 //!
 //! The drivers only add to the counters of a [`Tally`]. Events are found by comparing the conditions of the manager once a
-//! second, so no other code reports them. Everything is in memory and begins anew with the process.
+//! second, and the findings of each verdict. Everything is in memory and begins anew with the process.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -9,13 +9,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::{DiskSpace, Group, MemberState, MemberStatus};
+use cluster::{DiskSpace, Group};
 use parking_lot::Mutex;
 use placement::Topology;
-use presence_agent::{Bound, LinkId};
+use presence_agent::LinkId;
 use proto::v1::{NodeEvent, NodeVitals, VitalsSample, Work};
 use tokio::sync::watch;
 use tokio::time::sleep;
+use verdict::{Finding, FindingKind, FindingSeverity, ServicePart};
 
 use crate::groups::api_link::{Api, ApiLink};
 use crate::metrics::Tally;
@@ -23,10 +24,12 @@ use crate::wall_clock::now;
 
 const SAMPLE_SECONDS: u64 = 10;
 const MAX_SAMPLES: usize = 360;
+const REFUSAL_SECONDS: usize = 60;
 const MAX_EVENTS: usize = 200;
 const COMPARE_EVERY: Duration = Duration::from_secs(1);
-/// The other members are asked over the network, so less often.
-const ASK_MEMBERS_EVERY: Duration = Duration::from_secs(5);
+const MEASURE_DISK_EVERY: Duration = Duration::from_secs(5);
+/// A disk with less than this percentage free gets a warning.
+const LOW_DISK_PERCENT: u64 = 10;
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Clones share their state.
@@ -42,6 +45,9 @@ struct Recent {
     events: VecDeque<NodeEvent>,
     dispatchers: Vec<String>,
     disk: Option<DiskSpace>,
+    findings: Conditions,
+    /// The responses with 503 in each of the last seconds. The samples follow the wall clock, which may be set back.
+    refusals: VecDeque<u64>,
 }
 
 /// What holds for some time, such as "manager m2 does not answer". Its begin and its end are events.
@@ -72,16 +78,27 @@ impl Vitals {
             events: recent.events.iter().cloned().collect(),
         }
     }
+
+    pub fn is_disk_low(&self) -> bool {
+        self.recent.lock().disk.as_ref().is_some_and(|disk| disk.free < disk.size / 100 * LOW_DISK_PERCENT)
+    }
+
+    /// Returns the number of responses with 503 in the last minute.
+    pub fn recent_refusals(&self) -> u64 {
+        self.recent.lock().refusals.iter().sum()
+    }
+
+    /// Adds an event for each finding that has begun or ended.
+    pub fn record_findings(&self, findings: &[Finding]) {
+        let mut recent = self.recent.lock();
+        let mut known = std::mem::take(&mut recent.findings);
+        recent.compare(now(), &mut known, findings.iter().filter_map(of_finding).collect());
+        recent.findings = known;
+    }
 }
 
 /// Records the vitals of a member. Never returns while the manager is a member.
-pub async fn record(
-    link: ApiLink,
-    vitals: Vitals,
-    data: PathBuf,
-    dispatchers: Dispatchers,
-    shortage: watch::Receiver<Option<Bound>>,
-) {
+pub async fn record(link: ApiLink, vitals: Vitals, data: PathBuf, dispatchers: Dispatchers) {
     let Ok(api) = link.api() else { return };
     let Vitals { tally, recent } = &vitals;
     recent.lock().add_event(now(), format!("Manager {} started with version {VERSION}", api.name), false);
@@ -91,25 +108,22 @@ pub async fn record(
             // The first comparison waits too, so that an election at the start is no event.
             sleep(COMPARE_EVERY).await;
             let connected: Vec<_> = dispatchers.borrow().keys().map(ToString::to_string).collect();
-            let present = local_conditions(api, &connected, *shortage.borrow());
+            let present = local_conditions(api, &connected);
             let mut recent = recent.lock();
             recent.add_counts(now() / 1_000, tally);
             recent.compare(now(), &mut known, present);
             recent.dispatchers = connected;
         }
     };
-    let of_members_and_disk = async {
-        let mut known = Conditions::new();
+    let of_disk = async {
         loop {
             let data = data.clone();
             let disk = tokio::task::spawn_blocking(move || DiskSpace::of(&data).ok()).await;
             recent.lock().disk = disk.ok().flatten();
-            sleep(ASK_MEMBERS_EVERY).await;
-            let members = api.members.status().await.members;
-            recent.lock().compare(now(), &mut known, members.iter().filter_map(of_member).collect());
+            sleep(MEASURE_DISK_EVERY).await;
         }
     };
-    tokio::join!(locally, of_members_and_disk);
+    tokio::join!(locally, of_disk);
 }
 
 impl Recent {
@@ -124,7 +138,11 @@ impl Recent {
             }
             self.samples.push_back(VitalsSample { at, ..VitalsSample::default() });
         }
-        self.samples.back_mut().into_iter().for_each(|sample| tally.move_to(sample));
+        let Some(sample) = self.samples.back_mut() else { return };
+        let before = sample.refusals;
+        tally.move_to(sample);
+        self.refusals.push_front(sample.refusals.saturating_sub(before));
+        self.refusals.truncate(REFUSAL_SECONDS);
     }
 
     /// Adds an event for each condition that has ended or begun, and replaces `known`.
@@ -152,7 +170,7 @@ impl Condition {
     }
 }
 
-fn local_conditions(api: &Api, dispatchers: &[String], shortage: Option<Bound>) -> Conditions {
+fn local_conditions(api: &Api, dispatchers: &[String]) -> Conditions {
     let topology = api.topology.borrow().clone();
     let mut all: Conditions = api
         .demux
@@ -168,12 +186,6 @@ fn local_conditions(api: &Api, dispatchers: &[String], shortage: Option<Bound>) 
         Condition::keyed(format!("Dispatcher {address} connected"), false, Some(end))
     }));
     all.extend(api.work.borrow().iter().filter_map(of_work));
-    all.extend(shortage.map(|bound| {
-        let name = &api.name;
-        let resource = if bound == Bound::Disk { "disk space" } else { "memory" };
-        let begin = format!("Manager {name} is short of {resource} and refuses new state");
-        Condition::keyed(begin, true, Some(format!("The shortage of {resource} at manager {name} ended")))
-    }));
     all
 }
 
@@ -202,20 +214,15 @@ fn of_work(work: &Work) -> Option<(String, Condition)> {
     Some((subject, Condition { begin, is_bad: true, end: Some(end) }))
 }
 
-fn of_member(member: &MemberStatus) -> Option<(String, Condition)> {
-    let name = &member.name;
-    let (begin, is_bad, end) = match member.state {
-        MemberState::Leaving => (format!("Manager {name} leaves the cluster"), false, None),
-        _ if member.error.is_some() => (
-            format!("Manager {name} does not answer"),
-            true,
-            Some(format!("Manager {name} is back or removed")),
-        ),
-        MemberState::Learner => (format!("Manager {name} joins the cluster"), false, None),
-        MemberState::Drained => (format!("Manager {name} is drained"), false, None),
-        MemberState::Voter | MemberState::Standby => return None,
-    };
-    Some(Condition::keyed(begin, is_bad, end))
+/// Groups and work have events of their own, which name the leader and the reason. Of the warnings only changes of members are events.
+fn of_finding(Finding { kind, part, text, .. }: &Finding) -> Option<(String, Condition)> {
+    let is_bad = kind.severity() != FindingSeverity::Warning;
+    let is_event = is_bad || matches!(kind, FindingKind::Joining | FindingKind::Withdrawn);
+    if !is_event || matches!(part, ServicePart::Group(_) | ServicePart::Work(_)) {
+        return None;
+    }
+    let end = is_bad.then(|| format!("Ended: {text}"));
+    Some((format!("{} {}", kind.name(), part.name()), Condition { begin: text.clone(), is_bad, end }))
 }
 
 #[cfg(test)]
@@ -241,6 +248,7 @@ mod tests {
         let oldest = recent.samples[0];
         assert_eq!((recent.samples.len(), oldest.at), (MAX_SAMPLES, 400));
         assert_eq!((oldest.responses, oldest.refusals), (20, 10));
+        assert_eq!(recent.refusals.iter().sum::<u64>(), 60);
     }
 
     #[test]

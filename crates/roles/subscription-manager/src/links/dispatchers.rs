@@ -30,6 +30,7 @@ use tracing::{debug, info, warn};
 use crate::config::LinkLimits;
 use crate::links::managers::note_dropped;
 use crate::links::pbx_client::AwaitedResponses;
+use crate::links::processes::SeenProcesses;
 use crate::links::stand_in::{self, Needed};
 use crate::metrics::{FULL, LINK_DROPPED, NOT_SIP, Requests, STOOD_IN};
 use crate::routing::demux::{Demux, SipReceiver};
@@ -52,6 +53,7 @@ struct Shared {
     demux: Demux,
     requests: Requests,
     awaited: AwaitedResponses,
+    processes: SeenProcesses,
 }
 
 #[derive(Default)]
@@ -186,7 +188,12 @@ impl Links {
             demux,
             requests,
             awaited: AwaitedResponses::default(),
+            processes: SeenProcesses::default(),
         }))
+    }
+
+    pub fn processes(&self) -> SeenProcesses {
+        self.0.processes.clone()
     }
 
     /// Returns the requests whose responses are for no agent.
@@ -447,6 +454,9 @@ impl Links {
         let Some(mut address) = Uri::parse(&host).ok().and_then(|uri| uri.socket_addr()) else { return };
         address.set_port(via.port.unwrap_or(5060));
         *last = LastSender::of(&via);
+        if let Some(listeners) = &listeners {
+            self.0.processes.record_ping(address, request, listeners);
+        }
         let mut table = self.0.table.lock();
         let is_moved = table.by_dispatcher.get(&address) != Some(&link);
         if is_moved {

@@ -1,9 +1,9 @@
 //! The gRPC service for operators: status, vitals, members, splits, the time, upgrades, backups and promotion.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use cluster::{BackupOrder, Backups, NotChanged, NotRaised, Upgrade};
+use cluster::{BackupOrder, Backups, NotChanged, NotRaised, NotSwitched, Upgrade};
 use futures_util::StreamExt;
 use futures_util::future::{join_all, try_join_all};
 use futures_util::stream::BoxStream;
@@ -13,8 +13,8 @@ use proto::v1::admin_server::Admin;
 use proto::v1::{
     BackupPiece, BackupRequest, ChangeMemberRequest, ConfirmTimeRequest, Diverged, FinishUpgradeRequest,
     GroupStatus, Health, MembersRequest, MembersStatus, NodeStatus, NodeVitals, PromoteRequest, Promoted,
-    SplitGroupRequest, SplitInProgress, StatusRequest, TimeConfirmed, UpgradeRequest, UpgradeStatus,
-    VitalsRequest, backup_health_server,
+    SplitGroupRequest, SplitInProgress, StatusRequest, SwitchSitesRequest, SwitchoverBegun, TimeConfirmed,
+    UpgradeRequest, UpgradeStatus, VitalsRequest, backup_health_server,
 };
 use tokio::sync::watch;
 use tokio_stream::wrappers::ReceiverStream;
@@ -26,10 +26,12 @@ use crate::groups::api_link::{ApiLink, OnceJoined};
 use crate::groups::restore::HISTORY_GAPS;
 use crate::groups::splits;
 use crate::health::backups::BackupHealth;
+use crate::health::observer::Observer;
 use crate::health::vitals::Vitals;
 use crate::routing::input::Input;
 use crate::services::codec;
 use crate::services::history::HistoryService;
+use crate::services::verdicts::MemberChannels;
 
 /// How long a backup waits for leaders: longer than an election, and shorter than the HTTP role waits.
 const LEADER_WAIT: Duration = Duration::from_millis(2_500);
@@ -42,6 +44,8 @@ pub struct AdminService {
     pub(super) history: HistoryService,
     pub(super) started: Instant,
     pub vitals: Vitals,
+    pub observer: OnceJoined<Observer>,
+    pub(super) channels: MemberChannels,
     /// Cancelled when this standby must found the next cluster.
     pub promoted: CancellationToken,
 }
@@ -132,8 +136,10 @@ impl Admin for AdminService {
         Ok(Response::new(Box::pin(pieces)))
     }
 
-    async fn status(&self, _: Request<StatusRequest>) -> Result<Response<NodeStatus>, Status> {
+    async fn status(&self, request: Request<StatusRequest>) -> Result<Response<NodeStatus>, Status> {
         let api = self.link.api()?;
+        let observer = self.observer.get()?;
+        observer.processes.record_probe(request.metadata());
         let mut groups = vec![codec::group(&api.system, AgentCounts::default())];
         let slots = api.demux.slots();
         for (group, counts) in splits::counts(&self.link).await? {
@@ -149,7 +155,9 @@ impl Admin for AdminService {
         Ok(Response::new(NodeStatus {
             node: api.system.node().0,
             name: api.name.clone(),
+            observed: Some(observer.observe(api, &self.vitals)),
             is_standby: api.members.is_standby(),
+            is_switching_sites: topology.is_switching_sites,
             is_withdrawn: topology.withdrawn.contains_key(&api.system.node()),
             refuses_requests: !api.demux.serves_all() && !api.demux.serves_some(),
             splitting: topology
@@ -188,14 +196,25 @@ impl Admin for AdminService {
         &self,
         request: Request<ChangeMemberRequest>,
     ) -> Result<Response<MembersStatus>, Status> {
-        let members = &self.link.api()?.members;
+        let api = self.link.api()?;
+        let members = &api.members;
         let action = codec::member_action(request.get_ref().change())
             .ok_or_else(|| Status::invalid_argument("the action for the member is missing or unknown"))?;
-        members.change(&request.get_ref().name, action).await.map_err(|reason| match reason {
-            NotChanged::Unknown { .. } => Status::not_found(reason.to_string()),
-            NotChanged::Overtaken | NotChanged::NotCommitted => Status::unavailable(reason.to_string()),
-            _ => Status::failed_precondition(reason.to_string()),
-        })?;
+        let verdict = self.verdict(api).await;
+        let topology = api.topology.borrow().clone();
+        let missing: BTreeSet<_> = topology
+            .members
+            .keys()
+            .copied()
+            .filter(|node| verdict.is_missing(&topology.name_of(*node)))
+            .collect();
+        members.change_without(&request.get_ref().name, action, &missing).await.map_err(
+            |reason| match reason {
+                NotChanged::Unknown { .. } => Status::not_found(reason.to_string()),
+                NotChanged::Overtaken | NotChanged::NotCommitted => Status::unavailable(reason.to_string()),
+                _ => Status::failed_precondition(reason.to_string()),
+            },
+        )?;
         Ok(Response::new(codec::members(members.status().await)))
     }
 
@@ -213,6 +232,18 @@ impl Admin for AdminService {
             }
         }
         Ok(Response::new(Promoted {}))
+    }
+
+    async fn switch_sites(
+        &self,
+        request: Request<SwitchSitesRequest>,
+    ) -> Result<Response<SwitchoverBegun>, Status> {
+        let members = &self.link.api()?.members;
+        members.switch_to_site(&request.get_ref().to).await.map_err(|reason| match reason {
+            NotSwitched::Overtaken | NotSwitched::NotCommitted => Status::unavailable(reason.to_string()),
+            _ => Status::failed_precondition(reason.to_string()),
+        })?;
+        Ok(Response::new(SwitchoverBegun {}))
     }
 
     async fn split_group(

@@ -12,11 +12,13 @@ use placement::ClusterId;
 use proto::v1::{Member, NodeStatus, StatusRequest};
 use proto::{Operation, RefusalCause, op};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 use tracing::{info, warn};
 
 use super::{Manager, Managers, PROBE_TIMEOUT, READ_TIMEOUT, send, timed_out};
 use crate::managers::address_selection::{ObservedAddress, select, select_cluster};
+use crate::managers::announcement;
 use crate::managers::outages::{HealthChange, ProbeResult};
 use crate::managers::writes::LogClock;
 
@@ -109,14 +111,24 @@ impl Managers {
         Some((member.grpc, self.own(&manager, status).ok()?))
     }
 
-    /// Probes all managers periodically. Never returns.
-    pub async fn probe(&self) {
+    /// Probes all managers periodically. Never returns. `name`: that of this API server.
+    pub async fn probe(&self, name: Option<&str>) {
+        let metadata = name.map(|name| announcement::metadata(name, false)).unwrap_or_default();
         let mut ticks = interval(PROBE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            self.probe_all().await;
+            self.probe_all_with(&metadata).await;
         }
+    }
+
+    /// Sends a last probe, so that the verdict does not take the stop for a failure.
+    pub async fn announce_stop(&self, name: &str) {
+        let metadata = announcement::metadata(name, true);
+        let used = self.used();
+        let probes: Vec<_> =
+            used.iter().map(|manager| manager.status_with(&metadata, PROBE_TIMEOUT)).collect();
+        join_all(probes).await;
     }
 
     /// Returns the id of the cluster, 0 if no manager answers. Positions are valid within one cluster only.
@@ -153,10 +165,14 @@ impl Managers {
     }
 
     async fn probe_all(&self) {
+        self.probe_all_with(&MetadataMap::new()).await;
+    }
+
+    async fn probe_all_with(&self, metadata: &MetadataMap) {
         let number = self.probes.load(Ordering::Relaxed) + 1;
         let known = self.known.lock().clone();
         let probes = known.iter().map(async |manager| {
-            let status = manager.status(PROBE_TIMEOUT).await;
+            let status = manager.status_with(metadata, PROBE_TIMEOUT).await;
             let clock = status.as_ref().ok().and_then(LogClock::of);
             (status, clock)
         });
@@ -241,7 +257,12 @@ impl Managers {
 
 impl Manager {
     async fn status(&self, limit: Duration) -> Result<NodeStatus, Status> {
-        let request = Request::new(StatusRequest {});
+        self.status_with(&MetadataMap::new(), limit).await
+    }
+
+    async fn status_with(&self, metadata: &MetadataMap, limit: Duration) -> Result<NodeStatus, Status> {
+        let mut request = Request::new(StatusRequest {});
+        request.metadata_mut().clone_from(metadata);
         let answer = timeout(limit, send::<op::Status>(self.channel.clone(), &request)).await;
         answer.unwrap_or_else(|_| Err(timed_out()))
     }

@@ -428,7 +428,7 @@ async fn an_operator_keeps_the_list_of_extensions_and_sets_the_status_of_several
         why.contains("bob@vedette.test sees alice@vedette.test: a rule of the user decides it."),
         "{why}"
     );
-    assert!(browser.text("/operator/cluster").await.contains("The manager answers"));
+    assert!(browser.text("/operator/cluster").await.contains("fewer than three copies"));
     assert!(browser.text("/operator/subscriptions?of=alice").await.contains("m1"));
 }
 
@@ -461,7 +461,7 @@ async fn without_managers_the_page_names_the_problem() {
     let answer = browser.get("/me").await;
     assert!(answer.text().await.unwrap().contains("The presence servers do not answer"));
     browser.log_in_with(TOKEN).await;
-    assert!(browser.text("/operator/cluster").await.contains("does not answer"));
+    assert!(browser.text("/operator/cluster").await.contains("No manager answers"));
 }
 
 /// Returns the next event of a stream with this beginning.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use askama::Template;
 use axum::response::IntoResponse;
-use http_api::json::{StandbyCopy, Work};
+use http_api::json::{StandbyCopy, Verdict, Work};
 use proto::v1;
 
 use crate::error::ApiError;
@@ -20,8 +20,7 @@ const OPTIONAL_WAIT: Duration = Duration::from_millis(2_500);
 #[template(path = "cluster.html")]
 struct ClusterPage {
     frame: Frame,
-    /// One sentence each; empty if everything works.
-    problems: Vec<String>,
+    verdict: Verdict,
     managers: Vec<Manager>,
     groups: Vec<Group>,
     steps_left: u32,
@@ -65,37 +64,16 @@ pub async fn page(pages: Shared, visitor: Visitor) -> Answer {
     let caller = visitor.logged_in()?;
     let service = &pages.service;
     let (status, members, upgrade) = tokio::join!(
-        service.cluster.status(caller),
+        service.cluster.judged_status(caller),
         optional(service.cluster.members(caller)),
         optional(service.cluster.upgrade(caller))
     );
-    let (status, members) = (status?, members.unwrap_or_default().members);
+    let (verdict, status) = status?;
+    let members = members.unwrap_or_default().members;
     let nodes: Vec<_> = status.iter().filter_map(|(_, answer)| answer.as_ref().ok()).collect();
-    let mut problems = Vec::new();
     let managers = managers(&status, &members);
-    for manager in &managers {
-        if let Some(reason) = &manager.error {
-            problems.push(format!("{} does not answer: {reason}", manager.name));
-        }
-    }
-    let has_standbys = nodes.iter().flat_map(|node| &node.members).any(|member| member.is_standby);
-    if has_standbys && !nodes.iter().any(|node| node.is_standby) {
-        problems.push("No standby answers: the second site may lack the latest changes".to_owned());
-    }
     let groups = replicas(&nodes);
-    for group in groups.iter().filter(|group| group.leader.is_empty()) {
-        problems.push(format!(
-            "{} has no leader: it refuses changes until a majority of its managers is there",
-            group.name
-        ));
-    }
-    if nodes.iter().any(|node| !node.diverged.is_empty()) {
-        problems.push("The copies of two managers differ: see the log of the managers".to_owned());
-    }
     let work = Work::of(nodes.iter().copied());
-    for failing in work.iter().filter(|work| work.is_failing() && !work.is_of_tenant) {
-        problems.push(format!("The last attempt of {} failed; see below", failing.title()));
-    }
     let level = upgrade.map_or(String::new(), |upgrade| match (upgrade.next, &*upgrade.prevented) {
         (0, "") => format!("Level {}, the highest that its managers support.", upgrade.level),
         (0, prevented) => format!("Level {}. An upgrade waits: {prevented}.", upgrade.level),
@@ -104,7 +82,7 @@ pub async fn page(pages: Shared, visitor: Visitor) -> Answer {
         }
     });
     let steps_left = nodes.iter().map(|node| node.steps_left).max().unwrap_or(0);
-    Ok(rendered(&ClusterPage { frame: visitor.frame(), problems, managers, groups, steps_left, work, level })
+    Ok(rendered(&ClusterPage { frame: visitor.frame(), verdict, managers, groups, steps_left, work, level })
         .into_response())
 }
 

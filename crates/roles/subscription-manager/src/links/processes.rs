@@ -1,0 +1,84 @@
+//! Records the pings of dispatchers and the probes of API servers, for the verdict.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use metrics::counter;
+use parking_lot::Mutex;
+use sip::Message;
+use sip::control::UdpListeners;
+use tokio::time::Instant;
+use tonic::metadata::MetadataMap;
+use verdict::{ProcessContact, ProcessRegister, ProcessRole, ProcessSighting};
+
+use crate::metrics::FULL;
+
+/// The time in which every dispatcher finds a new manager and connects.
+const CONNECT_TIME: Duration = Duration::from_secs(10);
+/// Further listeners of a dispatcher are not judged.
+const MAX_LISTENERS: usize = 32;
+
+/// Clones share their state.
+#[derive(Clone, Default)]
+pub struct SeenProcesses(Arc<Mutex<Seen>>);
+
+struct Seen {
+    register: ProcessRegister,
+    since: Instant,
+}
+
+impl SeenProcesses {
+    pub fn record_ping(&self, dispatcher: SocketAddr, ping: &Message, listeners: &UdpListeners) {
+        let role = ProcessRole::Dispatcher;
+        let announced =
+            ping.extension(ProcessContact::HEADER).and_then(|text| ProcessContact::announced(role, text));
+        let texts = |addresses: &[SocketAddr]| {
+            addresses.iter().take(MAX_LISTENERS).map(ToString::to_string).collect::<Vec<_>>()
+        };
+        self.record(ProcessContact {
+            role,
+            name: dispatcher.to_string(),
+            listeners: texts(&listeners.present),
+            absent_listeners: texts(&listeners.absent),
+            ..announced.unwrap_or_default()
+        });
+    }
+
+    pub fn record_probe(&self, metadata: &MetadataMap) {
+        let announcement = metadata.get(ProcessContact::HEADER);
+        if let Some(contact) =
+            announcement.and_then(|text| ProcessContact::announced(ProcessRole::ApiServer, text.as_bytes()))
+        {
+            self.record(contact);
+        }
+    }
+
+    pub fn sightings(&self) -> Vec<ProcessSighting> {
+        let mut seen = self.0.lock();
+        let now = seen.since.elapsed();
+        seen.register.sightings(now)
+    }
+
+    pub fn is_new(&self) -> bool {
+        self.0.lock().since.elapsed() < CONNECT_TIME
+    }
+
+    pub fn clear(&self) {
+        *self.0.lock() = Seen::default();
+    }
+
+    fn record(&self, contact: ProcessContact) {
+        let mut seen = self.0.lock();
+        let now = seen.since.elapsed();
+        if !seen.register.record(contact, now) {
+            counter!(FULL, "bound" => "processes").increment(1);
+        }
+    }
+}
+
+impl Default for Seen {
+    fn default() -> Seen {
+        Seen { register: ProcessRegister::default(), since: Instant::now() }
+    }
+}
