@@ -169,9 +169,19 @@ impl Members {
         let status = self.status().await;
         let silent = status.members.iter().filter(|member| member.error.is_some());
         let silent: BTreeSet<_> = silent.map(|member| member.node).collect();
+        self.change_without(name, action, &silent).await
+    }
+
+    /// Does the same, and does not count the `missing` members towards a majority.
+    pub async fn change_without(
+        &self,
+        name: &str,
+        action: MemberAction,
+        missing: &BTreeSet<NodeId>,
+    ) -> Result<(), NotChanged> {
         for _ in 0..TRIES {
             let topology = self.local.topology();
-            let Some(change) = decide(&topology, name, action, &silent)? else { return Ok(()) };
+            let Some(change) = decide(&topology, name, action, missing)? else { return Ok(()) };
             let result = match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
                 ChangeOutcome::Committed(Err(ChangeRefused::LastMember)) => {
                     return Err(NotChanged::Last(name.to_owned()));
