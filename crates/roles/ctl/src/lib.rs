@@ -103,8 +103,12 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Show members, roles, the leader of each group, log positions and counts
-    Status,
+    /// Show whether phones are served, what can fail without harm, and what is wrong; then processes, totals and log positions
+    Status {
+        /// Show only the verdict, and exit with 1 unless all is well
+        #[arg(long)]
+        check: bool,
+    },
     /// Show the state of a presentity as its watchers see it, with the document
     #[command(after_help = "\
 Examples:
@@ -414,7 +418,8 @@ async fn perform(
         *uri = names::address(client, std::mem::take(uri)).await?;
     }
     match command {
-        Command::Status => status::run(client, as_json, out).await,
+        Command::Status { check: false } => status::run(client, as_json, out).await,
+        Command::Status { check: true } => status::check(client, as_json, out).await,
         Command::Presence { uri, consistent } => answer(
             out,
             as_json,
@@ -621,8 +626,10 @@ mod tests {
         let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let client = Client::new(&format!("http://{closed}")).unwrap();
 
-        let failure =
-            perform(&client, Command::Status, false, &mut Vec::new()).await.unwrap_err().to_string();
+        let failure = perform(&client, Command::Status { check: false }, false, &mut Vec::new())
+            .await
+            .unwrap_err()
+            .to_string();
 
         assert!(failure.starts_with(&format!("no server answers at http://{closed}")), "{failure}");
         assert!(failure.contains("vedette up") && !failure.contains('\n'), "{failure}");

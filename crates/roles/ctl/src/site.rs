@@ -8,6 +8,7 @@ use std::time::Duration;
 use http_api::json::{ClusterStatus, NodeStatus, Promote, Promotion, Refusal, StandbyCopy};
 use http_api::routes;
 use tokio::time::Instant;
+use verdict::FindingKind;
 
 use super::client::Client;
 use super::failure::Failure;
@@ -168,7 +169,7 @@ fn sites(cluster: &ClusterStatus) -> String {
         table.row([member.site.clone(), member.name.clone(), state.to_owned(), until, lag].map(or_dash));
     }
     match members.iter().any(|member| member.is_standby) {
-        true => [table.render()].into_iter().chain(silent_site(cluster)).collect::<Vec<_>>().join("\n"),
+        true => [table.render()].into_iter().chain(site_finding(cluster)).collect::<Vec<_>>().join("\n"),
         false => format!(
             "{}\nthere are no standbys; docs/sites.md shows how to add them. After a promotion the managers of both sites appear as they join",
             table.render()
@@ -176,16 +177,12 @@ fn sites(cluster: &ClusterStatus) -> String {
     }
 }
 
-/// Returns a warning if only the managers of one of two sites answer.
-pub fn silent_site(cluster: &ClusterStatus) -> Option<String> {
-    let has_standbys = nodes(cluster).flat_map(|node| &node.members).any(|member| member.is_standby);
-    let answers = |is_standby| nodes(cluster).any(|node| node.is_standby == is_standby);
-    let warning = match (answers(false), answers(true)) {
-        (false, true) => "only standbys answer: if the serving site is lost, run `vedette ctl site promote`",
-        (true, false) if has_standbys => "no standby answers: the second site may lack the latest changes",
-        _ => return None,
-    };
-    Some(warning.to_owned())
+/// Returns the first finding of the verdict that concerns a whole site.
+fn site_finding(cluster: &ClusterStatus) -> Option<String> {
+    let kinds = [FindingKind::GroupDown, FindingKind::StandbySiteDown].map(FindingKind::name);
+    let finding =
+        cluster.verdict().findings.into_iter().find(|finding| kinds.contains(&finding.kind.as_str()))?;
+    Some(printable(&format!("{} {}", finding.text, finding.remedy)))
 }
 
 fn lag(copy: &StandbyCopy) -> String {
@@ -199,8 +196,10 @@ mod tests {
 
     #[test]
     fn a_promotion_is_abandoned_if_the_founder_has_a_new_id_in_the_former_cluster_even_without_its_voters() {
-        let status =
-            ClusterStatus { managers: vec![away(1), up(2, "follower"), up(3, "follower")], work: vec![] };
+        let status = ClusterStatus {
+            managers: vec![away(1), up(2, "follower"), up(3, "follower")],
+            ..Default::default()
+        };
         let abandoned = |founder_node, replaces: &str| {
             is_abandoned(
                 &status,
@@ -215,7 +214,7 @@ mod tests {
 
     #[test]
     fn a_founder_has_restarted_if_it_is_younger_than_the_promotion_and_in_the_former_cluster() {
-        let status = ClusterStatus { managers: vec![up(3, "follower")], work: vec![] };
+        let status = ClusterStatus { managers: vec![up(3, "follower")], ..Default::default() };
         let uptime = nodes(&status).next().unwrap().uptime;
         let restarted = |waited, replaces: &str| {
             let promotion = Promotion {

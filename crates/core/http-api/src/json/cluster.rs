@@ -9,8 +9,12 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// `GET /v1/status`: every member, whether it answers or not; every configured manager while the members are unknown.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ClusterStatus {
+    /// Absent before version 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub verdict: Option<super::Verdict>,
     pub managers: Vec<ManagerStatus>,
     /// The work in the background. Without the operator's token only billing and backups, and no reasons.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -34,6 +38,15 @@ pub struct ManagerStatus {
 pub struct NodeStatus {
     pub node: u64,
     pub name: String,
+    /// Empty before version 0.4.0.
+    #[serde(default)]
+    pub version: String,
+    /// It is starting or stopping, or reaches no majority.
+    #[serde(default)]
+    pub refuses_requests: bool,
+    /// Clients get the verdict instead.
+    #[serde(skip)]
+    pub observed: Option<v1::NodeObservations>,
     /// Sixteen hexadecimal digits.
     #[serde(default)]
     #[schema(required)]
@@ -353,11 +366,15 @@ impl From<v1::NodeStatus> for NodeStatus {
             backs_up_record: _,
             agreed_founder: _,
             issuers: _,
-            refuses_requests: _,
+            refuses_requests,
+            observed,
         } = status;
         NodeStatus {
             node,
             name,
+            version: observed.as_ref().map(|observed| observed.version.clone()).unwrap_or_default(),
+            refuses_requests,
+            observed,
             cluster: ClusterId(cluster).to_string(),
             level,
             directory,

@@ -20,16 +20,8 @@ use crate::service::Service;
 const BACKUP_FILE: &str = "attachment; filename=\"vedette.backup\"";
 
 pub async fn status(service: Shared, caller: Caller) -> Reply<json::ClusterStatus> {
-    let managers = service.cluster.status(&caller).await?;
-    let work = json::Work::of(managers.iter().filter_map(|(_, answer)| answer.as_ref().ok()));
-    let managers = managers.into_iter().map(|(address, answer)| {
-        let (status, error) = match answer {
-            Ok(status) => (Some(status.into()), None),
-            Err(reason) => (None, Some(reason)),
-        };
-        json::ManagerStatus { address, reachable: status.is_some(), error, status }
-    });
-    Ok(Json(json::ClusterStatus { managers: managers.collect(), work }))
+    let (verdict, managers) = service.cluster.judged_status(&caller).await?;
+    Ok(Json(json::ClusterStatus { verdict: Some(verdict), ..json::ClusterStatus::without_verdict(managers) }))
 }
 
 pub async fn members(service: Shared, caller: Caller) -> Reply<json::Members> {

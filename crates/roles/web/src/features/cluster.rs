@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use futures_util::future::{join_all, try_join_all};
+use http_api::json::{ClusterStatus, Verdict};
 use proto::{op, v1};
 use tonic::{Code, Streaming};
+use verdict::WorkArea;
 
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
@@ -17,17 +19,22 @@ use crate::managers::Managers;
 /// More than a leader needs to hand a group over.
 const HANDOVER: Duration = Duration::from_millis(600);
 
+/// The address of a manager, and its status or why it does not answer.
+type ManagerAnswer = (String, Result<v1::NodeStatus, String>);
+
 pub struct ClusterApi {
     pub managers: Arc<Managers>,
     pub gate: Arc<ApiGate>,
 }
 
 impl ClusterApi {
-    /// Returns the status of every manager. Asks twice if all answer and a group has no leader, because a planned handover is no fault.
-    pub async fn status(
-        &self,
-        caller: &Caller,
-    ) -> Result<Vec<(String, Result<v1::NodeStatus, String>)>, ApiError> {
+    /// Returns the status of every manager.
+    pub async fn status(&self, caller: &Caller) -> Result<Vec<ManagerAnswer>, ApiError> {
+        Ok(self.judged_status(caller).await?.1)
+    }
+
+    /// Also returns the verdict. Asks twice if all answer and a group has no leader, because a planned handover is no fault.
+    pub async fn judged_status(&self, caller: &Caller) -> Result<(Verdict, Vec<ManagerAnswer>), ApiError> {
         self.gate.admit::<op::Status>(caller, v1::StatusRequest {}).await?;
         let mut managers = self.managers.status().await;
         let nodes: Vec<_> = managers.iter().filter_map(|(_, answer)| answer.as_ref().ok()).collect();
@@ -37,14 +44,21 @@ impl ClusterApi {
             tokio::time::sleep(HANDOVER).await;
             managers = self.managers.status().await;
         }
+        let mut observations = ClusterStatus::without_verdict(managers.clone()).observations();
         if self.gate.access.check::<op::Vitals>(caller).is_err() {
+            // Every reader learns whether the cluster is well, but only the operator sees names and reasons of work.
+            observations.failing_work.retain(|work| work.area != WorkArea::Tenant);
+            for work in &mut observations.failing_work {
+                work.title = work.title.split(' ').next().unwrap_or_default().to_owned();
+                work.reason.clear();
+            }
             for node in managers.iter_mut().filter_map(|(_, answer)| answer.as_mut().ok()) {
                 node.work.retain(|work| work.name.is_empty() && !work.is_of_tenant);
                 let reasons = node.work.iter_mut().filter_map(|work| work.health.as_mut());
                 reasons.for_each(|health| (health.last_error, health.passed_over) = Default::default());
             }
         }
-        Ok(managers)
+        Ok((verdict::judge(&observations).into(), managers))
     }
 
     /// Returns the cluster's present level and the level that the build of each member supports.
