@@ -3,6 +3,8 @@
 Needs root, `ip` and `nft`. Several networks with different names can exist at once.
 """
 
+import ctypes
+import json
 import subprocess
 
 
@@ -28,6 +30,35 @@ class Hosts:
     def command(self, host, *words):
         """Returns the command that runs `words` on a host."""
         return ["ip", "netns", "exec", self._space(host), *map(str, words)]
+
+    def enter(self, host: int) -> None:
+        """Moves the calling thread, and the threads that it starts later, to a host."""
+        with open(f"/run/netns/{self._space(host)}") as namespace:
+            if ctypes.CDLL(None).setns(namespace.fileno(), 0) != 0:
+                raise OSError("cannot enter a network namespace")
+
+    def share_address(self, number: int, hosts: tuple[int, ...]) -> None:
+        """Lets these hosts listen on a virtual address, and gives the address to the first host."""
+        for host in hosts:
+            self._in(host, "echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind")
+        self.move_address(number, hosts[0])
+
+    def move_address(self, number: int, to: int) -> None:
+        """Moves a virtual address. The neighbours forget its former host, as after the gratuitous ARP of keepalived."""
+        for host in self.hosts:
+            self._in(host, f"ip address flush dev net0 to {self.address(number)}/32")
+        self._in(to, f"ip address add {self.address(number)}/32 dev net0")
+        for host in self.hosts:
+            self._in(host, f"ip neighbour flush to {self.address(number)}")
+
+    def count_packets(self, sender: int, receivers: tuple[int, ...]) -> None:
+        addresses = ", ".join(map(self.address, receivers))
+        self._in(sender, "nft add counter inet faults sent; nft add chain inet faults output '{ type filter hook output priority 0; }'")
+        self._in(sender, f"nft add rule inet faults output ip daddr '{{ {addresses} }}' counter name sent")
+
+    def counted_packets(self, sender: int) -> int:
+        listed = subprocess.check_output(self.command(sender, "nft", "--json", "list", "counter", "inet", "faults", "sent"))
+        return json.loads(listed)["nftables"][-1]["counter"]["packets"]
 
     def cut(self, one, other, both=True):
         """Drops the packets from `one` to `other`, and in the other direction if `both`, without an error to the sender."""

@@ -5,7 +5,7 @@
 
 Three managers, two dispatchers and the phones run in network namespaces of this machine (see hosts.py). A seed determines the
 faults and their order. FOLDER must not exist; it gets configurations, data and logs. Prints each fault, and at the end the
-violations. Exit status: 0 no violation, 1 violations, 2 the test could not run.
+violations, also those of the verdict (see verdicts.py). Exit status: 0 no violation, 1 violations, 2 the test could not run.
 
 Simultaneous runs need different names and subnets: --name two --subnet 10.78.2.
 """
@@ -23,124 +23,49 @@ from functools import partial
 from pathlib import Path
 
 from hosts import Hosts
+from service import COPIES, DISPATCHERS, HOUR, OPERATOR, PHONES, YEAR, Cluster
+from verdicts import Verdicts
 from writes import LIMITS, Writes, usage
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-MANAGERS, DISPATCHERS, PHONES, OPERATOR = [1, 2, 3], (4, 5), 6, 7
-COPIES = 3
-# Most faults last longer, so groups move during one fault and move back during the next.
-PLACED = f"copies = {COPIES}\nrebuild_after_seconds = 3\n"
+MANAGERS = [1, 2, 3]
 SETTLE_SECONDS = 120
 SLOTS = 1024
 SPLIT_SECONDS = 1.2  # from the command to the end of a small split
-SECRET, TOKEN = "only for this run, on its own network", "only-for-this-run"
 
 
-class Cluster:
-    def __init__(self, hosts, folder, binary, limits):
-        self.hosts, self.folder, self.binary, self.processes = hosts, folder, binary, {}
-        os.makedirs(folder)
-        for host in (*MANAGERS, *DISPATCHERS):
-            with open(f"{folder}/{host}.toml", "w") as file:
-                file.write(self.configuration(host) + limits)
-            self.start(host)
+def begin_split(cluster: Cluster) -> subprocess.Popen[bytes]:
+    return subprocess.Popen(cluster.ctl("group", "split"), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
-    def configuration(self, host):
-        here, at = self.hosts.address(host), self.hosts.address
-        managers = [f"{at(manager)}:7200" for manager in MANAGERS]
-        text = f'domains = ["chaos.test"]\nsecret = "{SECRET}"\n'
-        if host in DISPATCHERS:
-            return text + (
-                f'[dispatcher]\nlisten = ["{here}:5060"]\ninner = "{here}:7000"\ndirectory = {json.dumps(managers)}\n'
-                f'[http]\nlisten = "{here}:8080"\nmanagers = {json.dumps(managers)}\ntoken = "{TOKEN}"\n'
-            )
-        members = ", ".join(f'{{ name = "m{manager}", grpc = "{at(manager)}:7200" }}' for manager in MANAGERS)
-        return text + (
-            f'[manager]\nname = "m{host}"\nsip = "{here}:7100"\ngrpc = "{here}:7200"\nauth = "open"\nmembers = [{members}]\n'
-            f'data = "{self.folder}/data-{host}"\n{PLACED if len(MANAGERS) > COPIES else ""}[http]\nlisten = "{here}:8080"\n'
-        )
 
-    def start(self, host):
-        role = "manager" if host in MANAGERS else "dispatcher"
-        command = self.hosts.command(host, self.binary, role, "--config", f"{self.folder}/{host}.toml")
-        with open(f"{self.folder}/{host}.log", "a") as log:
-            environment = dict(os.environ, NO_COLOR="1")
-            self.processes[host] = subprocess.Popen(command, stdout=log, stderr=log, env=environment)
+def check_groups(cluster: Cluster) -> list[str]:
+    """Prints the numbers of groups and moves, and returns the violations after them."""
+    until = time.monotonic() + SETTLE_SECONDS
+    while True:
+        found = json.loads(subprocess.run(cluster.ctl("group"), capture_output=True, check=True).stdout)
+        groups = found["groups"]
+        has_copies = all(len(group["managers"]) in (COPIES, len(MANAGERS)) for group in groups)
+        is_whole = sum(group["slots"] for group in groups) == SLOTS and has_copies and len(groups) > 1
+        if is_whole and not found["splitting"] and not found["moving"]:
+            moves = sum(Path(f"{cluster.folder}/{host}.log").read_text().count("A move has ended") for host in MANAGERS)
+            print(f"{len(groups)} groups, {moves} moves")
+            return []
+        if time.monotonic() > until:
+            return [f"the splits and moves have not ended: {json.dumps(found)}"]
+        time.sleep(1)
 
-    def signal(self, host, number):
-        self.processes[host].send_signal(number)
 
-    def ended(self):
-        """Restarts the processes that have exited, as managers do after a fatal error. Returns their hosts."""
-        ended = [host for host, process in self.processes.items() if process.poll() is not None]
-        for host in ended:
-            self.start(host)
-        return ended
-
-    def ctl(self, dispatcher: int, *arguments: str) -> list[str]:
-        api = f"http://{self.hosts.address(dispatcher)}:8080"
-        return self.hosts.command(OPERATOR, "env", f"VEDETTE_TOKEN={TOKEN}", self.binary, "ctl", "--json", "--api", api, *arguments)
-
-    def begin_split(self) -> subprocess.Popen[bytes]:
-        return subprocess.Popen(self.ctl(DISPATCHERS[0], "group", "split"), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-
-    def check_groups(self) -> list[str]:
-        """Prints the numbers of groups and moves, and returns the violations after them."""
-        until = time.monotonic() + SETTLE_SECONDS
-        while True:
-            found = json.loads(subprocess.run(self.ctl(DISPATCHERS[0], "group"), capture_output=True, check=True).stdout)
-            groups = found["groups"]
-            has_copies = all(len(group["managers"]) in (COPIES, len(MANAGERS)) for group in groups)
-            is_whole = sum(group["slots"] for group in groups) == SLOTS and has_copies and len(groups) > 1
-            if is_whole and not found["splitting"] and not found["moving"]:
-                moves = sum(Path(f"{self.folder}/{host}.log").read_text().count("A move has ended") for host in MANAGERS)
-                print(f"{len(groups)} groups, {moves} moves")
-                return []
-            if time.monotonic() > until:
-                return [f"the splits and moves have not ended: {json.dumps(found)}"]
-            time.sleep(1)
-
-    def show_usage(self) -> None:
-        sizes = [usage(self.processes[host].pid, Path(f"{self.folder}/data-{host}")) for host in MANAGERS]
-        print(f"{time.strftime('%T')}      memory/disk of the managers in MiB: {', '.join(sizes)}", flush=True)
-
-    def status(self):
-        """Returns the status of the managers, from the API of a dispatcher."""
-        for dispatcher in DISPATCHERS:
-            try:
-                done = subprocess.run(self.ctl(dispatcher, "status"), capture_output=True, text=True, timeout=5)
-                managers = json.loads(done.stdout)["managers"]
-            except (subprocess.TimeoutExpired, ValueError, KeyError):
-                continue
-            return [manager["status"] for manager in managers if manager.get("status")]
-        return []
-
-    def leader(self):
-        """Returns the leader of the first group of presentities, or None."""
-        leading = [
-            (group["term"], int(status["name"][1:]))
-            for status in self.status()
-            for group in status["groups"]
-            if group["group"] == 1 and group["role"] == "leader"
-        ]
-        return max(leading, default=(0, None))[1]
-
-    def stop(self):
-        for process in self.processes.values():
-            process.send_signal(signal.SIGCONT)
-            process.send_signal(signal.SIGTERM)
-        for process in self.processes.values():
-            try:
-                process.wait(10)
-            except subprocess.TimeoutExpired:
-                process.kill()
+def show_usage(cluster: Cluster) -> None:
+    sizes = [usage(cluster.processes[host].pid, cluster.data(host)) for host in MANAGERS]
+    print(f"{time.strftime('%T')}      memory/disk of the managers in MiB: {', '.join(sizes)}", flush=True)
 
 
 class Faults:
-    """Each method causes a fault and returns a function that ends it."""
+    """Each method causes a fault and returns a function that ends it. `broken` then has the hosts that the verdict must name."""
 
     def __init__(self, cluster, seed):
         self.cluster, self.hosts, self.random = cluster, cluster.hosts, random.Random(seed)
+        self.broken = []
 
     def manager(self):
         """Returns the leader in half of the cases, because its loss has the largest effect, otherwise a random manager."""
@@ -148,11 +73,13 @@ class Faults:
         return leader or self.random.choice(MANAGERS)
 
     def manager_cut_off(self):
-        self.hosts.isolate(self.manager())
+        self.broken = [self.manager()]
+        self.hosts.isolate(*self.broken)
         return self.hosts.heal
 
     def manager_without_its_peers(self):
-        self.hosts.isolate(self.manager(), but=(*DISPATCHERS, PHONES, OPERATOR))
+        self.broken = [self.manager()]
+        self.hosts.isolate(*self.broken, but=(*DISPATCHERS, PHONES, OPERATOR))
         return self.hosts.heal
 
     def managers_apart(self):
@@ -169,7 +96,8 @@ class Faults:
         return self.hosts.heal
 
     def dispatcher_cut_off(self):
-        self.hosts.isolate(self.random.choice(DISPATCHERS))
+        self.broken = [self.random.choice(DISPATCHERS)]
+        self.hosts.isolate(*self.broken)
         return self.hosts.heal
 
     def packets_lost(self):
@@ -177,12 +105,31 @@ class Faults:
         return self.hosts.heal
 
     def killed(self, *hosts, how=signal.SIGKILL):
-        stopping = [self.cluster.processes.pop(host) for host in hosts]
-        for process in stopping:
-            process.send_signal(how)
-        for process in stopping:
-            process.wait()
-        return lambda: [self.cluster.start(host) for host in hosts]
+        # Without any manager the verdict names the whole cluster.
+        self.broken = hosts if len(hosts) == 1 else []
+        self.cluster.kill(*hosts, how=how)
+        return lambda: self.cluster.start(*hosts)
+
+    def disk_reverted(self):
+        host = self.manager()
+        self.cluster.copy_disk(host)
+        time.sleep(self.random.uniform(1, 5))
+        start = self.killed(host)
+        self.cluster.revert_disk(host)
+        return start
+
+    def disk_lost(self):
+        host = self.manager()
+        start = self.killed(host)
+        self.cluster.erase_disk(host)
+        return start
+
+    def clock_wrong(self):
+        host = self.manager()
+        start = self.killed(host)
+        self.cluster.set_clock(host, self.random.choice([2 * HOUR, -2 * HOUR, 2 * YEAR, -2 * YEAR]))
+        start()
+        return lambda: self.cluster.set_clock(host, 0)
 
     def manager_killed(self):
         return self.killed(self.manager())
@@ -197,8 +144,9 @@ class Faults:
         return self.killed(*MANAGERS, *DISPATCHERS, how=signal.SIGTERM)
 
     def paused(self, host):
-        self.cluster.signal(host, signal.SIGSTOP)
-        return lambda: self.cluster.signal(host, signal.SIGCONT)
+        self.broken = [host]
+        self.cluster.send_signal(host, signal.SIGSTOP)
+        return lambda: self.cluster.send_signal(host, signal.SIGCONT)
 
     def manager_paused(self):
         return self.paused(self.manager())
@@ -234,12 +182,9 @@ def main(asked):
     hosts = Hosts(asked.name, (*MANAGERS, *DISPATCHERS, PHONES, OPERATOR), asked.subnet)
     cluster, phones, writes = None, None, None
     try:
-        cluster = Cluster(hosts, os.path.abspath(asked.folder), os.path.abspath(asked.binary), LIMITS if asked.writes else "")
-        until = time.monotonic() + 60
-        while cluster.leader() is None:
-            if time.monotonic() > until:
-                sys.exit(f"the cluster has no leader after 60 s; see the logs in {asked.folder}")
-            time.sleep(0.5)
+        cluster = Cluster(hosts, Path(asked.folder), Path(asked.binary), MANAGERS)
+        cluster.more_settings = LIMITS if asked.writes else ""
+        cluster.start_all()
         places = [hosts.address(dispatcher) for dispatcher in DISPATCHERS]
         command = [sys.executable, "-B", f"{HERE}/phones.py", hosts.address(PHONES), *places]
         command += ["--users", asked.users, "--seed", asked.seed]
@@ -249,6 +194,7 @@ def main(asked):
             writes = Writes(partial(hosts.command, PHONES), program, places, asked.writes, 60 * asked.minutes)
         print(f"seed {asked.seed}: {asked.minutes} minutes", flush=True)
         time.sleep(asked.rest)
+        verdicts = Verdicts(cluster)
         faults, order, count, exits = Faults(cluster, asked.seed), [], 0, []
         began = time.monotonic()
         long_at = began + 30 * asked.minutes if asked.long else float("inf")
@@ -258,30 +204,35 @@ def main(asked):
             kind, lasts = order.pop(), faults.random.uniform(*asked.lasts)
             if now > long_at:
                 kind, lasts, long_at = "dispatcher_cut_off", asked.long, float("inf")
-            split = cluster.begin_split() if count < asked.splits else None
+            split = begin_split(cluster) if count < asked.splits else None
             if split:
                 time.sleep(faults.random.uniform(0, SPLIT_SECONDS))
-            repair = getattr(faults, kind)()
-            count += 1
-            print(f"{time.strftime('%T')} {count:4} {kind.replace('_', ' ')}, {lasts:.0f} s", flush=True)
-            time.sleep(lasts)
-            repair()
+            with verdicts.fault():
+                faults.broken = []
+                repair = getattr(faults, kind)()
+                count += 1
+                print(f"{time.strftime('%T')} {count:4} {kind.replace('_', ' ')}, {lasts:.0f} s", flush=True)
+                with verdicts.fault(*map(cluster.part, faults.broken)):
+                    time.sleep(lasts)
+                repair()
             time.sleep(asked.rest)
+            # The next fault relies on the verdict, as an operator does. A manager on an older disk may need a second start.
+            ended = [host for host in verdicts.await_well() if kind != "disk_reverted" or host not in faults.broken]
             if split:
                 split.wait()
-            if ended := cluster.ended():
+            if ended:
                 print(f"restarted after an exit: hosts {ended}", flush=True)
                 exits += [f"host {host} has exited by itself during fault {count}" for host in ended]
             if writes:
-                cluster.show_usage()
+                show_usage(cluster)
         output, _ = phones.communicate("\n", timeout=300)
         *violations, counts = output.splitlines() or sys.exit("the phones failed")
         print(f"{count} faults; {counts}")
-        violations += exits
+        violations += exits + verdicts.finish()
         if writes:
             violations += writes.violations()
         if asked.splits or len(MANAGERS) > COPIES:
-            violations += cluster.check_groups()
+            violations += check_groups(cluster)
         print("\n".join(violations) or "no violations")
         return 1 if violations else 0
     finally:
@@ -297,5 +248,7 @@ def main(asked):
 if __name__ == "__main__":
     try:
         sys.exit(main(parse()))
+    except TimeoutError as error:
+        sys.exit(f"chaos: {error}; see the logs")
     except (OSError, subprocess.CalledProcessError) as error:
-        sys.exit(f"chaos: {error}; it needs root, ip and nft")
+        sys.exit(f"chaos: {error}; it needs root, ip, nft and libfaketime")

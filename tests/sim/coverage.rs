@@ -41,6 +41,8 @@ seen! {
         GroupMessage => "messages between groups",
         StreamMessage => "messages between groups at different managers",
         StreamBroke => "streams between managers that ended",
+        ReturnedOnOlderDisk => "managers that returned on an older disk",
+        ReturnedWithWrongClock => "managers that returned with a wrong clock",
     }
     Presence | Features => {
         StaleLeaderAppends => "entries of a leader without a majority",
@@ -97,6 +99,15 @@ seen! {
         PhoneSilent => "phones silent",
         PhoneMoved => "phones moved",
         PhoneReconnected => "phones reconnected",
+        ReturnedWithoutAddress => "dispatchers that returned without the address",
+        StoodIn => "requests sent through the dispatcher that has the address",
+        Restored => "clusters restored from a backup",
+        SilentNamed => "verdicts that had to name a silent manager",
+        IsolatedNamed => "verdicts that had to name an isolated manager",
+        ClockNamed => "verdicts that had to name a wrong clock",
+        GroupNamed => "verdicts that had to name a group",
+        DispatcherNamed => "verdicts that had to name a dispatcher",
+        AddressNamed => "verdicts that had to name an address",
     }
     Features => {
         NumberMoved => "numbers given to another user",
@@ -204,6 +215,11 @@ const RARE: &[Seen] = &[
     Seen::PbxGaveUp,
     Seen::VouchAccepted,
     Seen::VouchEnded,
+    Seen::IsolatedNamed,
+    Seen::ClockNamed,
+    Seen::GroupNamed,
+    Seen::DispatcherNamed,
+    Seen::AddressNamed,
 ];
 
 #[derive(Clone, Debug, PartialEq)]

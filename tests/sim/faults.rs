@@ -7,7 +7,7 @@ use crate::network::{Host, Noise};
 use crate::world::World;
 
 #[derive(Clone, Copy, Debug)]
-enum Fault {
+pub enum Fault {
     Noise(Noise),
     Kill(usize),
     Pause(usize),
@@ -134,7 +134,7 @@ impl World {
         }
     }
 
-    fn begin_fault(&mut self, fault: Fault, until: u64) {
+    pub fn begin_fault(&mut self, fault: Fault, until: u64) {
         self.trace(|| format!("fault until {until}: {fault:?}"));
         match fault {
             Fault::Noise(noise) => {

@@ -1,8 +1,8 @@
 //! A deterministic simulation of the service, in one thread and without sockets.
 //!
 //! The seed determines the whole run. It chooses a [`shape`]: a cluster, and one of the [`workloads`]. The [`service`] runs the
-//! product's pure crates in models of their shells, over one [`network`]. [`faults`] disturb both, and [`invariants`] judge what is
-//! stored and sent. [`coverage`] and [`mutants`] show that the runs reach the faults, and that the invariants can fail.
+//! product's pure crates in models of their shells, over one [`network`]. [`faults`] and [`returns`] disturb both, and [`invariants`] judge
+//! what is stored and sent. [`coverage`] and [`mutants`] show that the runs reach the faults, and that the invariants can fail.
 //!
 //! | variable | effect |
 //! |---|---|
@@ -18,6 +18,7 @@ mod mutants;
 mod names;
 mod network;
 mod regressions;
+mod returns;
 mod rng;
 mod service;
 mod shape;

@@ -5,7 +5,8 @@
 use presence_agent::mutants::{self, Mutant};
 
 use crate::invariants::Rule;
-use crate::shape::{Shape, Stress, Workload};
+use crate::service::status::StatusMutant;
+use crate::shape::{Return, Shape, Stress, Workload};
 use crate::world::{self, Options};
 
 /// The violation must appear within this number of runs with the wanted shape.
@@ -164,13 +165,13 @@ fn a_request_to_a_pbx_without_the_lease_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_log_that_does_not_wait_for_a_majority_is_found() {
-    expect_violation(presence, Options { only: Some(Rule::AnswerIsTrue), commits_early: true }, 0);
+    expect_violation(presence, Options { only: Some(Rule::AnswerIsTrue), commits_early: true, ..Options::default() }, 0);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_write_that_is_acknowledged_without_a_majority_is_found() {
-    expect_violation(features, Options { only: Some(Rule::AcknowledgedIsStored), commits_early: true }, 13);
+    expect_violation(features, Options { only: Some(Rule::AcknowledgedIsStored), commits_early: true, ..Options::default() }, 13);
 }
 
 #[test]
@@ -238,6 +239,30 @@ fn a_subscription_that_outlasts_its_vouch_in_another_group_is_found() {
     is_found(Mutant::VouchEndsUnreported, vouching, Rule::RightsEnd, 334);
 }
 
+#[test]
+#[ignore = "long: .ci/full mutants"]
+fn a_verdict_that_counts_an_isolated_manager_is_found() {
+    is_found_in_status(StatusMutant::AnswerIsEnough, |shape| presence(shape) && shape.returns.is_some(), Rule::VerdictNamesFailure, 0);
+}
+
+#[test]
+#[ignore = "long: .ci/full mutants"]
+fn a_verdict_that_forgets_a_lost_dispatcher_is_found() {
+    is_found_in_status(StatusMutant::LostDispatcherForgotten, address_moves, Rule::VerdictNamesFailure, 0);
+}
+
+#[test]
+#[ignore = "long: .ci/full mutants"]
+fn a_verdict_that_stays_bad_after_a_return_is_found() {
+    is_found_in_status(StatusMutant::ReturnUnnoticed, address_moves, Rule::VerdictIsWell, 0);
+}
+
+#[test]
+#[ignore = "long: .ci/full mutants"]
+fn a_false_alarm_in_a_run_without_faults_is_found() {
+    is_found_in_status(StatusMutant::LagNeverEnds, |shape| !shape.has_faults, Rule::VerdictIsWell, 0);
+}
+
 fn is_found(mutant: Mutant, is_wanted: fn(Shape) -> bool, rule: Rule, first_seed: u64) {
     let options = Options { only: Some(rule), ..Options::default() };
 
@@ -249,6 +274,14 @@ fn is_found(mutant: Mutant, is_wanted: fn(Shape) -> bool, rule: Rule, first_seed
         world::run(seed, options).violation.is_none(),
         "seed {seed} violates {rule:?} without the mutant too"
     );
+}
+
+fn is_found_in_status(mutant: StatusMutant, is_wanted: fn(Shape) -> bool, rule: Rule, first_seed: u64) {
+    let options = Options { only: Some(rule), ..Options::default() };
+
+    let seed = expect_violation(is_wanted, Options { status_mutant: Some(mutant), ..options }, first_seed);
+
+    assert!(world::run(seed, options).violation.is_none(), "seed {seed} violates {rule:?} without the mutant too");
 }
 
 /// Returns the first seed with a violation.
@@ -279,6 +312,10 @@ fn vouching(shape: Shape) -> bool {
 
 fn directory(shape: Shape) -> bool {
     shape.workload == Workload::Directory
+}
+
+fn address_moves(shape: Shape) -> bool {
+    shape.returns == Some(Return::WithoutAddress)
 }
 
 fn catalogue_moves(shape: Shape) -> bool {

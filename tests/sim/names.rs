@@ -14,6 +14,7 @@ pub const FEATURE_CODE: &str = "*48";
 /// The source of the statuses that are set through the API.
 pub const PORTAL: &str = "portal";
 pub const CLUSTER: ClusterId = ClusterId(7);
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub const MANAGERS: [&str; 5] = ["manager-0", "manager-1", "manager-2", "manager-3", "manager-4"];
 pub const MAX_NODES: usize = MANAGERS.len();
 /// The replicas of a group that not every manager holds.

@@ -133,6 +133,11 @@ impl Network {
         !self.is_cut(Host::Manager(one), Host::Manager(other))
     }
 
+    /// Returns whether both managers run and can exchange messages.
+    pub fn reaches(&self, one: usize, other: usize) -> bool {
+        self.runs(one) && self.runs(other) && self.connects_managers(one, other)
+    }
+
     pub fn slow_down(&mut self, from: Host, to: Host, delay: u64, until: u64) {
         let link = self.link(from, to);
         link.delay = delay;
@@ -188,6 +193,10 @@ impl Network {
 
     pub fn disconnect_phone(&mut self, connection: u64) {
         self.connections.remove(&connection);
+    }
+
+    pub fn disconnect_phones_of(&mut self, dispatcher: usize) {
+        self.connections.retain(|_, other| *other != dispatcher);
     }
 
     /// Returns whether a dispatcher can send over a flow.

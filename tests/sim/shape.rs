@@ -21,6 +21,18 @@ pub struct Shape {
     pub stress: Option<Stress>,
     /// The workload may add a fault that outlasts a time-out, which the drawn faults rarely do.
     pub has_long_fault: bool,
+    pub returns: Option<Return>,
+}
+
+/// How a part returns after its failure; see [`crate::returns`].
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Return {
+    OnOlderDisk,
+    WithWrongClock,
+    /// A dispatcher.
+    WithoutAddress,
+    /// All managers.
+    FromBackup,
 }
 
 /// What the users of [`Workload::Features`] do all the time, so that it meets faults which last only a moment.
@@ -69,7 +81,7 @@ impl Shape {
             3..5 => 3,
             _ => Level::HIGHEST.recorded(),
         };
-        Shape {
+        let shape = Shape {
             workload,
             groups: if is_placed || rng.percent(35) { 3 } else { 1 },
             level,
@@ -85,7 +97,9 @@ impl Shape {
                 _ => None,
             },
             has_long_fault: rng.percent(15),
-        }
+            returns: None,
+        };
+        if shape.has_faults { shape.with_return(&mut rng) } else { shape }
     }
 
     /// Returns the seeds that choose a wanted shape, in ascending order.
@@ -105,5 +119,26 @@ impl Shape {
     /// Returns the number of founders and of managers that may join.
     pub fn nodes(self) -> usize {
         if self.changes_members { MAX_NODES } else { self.founders() }
+    }
+
+    fn with_return(self, rng: &mut Rng) -> Shape {
+        // Only the scripted phones connect and subscribe again by themselves.
+        let is_scripted = self.workload == Workload::Presence;
+        match rng.between(0, 99) {
+            // The members could shrink to two, of which the older disk is no minority.
+            0..8 => Shape { returns: Some(Return::OnOlderDisk), changes_members: false, ..self },
+            8..14 => Shape { returns: Some(Return::WithWrongClock), ..self },
+            14..22 if is_scripted => Shape { returns: Some(Return::WithoutAddress), ..self },
+            // The model of a backup has no topology.
+            22..27 if is_scripted => Shape {
+                returns: Some(Return::FromBackup),
+                level: Level::HIGHEST.recorded(),
+                is_placed: false,
+                splits_groups: false,
+                changes_members: false,
+                ..self
+            },
+            _ => self,
+        }
     }
 }

@@ -18,6 +18,7 @@ use crate::service::dispatcher::Dispatcher;
 use crate::service::group::Group;
 use crate::service::manager::Manager;
 use crate::service::splits::Splits;
+use crate::service::status::StatusMutant;
 use crate::service::topology::TopologyState;
 use crate::shape::{Shape, Workload};
 use crate::workloads::lamps::pbx::Pbx;
@@ -72,6 +73,7 @@ pub struct Options {
     pub only: Option<Rule>,
     /// A leader reports an entry as committed before a majority has it.
     pub commits_early: bool,
+    pub status_mutant: Option<StatusMutant>,
 }
 
 pub struct Run {
@@ -130,6 +132,7 @@ impl World {
             shape,
             options,
             faults: match shape.workload {
+                Workload::Presence if shape.returns.is_some() => ACTIONS.start..FAULTS.end,
                 Workload::Presence => ACTIONS.start..rng.between(FAULTS.start, FAULTS.end),
                 _ => FAULTS,
             },
@@ -167,8 +170,10 @@ impl World {
         self.plan_topology();
         self.plan_faults();
         self.plan_workload();
+        self.plan_return();
+        self.at(ACTIONS.start, World::check_verdict);
         while self.invariants.violation.is_none()
-            && !self.invariants.is_settled
+            && !self.invariants.is_over()
             && let Some(((time, _), event)) = self.events.pop_first()
         {
             self.now = time;

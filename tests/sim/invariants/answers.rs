@@ -33,8 +33,10 @@ pub struct Request {
     sent_at: u64,
     /// A dispatcher answered 503, and no copy has arrived since.
     refused: bool,
-    /// A node answered neither 401 nor 503.
+    /// A node answered neither 401 nor 503, or a lost dispatcher may have forwarded a copy.
     served: bool,
+    /// A restore may have undone the request, so that a repeat gets another answer.
+    is_undone: bool,
     received: Vec<(u16, String)>,
 }
 
@@ -49,7 +51,7 @@ impl Answers {
         self.by_key.extend(keys.map(|key| (key, name.clone())));
         let draft = draft.clone();
         let request =
-            Request { draft, keys, sent_at: now, refused: false, served: false, received: Vec::new() };
+            Request { draft, keys, sent_at: now, refused: false, served: false, is_undone: false, received: Vec::new() };
         self.requests.insert(name, request);
     }
 
@@ -63,6 +65,15 @@ impl Answers {
             // A copy after a refusal is a new request to the dispatcher, and may succeed.
             request.refused = false;
         }
+    }
+
+    /// A 503 says only that the copies which passed this dispatcher are not stored.
+    pub fn follow_lost_dispatcher(&mut self) {
+        self.requests.values_mut().for_each(|request| request.served = true);
+    }
+
+    pub fn follow_restore(&mut self) {
+        self.requests.values_mut().for_each(|request| request.is_undone = true);
     }
 
     /// Checks a 503 that a dispatcher sends to a phone.
@@ -132,6 +143,7 @@ impl Answers {
         let is_traceless = self.is_upgraded && (status >= 400 || is_read);
         let lasting = |status: u16| !is_traceless && ![401, 403, 480, 503].contains(&status);
         match first {
+            _ if request.is_undone => Ok(()),
             Some(first) if first != received && is_latest && lasting(first.0) && lasting(status) => {
                 Rule::AnswerIsTrue.broken(
                     "a repeat got another answer",

@@ -158,6 +158,14 @@ impl History {
         (child, chunks)
     }
 
+    /// Continues with the state of a backup. Its documents count as the newest.
+    pub fn restore(&mut self, chunks: Vec<Bytes>, index: u64, now: u64) {
+        self.shard = Shard::restore(chunks, index).expect("a shard has written the state");
+        self.last = index;
+        self.record_documents(now);
+        self.record_ownerships(index);
+    }
+
     /// Returns the index of the first entry at or above a level.
     pub fn index_of_level(&self, level: u32) -> Option<u64> {
         self.levels.range(level..).next().map(|(_, index)| *index)

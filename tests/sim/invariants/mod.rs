@@ -15,6 +15,7 @@ mod publications;
 mod replicas;
 mod rights;
 mod service;
+mod verdicts;
 mod vouches;
 mod watchers;
 mod writes;
@@ -33,11 +34,13 @@ use owners::Owners;
 use placement::Split;
 use publications::Publications;
 use replicas::Replicas;
+use verdicts::Verdicts;
 use watchers::Watchers;
 use writes::Writes;
 pub use writes::{Answer, Register, Value};
 
 use crate::names::group_number;
+use crate::service::group::Group;
 use crate::world::World;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,6 +99,10 @@ pub enum Rule {
     OneDialogEach,
     /// After the last watcher no source from the PBX stays, and no dialog at the PBX.
     NothingUnwatched,
+    /// The verdict names each part that has been broken for 10 s.
+    VerdictNamesFailure,
+    /// The verdict is well 30 s after the faults, and throughout a run without faults.
+    VerdictIsWell,
 }
 
 #[derive(Default)]
@@ -111,15 +118,16 @@ pub struct Invariants {
     lamps: Lamps,
     versions: CatalogueVersions,
     people: People,
+    verdicts: Verdicts,
     /// The first violation.
     pub violation: Option<Violation>,
-    /// The run is over.
+    /// The final state of the workload is inspected.
     pub is_settled: bool,
 }
 
 /// The invariants that follow the log of one group.
 #[derive(Clone, Default)]
-struct GroupChecks {
+pub struct GroupChecks {
     publications: Publications,
     owners: Owners,
     replicas: Replicas,
@@ -148,13 +156,24 @@ impl Rule {
 }
 
 impl Invariants {
+    pub fn is_over(&self) -> bool {
+        self.is_settled && self.verdicts.has_recovered
+    }
+
+    /// Forgets what a restore has undone. `groups` have the restored state.
+    pub fn follow_restore(&mut self, groups: &[Group]) {
+        self.answers.follow_restore();
+        let is_restored = |tag: &str| groups.iter().any(|group| group.committed.shard().subscription_of(tag).is_some());
+        self.notifies.follow_restore(is_restored);
+    }
+
     pub fn follow_split(&mut self, split: &Split) {
         let checks = self.of_group(group_number(split.parent)).clone();
         self.groups.insert(group_number(split.child), checks);
         self.writes.follow_split(split);
     }
 
-    fn of_group(&mut self, group: usize) -> &mut GroupChecks {
+    pub fn of_group(&mut self, group: usize) -> &mut GroupChecks {
         self.groups.entry(group).or_default()
     }
 }

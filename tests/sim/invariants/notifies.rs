@@ -57,6 +57,12 @@ impl Notifies {
         Ok(())
     }
 
+    /// A restored subscription lives again, and must use new CSeqs. A late copy of a SUBSCRIBE may create any other subscription anew.
+    pub fn follow_restore(&mut self, is_restored: impl Fn(&str) -> bool) {
+        self.ended.clear();
+        self.sent.retain(|(id, _), _| is_restored(id));
+    }
+
     fn check_owner(&self, sender: &Sender, id: &str, number: u32, history: &History) -> Check {
         if sender.applied > history.last() {
             // The node applied an entry that no majority has; `Replicas` and the log find that.

@@ -15,6 +15,7 @@ use proxy::{AddedUpstream, Path, Proxy, ProxyEvent, ProxySettings, ProxyTimings,
 use router::SipRoute;
 use sip::remote::RemoteServer;
 use sip::{Instant, Message, RequestWriter, Transport};
+use verdict::ProcessContact;
 
 use super::replica::Place;
 use super::topology::TopologyState;
@@ -26,6 +27,8 @@ use crate::world::World;
 
 pub struct Dispatcher {
     proxy: Proxy,
+    pub is_running: bool,
+    pub local: Arc<LocalAddresses>,
     /// The open connection to each manager.
     pub links: [Option<LinkId>; MAX_NODES],
     /// As it has last read the topology.
@@ -60,13 +63,14 @@ impl Dispatcher {
     pub fn new(number: usize, shape: Shape, topology: &TopologyState) -> Dispatcher {
         let listeners = [(names::LISTENER, ListenerProtocol::UdpAndTcp)];
         let local = LocalAddresses::new(names::inner(number), &listeners, &[names::DOMAIN.to_owned()]);
+let local = Arc::new(local);
         // Without an upstream the managers get all messages and calls.
         let has_upstream = shape.workload == Workload::Presence;
         let vouches = shape.workload == Workload::Vouching;
         let observe_calls = has_upstream || vouches;
         let settings =
             ProxySettings { has_upstream, observe_calls, upstream_registers: vouches, ..settings() };
-        let mut proxy = Proxy::new(settings, Arc::new(local), &names::secret(), 0);
+        let mut proxy = Proxy::new(settings, local.clone(), &names::secret(), 0);
         if vouches {
             let server = names::UPSTREAM.to_string();
             let entry = AddedUpstream {
@@ -83,6 +87,8 @@ impl Dispatcher {
         }
         let mut dispatcher = Dispatcher {
             proxy,
+is_running: true,
+local,
             links: Default::default(),
             topology: Arc::default(),
             ping: ping(number),
@@ -90,6 +96,10 @@ impl Dispatcher {
         };
         dispatcher.follow(topology);
         dispatcher
+    }
+
+    pub fn has_address(&self) -> bool {
+        self.local.is_present(0)
     }
 
     fn follow(&mut self, topology: &TopologyState) {
@@ -121,6 +131,8 @@ impl World {
 
     /// Handles a message at the public listener.
     pub fn dispatcher_receives(&mut self, dispatcher: usize, flow: Flow, bytes: Bytes) {
+        let receiver = if flow.transport.reliable() { Some(dispatcher) } else { self.address_holder(dispatcher) };
+        let Some(dispatcher) = receiver else { return };
         let message = parse(bytes);
         if message.is_request() {
             self.invariants.answers.arrived(&message);
@@ -155,6 +167,9 @@ impl World {
     pub fn ping(&mut self) {
         self.after(250, World::ping);
         for dispatcher in 0..DISPATCHERS {
+if !self.dispatchers[dispatcher].is_running {
+continue;
+}
             for node in 0..self.managers.len() {
                 self.ping_manager(dispatcher, node);
             }
@@ -185,6 +200,7 @@ impl World {
         if is_cut || !self.network.runs(node) {
             return;
         }
+        self.record_ping(dispatcher, node);
         let manager = &self.managers[node];
         let serves = |group| {
             let agent = manager.replicas.get(&group).map(|replica| &replica.agent);
@@ -202,6 +218,20 @@ impl World {
         self.with_proxy(dispatcher, |proxy, now, sockets| {
             proxy.manager_answered(manager_id(node), pong, now, sockets)
         });
+    }
+
+    fn record_ping(&mut self, dispatcher: usize, node: usize) {
+        let listeners = self.dispatchers[dispatcher].local.udp_listeners();
+        let contact = ProcessContact {
+            name: names::inner(dispatcher).to_string(),
+            version: names::VERSION.into(),
+            listeners: listeners.present.iter().map(SocketAddr::to_string).collect(),
+            absent_listeners: listeners.absent.iter().map(SocketAddr::to_string).collect(),
+            ..ProcessContact::default()
+        };
+        let manager = &mut self.managers[node];
+        manager.processes.record(contact, Duration::from_millis(self.now));
+        manager.pinged_by[dispatcher] = true;
     }
 
     fn handle_manager_message(&mut self, dispatcher: usize, node: usize, message: &Message) {
@@ -227,6 +257,9 @@ impl World {
         dispatcher: usize,
         call: impl FnOnce(&mut Proxy, Instant, &mut dyn proxy::Network),
     ) {
+if !self.dispatchers[dispatcher].is_running {
+return;
+}
         let Dispatcher { proxy, links, .. } = &mut self.dispatchers[dispatcher];
         let mut sockets =
             Sockets { dispatcher, links, network: &self.network, seen: &mut self.seen, sent: Vec::new() };
@@ -270,7 +303,7 @@ impl World {
             }),
             Receiver::Phone(flow) => {
                 self.check_refusal(&message);
-                if !self.network.is_open(&flow, dispatcher) {
+                if !self.network.is_open(&flow, dispatcher) || !self.dispatchers[dispatcher].has_address() {
                     return;
                 }
                 for time in self.network.arrivals_over(&flow, from, Host::Phones, self.now) {

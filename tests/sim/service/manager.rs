@@ -11,6 +11,7 @@ use presence_agent::driver::Input;
 use presence_agent::exchange::RoutedRequest;
 use router::{Router, RouterLimits, RouterWakeup, SipRoute, StreamId};
 use sip::{Instant, Message};
+use verdict::ProcessRegister;
 
 use super::operations::Operations;
 use super::replica::{Place, Replica};
@@ -27,8 +28,14 @@ pub struct Manager {
     /// 0 before the first start.
     pub incarnation: u64,
     pub started_at: u64,
-    /// How far its wall clock is ahead, in ms.
+    /// How far the time that it takes for the time of the majority is ahead, in ms. Larger values make steps of the log time.
     skew: u64,
+    /// How far the clock of its host is ahead, in ms. A kill does not change that clock.
+    pub clock_error: i64,
+    /// It has compared its clock with a majority since its start.
+    has_compared_clocks: bool,
+    pub processes: ProcessRegister,
+    pub pinged_by: [bool; DISPATCHERS],
     /// By group.
     pub replicas: BTreeMap<usize, Replica>,
     /// The inputs that wait until this manager has opened a replica.
@@ -56,6 +63,10 @@ impl Manager {
             incarnation: 0,
             started_at: 0,
             skew: 0,
+clock_error: 0,
+has_compared_clocks: false,
+processes: ProcessRegister::default(),
+pinged_by: Default::default(),
             replicas: BTreeMap::new(),
             unopened: BTreeMap::new(),
             topology: topology.published.clone(),
@@ -80,6 +91,12 @@ impl Manager {
         STARTED_AT + now + self.skew
     }
 
+    /// Returns the Unix time in ms that its agents get. A wrong clock counts until it is compared, and never stamps an entry.
+    pub fn wall_of_agents(&self, now: u64) -> u64 {
+        let error = if self.has_compared_clocks { 0 } else { self.clock_error };
+        self.wall(now).saturating_add_signed(error)
+    }
+
     /// Returns the group whose agent gets a message of a dispatcher, or for which the router gets the message.
     pub fn destination(&self, message: &Message) -> Option<SipRoute> {
         self.router.routes().destination(message, &[DOMAIN.into()], "")
@@ -96,6 +113,7 @@ impl World {
         self.managers[node] = Manager {
             incarnation: self.managers[node].incarnation + 1,
             started_at: self.now,
+clock_error: self.managers[node].clock_error,
             skew: self.rng.between(0, if is_clock_wrong { 20_000 } else { 300 }),
             ..Manager::new(node, &self.topology)
         };
@@ -201,10 +219,12 @@ impl World {
             self.check_takeovers(group);
         }
         self.change_topology();
+        self.record_failures();
         for node in 0..self.managers.len() {
             if !self.network.runs(node) {
                 continue;
             }
+            self.follow_cluster(node);
             self.follow_dispatchers(node);
             self.tick_router(node);
             // The managers read the topology at different times.
@@ -237,6 +257,19 @@ impl World {
     pub fn is_withdrawn(&self, Place { node, group }: Place) -> bool {
         let manager = &self.managers[node];
         manager.router.routes().is_withdrawn(&manager.topology, node_id(node), group_id(group))
+    }
+
+    /// Compares the clocks, and records which replicas have a lease.
+    fn follow_cluster(&mut self, node: usize) {
+        let reaches_majority = self.reaches_majority(node);
+        let manager = &mut self.managers[node];
+        manager.has_compared_clocks |= reaches_majority;
+        for (group, replica) in &mut manager.replicas {
+            if self.groups[*group].log.lease(node) > self.now {
+                manager.has_compared_clocks = true;
+                replica.leased_at = self.now;
+            }
+        }
     }
 
     fn follow_dispatchers(&mut self, node: usize) {

@@ -27,6 +27,8 @@ pub struct Replica {
     pub agent: Agent,
     /// Until then committed entries are applied slowly.
     pub lags_until: u64,
+    /// When it last had a lease, or was opened.
+    pub leased_at: u64,
     /// The agent has received an answer of billing with an alias.
     pub knows_aliases: bool,
     /// As the router knows it.
@@ -68,6 +70,7 @@ impl World {
         let replica = Replica {
             agent,
             lags_until: 0,
+leased_at: self.now,
             knows_aliases: false,
             status: None,
             groups: manager.router.routes().locations.len(),
@@ -147,7 +150,7 @@ impl World {
     pub fn clocks(&self, place: Place) -> Now {
         let log = &self.groups[place.group].log;
         let manager = &self.managers[place.node];
-        let wall = manager.wall(self.now);
+        let wall = manager.wall_of_agents(self.now);
         let lease = log.lease(place.node).min(self.lease_cap(place));
         Now {
             monotonic: Instant(self.now - manager.started_at),
@@ -308,6 +311,7 @@ impl World {
                 let request = parse(bytes);
                 self.check_sent(place, &request, has_lease);
                 let dispatcher = (0..DISPATCHERS).find(|number| names::inner(*number) == next_hop);
+let dispatcher = dispatcher.map(|own| self.sender_for(own, &request));
                 if let Some(link) = dispatcher.and_then(|number| self.dispatchers[number].links[node]) {
                     self.send_to_dispatcher(node, link, request);
                 }

@@ -35,7 +35,7 @@ pub struct Snapshot {
 /// The state in a snapshot. It is encoded at its first use, because most snapshots are never read.
 pub type Chunks = LazyCell<Vec<Bytes>, Box<dyn FnOnce() -> Vec<Bytes>>>;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Disk {
     /// The current term (Raft figure 2).
     pub term: u64,

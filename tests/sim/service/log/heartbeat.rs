@@ -31,7 +31,7 @@ impl Log {
         let term = self.disks[leader].term;
         let others = (0..self.disks.len()).filter(|other| *other != leader && self.is_member(*other));
         let mut reached = Vec::new();
-        for other in others.filter(|other| Log::reach(network, leader, *other)).collect::<Vec<_>>() {
+        for other in others.filter(|other| network.reaches(leader, *other)).collect::<Vec<_>>() {
             if self.rng.percent(network.noise.heartbeat_loss) {
                 continue;
             }
@@ -63,6 +63,12 @@ impl Log {
         }
         replica.quorum_at = now;
         replica.steady_since = replica.steady_since.or(Some(now));
+        for node in reached.into_iter().chain([leader]) {
+            if replica.matched[node] >= replica.commit {
+                replica.current_at[node] = now;
+            }
+        }
+        self.readmit(leader);
         self.quorum_at = now;
     }
 
@@ -72,11 +78,10 @@ impl Log {
             return;
         }
         let log_end = |node: usize| (self.disks[node].last_term(), self.disks[node].last());
-        let voters: Vec<_> =
-            (0..self.disks.len()).filter(|node| self.votes(*node) && network.runs(*node)).collect();
+        let voters: Vec<_> = self.voters().filter(|node| network.runs(*node) && self.reverted != Some(*node)).collect();
         let supporters = |candidate: usize| -> Vec<_> {
             let others = voters.iter().copied().filter(|voter| *voter != candidate);
-            let reached = others.filter(|voter| Log::reach(network, candidate, *voter));
+            let reached = others.filter(|voter| network.reaches(candidate, *voter));
             reached.filter(|voter| log_end(candidate) >= log_end(*voter)).collect()
         };
         let mut candidates: Vec<_> = voters.iter().map(|node| (*node, supporters(*node))).collect();
@@ -116,6 +121,7 @@ impl Log {
         replica.first_led = self.disks[leader].last();
         replica.matched = vec![0; nodes];
         replica.last_answer = vec![now; nodes];
+        replica.current_at = vec![now; nodes];
         replica.quorum_at = now;
         replica.steady_since = Some(now);
     }

@@ -18,6 +18,10 @@ impl Log {
         (0..self.roles.len()).filter(|node| self.is_member(*node))
     }
 
+    pub fn voters(&self) -> impl Iterator<Item = usize> {
+        (0..self.roles.len()).filter(|node| self.votes(*node))
+    }
+
     pub fn is_member(&self, node: usize) -> bool {
         self.roles[node] != Role::Outside
     }
@@ -26,7 +30,7 @@ impl Log {
         self.roles[node] == Role::Learner
     }
 
-    pub(super) fn votes(&self, node: usize) -> bool {
+    pub fn votes(&self, node: usize) -> bool {
         self.roles[node] == Role::Voter
     }
 
@@ -38,7 +42,10 @@ impl Log {
     pub fn join(&mut self, node: usize, now: u64) {
         self.roles[node] = Role::Learner;
         self.disks[node] = Disk::default();
-        self.replicas.iter_mut().for_each(|replica| replica.last_answer[node] = now);
+        for replica in &mut self.replicas {
+replica.last_answer[node] = now;
+replica.current_at[node] = now;
+}
     }
 
     /// Makes a learner a voter if it has all committed entries. Returns whether it did.

@@ -15,6 +15,7 @@ mod heartbeat;
 mod members;
 mod pending_proposals;
 mod replica;
+mod returns;
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -58,6 +59,8 @@ pub struct Log {
     disks: Vec<Disk>,
     replicas: Vec<Replica>,
     roles: Vec<Role>,
+    /// The node that has returned on an older disk, until it has caught up.
+    reverted: Option<usize>,
     rng: Rng,
     pub seen: Coverage,
     outputs: Vec<Output>,
@@ -154,6 +157,7 @@ impl Log {
             roles: (0..nodes)
                 .map(|node| if voters.contains(&node) { Role::Voter } else { Role::Outside })
                 .collect(),
+            reverted: None,
             rng,
             seen: Coverage::default(),
             outputs: Vec::new(),
@@ -288,6 +292,12 @@ impl Log {
         replica.leads.then(|| others.map(|other| (other, now - replica.last_answer[other])).collect())
     }
 
+    /// Returns when each member last had all committed entries; nothing if `node` does not lead.
+    pub fn current_at(&self, node: usize) -> impl Iterator<Item = (usize, u64)> {
+        let replica = &self.replicas[node];
+        self.members().filter(move |_| replica.leads).map(move |member| (member, replica.current_at[member]))
+    }
+
     /// Returns the leader of the latest term, and since when it has had a majority without interruption.
     pub fn established(&self, network: &Network) -> Option<(usize, u64)> {
         let leaders = (0..self.disks.len()).filter(|node| self.replicas[*node].leads);
@@ -313,10 +323,5 @@ impl Log {
 
     fn count(&mut self, seen: Seen) {
         self.seen.count(seen);
-    }
-
-    /// Returns whether both nodes run and can exchange messages of the log.
-    fn reach(network: &Network, one: usize, other: usize) -> bool {
-        network.runs(one) && network.runs(other) && network.connects_managers(one, other)
     }
 }

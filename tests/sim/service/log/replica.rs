@@ -32,6 +32,8 @@ pub(super) struct Replica {
     pub matched: Vec<u64>,
     /// Of a leader: when each node last answered.
     pub last_answer: Vec<u64>,
+    /// Of a leader: when each node last had all committed entries.
+    pub current_at: Vec<u64>,
     pub quorum_at: u64,
     pub steady_since: Option<u64>,
 }
@@ -52,6 +54,7 @@ impl Replica {
             leader_queue: Vec::new(),
             matched: vec![0; nodes],
             last_answer: vec![0; nodes],
+            current_at: vec![0; nodes],
             quorum_at: 0,
             steady_since: None,
         }

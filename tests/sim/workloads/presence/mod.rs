@@ -18,6 +18,7 @@ use self::phone::{Phone, Report, Script};
 use crate::coverage::Seen;
 use crate::invariants::Timeline;
 use crate::names::{Address, DISPATCHERS, DOMAIN};
+use crate::shape::Return;
 use crate::world::World;
 
 #[derive(Default)]
@@ -32,7 +33,9 @@ impl World {
     pub fn plan_presence(&mut self) {
         // Level 1 has neither lists nor observed calls.
         let has_lists = self.shape.level >= 2 && self.rng.percent(10);
-        if self.shape.level >= 2 && self.rng.percent(15) {
+        // A restore drops the observed calls, and a dispatcher that is killed loses its unsent reports.
+        let loses_calls = matches!(self.shape.returns, Some(Return::FromBackup | Return::WithoutAddress));
+        if self.shape.level >= 2 && !loses_calls && self.rng.percent(15) {
             self.plan_calls();
         }
         let has_rules = self.rng.percent(10);
@@ -88,6 +91,16 @@ impl World {
         }
     }
 
+    /// Lets the phones connect again whose connection has ended with a dispatcher.
+    pub fn reconnect_phones_of(&mut self, dispatcher: usize) {
+        for number in 0..self.presence.phones.len() {
+            let phone = &self.presence.phones[number];
+            if phone.transport.reliable() && phone.dispatcher == dispatcher {
+                self.move_phone(number);
+            }
+        }
+    }
+
     fn add_phone(&mut self, user: &str, script: Script) {
         let number = self.presence.phones.len();
         let transport = if self.rng.percent(25) { Transport::Tcp } else { Transport::Udp };
@@ -131,8 +144,10 @@ impl World {
     /// Changes the address or the connection of a phone.
     fn move_phone(&mut self, number: usize) {
         self.trace(|| format!("phone {number} moves"));
+        let drawn = self.rng.index(DISPATCHERS);
+        let Some(dispatcher) = self.address_holder(drawn) else { return };
         let phone = &mut self.presence.phones[number];
-        phone.dispatcher = self.rng.index(DISPATCHERS);
+        phone.dispatcher = dispatcher;
         if phone.transport.reliable() {
             self.network.disconnect_phone(phone.connection);
             phone.connection = self.network.connect_phone(phone.dispatcher);

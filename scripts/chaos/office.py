@@ -1,0 +1,122 @@
+"""The users of a scenario: the office day of `vedette-load`, phones that check each of their writes, and a customer's webhook.
+
+The phones and the webhook are sockets of this process, which must be on the host of the phones.
+"""
+
+import asyncio
+import http.server
+import json
+import shlex
+import socketserver
+import subprocess
+import threading
+from collections.abc import Coroutine
+from pathlib import Path
+from typing import Any
+
+from phones import DOMAIN, Network, Publisher, Watcher
+from service import PATIENCE_SECONDS, PHONES, Cluster, until
+
+CHECKED_USERS, PAUSE_SECONDS = 10, 1
+# Faults may delay or refuse requests, but cause none of these losses of docs/load.md.
+FORBIDDEN_LOSSES = ("lost_publications", "watchers_lost_final_state", "wrong_states", "terminated_subscriptions", "malformed_messages")
+
+
+class OfficeDay:
+    def __init__(self, cluster: Cluster, program: Path, users: int) -> None:
+        """Gives the cluster the settings of the office."""
+        self.cluster, self.log = cluster, cluster.folder / "office.log"
+        self.command = cluster.hosts.command(PHONES, program, "office", "--users", users, "--domain", DOMAIN, "--password", "%u-pw")
+        self.command += ["--upstream", f"{cluster.hosts.address(PHONES)}:5080", "--allow-remote"]
+        subprocess.run([*self.command, "--write-setup", cluster.folder / "office"], check=True, capture_output=True, text=True)
+        words = shlex.split((cluster.folder / "office/settings.env").read_text())
+        cluster.environment |= dict(word.split("=", 1) for word in words)
+        cluster.environment["VEDETTE_DOMAINS"] += f",{DOMAIN}"
+
+    def start(self, seconds: int) -> None:
+        day = ["--target", f"{self.cluster.virtual_address}:5060", "--duration", str(seconds), "--patience", "60", "--leave", "--json"]
+        with self.log.open("w") as log:
+            self.process = subprocess.Popen([*self.command, *day], stdout=subprocess.PIPE, stderr=log, text=True)
+
+    def await_subscriptions(self) -> None:
+        until("the phones of the office", lambda: "office: " in self.log.read_text() or self.process.poll() is not None, 900)
+
+    def violations(self) -> list[str]:
+        """Waits for the end of the day, and prints the counters."""
+        output, _ = self.process.communicate()
+        if not output:
+            return [f"vedette-load has no figures; see {self.log}"]
+        report = json.loads(output)
+        losses, figures = report["losses"], report["figures"]
+        print(f"office: {figures['subscriptions']} subscriptions, {figures['lamps_followed']} changes of lamps; {json.dumps(losses)}")
+        return [f"the office has {losses[kind]} {kind}" for kind in FORBIDDEN_LOSSES if losses.get(kind)]
+
+
+class CheckedPhones:
+    """Each user publishes increasing numbers, and has a watcher on UDP that never refreshes, because a refresh would repair its dialog."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.loop = asyncio.new_event_loop()
+        threading.Thread(target=self.loop.run_forever, daemon=True).start()
+        self.network = Network([cluster.virtual_address])
+        self.call(self.loop.create_datagram_endpoint(lambda: self.network, (cluster.hosts.address(PHONES), 5070)))
+        self.publishers = [Publisher(self.network, f"user{number}", 0) for number in range(CHECKED_USERS)]
+        self.watchers: list[Watcher] = []
+        self.add_watchers()
+        self.tasks = [asyncio.run_coroutine_threadsafe(keep_publishing(publisher), self.loop) for publisher in self.publishers]
+
+    def add_watchers(self) -> None:
+        """Makes dialogs through the dispatcher that has the address."""
+        self.watchers += [self.call(self.subscribe(publisher)) for publisher in self.publishers]
+
+    def await_service(self, seconds: float) -> None:
+        """Waits until every watcher has a number that was published after this call."""
+        before = [(watcher, watcher.publisher.published) for watcher in self.watchers]
+        until("new states at all watchers", lambda: all(watcher.number > number for watcher, number in before), seconds)
+
+    def expect_older_state(self) -> None:
+        """Accepts that a restore has undone the last numbers, with their entity-tags."""
+        for watcher in self.watchers:
+            watcher.number = 0
+            watcher.publisher.is_unsure = True
+
+    def finish(self) -> list[str]:
+        for task in self.tasks:
+            task.cancel()
+        print(f"phones: {json.dumps(self.network.counts)}")
+        return [json.dumps(violation) for violation in self.network.violations]
+
+    async def subscribe(self, publisher: Publisher) -> Watcher:
+        watcher = Watcher(self.network, publisher, 0)
+        while await watcher.subscribe(3600) != 200:
+            await asyncio.sleep(PAUSE_SECONDS)
+            watcher.begin()
+        return watcher
+
+    def call(self, work: Coroutine[Any, Any, Any]) -> Any:
+        return asyncio.run_coroutine_threadsafe(work, self.loop).result(PATIENCE_SECONDS)
+
+
+async def keep_publishing(publisher: Publisher) -> None:
+    while True:
+        await publisher.publish()
+        await asyncio.sleep(PAUSE_SECONDS)
+
+
+def serve_webhook(address: str) -> tuple[str, list[str]]:
+    """Returns the URL, and a list that gets the body of each request."""
+    bodies: list[str] = []
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            bodies.append(self.rfile.read(int(self.headers["Content-Length"])).decode())
+            self.send_response(204)
+            self.end_headers()
+
+        def log_message(self, format: str, *arguments: Any) -> None:
+            pass
+
+    server = socketserver.ThreadingTCPServer((address, 8090), Handler)
+    server.daemon_threads = True
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    return f"http://{address}:8090/", bodies

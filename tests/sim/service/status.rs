@@ -1,0 +1,141 @@
+//! The model of the status: what each manager reports to an observer that reaches all running managers. The product judges the reports.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use presence_agent::shard::Level;
+use verdict::{GroupReport, ManagerReport, Observations, ObservedMember};
+
+use super::replica::Place;
+use crate::names::{MANAGERS, VERSION, group_id, node_id};
+use crate::world::World;
+
+/// A fault of the reports, which the invariants of the verdict must find.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum StatusMutant {
+    /// A manager that answers counts as a current replica.
+    AnswerIsEnough,
+    /// A manager reports only the dispatchers that are connected.
+    LostDispatcherForgotten,
+    /// A dispatcher that has returned is reported with the time since its first contact.
+    ReturnUnnoticed,
+    /// A replica lags since the start of the run, whatever it has acknowledged.
+    LagNeverEnds,
+}
+
+/// For this time after its start, in ms, a manager does not know which dispatchers exist.
+pub const DISPATCHERS_KNOWN_AFTER: u64 = 5_000;
+
+impl World {
+    pub fn observe_status(&mut self) -> Observations {
+        let topology = self.topology.published.clone();
+        let mut observations = Observations {
+            opening_group: topology.splitting.as_ref().map(|split| split.child.0),
+            ..Observations::default()
+        };
+        for (group, replicas) in &topology.replicas {
+            observations.placed.insert(group.0, replicas.voters.iter().map(|node| node.0).collect());
+        }
+        for node in self.topology.members.clone() {
+            observations.members.push(ObservedMember {
+                node: node_id(node).0,
+                name: MANAGERS[node].into(),
+                report: self.network.runs(node).then(|| self.manager_report(node)),
+                ..ObservedMember::default()
+            });
+        }
+        observations
+    }
+
+    /// Returns whether a manager runs, and reaches enough running members to form a majority with them.
+    pub fn reaches_majority(&self, node: usize) -> bool {
+        let members = &self.topology.members;
+        let reached = members.iter().filter(|other| self.network.reaches(node, **other));
+        2 * reached.count() > members.len()
+    }
+
+    /// Returns whether a manager reaches a majority of members with right clocks.
+    pub fn knows_right_time(&self, node: usize) -> bool {
+        let members = &self.topology.members;
+        let reached = members.iter().filter(|other| self.network.reaches(node, **other));
+        2 * reached.filter(|other| self.managers[**other].clock_error == 0).count() > members.len()
+    }
+
+    fn manager_report(&mut self, node: usize) -> ManagerReport {
+        let mut groups: Vec<_> = self.places_at(node).into_iter().map(|place| self.group_report(place)).collect();
+        // The simulation has no system group. The group of the catalogue has the same members.
+        let of_catalogue = group_id(self.topology.group_of(&people::catalogue_key())).0;
+        if let Some(report) = groups.iter().find(|report| report.group == of_catalogue).cloned() {
+            groups.insert(0, GroupReport { group: 0, ..report });
+        }
+        let processes = self.managers[node].processes.sightings(Duration::from_millis(self.now));
+        let manager = &self.managers[node];
+        let mut report = ManagerReport {
+            version: VERSION.into(),
+            supports_higher_level: manager.topology.level < Level::HIGHEST.recorded(),
+            is_withdrawn: manager.topology.withdrawn.contains_key(&node_id(node)),
+            refuses_requests: !manager.replicas.values().any(|replica| replica.agent.is_serving()),
+            groups,
+            processes: (self.now >= manager.started_at + DISPATCHERS_KNOWN_AFTER).then_some(processes),
+            ..ManagerReport::default()
+        };
+        for &other in &self.topology.members {
+            let error = self.managers[other].clock_error;
+            if error != 0 && self.network.reaches(node, other) && self.knows_right_time(node) {
+                report.wrong_clocks.push((MANAGERS[other].into(), error));
+            }
+        }
+        if let Some(mutant) = self.options.status_mutant {
+            self.distort(&mut report, mutant);
+        }
+        report
+    }
+
+    fn group_report(&self, Place { node, group }: Place) -> GroupReport {
+        let log = &self.groups[group].log;
+        let since = |time: u64| Duration::from_millis(self.now - time);
+        let has_lease = log.lease(node) > self.now;
+        let mut lags = BTreeMap::new();
+        if has_lease {
+            lags.extend(log.current_at(node).map(|(other, time)| (node_id(other).0, since(time))));
+        }
+        GroupReport {
+            group: group_id(group).0,
+            term: log.term(node),
+            leaderless_for: (!has_lease).then(|| since(self.managers[node].replicas[&group].leased_at)),
+            voters: log.voters().map(|voter| node_id(voter).0).collect(),
+            lags,
+            committed: log.applied(node),
+        }
+    }
+
+    fn distort(&self, report: &mut ManagerReport, mutant: StatusMutant) {
+        let whole_run = Duration::from_millis(self.now);
+        match mutant {
+            StatusMutant::AnswerIsEnough => {
+                report.refuses_requests = false;
+                for group in &mut report.groups {
+                    group.leaderless_for = None;
+                    group.lags.values_mut().for_each(|lag| *lag = Duration::ZERO);
+                }
+            }
+            StatusMutant::LostDispatcherForgotten => {
+                if let Some(processes) = &mut report.processes {
+                    processes.retain(|process| process.is_running());
+                }
+            }
+            StatusMutant::ReturnUnnoticed => {
+                for process in report.processes.iter_mut().flatten() {
+                    if !process.contact.absent_listeners.is_empty() {
+                        process.silent_for = whole_run;
+                    }
+                }
+            }
+            StatusMutant::LagNeverEnds => {
+                for group in &mut report.groups {
+                    group.lags.values_mut().for_each(|lag| *lag = whole_run);
+                }
+            }
+        }
+    }
+}
