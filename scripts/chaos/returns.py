@@ -155,7 +155,7 @@ def all_clocks(run: Run) -> None:
 @contextlib.contextmanager
 def dates_are_kept(run: Run) -> Iterator[None]:
     """Checks that the block deletes nothing by age, and leaves the right time."""
-    token = json.loads(run.call("POST", "/v1/tokens", {"name": "short", "role": "operator", "expires": "1h"}))["secret"]
+    token = json.loads(run.call("POST", "/v1/tokens", {"name": "short", "role": "operator", "expires": "1h"}))["token"]
     run.set_note("before the wrong time")
     yield
     run.set_note("after the wrong time")

@@ -165,13 +165,21 @@ fn a_request_to_a_pbx_without_the_lease_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_log_that_does_not_wait_for_a_majority_is_found() {
-    expect_violation(presence, Options { only: Some(Rule::AnswerIsTrue), commits_early: true, ..Options::default() }, 0);
+    expect_violation(
+        presence,
+        Options { only: Some(Rule::AnswerIsTrue), commits_early: true, ..Options::default() },
+        0,
+    );
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_write_that_is_acknowledged_without_a_majority_is_found() {
-    expect_violation(features, Options { only: Some(Rule::AcknowledgedIsStored), commits_early: true, ..Options::default() }, 13);
+    expect_violation(
+        features,
+        Options { only: Some(Rule::AcknowledgedIsStored), commits_early: true, ..Options::default() },
+        13,
+    );
 }
 
 #[test]
@@ -242,7 +250,12 @@ fn a_subscription_that_outlasts_its_vouch_in_another_group_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_verdict_that_counts_an_isolated_manager_is_found() {
-    is_found_in_status(StatusMutant::AnswerIsEnough, |shape| presence(shape) && shape.returns.is_some(), Rule::VerdictNamesFailure, 0);
+    is_found_in_status(
+        StatusMutant::AnswerIsEnough,
+        |shape| presence(shape) && shape.returns.is_some(),
+        Rule::VerdictNamesFailure,
+        0,
+    );
 }
 
 #[test]
@@ -281,7 +294,10 @@ fn is_found_in_status(mutant: StatusMutant, is_wanted: fn(Shape) -> bool, rule: 
 
     let seed = expect_violation(is_wanted, Options { status_mutant: Some(mutant), ..options }, first_seed);
 
-    assert!(world::run(seed, options).violation.is_none(), "seed {seed} violates {rule:?} without the mutant too");
+    assert!(
+        world::run(seed, options).violation.is_none(),
+        "seed {seed} violates {rule:?} without the mutant too"
+    );
 }
 
 /// Returns the first seed with a violation.

@@ -50,8 +50,15 @@ impl Answers {
         self.latest.insert(name.0.clone(), name.1);
         self.by_key.extend(keys.map(|key| (key, name.clone())));
         let draft = draft.clone();
-        let request =
-            Request { draft, keys, sent_at: now, refused: false, served: false, is_undone: false, received: Vec::new() };
+        let request = Request {
+            draft,
+            keys,
+            sent_at: now,
+            refused: false,
+            served: false,
+            is_undone: false,
+            received: Vec::new(),
+        };
         self.requests.insert(name, request);
     }
 

@@ -58,7 +58,8 @@ impl World {
             self.violated(Rule::VerdictIsWell, format!("{:?}", Vec::from_iter(verdict.faults())));
         }
         // An overdue verdict ends the run also if the test ignores this rule.
-        self.invariants.verdicts.has_recovered = self.now >= self.faults.end && (verdict.is_well() || must_be_well);
+        self.invariants.verdicts.has_recovered =
+            self.now >= self.faults.end && (verdict.is_well() || must_be_well);
     }
 
     /// Records since when each part is broken. Runs at each heartbeat, because a shorter repair gives a part no time to recover.
@@ -74,7 +75,10 @@ impl World {
     fn overdue_failures(&mut self) -> Vec<Failure> {
         self.record_failures();
         let failures = self.invariants.verdicts.failures.iter();
-        failures.filter(|(_, since)| self.now >= **since + NAMED_WITHIN).map(|(failure, _)| *failure).collect()
+        failures
+            .filter(|(_, since)| self.now >= **since + NAMED_WITHIN)
+            .map(|(failure, _)| *failure)
+            .collect()
     }
 
     fn check_named(&mut self, failure: Failure, verdict: &ClusterVerdict) {
@@ -92,7 +96,8 @@ impl World {
         // Without any manager or any dispatcher the verdict names the whole cluster.
         let is_all_down = verdict.served == PhonesServed::No && verdict.names(&ServicePart::Cluster);
         // While a group has no leader, the reports cannot show which manager is on the wrong side of a cut.
-        let is_hidden = matches!(failure, Failure::Isolated(_)) && verdict.faults().any(|finding| finding.kind == FindingKind::GroupDown);
+        let is_hidden = matches!(failure, Failure::Isolated(_))
+            && verdict.faults().any(|finding| finding.kind == FindingKind::GroupDown);
         if verdict.names(&part) {
             self.seen.count(seen);
         } else if !is_all_down && !is_hidden {
@@ -138,7 +143,8 @@ impl World {
     fn is_remembered(&self, dispatcher: usize) -> bool {
         self.topology.members.iter().any(|&node| {
             let manager = &self.managers[node];
-            let is_reporting = self.network.runs(node) && self.now >= manager.started_at + DISPATCHERS_KNOWN_AFTER;
+            let is_reporting =
+                self.network.runs(node) && self.now >= manager.started_at + DISPATCHERS_KNOWN_AFTER;
             is_reporting && manager.pinged_by[dispatcher]
         })
     }

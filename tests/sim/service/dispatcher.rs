@@ -63,7 +63,7 @@ impl Dispatcher {
     pub fn new(number: usize, shape: Shape, topology: &TopologyState) -> Dispatcher {
         let listeners = [(names::LISTENER, ListenerProtocol::UdpAndTcp)];
         let local = LocalAddresses::new(names::inner(number), &listeners, &[names::DOMAIN.to_owned()]);
-let local = Arc::new(local);
+        let local = Arc::new(local);
         // Without an upstream the managers get all messages and calls.
         let has_upstream = shape.workload == Workload::Presence;
         let vouches = shape.workload == Workload::Vouching;
@@ -87,8 +87,8 @@ let local = Arc::new(local);
         }
         let mut dispatcher = Dispatcher {
             proxy,
-is_running: true,
-local,
+            is_running: true,
+            local,
             links: Default::default(),
             topology: Arc::default(),
             ping: ping(number),
@@ -131,7 +131,8 @@ impl World {
 
     /// Handles a message at the public listener.
     pub fn dispatcher_receives(&mut self, dispatcher: usize, flow: Flow, bytes: Bytes) {
-        let receiver = if flow.transport.reliable() { Some(dispatcher) } else { self.address_holder(dispatcher) };
+        let receiver =
+            if flow.transport.reliable() { Some(dispatcher) } else { self.address_holder(dispatcher) };
         let Some(dispatcher) = receiver else { return };
         let message = parse(bytes);
         if message.is_request() {
@@ -167,9 +168,9 @@ impl World {
     pub fn ping(&mut self) {
         self.after(250, World::ping);
         for dispatcher in 0..DISPATCHERS {
-if !self.dispatchers[dispatcher].is_running {
-continue;
-}
+            if !self.dispatchers[dispatcher].is_running {
+                continue;
+            }
             for node in 0..self.managers.len() {
                 self.ping_manager(dispatcher, node);
             }
@@ -257,9 +258,9 @@ continue;
         dispatcher: usize,
         call: impl FnOnce(&mut Proxy, Instant, &mut dyn proxy::Network),
     ) {
-if !self.dispatchers[dispatcher].is_running {
-return;
-}
+        if !self.dispatchers[dispatcher].is_running {
+            return;
+        }
         let Dispatcher { proxy, links, .. } = &mut self.dispatchers[dispatcher];
         let mut sockets =
             Sockets { dispatcher, links, network: &self.network, seen: &mut self.seen, sent: Vec::new() };

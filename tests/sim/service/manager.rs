@@ -63,10 +63,10 @@ impl Manager {
             incarnation: 0,
             started_at: 0,
             skew: 0,
-clock_error: 0,
-has_compared_clocks: false,
-processes: ProcessRegister::default(),
-pinged_by: Default::default(),
+            clock_error: 0,
+            has_compared_clocks: false,
+            processes: ProcessRegister::default(),
+            pinged_by: Default::default(),
             replicas: BTreeMap::new(),
             unopened: BTreeMap::new(),
             topology: topology.published.clone(),
@@ -113,7 +113,7 @@ impl World {
         self.managers[node] = Manager {
             incarnation: self.managers[node].incarnation + 1,
             started_at: self.now,
-clock_error: self.managers[node].clock_error,
+            clock_error: self.managers[node].clock_error,
             skew: self.rng.between(0, if is_clock_wrong { 20_000 } else { 300 }),
             ..Manager::new(node, &self.topology)
         };

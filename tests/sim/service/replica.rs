@@ -70,7 +70,7 @@ impl World {
         let replica = Replica {
             agent,
             lags_until: 0,
-leased_at: self.now,
+            leased_at: self.now,
             knows_aliases: false,
             status: None,
             groups: manager.router.routes().locations.len(),
@@ -311,7 +311,7 @@ leased_at: self.now,
                 let request = parse(bytes);
                 self.check_sent(place, &request, has_lease);
                 let dispatcher = (0..DISPATCHERS).find(|number| names::inner(*number) == next_hop);
-let dispatcher = dispatcher.map(|own| self.sender_for(own, &request));
+                let dispatcher = dispatcher.map(|own| self.sender_for(own, &request));
                 if let Some(link) = dispatcher.and_then(|number| self.dispatchers[number].links[node]) {
                     self.send_to_dispatcher(node, link, request);
                 }

@@ -62,7 +62,8 @@ impl World {
     }
 
     fn manager_report(&mut self, node: usize) -> ManagerReport {
-        let mut groups: Vec<_> = self.places_at(node).into_iter().map(|place| self.group_report(place)).collect();
+        let mut groups: Vec<_> =
+            self.places_at(node).into_iter().map(|place| self.group_report(place)).collect();
         // The simulation has no system group. The group of the catalogue has the same members.
         let of_catalogue = group_id(self.topology.group_of(&people::catalogue_key())).0;
         if let Some(report) = groups.iter().find(|report| report.group == of_catalogue).cloned() {

@@ -52,7 +52,9 @@ impl World {
     /// Returns the dispatcher to which a manager sends a request whose next hop is the dispatcher `own`.
     pub fn sender_for(&mut self, own: usize, request: &Message) -> usize {
         match self.address_holder(own) {
-            Some(holder) if holder != own && flow_of(request).is_some_and(|flow| !flow.transport.reliable()) => {
+            Some(holder)
+                if holder != own && flow_of(request).is_some_and(|flow| !flow.transport.reliable()) =>
+            {
                 self.seen.count(Seen::StoodIn);
                 holder
             }

@@ -78,7 +78,8 @@ impl Log {
             return;
         }
         let log_end = |node: usize| (self.disks[node].last_term(), self.disks[node].last());
-        let voters: Vec<_> = self.voters().filter(|node| network.runs(*node) && self.reverted != Some(*node)).collect();
+        let voters: Vec<_> =
+            self.voters().filter(|node| network.runs(*node) && self.reverted != Some(*node)).collect();
         let supporters = |candidate: usize| -> Vec<_> {
             let others = voters.iter().copied().filter(|voter| *voter != candidate);
             let reached = others.filter(|voter| network.reaches(candidate, *voter));

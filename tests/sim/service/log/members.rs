@@ -43,9 +43,9 @@ impl Log {
         self.roles[node] = Role::Learner;
         self.disks[node] = Disk::default();
         for replica in &mut self.replicas {
-replica.last_answer[node] = now;
-replica.current_at[node] = now;
-}
+            replica.last_answer[node] = now;
+            replica.current_at[node] = now;
+        }
     }
 
     /// Makes a learner a voter if it has all committed entries. Returns whether it did.
