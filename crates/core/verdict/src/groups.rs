@@ -75,14 +75,20 @@ impl<'a> GroupState<'a> {
         self.voting_members().count() < self.voters.len()
     }
 
-    /// Returns whether the member's replica lacks entries or has lost the leader. Without a leader there is nothing to compare with.
+    /// Returns whether the member's replica lacks entries or has lost the leader.
     pub fn is_behind_at(&self, member: &ObservedMember) -> bool {
-        let Leadership::Led(leader) = self.leadership else { return false };
         let own = member.group(self.group);
         let leaderless_for = own.and_then(|own| own.leaderless_for).unwrap_or_default();
+        let is_cut_off = leaderless_for > MAX_LAG && leaderless_for != Duration::MAX;
+        let leader = match self.leadership {
+            Leadership::Led(leader) => leader,
+            Leadership::Election => return is_cut_off,
+            // No replica has a leader, and the group has a finding of its own.
+            Leadership::Lost(_) => return false,
+        };
         if let Some(lag) = leader.lags.get(&member.node) {
             // A new leader counts lags from its election, so the replica's own time counts too.
-            return *lag > MAX_LAG || (leaderless_for > MAX_LAG && leaderless_for != Duration::MAX);
+            return *lag > MAX_LAG || is_cut_off;
         }
         // Before version 0.4.0 a manager does not report a group that is moving away.
         let Some(own) = own else { return member.is_standby || self.is_assigned_to(member) };

@@ -73,6 +73,7 @@ fn an_election_becomes_an_outage_although_one_manager_keeps_restarting() {
     };
 
     assert!(without_leader([1, 1, 1]).is_well());
+    assert!(without_leader([1, 1, 300]).is_missing("m3"));
     let verdict = without_leader([1, 300, 300]);
     assert_eq!(verdict.served, PhonesServed::Partly);
     assert!(verdict.findings[0].text.starts_with("Group 1 has been out of service for 5 minutes"));

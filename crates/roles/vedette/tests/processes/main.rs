@@ -23,3 +23,4 @@ mod sites;
 mod splits;
 mod survivor;
 mod traces;
+mod verdicts;
