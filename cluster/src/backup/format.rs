@@ -40,6 +40,8 @@ pub struct BackupBegin {
     pub without_majority: bool,
     /// What the backup may lack, for an operator.
     pub lacks: Vec<String>,
+    /// The mark: the ids of that manager's secrets. Empty before version 0.4.0, for a data folder, and while the cluster is held.
+    pub secrets: Vec<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,6 +92,7 @@ impl BackupEncoder {
                 release: begin.release,
                 without_majority: begin.without_majority,
                 lacks: begin.lacks,
+                secrets: begin.secrets,
             }),
             BackupPart::Group(group) => {
                 Kind::Group(BackupGroup { chunks: group.chunks + group.file_pieces, ..group })
@@ -232,6 +235,7 @@ impl BackupDecoder {
                     release: begin.release,
                     without_majority: begin.without_majority,
                     lacks: begin.lacks,
+                    secrets: begin.secrets,
                 }))
             }
             (Kind::Group(group), Some(groups)) if self.chunks == 0 => {

@@ -14,7 +14,7 @@
 //!
 //! `restore` writes the data folder of one manager, the only founder of a new cluster: an identity, an initial
 //! topology with this member only, and the snapshots. At its start it completes the bootstrap like any founder; the
-//! other managers join it.
+//! other managers join it. `reading` returns the groups of a backup without writing anything.
 //!
 //! # Why no identifier is used twice
 //!
@@ -41,6 +41,7 @@ pub mod contents;
 pub mod copies;
 pub mod format;
 mod founding;
+pub mod reading;
 pub mod restore;
 mod survivor;
 pub mod take;

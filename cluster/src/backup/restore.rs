@@ -9,28 +9,24 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bytes::Bytes;
 use placement::topology::Member;
-use placement::{ClusterId, GroupId, NodeId, Slot, Split, Topology};
-use proto::v1::{BackupFilePiece, BackupGroup, LogId, Members, SnapshotHeader, StoredMembers, VoterSet};
+use placement::{ClusterId, GroupId, NodeId, Topology};
+use proto::v1::{BackupFilePiece, LogId, Members, SnapshotHeader, StoredMembers, VoterSet};
 
-use super::format::{BackupBegin, BackupDecoder, BackupPart, BadBackup};
+use super::format::{BackupBegin, BackupPart, BadBackup};
 use super::founding::Moments;
+use super::reading::{self, GroupCollector, LostGroup, ReadGroup};
 use super::survivor::{self, Survivor};
 use crate::atomic_file::{FileError, existing};
-use crate::clocks::Stamp;
 use crate::config::{LEVEL, is_name};
 use crate::disk_space::release_reserve;
-use crate::entry;
-use crate::events::{CommittedEntry, SnapshotChunks};
+use crate::events::SnapshotChunks;
 use crate::membership::data_folder::{self, HISTORY_FOLDER, Identity, STAGING};
 use crate::membership::succession;
 use crate::snapshots::format::{self, SnapshotError};
 use crate::snapshots::path_of;
 use crate::topology::copy;
 
-/// Bytes that are read from the file at a time.
-const PIECE: usize = 256 * 1024;
 /// Created by the file system; does not count as data.
 const NO_DATA: &str = "lost+found";
 
@@ -45,19 +41,15 @@ pub struct Founder<'a> {
     pub name: Option<&'a str>,
     /// By the clock of this machine, in milliseconds since the Unix epoch.
     pub now: u64,
+    pub purpose: RestorePurpose,
 }
 
-/// A group of the lost cluster.
-pub struct LostGroup {
-    pub id: GroupId,
-    /// The last entry in the snapshot.
-    pub index: u64,
-    /// Of the snapshot; empty if the group had none.
-    pub chunks: Vec<Bytes>,
-    /// The log after the snapshot, with the splits whose groups are restored too.
-    pub entries: Vec<(CommittedEntry, Option<Split>)>,
-    /// The slots that splits have moved, with their groups. The snapshot may be from before a split, and then has their state.
-    pub moved: Vec<(Slot, GroupId)>,
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RestorePurpose {
+    /// The new cluster succeeds the cluster of the backup, whose managers step down.
+    Recovery,
+    /// The new cluster is unrelated, and never has an effect outside.
+    Drill,
 }
 
 /// What the conversion of a group's state needs to know about the new cluster.
@@ -104,6 +96,10 @@ pub enum NotRestored {
     Newer { release: String, level: u32 },
     #[error("{folder} is not empty, it holds {found}: name another folder, or add --replace to set its files aside", folder = .folder.display())]
     NotEmpty { folder: PathBuf, found: String },
+    #[error(
+        "the data folder belongs to the real cluster {0}, which a drill must not change: name an empty folder in --data"
+    )]
+    DrillOverProduction(ClusterId),
     #[error("a manager runs on {}: stop that manager first", .0.display())]
     Running(PathBuf),
     #[error(
@@ -137,18 +133,8 @@ pub fn restore<E: Display>(
     watch: impl FnMut(&BackupPart),
 ) -> Result<Founded, NotRestored> {
     in_empty_folder(founder, |founder, replaced| {
-        let mut parts =
-            BackupReader { file: backup, decoder: BackupDecoder::default(), piece: vec![0; PIECE] };
-        let Some(BackupPart::Begin(begin)) = parts.next()? else { return Err(BadBackup::Short.into()) };
-        write_folder(
-            begin,
-            std::iter::from_fn(|| parts.next().transpose()),
-            founder,
-            LEVEL,
-            replaced,
-            convert,
-            watch,
-        )
+        let (begin, parts) = reading::open(backup)?;
+        write_folder(begin, parts, founder, LEVEL, replaced, convert, watch)
     })
 }
 
@@ -258,12 +244,10 @@ fn write_folder<E: Display>(
     mut convert: impl FnMut(LostGroup, &GroupStart<'_>) -> Result<SnapshotChunks, E>,
     mut watch: impl FnMut(&BackupPart),
 ) -> Result<Founded, NotRestored> {
-    let Founder { data, name, now, .. } = founder;
+    let Founder { data, name, now, purpose, .. } = founder;
     watch(&BackupPart::Begin(backup.clone()));
+    reading::check_level(&backup)?;
     let topology = &backup.topology;
-    if topology.level > LEVEL {
-        return Err(NotRestored::Newer { release: backup.release, level: topology.level });
-    }
     let moments = Moments::new(backup.taken_at, now).unwrap_or_else(|| {
         backup.lacks.push(DATED_AHEAD.to_owned());
         Moments::of_unknown_age(now)
@@ -279,14 +263,29 @@ fn write_folder<E: Display>(
     let restores = latest.restores_since(topology.cluster);
     let moments = moments.after_restores(restores);
     let id = data_folder::fresh_id();
-    let cluster = succession::successor_id(latest);
+    let production =
+        replaced.filter(|replaced| replaced.is_related_to(topology.cluster) && !replaced.is_drill());
+    let cluster = match (purpose, production) {
+        (RestorePurpose::Recovery, _) => succession::successor_id(latest),
+        (RestorePurpose::Drill, Some(production)) => {
+            return Err(NotRestored::DrillOverProduction(production));
+        }
+        // The other managers of an earlier drill then join this drill.
+        (RestorePurpose::Drill, None) => match replaced.filter(|replaced| replaced.is_drill()) {
+            Some(earlier) => succession::successor_id(earlier),
+            None => ClusterId::of_drill(rand::random()),
+        },
+    };
     let unfinished = Unfinished::begin(data)?;
     let mut history = HistoryFolder { path: data.join(HISTORY_FOLDER), last: None };
-    let mut group: Option<ReadGroup> = None;
+    let mut groups = GroupCollector::default();
     for part in parts {
         let part = part?;
         watch(&part);
-        if let Some(read) = group.take_if(|_| matches!(part, BackupPart::Group(_) | BackupPart::End)) {
+        if let BackupPart::File(piece) = &part {
+            history.append(piece).map_err(unwritten(&history.path))?;
+        }
+        if let Some(read) = groups.add(part, topology)? {
             let moments =
                 if backup.without_majority { moments.since(read.stamp.calendar_time()) } else { moments };
             let last = read.lost.entries.last().map_or(read.lost.index, |(entry, _)| entry.index);
@@ -302,79 +301,26 @@ fn write_folder<E: Display>(
             };
             read.write(data, &start, &mut convert)?;
         }
-        match (part, &mut group) {
-            (BackupPart::Group(next), _) => group = Some(ReadGroup::begin(&next, topology)),
-            (BackupPart::File(piece), _) => history.append(&piece).map_err(unwritten(&history.path))?,
-            (BackupPart::Chunk(chunk), Some(group)) => group.lost.chunks.push(chunk),
-            (BackupPart::Entry(next), Some(ReadGroup { lost, stamp })) => {
-                let entry = entry::decode(next.term, next.index, next.data);
-                let (entry, split) = entry
-                    .map_err(|error| NotRestored::State { group: lost.id, reason: error.to_string() })?;
-                *stamp = entry.stamp;
-                lost.entries.push((entry, split.filter(|split| topology.parents.contains_key(&split.child))));
-            }
-            _ => {}
-        }
     }
     let snapshots = data.join("snapshots");
     File::open(&snapshots).and_then(|folder| folder.sync_all()).map_err(unwritten(&snapshots))?;
 
-    copy::write(data, &initial(cluster, id, &name, level, topology))?;
+    copy::write(data, &initial(cluster, id, &name, level, &backup))?;
     Identity { id, name: name.clone(), incarnation: 0, cluster: Some(cluster), set_aside: false }
         .save(data)?;
     unfinished.keep();
     Ok(Founded { cluster, name, backup, has_history: history.last.is_some(), set_aside: None })
 }
 
-/// Returns the topology with the founder only, which adds its address when it starts.
-fn initial(cluster: ClusterId, id: NodeId, name: &str, level: u32, lost: &Topology) -> Topology {
-    let founder = Member { name: name.to_owned(), level, ..Member::default() };
-    Topology::initial(cluster, lost.slots.clone(), [(id, founder)].into())
-}
-
-/// Reads the parts of a backup file.
-struct BackupReader<R> {
-    file: R,
-    decoder: BackupDecoder,
-    piece: Vec<u8>,
-}
-
-impl<R: Read> BackupReader<R> {
-    /// Returns `None` at the end.
-    fn next(&mut self) -> Result<Option<BackupPart>, NotRestored> {
-        loop {
-            if let Some(part) = self.decoder.next_part()? {
-                return Ok(Some(part));
-            }
-            match self.file.read(&mut self.piece) {
-                Ok(0) => return Ok(self.decoder.finish().map(|()| None)?),
-                Ok(read) => self.decoder.push(&self.piece[..read]),
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(NotRestored::Unread(error)),
-            }
-        }
-    }
-}
-
-/// A group whose parts are being read.
-struct ReadGroup {
-    lost: LostGroup,
-    /// The stamp of its last entry.
-    stamp: Stamp,
+/// Returns the topology with the founder only, which adds its address when it starts. [`Topology::started_with`] then compares the mark.
+fn initial(cluster: ClusterId, id: NodeId, name: &str, level: u32, backup: &BackupBegin) -> Topology {
+    let founder =
+        Member { name: name.to_owned(), level, secrets: backup.secrets.clone(), ..Member::default() };
+    let is_held = backup.topology.is_held || !backup.secrets.is_empty();
+    Topology { is_held, ..Topology::initial(cluster, backup.topology.slots.clone(), [(id, founder)].into()) }
 }
 
 impl ReadGroup {
-    fn begin(group: &BackupGroup, topology: &Topology) -> ReadGroup {
-        let lost = LostGroup {
-            id: GroupId(group.group),
-            index: group.index,
-            chunks: Vec::new(),
-            entries: Vec::new(),
-            moved: topology.moved_from(GroupId(group.group)).collect(),
-        };
-        ReadGroup { lost, stamp: Stamp::new(group.stamp_ms, group.calendar) }
-    }
-
     fn write<E: Display>(
         self,
         data: &Path,

@@ -83,7 +83,14 @@ pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
     let history = open_history(&folder.join(HISTORY_FOLDER)).map_err(NotRestored::Unread)?;
     let taken_at = groups.iter().map(GroupContents::last_time).max().filter(|stamp| *stamp > 0);
     let taken_at = taken_at.ok_or(NotRestored::NoCluster)?;
-    let begin = BackupBegin { topology, taken_at, release: String::new(), without_majority: true, lacks };
+    let begin = BackupBegin {
+        topology,
+        taken_at,
+        release: String::new(),
+        without_majority: true,
+        lacks,
+        secrets: Vec::new(),
+    };
     let contents = Contents { history, groups };
     match contents.missing_child(&known) {
         Some(group) => Err(NotRestored::State {

@@ -135,7 +135,10 @@ impl Backups {
         let taken_at =
             self.groups.get(GroupId::SYSTEM).map_or_else(machine::wall, |system| system.clock().wall_time());
         let ids = topology.slots.groups();
-        let begin = BackupBegin { topology, taken_at, release, without_majority, lacks: lacks.clone() };
+        // With a mark, a backup and a restore would release a held cluster.
+        let secrets = if topology.is_held { Vec::new() } else { self.peers.local.member().secrets };
+        let begin =
+            BackupBegin { topology, taken_at, release, without_majority, lacks: lacks.clone(), secrets };
         output.part(BackupPart::Begin(begin)).await?;
 
         let mut groups = Vec::new();

@@ -18,7 +18,13 @@ fn a_restored_cluster_has_everything_committed_before_the_backup_and_continues_a
 
     let mut new = Cluster::prepare_many(1, 1, patient());
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
-    let founder = Founder { data: &new.config(0).data, replace: false, name: None, now };
+    let founder = Founder {
+        data: &new.config(0).data,
+        replace: false,
+        name: None,
+        now,
+        purpose: cluster::RestorePurpose::Recovery,
+    };
     restore(&backup[..], founder, unchanged, |_| {}).unwrap();
     new.run(0);
 
@@ -47,7 +53,13 @@ fn a_former_member_joins_a_founder_that_is_not_in_its_settings() {
     (0..=undeclared).for_each(|at| cluster.stop(at));
     cluster.wipe(undeclared);
     let (config, now) = (cluster.config(undeclared), UNIX_EPOCH.elapsed().unwrap().as_millis() as u64);
-    let founder = Founder { data: &config.data, replace: false, name: Some(&config.name), now };
+    let founder = Founder {
+        data: &config.data,
+        replace: false,
+        name: Some(&config.name),
+        now,
+        purpose: cluster::RestorePurpose::Recovery,
+    };
     restore(&backup[..], founder, unchanged, |_| {}).unwrap();
 
     cluster.run(undeclared);

@@ -140,6 +140,7 @@ fn parts(groups: &[&[&'static str]]) -> Vec<BackupPart> {
         topology,
         taken_at: 1_000,
         release: "0.1.0".into(),
+        secrets: vec![1, 2],
         ..BackupBegin::default()
     })];
     for (id, chunks) in ids.into_iter().zip(groups) {

@@ -1,6 +1,7 @@
 use std::convert::Infallible;
 
-use placement::SlotTable;
+use placement::{ClusterHold, SlotTable};
+use proto::v1::BackupGroup;
 
 use super::super::format::BackupEncoder;
 use super::*;
@@ -40,9 +41,10 @@ fn a_promoted_standby_keeps_the_level_and_a_restored_voter_begins_at_the_highest
     let members = [member(5, "standby"), member(6, "voter")].into();
     let mut lost = Topology::initial(ClusterId(7), SlotTable::round_robin(2), members);
     lost.standby.insert(NodeId(5));
+    let backup = BackupBegin { topology: lost.clone(), ..BackupBegin::default() };
 
     let levels = ["standby", "voter"]
-        .map(|name| initial(ClusterId(8), NodeId(9), name, first_level(&lost, name), &lost).level);
+        .map(|name| initial(ClusterId(8), NodeId(9), name, first_level(&lost, name), &backup).level);
 
     assert_eq!(levels, [3, LEVEL]);
 }
@@ -75,7 +77,7 @@ fn replaced_files_are_set_aside_only_after_a_complete_restore_and_their_record_s
     let data = tempfile::tempdir().unwrap();
     fs::write(data.path().join("node"), "of another node").unwrap();
     fs::create_dir(data.path().join(HISTORY_FOLDER)).unwrap();
-    let (whole, founder) = (backup(1), Founder { data: data.path(), replace: true, name: None, now: NOW });
+    let (whole, founder) = (backup(1), replacing(data.path()));
 
     restore(&whole[..whole.len() - 1], founder, carry_over, |_| {}).unwrap_err();
     assert_eq!(fs::read_dir(data.path()).unwrap().count(), 2);
@@ -89,7 +91,7 @@ fn replaced_files_are_set_aside_only_after_a_complete_restore_and_their_record_s
 #[test]
 fn a_second_restore_of_the_same_backup_replaces_the_cluster_of_the_first() {
     let data = tempfile::tempdir().unwrap();
-    let (whole, founder) = (backup(1), Founder { data: data.path(), replace: true, name: None, now: NOW });
+    let (whole, founder) = (backup(1), replacing(data.path()));
 
     let [first, second] = [(); 2].map(|()| restore(&whole[..], founder, carry_over, |_| {}).unwrap().cluster);
 
@@ -99,7 +101,7 @@ fn a_second_restore_of_the_same_backup_replaces_the_cluster_of_the_first() {
 #[test]
 fn a_restore_that_is_repeated_after_an_interruption_replaces_the_cluster_of_the_earlier_files() {
     let data = tempfile::tempdir().unwrap();
-    let (whole, founder) = (backup(1), Founder { data: data.path(), replace: true, name: None, now: NOW });
+    let (whole, founder) = (backup(1), replacing(data.path()));
     let first = restore(&whole[..], founder, carry_over, |_| {}).unwrap().cluster;
     restore(&whole[..], Founder { data: &data.path().join(STAGING), ..founder }, carry_over, |_| {}).unwrap();
     data_folder::quarantine(data.path()).unwrap();
@@ -113,7 +115,7 @@ fn a_restore_that_is_repeated_after_an_interruption_replaces_the_cluster_of_the_
 fn no_restore_removes_the_files_that_an_earlier_one_has_set_aside() {
     let data = tempfile::tempdir().unwrap();
     fs::write(data.path().join("node"), "the original").unwrap();
-    let (whole, founder) = (backup(1), Founder { data: data.path(), replace: true, name: None, now: NOW });
+    let (whole, founder) = (backup(1), replacing(data.path()));
 
     for _ in 0..3 {
         restore(&whole[..], founder, carry_over, |_| {}).unwrap();
@@ -153,7 +155,13 @@ fn a_replacement_that_was_interrupted_at_any_move_is_undone() {
 fn a_folder_without_a_cluster_is_refused_and_left_unchanged() {
     let data = tempfile::tempdir().unwrap();
     data_folder::open(data.path(), "manager-1", NodeId(5)).unwrap();
-    let founder = Founder { data: data.path(), replace: false, name: None, now: NOW };
+    let founder = Founder {
+        data: data.path(),
+        replace: false,
+        name: None,
+        now: NOW,
+        purpose: RestorePurpose::Recovery,
+    };
 
     let refused = restore_folder(data.path(), founder, carry_over, |_| {});
 
@@ -184,7 +192,13 @@ fn after_a_failed_restore_the_folder_is_empty() {
 #[test]
 fn a_backup_with_a_date_in_the_future_is_restored_with_a_warning() {
     let data = tempfile::tempdir().unwrap();
-    let founder = Founder { data: data.path(), replace: false, name: None, now: NOW - 3 * HOUR };
+    let founder = Founder {
+        data: data.path(),
+        replace: false,
+        name: None,
+        now: NOW - 3 * HOUR,
+        purpose: RestorePurpose::Recovery,
+    };
 
     let founded = restore(&backup(1)[..], founder, carry_over, |_| {}).unwrap();
 
@@ -201,8 +215,65 @@ fn a_manager_does_not_start_from_an_interrupted_restore() {
     assert!(matches!(taken, Err(IdentityError::File(FileError::Damaged { .. }))), "{taken:?}");
 }
 
+#[test]
+fn a_drill_is_unrelated_to_production_and_replaces_only_the_data_of_a_drill() {
+    let spare = tempfile::tempdir().unwrap();
+    let production = tempfile::tempdir().unwrap();
+    let real = restored(production.path(), None, &backup(1)).unwrap().cluster;
+    let drill = |data: &Path| {
+        restore(
+            &backup(1)[..],
+            Founder { purpose: RestorePurpose::Drill, ..replacing(data) },
+            carry_over,
+            |_| {},
+        )
+    };
+
+    let first = drill(spare.path()).unwrap().cluster;
+
+    assert!(first.is_drill() && !first.is_related_to(real));
+    assert!(drill(spare.path()).unwrap().cluster.succeeds(first));
+    assert!(matches!(drill(production.path()), Err(NotRestored::DrillOverProduction(_))));
+    assert_eq!(copy::read(production.path()).unwrap().unwrap().cluster, real);
+}
+
+#[test]
+fn a_restore_is_held_under_another_secret_than_its_mark_and_if_its_source_was_held() {
+    let hold = |secrets: &[u64], is_held| {
+        let topology = Topology { is_held, ..Topology::default() };
+        let backup = BackupBegin { topology, secrets: secrets.into(), ..BackupBegin::default() };
+        initial(ClusterId(8), NodeId(9), "a", LEVEL, &backup).started_with(&[1]).hold()
+    };
+
+    assert_eq!([hold(&[], false), hold(&[1], false)], [None; 2]);
+    assert_eq!([hold(&[2], false), hold(&[], true)], [Some(ClusterHold::OtherSecret); 2]);
+}
+
+#[test]
+fn a_check_refuses_what_a_restore_refuses() {
+    let read = |backup: &[u8], unreadable| {
+        let visit = |lost: LostGroup| if lost.id == GroupId(unreadable) { Err("nonsense") } else { Ok(()) };
+        reading::read_backup(backup, visit, |_| {})
+    };
+    let whole = backup(1);
+
+    assert_eq!(read(&whole, 0).unwrap().taken_at, NOW - HOUR);
+    assert!(matches!(read(&whole, 2), Err(NotRestored::State { group: GroupId(2), .. })));
+    assert!(matches!(read(&whole[..whole.len() - 1], 0), Err(NotRestored::Backup(BadBackup::Short))));
+    assert!(matches!(read(&backup(LEVEL + 1), 0), Err(NotRestored::Newer { .. })));
+}
+
+fn replacing(data: &Path) -> Founder<'_> {
+    Founder { data, replace: true, name: None, now: NOW, purpose: RestorePurpose::Recovery }
+}
+
 fn restored(data: &Path, name: Option<&str>, backup: &[u8]) -> Result<Founded, NotRestored> {
-    restore(backup, Founder { data, replace: false, name, now: NOW }, carry_over, |_| {})
+    restore(
+        backup,
+        Founder { data, replace: false, name, now: NOW, purpose: RestorePurpose::Recovery },
+        carry_over,
+        |_| {},
+    )
 }
 
 fn carry_over(lost: LostGroup, _: &GroupStart<'_>) -> Result<SnapshotChunks, Infallible> {

@@ -3,6 +3,7 @@
 //! Every manager and dispatcher, of any release, computes the same result from the same values. Entity-tags and To-tags
 //! contain slots, so the hash must never change.
 
+mod hold;
 pub mod host_port;
 pub mod node_id;
 pub mod plan;
@@ -13,6 +14,7 @@ pub mod topology;
 
 pub use address::hash::hash;
 pub use address::{BadAddress, PresentityKey};
+pub use hold::ClusterHold;
 pub use node_id::{ClusterId, GroupId, NodeId};
 pub use slot::{Slot, SlotTable, Split};
 pub use topology::Topology;

@@ -3,6 +3,8 @@
 //! Every part is checked when it arrives. The file has a temporary name until it is complete. In a folder the name contains
 //! the time, and old backups can be removed, so a scheduled backup needs no script.
 
+mod check;
+
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, IsTerminal, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -15,8 +17,10 @@ use jiff::civil::DateTime;
 use serde::Serialize;
 use tempfile::{NamedTempFile, TempPath};
 
+use self::check::RunningCheck;
 use super::client::Client;
 use super::failure::Failure;
+use crate::backup_encryption::Recipients;
 use crate::backup_progress::{Progress, Seen, size};
 use crate::path_flag;
 use crate::table::printable;
@@ -27,6 +31,7 @@ Examples:
   vedette ctl backup vedette.backup
   vedette ctl backup - | zstd > vedette.backup.zst
   vedette ctl backup /var/backups/vedette --keep 14        run daily by a timer, keeps the latest 14
+  vedette ctl backup vedette.backup.age --recipient age1... --check
 
 A backup contains the whole state and the record of changes, but no accounts file, no `secret` and no other settings: back these
 up too (with `vedette up --data DIR` the file DIR/up.toml). The file has a temporary name until it is complete. The command needs
@@ -38,13 +43,24 @@ pub struct Args {
     /// Keep the N latest backups in the folder, and remove older ones
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     keep: Option<u32>,
+    /// Encrypt for this public key of `age-keygen`; may be repeated
+    #[arg(long, value_name = "KEY")]
+    recipient: Vec<String>,
+    /// Encrypt for the public keys in this file, one in each line; may be repeated
+    #[arg(long, value_name = "FILE", value_parser = path_flag())]
+    recipients_file: Vec<PathBuf>,
+    /// Run `vedette backup check` on the backup as it arrives; needs memory for one group, and no private key
+    #[arg(long)]
+    check: bool,
 }
 
 /// The result.
 #[derive(Debug, Serialize)]
 struct Written {
     file: String,
+    /// Before encryption.
     bytes: u64,
+    is_encrypted: bool,
     cluster: String,
     level: u32,
     groups: usize,
@@ -55,10 +71,15 @@ struct Written {
     warnings: Vec<String>,
     /// Older backups that were removed.
     removed: Vec<String>,
+    /// The report of `--check`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    check: Option<String>,
 }
 
 /// The name of a backup in a folder, such as `vedette-20260301T031700Z.backup`.
 const NAME: &str = "vedette-%Y%m%dT%H%M%SZ.backup";
+/// Follows that name if the backup is encrypted.
+const ENCRYPTED: &str = ".age";
 
 pub async fn run(client: &Client, args: &Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
     let written = tokio::select! {
@@ -75,7 +96,7 @@ pub async fn run(client: &Client, args: &Args, as_json: bool, out: &mut impl Wri
 }
 
 async fn write(client: &Client, args: &Args, out: &mut impl Write) -> Result<Written, Failure> {
-    let Args { file, keep } = args;
+    let Args { file, keep, .. } = args;
     // A link stays, and its target is replaced.
     let target = fs::read_link(file).ok().filter(|_| file.is_file() || !file.exists());
     let file = &target.map_or_else(|| file.clone(), |target| file.with_file_name(target));
@@ -96,8 +117,8 @@ async fn write(client: &Client, args: &Args, out: &mut impl Write) -> Result<Wri
             let usage = "a backup is binary and cannot be written to a terminal: write a file name, or redirect the output";
             return Err(Failure::Usage(usage.into()));
         }
-        let (bytes, seen) = copy(client, out, Path::new("the output")).await?;
-        return written(file, bytes, seen, Vec::new());
+        let (written, _) = copy(client, args, out, Path::new("the output")).await?;
+        return Ok(written);
     }
     // A pipe or a device.
     if fs::metadata(file).is_ok_and(|found| !found.is_file() && !found.is_dir()) {
@@ -105,30 +126,43 @@ async fn write(client: &Client, args: &Args, out: &mut impl Write) -> Result<Wri
         return Err(Failure::Usage(usage));
     }
     let mut unfinished = unfinished(&folder.map_or(file.clone(), |folder| folder.join("vedette.backup")))?;
-    let (bytes, seen) = copy(client, unfinished.as_file_mut(), file).await?;
-    let name = folder.zip(seen.begin.as_ref()).map(|(folder, begin)| folder.join(name(begin)));
-    let name = name.unwrap_or_else(|| file.clone());
+    let (written, begin) = copy(client, args, unfinished.as_file_mut(), file).await?;
+    let suffix = if written.is_encrypted { ENCRYPTED } else { "" };
+    let name = folder.map_or_else(|| file.clone(), |folder| folder.join(name(&begin) + suffix));
     finish(unfinished, &name).map_err(cannot_write(&name))?;
-    // The older backups may have changes that a manager without a majority lacks.
-    let keep = keep.filter(|_| seen.begin.as_ref().is_some_and(|begin| !begin.without_majority));
+    // The older backups may have changes that a manager without a majority lacks. The timer of a drill may write to production's folder.
+    let keep = keep.filter(|_| !begin.without_majority && begin.topology.hold().is_none());
     let removed = match folder.zip(keep) {
         Some((folder, keep)) => remove_old(folder, &name, keep as usize).map_err(cannot_write(folder))?,
         None => Vec::new(),
     };
-    written(&name, bytes, seen, removed)
+    Ok(Written { file: name.display().to_string(), removed, ..written })
 }
 
-async fn copy(client: &Client, out: &mut impl Write, file: &Path) -> Result<(u64, Seen), Failure> {
+/// Downloads the backup to `out`, whose name in errors is `file`.
+async fn copy(
+    client: &Client,
+    args: &Args,
+    out: &mut impl Write,
+    file: &Path,
+) -> Result<(Written, BackupBegin), Failure> {
+    let recipients = Recipients::read(&args.recipient, &args.recipients_file).map_err(Failure::Usage)?;
     client.require_token()?;
     let mut response = client.open(routes::BACKUP).await?;
-    let (mut decoder, mut seen, mut progress) =
-        (BackupDecoder::default(), Seen::default(), Progress::default());
+    let mut check = args.check.then(RunningCheck::start).transpose()?;
+    let mut out = recipients.writer(out).map_err(cannot_write(file))?;
+    let mut decoder = BackupDecoder::default();
+    let mut seen = Seen::default();
+    let mut progress = Progress::default();
     let mut bytes = 0;
     let bad = |bad: cluster::BadBackup| Failure::Incomplete(bad.to_string());
     let broken =
         |error| Failure::Incomplete(format!("the manager or the API stopped sending ({error}); try again"));
     while let Some(piece) = response.chunk().await.map_err(broken)? {
         out.write_all(&piece).map_err(cannot_write(file))?;
+        if let Some(check) = &mut check {
+            check.push(&piece);
+        }
         bytes += piece.len() as u64;
         decoder.push(&piece);
         while let Some(part) = decoder.next_part().map_err(bad)? {
@@ -137,23 +171,41 @@ async fn copy(client: &Client, out: &mut impl Write, file: &Path) -> Result<(u64
         progress.show(&seen);
     }
     decoder.finish().map_err(bad)?;
-    out.flush().map_err(cannot_write(file))?;
-    Ok((bytes, seen))
-}
-
-fn written(file: &Path, bytes: u64, seen: Seen, removed: Vec<String>) -> Result<Written, Failure> {
+    let check = check.map(RunningCheck::finish).transpose()?;
+    out.finish().map_err(cannot_write(file))?;
     let begin = seen.begin.ok_or_else(|| Failure::Incomplete("it has no header".into()))?;
-    Ok(Written {
-        file: file.display().to_string(),
+    let mut warnings = begin.lacks.clone();
+    warnings.extend(begin.topology.hold().map(|hold| hold.to_string()));
+    let written = Written {
+        file: args.file.display().to_string(),
         bytes,
+        is_encrypted: !recipients.is_empty(),
         cluster: begin.topology.cluster.to_string(),
         level: begin.topology.level,
         groups: seen.groups,
         taken_at: taken_at(&begin).to_string(),
         record_bytes: seen.record_bytes,
-        warnings: begin.lacks,
-        removed,
-    })
+        warnings,
+        removed: Vec::new(),
+        check,
+    };
+    Ok((written, begin))
+}
+
+/// Returns the backup that was last written to a folder. The names may come from a wrong clock, so they decide only between equal times.
+pub fn latest_backup(folder: &Path) -> io::Result<Option<PathBuf>> {
+    let mut latest = None;
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        if is_backup_name(&entry.file_name().to_string_lossy()) {
+            latest = latest.max(Some((entry.metadata()?.modified()?, entry.path())));
+        }
+    }
+    Ok(latest.map(|(_, path)| path))
+}
+
+fn is_backup_name(name: &str) -> bool {
+    DateTime::strptime(NAME, name.strip_suffix(ENCRYPTED).unwrap_or(name)).is_ok()
 }
 
 fn is_output(file: &Path) -> bool {
@@ -165,7 +217,7 @@ fn name(begin: &BackupBegin) -> String {
 }
 
 /// Returns the time of a backup, in whole seconds.
-fn taken_at(begin: &BackupBegin) -> Timestamp {
+pub fn taken_at(begin: &BackupBegin) -> Timestamp {
     i64::try_from(begin.taken_at / 1000)
         .ok()
         .and_then(|at| Timestamp::from_second(at).ok())
@@ -178,7 +230,7 @@ fn remove_old(folder: &Path, new: &Path, keep: usize) -> io::Result<Vec<String>>
     let mut backups = Vec::new();
     for entry in fs::read_dir(folder)? {
         let name = entry?.file_name().into_string().unwrap_or_default();
-        if DateTime::strptime(NAME, &name).is_ok() && *folder.join(&name) < *new {
+        if is_backup_name(&name) && *folder.join(&name) < *new {
             backups.push(name);
         }
     }
@@ -224,7 +276,9 @@ fn cannot_write(path: &Path) -> impl FnOnce(io::Error) -> Failure {
 
 impl std::fmt::Display for Written {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Written { file, bytes, cluster, level, groups, taken_at, record_bytes, warnings, removed } = self;
+        let Written {
+            file, bytes, cluster, level, groups, taken_at, record_bytes, warnings, removed, ..
+        } = self;
         let groups = if *groups == 1 { "1 group".to_owned() } else { format!("{groups} groups") };
         write!(
             f,
@@ -234,6 +288,12 @@ impl std::fmt::Display for Written {
         match record_bytes {
             0 => write!(f, ", without a record of changes")?,
             bytes => write!(f, ", with {} of the record of changes", size(*bytes))?,
+        }
+        if self.is_encrypted {
+            write!(f, ", encrypted")?;
+        }
+        if let Some(report) = &self.check {
+            write!(f, "\n{report}")?;
         }
         warnings.iter().try_for_each(|warning| write!(f, "\nwarning: {}", printable(warning)))?;
         removed.iter().try_for_each(|name| write!(f, "\nremoved {name}"))
@@ -263,6 +323,26 @@ mod tests {
         assert_eq!(removed, ["vedette-20260301T031700Z.backup", "vedette-20260302T031700Z.backup"]);
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 3 + others.len());
         assert!(remove_old(folder.path(), &new, 14).unwrap().is_empty());
+    }
+
+    #[test]
+    fn encrypted_backups_count_and_the_latest_is_the_last_written() {
+        let folder = tempfile::tempdir().unwrap();
+        let names = [
+            "vedette-20290301T031700Z.backup",
+            "vedette-20260301T031700Z.backup.age",
+            "vedette-20260302T031700Z.backup.age",
+            "notes",
+        ];
+        for (second, name) in (1..).zip(names) {
+            let written_at = std::time::UNIX_EPOCH + std::time::Duration::from_secs(second);
+            File::create(folder.path().join(name)).unwrap().set_modified(written_at).unwrap();
+        }
+
+        let latest = latest_backup(folder.path()).unwrap().unwrap();
+
+        assert_eq!(latest, folder.path().join(names[2]));
+        assert_eq!(remove_old(folder.path(), &latest, 1).unwrap(), [names[1]]);
     }
 
     #[test]

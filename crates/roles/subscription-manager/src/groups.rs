@@ -5,6 +5,7 @@ pub(crate) mod api_link;
 pub(crate) mod catalogue_link;
 pub(crate) mod documents;
 pub(crate) mod driver;
+pub(crate) mod inventory;
 pub(crate) mod restore;
 pub(crate) mod ruled_domains;
 pub(crate) mod splits;

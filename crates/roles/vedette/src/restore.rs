@@ -1,17 +1,21 @@
 //! `vedette restore`: creates a new cluster from a backup or a survivor's data folder, by writing the data folder of its first manager.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context, bail};
-use cluster::{BackupPart, Founded, Founder, GroupStart};
+use anyhow::{Context, anyhow, bail};
+use cluster::{BackupBegin, BackupPart, Founded, Founder, GroupStart, RestorePurpose};
+use ctl::backup_encryption::decrypt;
 use ctl::backup_progress::{Progress, Seen, size};
-use ctl::span;
-use subscription_manager::GroupConverter;
+use ctl::{printable, span};
+use subscription_manager::{BackupInventory, GroupConverter};
 
 use crate::config::home;
+
+/// The number of valid tokens that the report names.
+const MAX_NAMES: usize = 20;
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -21,10 +25,11 @@ Examples:
   vedette restore vedette.backup --data ./data/manager-1       for `vedette up --data ./data`
   vedette restore /var/lib/vedette --data /var/lib/vedette     this manager's disk is the only one left
   vedette restore /mnt/old-disk --data /var/lib/vedette        the same from another folder, which is only read
+  vedette restore vedette.backup.age --identity backup.key --drill --data ./drill/manager-1 --name manager-1
 
-First stop all remaining processes of the lost cluster. Then start the manager of this folder with its usual configuration and the
-`secret` of the lost cluster, with which phones can continue their dialogs (`vedette up` stores it in DIR/up.toml). Start the other
-managers with empty data folders; they join. Restart the dispatchers.")]
+Except for a drill, first stop all remaining processes of the lost cluster. Then start the manager of this folder with its
+usual configuration and the `secret` of the lost cluster, with which phones can continue their dialogs (`vedette up` stores it in
+DIR/up.toml). Start the other managers with empty data folders; they join. Restart the dispatchers.")]
 pub struct Args {
     /// The file written by `vedette ctl backup`, or the data folder of a stopped manager; - reads standard input
     #[arg(value_name = "FILE|FOLDER", value_parser = home::flag())]
@@ -38,6 +43,18 @@ pub struct Args {
     /// Accept a DIR with files, and move them to its folder quarantine-N at the end [default if DIR is FOLDER]
     #[arg(long)]
     replace: bool,
+    /// Make a copy for a rehearsal: production ignores it, and it never has an effect outside
+    #[arg(long)]
+    drill: bool,
+    #[command(flatten)]
+    identities: Identities,
+}
+
+#[derive(clap::Args)]
+pub struct Identities {
+    /// The private key of an encrypted backup, as `age-keygen` wrote it; may be repeated
+    #[arg(long, value_name = "FILE", value_parser = home::flag())]
+    identity: Vec<PathBuf>,
 }
 
 pub fn run(args: &Args) -> anyhow::Result<()> {
@@ -45,9 +62,12 @@ pub fn run(args: &Args) -> anyhow::Result<()> {
         let own = args.data.join(args.name.as_deref().unwrap_or("manager-1"));
         bail!("{} is the folder of `vedette up`: write --data {}", args.data.display(), own.display());
     }
-    let source = args.file.display().to_string();
-    let (mut seen, mut progress) = (Seen::default(), Progress::default());
-    let founder = Founder { data: &args.data, replace: args.replace, name: args.name.as_deref(), now: now() };
+    let source = name_of(&args.file);
+    let mut seen = Seen::default();
+    let mut progress = Progress::default();
+    let purpose = if args.drill { RestorePurpose::Drill } else { RestorePurpose::Recovery };
+    let founder =
+        Founder { data: &args.data, replace: args.replace, name: args.name.as_deref(), now: now(), purpose };
     let mut converter = GroupConverter::default();
     let convert = |lost, start: &GroupStart<'_>| converter.convert(lost, start);
     let watch = |part: &BackupPart| {
@@ -57,26 +77,77 @@ pub fn run(args: &Args) -> anyhow::Result<()> {
     let founded = if args.file.is_dir() {
         cluster::restore_folder(&args.file, founder, convert, watch)
     } else {
-        let backup = open(&args.file).with_context(|| format!("cannot read {source}"))?;
-        cluster::restore(backup, founder, convert, watch)
+        cluster::restore(args.identities.open(&args.file)?, founder, convert, watch)
     };
     drop(progress);
     let mut founded = founded.with_context(|| format!("cannot restore {source}"))?;
     let lacks = &mut founded.backup.lacks;
     lacks.extend(converter.lack().map(str::to_owned));
     lacks.dedup();
-    print!("{}", report(&founded, &seen, &args.data, founder.now));
+    let later =
+        if args.drill || args.file == args.data { None } else { later_state(&founded, &converter.inventory) };
+    let undone = undone(&founded, &converter.inventory, later.as_ref(), founder.now);
+    print!("{}", report(&founded, &seen, &undone, &args.data, founder.now));
     Ok(())
 }
 
-fn open(file: &Path) -> io::Result<Box<dyn Read>> {
-    Ok(match file == Path::new("-") {
-        true => Box::new(io::stdin()),
-        false => Box::new(File::open(file)?),
-    })
+impl Identities {
+    /// Returns the plain bytes of a backup in a file or on standard input.
+    pub fn open(&self, file: &Path) -> anyhow::Result<Box<dyn Read>> {
+        let opened = if file != Path::new("-") {
+            File::open(file).map_err(|error| error.to_string()).and_then(|file| decrypt(file, &self.identity))
+        } else if io::stdin().is_terminal() {
+            Err("standard input is a terminal: write a file name, or redirect the input".to_owned())
+        } else {
+            decrypt(io::stdin(), &self.identity)
+        };
+        opened.map_err(|reason| anyhow!("cannot read {}: {reason}", name_of(file)))
+    }
 }
 
-fn report(founded: &Founded, seen: &Seen, data: &Path, now: u64) -> String {
+pub fn name_of(file: &Path) -> String {
+    if file == Path::new("-") { "the backup".to_owned() } else { file.display().to_string() }
+}
+
+/// Describes the changes that the restore undoes.
+fn undone(
+    founded: &Founded,
+    restored: &BackupInventory,
+    later: Option<&BackupInventory>,
+    now: u64,
+) -> String {
+    let mut text = format!(
+        "This undoes every change after {}: revoked tokens, ended sessions and former passwords work again, and erased people and \
+         deleted histories are back. Repeat those revocations and erasures.\n",
+        ctl::taken_at(&founded.backup)
+    );
+    let tokens = restored.tokens_missing_in(&BackupInventory::default(), now);
+    if !tokens.is_empty() {
+        let first = printable(&tokens[..tokens.len().min(MAX_NAMES)].join(", "));
+        let more = if tokens.len() > MAX_NAMES { ", ...; `vedette ctl token` lists all" } else { "" };
+        text += &format!("  Valid tokens ({}): {first}{more}\n", tokens.len());
+    }
+    // These lists are not cut, because no other command prints them.
+    if let Some(later) = later {
+        for name in restored.tokens_missing_in(later, now) {
+            text += &format!("  Revoked, and valid again: the token {}\n", printable(&name));
+        }
+        for address in restored.people_missing_in(later) {
+            text += &format!("  Erased, and back again: {}\n", printable(&address));
+        }
+    }
+    text
+}
+
+/// Returns the contents of the replaced files, if they can be read and have a later state of the same cluster.
+fn later_state(founded: &Founded, restored: &BackupInventory) -> Option<BackupInventory> {
+    let mut inventory = BackupInventory::default();
+    let replaced = cluster::read_survivor(founded.set_aside.as_ref()?, |group| inventory.read(group)).ok()?;
+    let is_related = replaced.topology.cluster.is_related_to(founded.cluster);
+    (is_related && inventory.is_later_than(restored)).then_some(inventory)
+}
+
+fn report(founded: &Founded, seen: &Seen, undone: &str, data: &Path, now: u64) -> String {
     let Founded { cluster, name, backup, has_history, set_aside } = founded;
     let age = span(now.saturating_sub(backup.taken_at) / 1000);
     let others =
@@ -96,15 +167,40 @@ fn report(founded: &Founded, seen: &Seen, data: &Path, now: u64) -> String {
             folder.display()
         );
     }
+    let data = data.display();
+    let steps = if cluster.is_drill() {
+        format!(
+            "It is a drill: production ignores it, and it contacts no connector, PBX, peer or calendar. It has none of the subscriptions and \
+             registrations of production's phones.\n\n  \
+             1. Start {name} with `manager.data` = {data} and addresses of its own, or `vedette up` on the folder above.\n  \
+             2. Give its dispatcher, API server and `ctl` only that manager: with production's addresses they work on production.\n"
+        )
+    } else {
+        format!(
+            "{undone}{}\n  \
+             1. Start {name} with `manager.data` = {data} and the `secret` of the lost cluster.\n  \
+             2. Start {others}; they join. Empty data folders always work; docs/recovery.md says when the old ones do.\n  \
+             3. Restart the dispatchers.\n",
+            effects_outside(backup)
+        )
+    };
     format!(
-        "Restored {} of cluster {}, as it was {age} ago, for the new cluster {cluster}.\n{notes}\n  \
-         1. Start {name} with `manager.data` = {} and the `secret` of the lost cluster.\n  \
-         2. Start {others}; they join. Empty data folders always work; docs/recovery.md says when the old ones do.\n  \
-         3. Restart the dispatchers.\n",
+        "Restored {} of cluster {}, as it was {age} ago, for the new cluster {cluster}.\n{notes}{steps}",
         size(seen.bytes + seen.record_bytes),
         backup.topology.cluster,
-        data.display(),
     )
+}
+
+fn effects_outside(backup: &BackupBegin) -> String {
+    const REAL: &str = "The new cluster replaces the old one, and contacts the real connectors, PBXs and peers; for a rehearsal use --drill.";
+    const HELD: &str = "it has no effect outside until `vedette ctl hold release`.";
+    if backup.topology.is_held {
+        format!("The new cluster is held as the old one was: {HELD}\n")
+    } else if backup.secrets.is_empty() {
+        format!("{REAL}\n")
+    } else {
+        format!("{REAL}\nUnder another `secret` {HELD}\n")
+    }
 }
 
 pub fn now() -> u64 {

@@ -17,7 +17,7 @@ impl Cluster {
             Cluster { topology: Topology::default(), silent: [].into(), away: [].into(), zones };
         let members = (1..=members).map(|node| (NodeId(node), cluster.member(node))).collect();
         let slots = SlotTable::round_robin(groups);
-        cluster.apply(TopologyChange::Bootstrapped { cluster: ClusterId(1), slots, members });
+        cluster.apply(TopologyChange::Bootstrapped { cluster: ClusterId(1), slots, members, is_held: false });
         cluster.apply(TopologyChange::CopiesSet(3));
         cluster
     }

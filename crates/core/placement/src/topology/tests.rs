@@ -6,6 +6,7 @@ fn a_cluster_is_bootstrapped_once() {
     let before = topology.clone();
 
     let again = TopologyChange::Bootstrapped {
+        is_held: false,
         cluster: ClusterId(8),
         slots: SlotTable::round_robin(4),
         members: BTreeMap::from([(NodeId(9), member("z"))]),
@@ -347,7 +348,12 @@ fn withdrawn(seen: u64, node: u64, withdrawal: Option<Withdrawal>) -> TopologyCh
 
 fn bootstrap(members: &[(u64, &str)]) -> TopologyChange {
     let members = members.iter().map(|(id, name)| (NodeId(*id), member(name))).collect();
-    TopologyChange::Bootstrapped { cluster: ClusterId(7), slots: SlotTable::round_robin(1), members }
+    TopologyChange::Bootstrapped {
+        cluster: ClusterId(7),
+        slots: SlotTable::round_robin(1),
+        members,
+        is_held: false,
+    }
 }
 
 fn replace(seen: u64, old: u64, new: u64, name: &str) -> TopologyChange {

@@ -69,7 +69,7 @@ impl StoredDocuments {
         self.messages().map(|(_, message)| message.document.len()).sum()
     }
 
-    fn messages(&self) -> impl Iterator<Item = (&str, &StoredDocument)> {
+    pub fn messages(&self) -> impl Iterator<Item = (&str, &StoredDocument)> {
         self.iter().filter(|(name, _)| is_message(name))
     }
 

@@ -4,12 +4,17 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::Context;
+use bytes::Bytes;
 use cluster::{GroupStart, LostGroup, SnapshotChunks};
-use history::{AppliedRange, HistoryLimits, Store};
+use history::{AppliedRange, HistoryLimits, SourceChange, Store};
 use presence::position::Position;
 use presence::time::Timestamp;
 use presence_agent::shard::{Effect, Founding, Shard};
+use prost::Message;
+use proto::v1::SnapshotChunk;
+use proto::v1::snapshot_chunk::Kind;
 
+use crate::groups::inventory::BackupInventory;
 use crate::history::writer::change;
 
 /// What a backup lacks if the history has gaps.
@@ -21,6 +26,8 @@ const DAMAGED: &str = "the journal of its record of changes is damaged, so recen
 /// Converts the groups of one restore.
 #[derive(Default)]
 pub struct GroupConverter {
+    /// Of the groups so far.
+    pub inventory: BackupInventory,
     /// Opened with the first group, if the backup has a history.
     store: Option<Store>,
     has_gaps: bool,
@@ -33,25 +40,9 @@ pub struct GroupConverter {
 impl GroupConverter {
     /// Returns the state of the group in the new cluster. Blocks.
     pub fn convert(&mut self, lost: LostGroup, start: &GroupStart<'_>) -> anyhow::Result<SnapshotChunks> {
-        let LostGroup { id, index, chunks, entries, moved } = lost;
-        let mut shard = if chunks.is_empty() { Shard::default() } else { Shard::restore(chunks, index)? };
-        let mut changes = Vec::new();
-        for (entry, split) in entries {
-            let commands = entry.commands.into_iter().map(|submitted| submitted.command);
-            for effect in shard.replay(
-                entry.index,
-                entry.term,
-                Timestamp(entry.stamp.log),
-                entry.stamp.calendar,
-                commands,
-            )? {
-                if let Effect::Recorded(key, entry) = effect {
-                    changes.push(change(&key, &entry, id.0));
-                }
-            }
-            split.iter().for_each(|split| shard.forget_slots(split.moves()));
-        }
-        shard.forget_slots(moved);
+        let LostGroup { id, index, .. } = lost;
+        let (shard, changes) = replay(lost)?;
+        self.inventory.add(&shard);
         if let Some(folder) = start.record {
             let deleted = shard.deleted_histories().into_iter().map(|(key, at)| (key.as_str().into(), at.0));
             let upto = Position::last_of(start.index).0;
@@ -64,7 +55,11 @@ impl GroupConverter {
         let GroupStart { founder, index, founded_at, since_backup, restores, .. } = *start;
         let founding = Founding { founder, index, at: founded_at, since_backup, restores };
         let carry_over = move |chunk| founding.carry_over(chunk).expect("the shard has encoded this chunk");
-        Ok(Box::new(shard.snapshot().chunks().map(carry_over)))
+        let chunks = shard.snapshot().chunks().map(carry_over);
+        if start.cluster.is_drill() && !start.lost.is_drill() {
+            return Ok(Box::new(chunks.map(without_phones)));
+        }
+        Ok(Box::new(chunks))
     }
 
     /// Returns what the history lacks, for an operator.
@@ -84,4 +79,41 @@ impl GroupConverter {
         };
         Ok(self.store.insert(store))
     }
+}
+
+/// Returns the state of a group at the end of its log, and the changes that the log adds to the history.
+pub(super) fn replay(lost: LostGroup) -> anyhow::Result<(Shard, Vec<SourceChange>)> {
+    let LostGroup { id, index, chunks, entries, moved } = lost;
+    let mut shard = if chunks.is_empty() { Shard::default() } else { Shard::restore(chunks, index)? };
+    let mut changes = Vec::new();
+    for (entry, split) in entries {
+        let commands = entry.commands.into_iter().map(|submitted| submitted.command);
+        for effect in shard.replay(
+            entry.index,
+            entry.term,
+            Timestamp(entry.stamp.log),
+            entry.stamp.calendar,
+            commands,
+        )? {
+            if let Effect::Recorded(key, entry) = effect {
+                changes.push(change(&key, &entry, id.0));
+            }
+        }
+        split.iter().for_each(|split| shard.forget_slots(split.moves()));
+    }
+    shard.forget_slots(moved);
+    Ok((shard, changes))
+}
+
+/// Removes the subscriptions and bindings from a chunk. They are the only routes to production's phones, and the dispatcher of a drill
+/// could use those routes if it has production's secret.
+fn without_phones(chunk: Bytes) -> Bytes {
+    let mut chunk = SnapshotChunk::decode(chunk).expect("the shard has encoded this chunk");
+    if let Some(Kind::Slot(slot)) = &mut chunk.kind {
+        slot.subscriptions.clear();
+        for presentity in &mut slot.presentities {
+            presentity.bindings.clear();
+        }
+    }
+    chunk.encode_to_vec().into()
 }

@@ -23,8 +23,9 @@ const LARGE_TIMEOUT: Duration = Duration::from_secs(120);
 static LARGE_FILES: Semaphore = Semaphore::const_new(4);
 static PARSER: Semaphore = Semaphore::const_new(1);
 
+/// Reports the error of `client` as the result.
 pub async fn read_calendar(
-    client: Option<GuardedClient>,
+    client: Result<GuardedClient, &'static str>,
     order: Box<CalendarOrder>,
     driver: mpsc::Sender<Input>,
 ) {
@@ -37,8 +38,11 @@ pub async fn read_calendar(
     let _ = driver.send(Input::Agent(input)).await;
 }
 
-async fn read(client: Option<GuardedClient>, order: &CalendarOrder) -> Result<CalendarResult, String> {
-    let client = client.ok_or("this system trusts no CA")?;
+async fn read(
+    client: Result<GuardedClient, &'static str>,
+    order: &CalendarOrder,
+) -> Result<CalendarResult, String> {
+    let client = client?;
     let (fetched, _permit) = fetch(&client, order).await.map_err(|failure| match failure {
         RequestFailure::TooLong(max) => refusal(BadCalendar::TooLarge(max)),
         failure => failure.to_string(),

@@ -21,9 +21,10 @@ use proto::v1::{StoredSettings, UpstreamPbx};
 use sip::PbxKind;
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
-use tracing::warn;
+use tracing::{info, warn};
 
 use crate::compat::group_settings::GroupSettings;
+use crate::links::egress::Egress;
 use crate::metrics::UNMOVED_SLOTS;
 
 /// Clones share the entries.
@@ -31,10 +32,13 @@ use crate::metrics::UNMOVED_SLOTS;
 pub struct Integrations {
     pub connector_settings: Arc<Connectors>,
     pub pbx_settings: Arc<Pbxs>,
+    pub egress: Egress,
     /// Held during a change by an API client, so that two changes do not exceed a limit together.
     pub turn: Arc<tokio::sync::Mutex<()>>,
     sources: Arc<Mutex<Sources>>,
-    entries: watch::Sender<Arc<IntegrationEntries>>,
+    entries: Arc<Mutex<Arc<IntegrationEntries>>>,
+    /// The same entries; empty during a hold.
+    running: watch::Sender<Arc<IntegrationEntries>>,
 }
 
 #[derive(Clone, Default)]
@@ -83,13 +87,15 @@ const NEWER_RELEASE: &str = "a newer release stored it; finish the upgrade";
 const NEEDS_LEVEL_4: &str = "it needs level 4; finish the upgrade with `vedette ctl upgrade finish`";
 
 impl Integrations {
-    pub fn new(connectors: Connectors, pbxs: Pbxs) -> Integrations {
+    pub fn new(connectors: Connectors, pbxs: Pbxs, egress: Egress) -> Integrations {
         let integrations = Integrations {
             connector_settings: Arc::new(connectors),
             pbx_settings: Arc::new(pbxs),
             turn: Arc::default(),
             sources: Arc::default(),
-            entries: watch::Sender::default(),
+            egress,
+            entries: Arc::default(),
+            running: watch::Sender::default(),
         };
         integrations.change(|entries| {
             for (settings, connector) in integrations.connector_settings.iter() {
@@ -100,12 +106,29 @@ impl Integrations {
         integrations
     }
 
+    /// Returns all entries, to show and to edit. Contact only those of [`Self::running`].
     pub fn entries(&self) -> Arc<IntegrationEntries> {
-        self.entries.borrow().clone()
+        self.entries.lock().clone()
     }
 
+    pub fn running(&self) -> Arc<IntegrationEntries> {
+        self.running.borrow().clone()
+    }
+
+    /// Logs a hold, and starts the entries when it ends.
+    pub async fn start_after_hold(self) {
+        if let Some(hold) = self.egress.hold() {
+            warn!(reason = hold.reason(), remedy = hold.remedy(), "The cluster has no effect outside");
+            self.egress.clone().opened().await;
+            info!("The hold is released: connectors, PBXs, peers and calendars start");
+        }
+        // The hold may also have ended before this task began.
+        self.change(|_| {});
+    }
+
+    /// Follows the running entries.
     pub fn changes(&self) -> watch::Receiver<Arc<IntegrationEntries>> {
-        self.entries.subscribe()
+        self.running.subscribe()
     }
 
     pub fn set_catalogue(&self, catalogue: &Arc<CatalogueDocuments>) {
@@ -237,8 +260,11 @@ impl Integrations {
     }
 
     fn change(&self, change: impl FnOnce(&mut IntegrationEntries)) {
-        self.entries.send_modify(|entries| change(Arc::make_mut(entries)));
-        gauge!(PBXS).set(self.entries().pbxs.iter().count() as f64);
+        let mut entries = self.entries.lock();
+        change(Arc::make_mut(&mut *entries));
+        gauge!(PBXS).set(entries.pbxs.iter().count() as f64);
+        let running = if self.egress.hold().is_some() { Arc::default() } else { entries.clone() };
+        self.running.send_replace(running);
     }
 
     fn check_connector(&self, document: &[u8]) -> Result<Connector, String> {
@@ -416,7 +442,7 @@ pub mod tests {
         let domains = [("a.test".to_owned(), Vec::new())].into();
         let mut pbxs = Pbxs::new(domains, PbxLimits::default(), Resolver::default(), None);
         pbxs.add(pbx(r#"{"server": "127.0.0.1"}"#).settings()).unwrap();
-        let known = Integrations::new(Connectors::default(), pbxs);
+        let known = Integrations::new(Connectors::default(), pbxs, Egress::open());
 
         store(&known, facts::pbx_key("a.test"), Fact::Pbx, &pbx(r#"{"server": "127.0.0.2"}"#).document());
 
@@ -429,7 +455,7 @@ pub mod tests {
         let sent = br#"{"server": "127.0.0.1", "upstream": true, "domains": ["*"]}"#;
         let mut pbxs = Pbxs::clone(&known(&[]).pbx_settings);
         pbxs.add(StoredPbx::new("a.test", sent, None, PbxAuthor::Operator).unwrap().settings()).unwrap();
-        let known = Integrations::new(Connectors::default(), pbxs);
+        let known = Integrations::new(Connectors::default(), pbxs, Egress::open());
         known.raise_level(Level::THIRD);
         assert!(known.entries().upstreams().is_empty());
 
@@ -443,13 +469,39 @@ pub mod tests {
         assert_eq!(known.entries().pbx("b.test").unwrap().settings.domain, "a.test");
     }
 
+    #[tokio::test]
+    async fn during_a_hold_all_entries_are_listed_and_none_runs() {
+        let settings = known(&["of-settings"]);
+        let (egress, release) = Egress::held();
+        let known = Integrations::new(
+            Connectors::clone(&settings.connector_settings),
+            Pbxs::clone(&settings.pbx_settings),
+            egress,
+        );
+        let pbx = StoredPbx::new("a.test", br#"{"server": "127.0.0.1"}"#, None, PbxAuthor::Operator).unwrap();
+        let counts =
+            |entries: &IntegrationEntries| (entries.connectors.iter().count(), entries.pbxs.iter().count());
+
+        store_connector(&known, "stored", &webhook("stored", "https://api.test"));
+        store(&known, facts::pbx_key("a.test"), Fact::Pbx, &pbx.document());
+
+        assert_eq!(counts(&known.entries()), (2, 1));
+        assert_eq!(counts(&known.changes().borrow()), (0, 0));
+        tokio::join!(known.clone().start_after_hold(), async { release() });
+        assert_eq!(counts(&known.running()), (2, 1));
+    }
+
     pub fn known(in_settings: &[&str]) -> Integrations {
         let settings = in_settings.iter().map(|name| {
             StoredConnector::read(&webhook(name, "https://file.test")).unwrap().settings().unwrap()
         });
         let domains = [("a.test".to_owned(), Vec::new())].into();
         let pbxs = Pbxs::new(domains, PbxLimits::default(), Resolver::default(), None);
-        Integrations::new(Connectors::new(settings.collect(), NetworkAccess::default()).unwrap(), pbxs)
+        Integrations::new(
+            Connectors::new(settings.collect(), NetworkAccess::default()).unwrap(),
+            pbxs,
+            Egress::open(),
+        )
     }
 
     pub fn store_connector(known: &Integrations, name: &str, document: &[u8]) {

@@ -56,7 +56,15 @@ impl JobLink {
                 self.changes.mark_changed();
             }
             JobOutput::ReadCalendar(order) => {
-                let client = self.integrations.connector_settings.calendars().cloned();
+                let client = match self.integrations.egress.hold() {
+                    Some(hold) => Err(hold.reason()),
+                    None => self
+                        .integrations
+                        .connector_settings
+                        .calendars()
+                        .cloned()
+                        .ok_or("this system trusts no CA"),
+                };
                 tokio::spawn(read_calendar(client, order, driver.clone()));
             }
             JobOutput::Unmoved(settings) => self.integrations.set_unmoved(self.group.id(), *settings),

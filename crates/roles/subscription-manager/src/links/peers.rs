@@ -9,13 +9,14 @@ use tokio::sync::watch;
 use tracing::{info, warn};
 
 use crate::config::PeerServer;
+use crate::links::egress::Egress;
 use crate::metrics::{PEER_SUBSCRIPTIONS, PEER_UP};
 use crate::routing::demux::Demux;
 use crate::routing::input::Input;
 
 /// Passes the servers of a peer to the drivers whenever the servers or the groups change. The last servers stay while the DNS names
 /// no server.
-pub async fn keep_located(server: PeerServer, own_domain: String, demux: Demux) {
+pub async fn keep_located(server: PeerServer, own_domain: String, demux: Demux, egress: Egress) {
     let PeerServer { peer, destination, resolver, per_second } = server;
     let from = format!("sip:vedette@{own_domain}");
     let (located, mut service) =
@@ -41,7 +42,11 @@ pub async fn keep_located(server: PeerServer, own_domain: String, demux: Demux) 
             }
         }
     };
-    tokio::join!(resolver.follow(&destination, None, store), pass_on);
+    let locate = async {
+        egress.opened().await;
+        resolver.follow(&destination, None, store).await;
+    };
+    tokio::join!(locate, pass_on);
 }
 
 /// Sets the metrics of a peer, and logs that it is lost or answers.

@@ -145,6 +145,7 @@ impl Pbxs for PbxsService {
 
     async fn start_call(&self, request: Request<StartCallRequest>) -> Result<Response<CallStarted>, Status> {
         let api = self.link.api()?;
+        api.integrations.egress.check()?;
         let deadline =
             Instant::now() + time_left(&checked_write(&self.link, &request)?, api).unwrap_or_default();
         let StartCallRequest { user, number, is_pickup } = request.into_inner();

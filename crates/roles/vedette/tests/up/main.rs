@@ -6,6 +6,7 @@ mod calendars;
 mod command_line;
 mod connectors;
 mod documents;
+mod drills;
 mod hard_state;
 mod leavers;
 mod listeners;

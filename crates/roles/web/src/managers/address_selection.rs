@@ -28,12 +28,15 @@ pub fn select(seen: &[ObservedAddress<'_>], members: &[Member]) -> Vec<bool> {
 }
 
 /// Returns the cluster to use, of those whose managers answer. The `present` one stays while it answers, until it is restored. A cluster
-/// that was replaced by a restored one is never used again, because its writes would be lost.
+/// that was replaced by a restored one is never used again, because its writes would be lost. An API server never changes between a
+/// drill and a real cluster, and begins with the real cluster if both answer.
 pub fn select_cluster(present: Option<ClusterId>, answering: &[ClusterId]) -> Option<ClusterId> {
     let is_replaced =
         |cluster: ClusterId| answering.iter().chain(&present).any(|other| other.succeeds(cluster));
     let usable = answering.iter().copied().filter(|cluster| !is_replaced(*cluster));
-    usable.min_by_key(|cluster| Some(*cluster) != present).or(present)
+    let usable =
+        usable.filter(|cluster| present.is_none_or(|present| present.is_drill() == cluster.is_drill()));
+    usable.min_by_key(|cluster| (Some(*cluster) != present, cluster.is_drill())).or(present)
 }
 #[cfg(test)]
 mod tests {
@@ -43,6 +46,7 @@ mod tests {
     fn one_cluster_is_used_and_never_one_that_was_replaced() {
         let (lost, other) = (ClusterId(7 << 40), ClusterId(9 << 40));
         let (new, sibling) = (lost.successor(1), lost.successor(2));
+        let drill = ClusterId::of_drill(7);
 
         for (present, answering, used) in [
             (None, &[lost, new][..], new),
@@ -51,6 +55,10 @@ mod tests {
             (Some(new), &[sibling, new], new),
             (Some(new), &[], new),
             (Some(new), &[other], other),
+            (None, &[drill, new], new),
+            (None, &[drill], drill),
+            (Some(new), &[drill], new),
+            (Some(drill), &[new], drill),
         ] {
             assert_eq!(select_cluster(present, answering), Some(used), "{present:?} {answering:?}");
         }

@@ -41,6 +41,7 @@ const PROPOSAL_TIME: Duration = Duration::from_millis(700);
 impl PbxChecker {
     pub async fn check(&self, link: &ApiLink, pbx: Arc<CheckedPbx>) -> Result<v1::PbxCheck, Status> {
         let api = link.api()?;
+        api.integrations.egress.check()?;
         let Ok(_running) = self.running.try_acquire() else {
             counter!(FULL, "bound" => "pbx_checks").increment(1);
             let error = format!("{MAX_RUNNING} checks of PBXs are running");
@@ -101,6 +102,9 @@ impl PbxChecker {
     }
 
     async fn find_server(&self, api: &Api, pbx: &CheckedPbx) -> Result<(RemoteServer, PbxResponse), String> {
+        if let Some(hold) = api.integrations.egress.hold() {
+            return Err(hold.to_string());
+        }
         let destination = pbx.server.as_ref().ok_or("`server` is missing")?;
         let resolved = api.integrations.pbx_settings.resolver.resolve(destination, pbx.guard.as_ref()).await;
         if resolved.servers.is_empty() {

@@ -28,7 +28,7 @@ pub fn follow(api: &Api) -> BoxStream<'static, Result<AddedDomains, Status>> {
         let added = AddedDomains {
             version: served.catalogue.version(),
             domains: served.domains()[served.configured().domains.len()..].to_vec(),
-            pbxs: integrations.entries().upstreams(),
+            pbxs: integrations.running().upstreams(),
         };
         if sent.as_ref().is_some_and(|sent| sent.domains == added.domains && sent.pbxs == added.pbxs) {
             return None;
