@@ -5,6 +5,7 @@
 //! | `keeper` | applies that log, and publishes the topology on this node |
 //! | `members`, `member_sync` | add, drain and remove members; make the voters of each group follow |
 //! | `discovery_service` | tells other nodes who this node is, and admits new members |
+//! | `hold` | releases a cluster that was restored under another secret |
 //! | `splits`, `moves` | new groups, and the places of their replicas |
 //! | `clock_comparison` | reads the clocks of the members, reports wrong ones, and confirms the time |
 //! | `promotion` | whether a standby may found the next cluster |
@@ -13,6 +14,7 @@
 
 pub mod clock_comparison;
 pub mod discovery_service;
+pub mod hold;
 pub mod keeper;
 pub mod member_sync;
 pub mod members;

@@ -47,7 +47,10 @@ mod topology;
 
 pub use backup::contents::HistoryFile;
 pub use backup::format::{BackupBegin, BackupDecoder, BackupPart, BadBackup};
-pub use backup::restore::{Founded, Founder, GroupStart, LostGroup, NotRestored, restore, restore_folder};
+pub use backup::reading::{LostGroup, read_backup, read_survivor};
+pub use backup::restore::{
+    Founded, Founder, GroupStart, NotRestored, RestorePurpose, restore, restore_folder,
+};
 pub use backup::take::{BackupInProgress, BackupOrder, Backups};
 pub use clocks::Stamp;
 pub use config::{
@@ -55,6 +58,7 @@ pub use config::{
     Spread,
 };
 pub use control::clock_comparison::{ClockReport, Clocks, NotConfirmed};
+pub use control::hold::NotReleased;
 pub use control::members::{MemberState, MemberStatus, Members, MembersStatus};
 pub use control::promotion::NotPromoted;
 pub use control::splits::{NotSplit, Splits};

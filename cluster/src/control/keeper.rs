@@ -198,7 +198,7 @@ impl TopologyKeeper {
             let mut members = published.members.clone();
             // The initial topology may have an older address of this node; after a restore it has none.
             members.insert(self.group.node(), self.local.topology_entry());
-            TopologyChange::Bootstrapped { cluster, slots, members }
+            TopologyChange::Bootstrapped { cluster, slots, members, is_held: published.is_held }
         } else {
             let node = self.group.node();
             let member = self.local.topology_entry();

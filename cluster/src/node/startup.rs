@@ -299,6 +299,7 @@ fn read_folder(config: &NodeConfig) -> Result<OpenedFolder, StartError> {
     if topology.cluster != cluster {
         return Err(damaged("it belongs to another cluster").into());
     }
+    let topology = topology.started_with(&config.secrets);
     Ok(OpenedFolder { identity, topology: Some(topology), was_reset: false })
 }
 

@@ -238,6 +238,7 @@ impl Host {
         self.kill(now);
         let (data, Parts { wall_error, history, state, .. }) = (self.folder.path(), &*self.machine.0);
         let founder = Founder {
+            purpose: crate::RestorePurpose::Recovery,
             data,
             replace: true,
             name: None,

@@ -72,6 +72,7 @@ pub fn record(topology: &Topology) -> v1::DirectoryRecord {
         gone: gone.collect(),
         withdrawn: withdrawn.collect(),
         barred: barred.collect(),
+        is_held: topology.is_held,
     }
 }
 
@@ -83,6 +84,7 @@ pub fn read_record(record: v1::DirectoryRecord) -> Result<Topology, BadRecord> {
     });
     Ok(Topology {
         cluster: ClusterId(state.cluster),
+        is_held: record.is_held,
         version: state.version,
         members_version: record.members_version,
         is_switching_sites: record.is_switching_sites,
@@ -129,9 +131,15 @@ fn read_parent(v1::GroupParent { group, parent }: v1::GroupParent) -> Result<(Gr
 
 pub fn change(change: &TopologyChange) -> Bytes {
     let kind = match change {
-        TopologyChange::Bootstrapped { cluster, slots: table, members: founders } => {
-            Kind::Born(v1::Born { cluster: cluster.0, slots: slots(table), members: members(founders) })
+        TopologyChange::Bootstrapped { cluster, slots: table, members: founders, is_held } => {
+            Kind::Born(v1::Born {
+                cluster: cluster.0,
+                slots: slots(table),
+                members: members(founders),
+                is_held: *is_held,
+            })
         }
+        TopologyChange::HoldReleased => Kind::HoldReleased(true),
         TopologyChange::NodeUp { node, member: details } => Kind::NodeUp(member(*node, details)),
         TopologyChange::MemberReplaced { seen, old, new, member: details } => {
             let member = Some(member(*new, details));
@@ -181,7 +189,9 @@ pub fn read_change(bytes: Bytes) -> Result<TopologyChange, BadRecord> {
             cluster: ClusterId(born.cluster),
             slots: read_slots(born.slots)?,
             members: read_members(born.members),
+            is_held: born.is_held,
         },
+        Kind::HoldReleased(_) => TopologyChange::HoldReleased,
         Kind::NodeUp(details) => {
             let (node, member) = read_member(details);
             TopologyChange::NodeUp { node, member }
@@ -270,6 +280,7 @@ mod tests {
     #[test]
     fn a_topology_is_decoded_as_it_was_encoded() {
         let topology = Topology {
+            is_held: true,
             version: 40,
             members_version: 30,
             is_switching_sites: true,
@@ -291,7 +302,9 @@ mod tests {
                 cluster: ClusterId(7),
                 slots: SlotTable::round_robin(2),
                 members: founders(),
+                is_held: true,
             },
+            TopologyChange::HoldReleased,
             TopologyChange::NodeUp { node, member: details.clone() },
             TopologyChange::MemberReplaced { seen, old: NodeId(1), new: node, member: details.clone() },
             TopologyChange::MemberAdded { seen, node, member: details },
@@ -313,7 +326,7 @@ mod tests {
 
         assert!(matches!(read_change(unknown), Err(BadRecord::UnknownKind)));
         assert!(matches!(read_change(Bytes::from_static(&[0xff])), Err(BadRecord::Bytes(_))));
-        let short = v1::Born { cluster: 7, slots: vec![1; 1023], members: vec![] };
+        let short = v1::Born { cluster: 7, slots: vec![1; 1023], members: vec![], is_held: false };
         let short = v1::DirectoryChange { kind: Some(Kind::Born(short)) }.encode_to_vec();
         assert!(matches!(read_change(short.into()), Err(BadRecord::Part("the slot table"))));
     }
