@@ -197,6 +197,7 @@ const USERS: &[(&str, &str)] = &[
         "crates/support/sheets/src/csv_file.rs crates/roles/web/src/api/csv.rs crates/roles/ctl/src/list_file.rs",
     ),
     ("calamine::", "crates/support/sheets/src/workbook.rs"),
+    ("use age::", "crates/roles/ctl/src/backup_encryption.rs"),
     ("argon2::", "crates/features/logins/src/passwords.rs"),
     ("jsonwebtoken::", "crates/features/logins/src/id_token.rs crates/features/logins/src/signatures.rs"),
     ("oauth2::", "crates/features/logins/src/providers.rs"),

@@ -4,6 +4,7 @@ pub(crate) mod billing;
 pub(crate) mod billing_codec;
 pub(crate) mod calendars;
 pub(crate) mod dispatchers;
+pub(crate) mod egress;
 pub(crate) mod integrations;
 pub(crate) mod jobs;
 pub(crate) mod managers;

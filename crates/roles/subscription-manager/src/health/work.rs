@@ -51,7 +51,9 @@ pub async fn collect(
         all.extend(connectors(&link, api).await);
         all.extend(pbxs(&link, api).await);
         all.extend(backups.work());
-        all.extend(calendars(&link, api).await);
+        if api.integrations.egress.hold().is_none() {
+            all.extend(calendars(&link, api).await);
+        }
         let all = Work::merged(all);
         gauges.show(&all, time);
         collected.send_replace(all);

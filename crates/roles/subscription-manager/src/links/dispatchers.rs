@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use crate::config::LinkLimits;
+use crate::links::egress::Egress;
 use crate::links::managers::note_dropped;
 use crate::links::pbx_client::AwaitedResponses;
 use crate::links::processes::SeenProcesses;
@@ -50,6 +51,7 @@ struct Shared {
     limits: LinkLimits,
     internal_tls: InternalTls,
     flow_key: Secret,
+    egress: Egress,
     demux: Demux,
     requests: Requests,
     awaited: AwaitedResponses,
@@ -172,7 +174,13 @@ const LINK_TIMEOUT: Duration = Duration::from_secs(2);
 const NOTIFY_PART: usize = 16;
 
 impl Links {
-    pub fn new(limits: LinkLimits, internal_tls: InternalTls, flow_key: Secret, demux: Demux) -> Links {
+    pub fn new(
+        limits: LinkLimits,
+        internal_tls: InternalTls,
+        flow_key: Secret,
+        demux: Demux,
+        egress: Egress,
+    ) -> Links {
         let table = Mutex::default();
         let next = AtomicU64::new(1);
         let requests = Requests::registered();
@@ -185,6 +193,7 @@ impl Links {
             limits,
             internal_tls,
             flow_key,
+            egress,
             demux,
             requests,
             awaited: AwaitedResponses::default(),
@@ -344,6 +353,10 @@ impl Links {
     }
 
     fn connect(&self, next_hop: SocketAddr, bytes: Bytes) {
+        if self.0.egress.hold().is_some() {
+            debug!(%next_hop, "A request is held back: its dispatcher may belong to production");
+            return;
+        }
         if self.0.table.lock().queues.len() >= self.0.limits.links {
             // The transaction repeats the request, and the dispatcher may have connected by then.
             counter!(FULL, "bound" => "links").increment(1);
@@ -559,7 +572,29 @@ mod tests {
     fn links(limits: LinkLimits, flow_key: &Secret) -> Links {
         // No driver reads the queue, so it must hold all pings of a test.
         let demux = Demux::with_one_group(64);
-        Links::new(limits, InternalTls::plain(), flow_key.clone(), demux)
+        Links::new(limits, InternalTls::plain(), flow_key.clone(), demux, Egress::open())
+    }
+
+    #[tokio::test]
+    async fn during_a_hold_no_connection_to_a_dispatcher_is_opened() {
+        let (egress, release) = Egress::held();
+        let key = Secret::new("lab");
+        let links = Links::new(
+            LinkLimits::default(),
+            InternalTls::plain(),
+            key.clone(),
+            Demux::with_one_group(1),
+            egress,
+        );
+        let production = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let connections_after_notify = || {
+            links.send(production.local_addr().unwrap(), notify(Transport::Udp, 0, &key));
+            links.0.table.lock().queues.len()
+        };
+
+        assert_eq!(connections_after_notify(), 0);
+        release();
+        assert_eq!(connections_after_notify(), 1);
     }
 
     #[tokio::test]

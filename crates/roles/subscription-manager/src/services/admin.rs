@@ -266,6 +266,17 @@ impl Admin for AdminService {
         Ok(Response::new(TimeConfirmed { groups: groups.iter().map(|group| group.0).collect(), group_count }))
     }
 
+    async fn release_hold(
+        &self,
+        _: Request<proto::v1::ReleaseHoldRequest>,
+    ) -> Result<Response<proto::v1::HoldReleased>, Status> {
+        self.link.api()?.members.release_hold().await.map_err(|reason| match reason {
+            cluster::NotReleased::Drill => Status::failed_precondition(reason.to_string()),
+            cluster::NotReleased::NotCommitted => Status::unavailable(reason.to_string()),
+        })?;
+        Ok(Response::new(proto::v1::HoldReleased {}))
+    }
+
     async fn upgrade(&self, _: Request<UpgradeRequest>) -> Result<Response<UpgradeStatus>, Status> {
         Ok(Response::new(codec::upgrade(self.controls.get()?.upgrade.status().await)))
     }
