@@ -25,8 +25,10 @@ pub fn has_majority(topology: &Topology, answers: &[Answer]) -> bool {
     most_voters_run && (most_standbys_run || !topology.is_switching_sites)
 }
 
-/// Returns the answers as if the members of lost clusters were silent. `own`: the cluster of this node.
+/// Returns the answers as if the members of lost clusters were silent, and as if a drill and a real cluster did not reach each other. `own`: the
+/// cluster of this node.
 pub fn without_lost(answers: &[Answer], own: Option<ClusterId>) -> Vec<Answer> {
+    let answers = &of_own_kind(answers, own);
     let is_lost = |cluster: &ClusterId| {
         Some(*cluster) != own
             && (own.is_some_and(|own| own.succeeds(*cluster)) || successor(*cluster, answers).is_some())
@@ -40,9 +42,51 @@ pub fn without_lost(answers: &[Answer], own: Option<ClusterId>) -> Vec<Answer> {
     answers.iter().map(silenced).collect()
 }
 
+/// A drill may have the names, addresses and secret of production in its settings. A node without a cluster joins a drill only if no real
+/// cluster answers.
+fn of_own_kind(answers: &[Answer], own: Option<ClusterId>) -> Vec<Answer> {
+    let cluster_of = |answer: &Answer| answer.expected().and_then(NodeInfo::cluster);
+    let is_drill = match own {
+        Some(own) => own.is_drill(),
+        None => answers.iter().filter_map(cluster_of).all(ClusterId::is_drill),
+    };
+    let reason = if is_drill { "it does not belong to this drill" } else { "it belongs to a drill" };
+    let silenced = |answer: &Answer| match cluster_of(answer) {
+        Some(theirs) if theirs.is_drill() != is_drill => {
+            Answer { info: Err(reason.to_owned()), ..answer.clone() }
+        }
+        _ => answer.clone(),
+    };
+    answers.iter().map(silenced).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::membership::bootstrap::tests::{answer_of, node};
+
+    #[test]
+    fn a_drill_and_production_ignore_each_other_and_a_new_node_prefers_production() {
+        let drill = ClusterId::of_drill(7);
+        let answers = [("drill", drill), ("production", ClusterId(7))].map(|(name, cluster)| {
+            answer_of(&NodeInfo {
+                topology: Some(Topology { cluster, ..Topology::default() }),
+                ..node(name, 1)
+            })
+        });
+        let counted = |answers: &[Answer], own| -> Vec<String> {
+            without_lost(answers, own)
+                .iter()
+                .filter_map(Answer::expected)
+                .map(|info| info.name.clone())
+                .collect()
+        };
+
+        assert_eq!(counted(&answers, Some(drill)), ["drill"]);
+        assert_eq!(counted(&answers, Some(ClusterId(7))), ["production"]);
+        assert_eq!(counted(&answers, None), ["production"]);
+        assert_eq!(counted(&answers[..1], None), ["drill"]);
+    }
 
     #[test]
     fn a_restored_cluster_succeeds_all_that_it_came_from_and_no_other() {

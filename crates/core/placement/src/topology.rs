@@ -35,6 +35,8 @@ use crate::{ClusterId, GroupId, NodeId, Slot, SlotTable, Split};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topology {
     pub cluster: ClusterId,
+    /// The cluster was restored under another secret, and is not released yet; see [`Topology::hold`]. Always false below level 4.
+    pub is_held: bool,
     /// The log position of the last change; 0 before the bootstrap.
     pub version: u64,
     /// The log position of the last change of the set of members.
@@ -101,7 +103,10 @@ pub enum TopologyChange {
         cluster: ClusterId,
         slots: SlotTable,
         members: BTreeMap<NodeId, Member>,
+        is_held: bool,
     },
+    /// Proposed only in a held cluster.
+    HoldReleased,
     NodeUp {
         node: NodeId,
         member: Member,
@@ -254,6 +259,7 @@ impl Topology {
         let level = lowest_level(&members);
         Topology {
             cluster,
+            is_held: false,
             version: 0,
             members_version: 0,
             level,
@@ -349,8 +355,10 @@ impl Topology {
     pub fn apply(&mut self, position: u64, change: TopologyChange) -> Result<(), ChangeRefused> {
         let before = self.clone();
         match change {
-            TopologyChange::Bootstrapped { cluster, slots, members } => {
-                return self.bootstrap(position, cluster, slots, members);
+            TopologyChange::Bootstrapped { cluster, slots, members, is_held } => {
+                self.bootstrap(position, cluster, slots, members)?;
+                self.is_held = is_held;
+                return Ok(());
             }
             _ if !self.is_bootstrapped() => return Err(ChangeRefused::NotBootstrapped),
             TopologyChange::MemberReplaced { .. }
@@ -385,6 +393,10 @@ impl Topology {
                 Some(split) if split.child == child => self.end_split(),
                 _ => return Err(ChangeRefused::OutdatedSplit),
             },
+            TopologyChange::HoldReleased => {
+                self.is_held = false;
+                self.version = position;
+            }
             TopologyChange::CopiesSet(copies) => self.set_copies(copies)?,
             TopologyChange::GroupPlaced { version, .. } if version != self.version => {
                 return Err(ChangeRefused::Overtaken);

@@ -7,6 +7,7 @@
 mod audit;
 mod auth;
 mod backup;
+pub mod backup_encryption;
 pub mod backup_progress;
 mod calendar;
 mod calls;
@@ -16,6 +17,7 @@ mod connectors;
 mod failure;
 mod group;
 mod history;
+mod hold;
 mod list_file;
 mod member;
 mod names;
@@ -42,6 +44,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+pub use backup::{latest_backup, taken_at};
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::error::{ContextKind, ContextValue};
 use client::Client;
@@ -51,6 +54,7 @@ use http_api::json;
 use http_api::query::PresenceQuery;
 use http_api::routes;
 use serde::Serialize;
+pub use table::printable;
 pub use token::token_file;
 pub use view::span;
 
@@ -295,6 +299,17 @@ Examples:
 
 Exits with 0 if the service answers and tells phones to use the same address; otherwise it prints one line with the problem.")]
     Probe(probe::Args),
+    /// Release a cluster that was restored under another secret
+    #[command(
+        arg_required_else_help = false,
+        after_help = "\
+Example:
+  vedette ctl hold release     only if this cluster replaces production; `vedette ctl status` shows whether it is held"
+    )]
+    Hold {
+        #[command(subcommand)]
+        step: hold::Step,
+    },
     /// Write a backup of the cluster, from which `vedette restore` creates a new one
     Backup(backup::Args),
     /// Write one archive for a bug report, with the state of all processes and no secrets
@@ -473,6 +488,7 @@ async fn perform(
         Command::Group { step } => group::run(client, step, as_json, out).await,
         Command::Member { step } => member::run(client, step, as_json, out).await,
         Command::Site { step } => site::run(client, step, as_json, out).await,
+        Command::Hold { step } => hold::run(client, step, as_json, out).await,
         Command::Clock { step } => clock::run(client, step, as_json, out).await,
         Command::Upgrade { step } => upgrade::run(client, step, as_json, out).await,
         Command::Probe(args) => answer(out, as_json, &probe::run(&args).await?, ToString::to_string),

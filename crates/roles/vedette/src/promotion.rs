@@ -7,7 +7,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use anyhow::Context;
-use cluster::{Founder, GroupStart};
+use cluster::{Founder, GroupStart, RestorePurpose};
 use subscription_manager::GroupConverter;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -49,7 +49,13 @@ pub async fn found_cluster(data: PathBuf) -> anyhow::Result<()> {
         if let Err(error) = fs::write(data.join(UNFINISHED), "") {
             warn!(%error, "Cannot mark the promotion, so it would not continue after a failure");
         }
-        let founder = Founder { data: &data, replace: true, name: None, now: restore::now() };
+        let founder = Founder {
+            data: &data,
+            replace: true,
+            name: None,
+            now: restore::now(),
+            purpose: RestorePurpose::Recovery,
+        };
         let mut converter = GroupConverter::default();
         let convert = |lost, start: &GroupStart<'_>| converter.convert(lost, start);
         let founded = cluster::restore_folder(&data, founder, convert, |_| {})?;

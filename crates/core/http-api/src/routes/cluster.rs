@@ -112,6 +112,14 @@ routes! {
         returns(200, "The cluster's new level; the present one if no member supports more.");
     }
 
+    /// Release a cluster that was restored under another secret
+    ///
+    /// Its connectors, PBXs, peers and calendars start. Refused with 409 for a drill. Repeating it is harmless.
+    RELEASE_HOLD: Delete "/v1/hold" {
+        performs(op::ReleaseHold::INFO);
+        returns(204, "The cluster is not held.");
+    }
+
     /// A backup of the cluster
     ///
     /// One file from which `vedette restore` founds a new cluster. It holds every change that was acknowledged before, and

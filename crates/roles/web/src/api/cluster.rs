@@ -58,6 +58,12 @@ pub async fn finish_upgrade(service: Shared, caller: Caller) -> Reply<json::Upgr
     Ok(Json(service.cluster.finish_upgrade(&caller).await?.into()))
 }
 
+pub async fn release_hold(service: Shared, caller: Caller) -> Result<StatusCode, ApiError> {
+    service.cluster.release_hold(&caller).await?;
+    service.audit.note_later(&caller, "hold released", None);
+    Ok(StatusCode::NO_CONTENT)
+}
+
 pub async fn confirm_time(
     service: Shared,
     caller: Caller,

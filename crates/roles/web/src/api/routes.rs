@@ -82,6 +82,7 @@ pub fn all() -> Vec<BoundRoute> {
         bind(routes::CONFIRM_TIME, cluster::confirm_time),
         bind(routes::UPGRADE, cluster::upgrade),
         bind(routes::FINISH_UPGRADE, cluster::finish_upgrade),
+        bind(routes::RELEASE_HOLD, cluster::release_hold),
         bind(routes::BACKUP, cluster::backup),
         bind(routes::SUPPORT, support::support),
         bind(routes::INDEX, description::index),

@@ -138,6 +138,19 @@ impl ClusterApi {
         })
     }
 
+    pub async fn release_hold(&self, caller: &Caller) -> Result<(), ApiError> {
+        let request = self.gate.admit::<op::ReleaseHold>(caller, v1::ReleaseHoldRequest {}).await?;
+        match self.managers.perform::<op::ReleaseHold>(caller, request).await {
+            Ok(_) => Ok(()),
+            Err(status) if status.code() == Code::FailedPrecondition => Err(ApiError::new(
+                StatusCode::CONFLICT,
+                status.message(),
+                placement::ClusterHold::Drill.remedy(),
+            )),
+            Err(status) => Err(status.into()),
+        }
+    }
+
     /// Sets all groups to the time of the managers' clocks, which must be about `time`.
     pub async fn confirm_time(&self, caller: &Caller, time: u64) -> Result<(), ApiError> {
         let request = self.gate.admit::<op::ConfirmTime>(caller, v1::ConfirmTimeRequest { time }).await?;
