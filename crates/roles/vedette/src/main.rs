@@ -1,5 +1,6 @@
 //! Vedette: a clustered SIP presence service. One binary, several roles.
 
+mod backup;
 mod build_info;
 mod check;
 mod config;
@@ -59,6 +60,8 @@ enum Command {
     Settings(show_settings::Args),
     /// Query and control a running cluster, watch a presentity, set a status
     Ctl(ctl::Args),
+    /// Check a backup without starting anything; `vedette ctl backup` writes one
+    Backup(backup::Args),
     /// Create a new cluster from a backup or from one manager's data folder, when the old one is lost
     Restore(restore::Args),
     /// Print the script that completes commands and flags in a shell
@@ -114,6 +117,7 @@ async fn run() -> ExitCode {
         Command::Check(args) => check::run(&args),
         Command::Settings(args) => show_settings::text(&args).and_then(|text| print(text.as_bytes())),
         Command::Restore(args) => restore::run(&args),
+        Command::Backup(args) => backup::run(&args).and_then(|report| print(report.as_bytes())),
         Command::Completions { shell } => print(&manual::completions(Cli::command(), shell)),
         Command::Manual => print(manual::page(Cli::command()).as_bytes()),
     };
