@@ -4,15 +4,24 @@ use std::fs;
 use std::sync::LazyLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use metrics::{describe_gauge, gauge};
+use metrics::{describe_counter, describe_gauge, gauge};
 use nix::sys::resource::{UsageWho, getrusage};
 
 use crate::{build_info, descriptors};
 
 /// Always 1. `level`: the highest feature level that this build supports.
 const BUILD_INFO: &str = "vedette_build_info";
+pub const RELOADS: &str = "vedette_settings_reloads_total";
+pub const SETTINGS_REFUSED: &str = "vedette_settings_refused";
+pub const AWAITING_RESTART: &str = "vedette_settings_awaiting_restart";
 
 pub fn describe() {
+    describe_counter!(
+        RELOADS,
+        "Readings of the settings after the start, by `outcome`: applied, unchanged or refused."
+    );
+    describe_gauge!(SETTINGS_REFUSED, "1 if the last reload was refused, so that older values are in force.");
+    describe_gauge!(AWAITING_RESTART, "Changed settings that take effect only at the next start.");
     describe_gauge!(
         BUILD_INFO,
         "Always 1. The `version` and `commit` of this build, and the highest cluster `level` that it supports."

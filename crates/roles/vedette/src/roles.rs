@@ -1,28 +1,27 @@
 //! Starts and stops each role as a process of its own.
 
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context, bail};
-use auth_adapter::AuthAdapter;
 use cluster::Members;
-use dispatcher::{Dispatcher, Listener, topology};
-use proxy::upstream::locate::Destination;
-use subscription_manager::Manager;
+use dispatcher::{Dispatcher, topology};
 use tokio::task::{JoinError, JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
-use web::health::{Ready, RenderMetrics};
+use web::health::Ready;
 
 use crate::config::{RoleArgs, Settings};
 use crate::kubernetes::Kubernetes;
-use crate::{build_info, promotion, shutdown, telemetry};
+use crate::own_upstreams::warn_of_own_upstreams;
+use crate::process::Process;
+use crate::{build_info, promotion, shutdown};
 
 /// openraft logs an error for each message to a node that does not answer; the crate `cluster` logs what is relevant.
 const LOG: &str = "info,openraft=off,sled=warn,h2=error";
 
 pub async fn dispatcher(args: RoleArgs) -> anyhow::Result<()> {
-    let (mut settings, metrics, shutdown) = start(&args)?;
+    let (mut settings, mut process, shutdown) = start(&args)?;
     let config = settings.connect_dispatcher().await?;
     cluster::check_releases(&settings.dispatcher.directory, &settings.internal_tls).await?;
     warn_if_exposed("dispatcher.inner", config.inner.bind, &settings);
@@ -31,9 +30,12 @@ pub async fn dispatcher(args: RoleArgs) -> anyhow::Result<()> {
     let refused =
         topology::secrets::refused(cluster.clone(), config.secret.ids(), config.internal_tls.clone());
     let drained = shutdown::after_drain(&shutdown, config.timings.drain.max(settings.http.drain_time()));
-    let dispatcher = Dispatcher::bind(config).await?;
+    let dispatcher = process.bind_dispatcher(config).await?;
     let ready = dispatcher_ready(&dispatcher);
-    let http = serve_http(&settings, Api::Beside, ready, metrics, &shutdown, &drained).await?;
+    let http = serve_http(&settings, Api::Beside, ready, &mut process, &drained).await?;
+    let members = cluster.clone();
+    process.attach_to(move || members.grpc_addresses(), &settings);
+    process.follow_settings(&settings, move || load_again(&args, Settings::dispatcher_config));
     let (http, stop) = stop_after(http, drained);
     info!(listen = ?dispatcher.listeners(), "The dispatcher is serving");
     tokio::select! {
@@ -45,7 +47,7 @@ pub async fn dispatcher(args: RoleArgs) -> anyhow::Result<()> {
 }
 
 pub async fn manager(args: RoleArgs) -> anyhow::Result<()> {
-    let (settings, metrics, shutdown) = start(&args)?;
+    let (settings, mut process, shutdown) = start(&args)?;
     let config = settings.manager_config()?;
     warn_if_exposed("manager.sip", config.sip, &settings);
     warn_if_exposed("manager.grpc", config.grpc, &settings);
@@ -54,10 +56,11 @@ pub async fn manager(args: RoleArgs) -> anyhow::Result<()> {
     let (kubernetes, data, stop) =
         (kubernetes.transpose()?, config.node.data.clone(), CancellationToken::new());
     promotion::resume(&data).await?;
-    let manager = Manager::bind(config).await?;
+    let manager = process.bind_manager(config).await?;
     let ready = without_warning(manager.ready());
     let (closed, program) = (CancellationToken::new(), std::env::current_exe());
-    let http = serve_http(&settings, Api::Needed, ready, metrics, &shutdown, &closed).await?;
+    let http = serve_http(&settings, Api::Needed, ready, &mut process, &closed).await?;
+    process.follow_settings(&settings, move || load_again(&args, Settings::manager_config));
     // Dispatchers need no notice, because they repeat a request at another manager.
     let drained = shutdown::after_drain(&shutdown, settings.http.drain_time());
     info!(name = own.name, "The manager is starting");
@@ -112,15 +115,16 @@ async fn leave_or_stop(
 }
 
 pub async fn auth(args: RoleArgs) -> anyhow::Result<()> {
-    let (settings, metrics, shutdown) = start(&args)?;
+    let (settings, mut process, shutdown) = start(&args)?;
     let config = settings.auth_config()?;
     let listen = config.listen;
     warn_if_exposed("auth.listen", listen, &settings);
-    let adapter = AuthAdapter::bind(config).await?;
+    let adapter = process.bind_auth(config).await?;
     let drain_time = shutdown::drain_time(settings.auth.drain_seconds, listen);
     let drained = shutdown::after_drain(&shutdown, drain_time.max(settings.http.drain_time()));
     let ready = without_warning(adapter.ready());
-    let http = serve_http(&settings, Api::Needed, ready, metrics, &shutdown, &drained).await?;
+    let http = serve_http(&settings, Api::Needed, ready, &mut process, &drained).await?;
+    process.follow_settings(&settings, move || load_again(&args, Settings::auth_config));
     info!(listen = %adapter.address(), "The auth-adapter is serving");
     let (http, stop) = stop_after(http, drained);
     adapter.serve(stop).await?;
@@ -129,19 +133,23 @@ pub async fn auth(args: RoleArgs) -> anyhow::Result<()> {
 
 /// Runs only the API, which is ready while a manager answers.
 pub async fn http(args: RoleArgs) -> anyhow::Result<()> {
-    let (settings, metrics, shutdown) = start(&args)?;
-    let listen = settings
-        .http
-        .listen
-        .context("`http.listen` is missing: set it to the address of the API, such as 127.0.0.1:8080")?;
+    let (settings, mut process, shutdown) = start(&args)?;
+    let listen = api_address(&settings)?;
     cluster::check_releases(&settings.http.managers, &settings.internal_tls).await?;
     let ready = shutdown::ready_until(&shutdown, without_warning(|| Ok(())));
-    let config =
-        web::ApiConfig { ready, metrics, draining: shutdown.clone(), ..settings.web_config(listen)? };
-    let web = web::Web::bind(config).await?;
+    let web = process.bind_api(web::ApiConfig { ready, ..settings.web_config(listen)? }).await?;
+    process.attach_to(web.manager_addresses(), &settings);
+    process.follow_settings(&settings, move || load_again(&args, api_address));
     info!(listen = %web.address(), "The HTTP and gRPC API is serving");
     web.serve(shutdown::after_drain(&shutdown, settings.http.drain_time())).await;
     Ok(())
+}
+
+fn api_address(settings: &Settings) -> anyhow::Result<SocketAddr> {
+    settings
+        .http
+        .listen
+        .context("`http.listen` is missing: set it to the address of the API, such as 127.0.0.1:8080")
 }
 
 /// Warns about an inner port that other hosts can use without a certificate.
@@ -154,55 +162,25 @@ fn warn_if_exposed(key: &str, address: SocketAddr, settings: &Settings) {
     }
 }
 
-/// Warns about each upstream that is the dispatcher itself. A task does this, so that the DNS does not delay the start.
-pub fn warn_of_own_upstreams(settings: &Settings, listeners: &[Listener]) {
-    let own = &settings.dispatcher;
-    let of_domains = own.upstreams.iter().map(|upstream| ("dispatcher.upstreams", &upstream.uri));
-    for (key, uri) in own.upstream.iter().map(|uri| ("dispatcher.upstream", uri)).chain(of_domains) {
-        let (uri, listeners) = (uri.clone(), listeners.to_vec());
-        tokio::spawn(async move {
-            if let Some(address) = own_address(&uri, &listeners).await {
-                warn!(
-                    "`{key}` is {uri:?}, and {address} is this dispatcher's own address, so calls and registrations reach no PBX: write the address and the port of the PBX"
-                );
-            }
-        });
-    }
-}
-
-/// Returns an address of the upstream that leads to one of the listeners. A name without a port is not examined, because its SRV records
-/// decide.
-async fn own_address(upstream: &str, listeners: &[Listener]) -> Option<SocketAddr> {
-    let is_tls = Destination::parse(upstream).ok()?.over_tls();
-    let with_scheme = format!("sip:{upstream}");
-    let uri = sip::Uri::parse(upstream).ok().filter(|uri| uri.scheme != sip::Scheme::Other);
-    let uri = uri.or_else(|| sip::Uri::parse(&with_scheme).ok())?;
-    let host = uri.host.trim_matches(['[', ']']);
-    let has_no_records = host.parse::<IpAddr>().is_ok() || host.eq_ignore_ascii_case("localhost");
-    let port = uri.port.or(has_no_records.then_some(if is_tls { 5061 } else { 5060 }))?;
-    let leads_to = |address: &SocketAddr, listener: &Listener| {
-        let (bind, ip) = (listener.endpoint.bind, address.ip());
-        // Only the machine's own addresses can be bound.
-        let is_covered = || {
-            bind.ip().is_unspecified() && bind.is_ipv4() == ip.is_ipv4() && UdpSocket::bind((ip, 0)).is_ok()
-        };
-        listener.endpoint.advertise == Some(*address)
-            || bind.port() == port && (bind.ip() == ip || is_covered())
-    };
-    let mut addresses = tokio::net::lookup_host((host, port)).await.ok()?;
-    addresses.find(|address| listeners.iter().any(|listener| leads_to(address, listener)))
-}
-
-fn start(args: &RoleArgs) -> anyhow::Result<(Settings, RenderMetrics, CancellationToken)> {
-    let mut settings = args.load()?;
-    let metrics = telemetry::start(LOG, &mut settings)?;
+fn start(args: &RoleArgs) -> anyhow::Result<(Settings, Process, CancellationToken)> {
+    let (process, mut settings) = Process::start(args.file(), LOG, || args.load())?;
     info!(version = build_info::VERSION, commit = build_info::COMMIT, "Starting");
     if !build_info::is_optimised() {
         warn!("This build is {}", build_info::NOT_OPTIMISED);
     }
     settings.internal_tls = settings.tls.internal_tls()?;
     tokio::spawn(settings.internal_tls.clone().keep_fresh());
-    Ok((settings, metrics, shutdown::on_signal()?))
+    let shutdown = process.shutdown.clone();
+    Ok((settings, process, shutdown))
+}
+
+/// Reads the settings for a reload. Rejects settings with which the role would not start, such as half of a file.
+fn load_again<T>(args: &RoleArgs, role: fn(&Settings) -> anyhow::Result<T>) -> anyhow::Result<Settings> {
+    let mut settings = args.load()?;
+    settings.dispatcher.assume_found();
+    settings.internal_tls = settings.tls.internal_tls()?;
+    role(&settings)?;
+    Ok(settings)
 }
 
 /// Whether a role is ready when no manager answers its API.
@@ -214,26 +192,25 @@ enum Api {
     Beside,
 }
 
-/// Serves /healthz, /readyz and /metrics of a role, and the API if `http.managers` is set. The role is not ready after `signal`, and
+/// Serves /healthz, /readyz and /metrics of a role, and the API if `http.managers` is set. The role is not ready after a signal, and
 /// the port closes at `stop`.
 async fn serve_http(
     settings: &Settings,
     api: Api,
     ready: Ready,
-    metrics: RenderMetrics,
-    signal: &CancellationToken,
+    process: &mut Process,
     stop: &CancellationToken,
 ) -> anyhow::Result<JoinHandle<()>> {
     let Some(listen) = settings.http.listen else { return Ok(tokio::spawn(async {})) };
-    let (ready, stop) = (shutdown::ready_until(signal, ready), stop.clone());
+    let (ready, stop) = (shutdown::ready_until(&process.shutdown, ready), stop.clone());
     if settings.http.managers.is_empty() {
         let server = web::server::HttpServer::bind(listen).await?;
-        let router = web::health::router(ready, metrics, &[], stop.clone());
+        let router = web::health::router(ready, process.metrics(), &[], stop.clone());
         return Ok(tokio::spawn(async move { server.serve(router, stop).await }));
     }
-    let (needs_manager, draining) = (api == Api::Needed, signal.clone());
-    let config = web::ApiConfig { ready, metrics, needs_manager, draining, ..settings.web_config(listen)? };
-    let web = web::Web::bind(config).await?;
+    let needs_manager = api == Api::Needed;
+    let config = web::ApiConfig { ready, needs_manager, ..settings.web_config(listen)? };
+    let web = process.bind_api(config).await?;
     Ok(tokio::spawn(web.serve(stop)))
 }
 
@@ -272,8 +249,6 @@ pub fn cluster_ready(dispatcher: &Dispatcher) -> Ready {
 
 #[cfg(test)]
 mod tests {
-    use dispatcher::{Endpoint, ListenerProtocol};
-
     use super::*;
 
     #[tokio::test]
@@ -291,27 +266,5 @@ mod tests {
             http.await.unwrap().unwrap();
             assert!(stop.is_cancelled());
         }
-    }
-
-    #[tokio::test]
-    async fn an_upstream_at_a_bound_or_advertised_address_is_the_dispatcher_itself() {
-        let is_own = async |upstream: &str, bind: &str| {
-            let endpoint = Endpoint { bind: bind.parse().unwrap(), advertise: "192.0.2.1:5080".parse().ok() };
-            own_address(upstream, &[Listener { endpoint, protocol: ListenerProtocol::UdpAndTcp }])
-                .await
-                .is_some()
-        };
-
-        for bind in ["127.0.0.1:5060", "0.0.0.0:5060"] {
-            for upstream in
-                ["sip:127.0.0.1", "127.0.0.1:5060", "sip:localhost;transport=tcp", "192.0.2.1:5080"]
-            {
-                assert!(is_own(upstream, bind).await, "{upstream} {bind}");
-            }
-            for upstream in ["sip:127.0.0.1:5070", "sips:127.0.0.1", "sip:192.0.2.1", "sip:pbx.test"] {
-                assert!(!is_own(upstream, bind).await, "{upstream} {bind}");
-            }
-        }
-        assert!(!is_own("sip:127.0.0.2", "127.0.0.1:5060").await);
     }
 }

@@ -1,9 +1,11 @@
-//! Ctrl-C and SIGTERM: the first signal stops the process cleanly, the second ends it at once.
+//! Ctrl-C and SIGTERM: the first signal stops the process cleanly, the second ends it at once. SIGHUP reloads the settings, and
+//! stops the process only if its terminal has closed.
 //!
 //! Load balancers and DNS caches send requests to a process for some seconds after its SIGTERM. So a process drains: it is not ready,
 //! and continues to serve. It has one drain, the longest that any of its ports needs: a port that closed earlier would be out of service
 //! while the next process cannot start yet.
 
+use std::io::IsTerminal;
 use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -23,12 +25,20 @@ static INTERRUPTED: LazyLock<CancellationToken> = LazyLock::new(CancellationToke
 pub fn on_signal() -> std::io::Result<CancellationToken> {
     let shutdown = CancellationToken::new();
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut hangup = signal(SignalKind::hangup())?;
+    let had_terminal = has_terminal();
     let token = shutdown.clone();
     tokio::spawn(async move {
         loop {
             let by_terminal = tokio::select! {
                 _ = interrupt.recv() => true,
                 _ = terminate.recv() => false,
+                _ = hangup.recv(), if had_terminal => {
+                    if has_terminal() || token.is_cancelled() {
+                        continue;
+                    }
+                    true
+                }
             };
             if token.is_cancelled() {
                 std::process::exit(130);
@@ -41,6 +51,11 @@ pub fn on_signal() -> std::io::Result<CancellationToken> {
         }
     });
     Ok(shutdown)
+}
+
+/// A closed terminal is no terminal, and `nohup` redirects both streams.
+fn has_terminal() -> bool {
+    std::io::stdout().is_terminal() || std::io::stderr().is_terminal()
 }
 
 /// Returns how long a port serves after SIGTERM. By default a port on loopback closes at once, because it has no load balancer.

@@ -1,6 +1,8 @@
 //! Logs on standard error, as text or as JSON, and metrics for Prometheus.
 
 mod json;
+mod masking;
+mod recent;
 
 use std::io::IsTerminal;
 use std::sync::{Arc, OnceLock};
@@ -8,12 +10,16 @@ use std::time::Duration;
 
 use json::Json;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
+pub use recent::RecentLog;
 use tokio::time::MissedTickBehavior;
 use tracing::{error, warn};
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::reload::Handle;
+use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{EnvFilter, Registry};
 use web::health::RenderMetrics;
 
-use crate::config::{LogFormat, Settings};
+use crate::config::{Log, LogFormat, Settings};
 use crate::metrics;
 
 /// Buckets from a sync on a fast disk to a time-out.
@@ -35,30 +41,39 @@ static TRACES: OnceLock<traces::Collector> = OnceLock::new();
 /// Whether the log is JSON.
 static IS_JSON: OnceLock<bool> = OnceLock::new();
 
-/// Starts logs, traces and metrics. `VEDETTE_LOG` overrides `log.level`, and that overrides `default`; all have the syntax of tracing's
-/// EnvFilter.
-pub fn start(default: &str, settings: &mut Settings) -> anyhow::Result<RenderMetrics> {
-    let variable = std::env::var("VEDETTE_LOG").ok().filter(|chosen| !chosen.trim().is_empty());
-    let (chosen, key) = match (&variable, &settings.log.level) {
-        (Some(chosen), _) => (chosen.as_str(), "VEDETTE_LOG"),
-        (None, chosen) => (chosen.as_deref().unwrap_or_default(), "`log.level`"),
-    };
-    let (filter, mistake) = match filter(chosen) {
-        Ok(Some(filter)) => (filter, None),
-        Ok(None) => (EnvFilter::new(default), None),
-        Err(mistake) => (EnvFilter::new(default), Some(mistake)),
-    };
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
+/// The log and the metrics of a running process.
+pub struct Telemetry {
+    pub metrics: RenderMetrics,
+    pub level: LogLevel,
+    pub recent: RecentLog,
+}
+
+/// Changes the level of the log.
+pub struct LogLevel {
+    default: &'static str,
+    filter: Handle<EnvFilter, Registry>,
+}
+
+impl LogLevel {
+    pub fn set(&self, log: &Log) {
+        // It fails only after the subscriber was dropped, and the global subscriber never is.
+        let _ = self.filter.reload(log.filter(self.default));
+    }
+}
+
+/// Starts logs, traces and metrics. `default` is the level without `log.level`, in the syntax of tracing's EnvFilter.
+pub fn start(default: &'static str, settings: &mut Settings) -> anyhow::Result<Telemetry> {
+    let (filter, changes) = tracing_subscriber::reload::Layer::new(settings.log.filter(default));
+    let level = LogLevel { default, filter: changes };
+    let recent = RecentLog::default();
+    let layers = tracing_subscriber::registry().with(filter).with(recent.clone());
     // A failed write would be reported to standard error too, which panics on a full disk or a closed pipe.
-    let log = log.log_internal_errors(false);
+    let log = tracing_subscriber::fmt::layer().with_writer(std::io::stderr).log_internal_errors(false);
     match settings.log.format {
-        LogFormat::Text => log.with_ansi(std::io::stderr().is_terminal()).init(),
-        LogFormat::Json => log.event_format(Json).init(),
+        LogFormat::Text => layers.with(log.with_ansi(std::io::stderr().is_terminal())).init(),
+        LogFormat::Json => layers.with(log.event_format(Json)).init(),
     }
     let _ = IS_JSON.set(settings.log.format == LogFormat::Json);
-    if let Some(mistake) = mistake {
-        warn!("{key} is ignored: {mistake}");
-    }
     settings.warnings.iter().for_each(|warning| warn!("{warning}"));
     settings.traces = settings.log.collector(settings.limits.traces)?;
     let _ = TRACES.set(settings.traces.clone());
@@ -70,7 +85,8 @@ pub fn start(default: &str, settings: &mut Settings) -> anyhow::Result<RenderMet
     describe_metrics();
     metrics::start();
     tokio::spawn(keep_up(handle.clone(), UPKEEP));
-    Ok(Arc::new(move || without_ended_series(&handle.render()) + &metrics::process()))
+    let render = move || without_ended_series(&handle.render()) + &metrics::process();
+    Ok(Telemetry { metrics: Arc::new(render), level, recent })
 }
 
 /// The recorder cannot remove a series, so a gauge that has stopped to apply is set to NaN.
@@ -117,22 +133,6 @@ async fn keep_up(handle: PrometheusHandle, every: Duration) {
         ticks.tick().await;
         handle.run_upkeep();
     }
-}
-
-/// Words that the filter would read as module names, so that nothing would be logged.
-const NO_LEVELS: [&str; 8] = ["all", "critical", "err", "fatal", "none", "notice", "verbose", "warning"];
-
-/// Parses a filter; `None` if the text is empty.
-fn filter(chosen: &str) -> Result<Option<EnvFilter>, String> {
-    let chosen = chosen.trim();
-    let word = chosen.to_ascii_lowercase();
-    if NO_LEVELS.contains(&word.as_str()) {
-        return Err(format!("{chosen:?} is no level: write error, warn, info, debug, trace or off"));
-    }
-    // At `info` openraft logs each heartbeat.
-    let quiet = if chosen.contains("openraft") { "" } else { "openraft=off," };
-    let filter = (!chosen.is_empty()).then(|| format!("{quiet}{chosen}").parse::<EnvFilter>()).transpose();
-    filter.map_err(|error| format!("{chosen:?} cannot be read ({error}): write it as info,dispatcher=debug"))
 }
 
 #[cfg(test)]
@@ -183,24 +183,5 @@ mod tests {
         let without: Vec<_> =
             names.into_iter().filter(|name| !shown.contains(&format!("# HELP {name} "))).collect();
         assert!(without.is_empty(), "add them to `describe` in their metrics.rs: {without:?}");
-    }
-
-    #[test]
-    fn openraft_logs_only_if_the_filter_names_it() {
-        let shown = |chosen| filter(chosen).unwrap().unwrap().to_string();
-
-        assert!(shown("info,dispatcher=debug").contains("openraft=off"));
-        assert!(!shown("info,openraft=debug").contains("openraft=off"));
-    }
-
-    #[test]
-    fn a_filter_with_an_unknown_level_is_refused() {
-        assert!(filter(" ").unwrap().is_none());
-        for good in ["info", "DEBUG", "off", "info,dispatcher=debug", "dispatcher"] {
-            assert!(filter(good).unwrap().is_some(), "{good}");
-        }
-        for bad in ["warning", "Verbose", "dispatcher=loud"] {
-            assert!(filter(bad).unwrap_err().contains("write "), "{bad}");
-        }
     }
 }

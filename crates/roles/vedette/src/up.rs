@@ -8,21 +8,22 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use auth_adapter::{AccountSource, AuthAdapter};
+use auth_adapter::AccountSource;
 use clap::FromArgMatches;
-use dispatcher::{Dispatcher, ListenerProtocol};
-use subscription_manager::Manager;
+use dispatcher::ListenerProtocol;
+use serde_json::json;
 use tempfile::TempPath;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
-use web::Web;
 
 use crate::config::{self, DIRECTORY, PbxFlags, Problems, Settings, domain, home};
+use crate::own_upstreams::warn_of_own_upstreams;
 use crate::ports::{self, Inner, ManagerPorts, write_private};
-use crate::{build_info, demo, roles, shutdown, telemetry};
+use crate::process::Process;
+use crate::{build_info, demo, roles, shutdown};
 
-#[derive(clap::Args)]
+#[derive(Clone, clap::Args)]
 pub struct Args {
     /// The number of managers, 1 to 7; each change is written to the disks of a majority before it is answered
     #[arg(long, default_value_t = 3, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=7))]
@@ -58,6 +59,35 @@ pub struct Args {
 }
 
 impl Args {
+    /// Reads the settings, and lists the flags that replace some of them.
+    fn load(&self) -> anyhow::Result<Settings> {
+        let mut settings = config::load(self.config.as_ref(), &[])?;
+        if let Some(upstream) = &self.upstream {
+            settings.dispatcher.upstream = Some(upstream.clone());
+            settings.listing.record("dispatcher.upstream", json!(upstream), "--upstream");
+        }
+        if let Some(sip) = self.sip {
+            settings.listing.record("dispatcher.listen", json!([sip]), "--sip");
+        }
+        if let Some(http) = self.http {
+            settings.listing.record("http.listen", json!(http), "--http");
+        }
+        if !self.domain.is_empty() {
+            settings.listing.record("domains", json!(self.domain), "--domain");
+        }
+        Ok(settings)
+    }
+
+    /// Reads the settings for a reload. `domains` are those of the start, which may have come from the accounts file.
+    fn load_again(&self, domains: &[String]) -> anyhow::Result<Settings> {
+        let mut settings = self.load()?;
+        refuse_tls(&settings)?;
+        settings.domains = domains.to_vec();
+        let has_accounts = self.has_accounts(&settings);
+        self.pbx.apply(&mut settings, has_accounts);
+        Ok(settings)
+    }
+
     /// Returns whether a source of accounts is given.
     fn has_accounts(&self, settings: &Settings) -> bool {
         self.auth.is_some() || self.accounts.is_some() || settings.auth.named()
@@ -84,12 +114,11 @@ const HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
 const START: Duration = Duration::from_secs(30);
 /// Logs refused requests, which show new users what is wrong with the settings of a phone or a program.
 const LOG: &str = "warn,openraft=off,sled=error,h2=error,subscription_manager::links::refusals=info,\
-    subscription_manager::links::billing=info,web::refusals=info,vedette::up=info";
+    subscription_manager::links::billing=info,web::refusals=info,vedette::up=info,vedette::reload=info";
 
 pub async fn run(args: Args) -> anyhow::Result<()> {
-    let mut settings = config::load(args.config.as_ref(), &[])?;
-    let metrics = telemetry::start(LOG, &mut settings)?;
-    let shutdown = shutdown::on_signal()?;
+    let (mut process, mut settings) = Process::start(args.config.as_deref(), LOG, || args.load())?;
+    let shutdown = process.shutdown.clone();
     refuse_tls(&settings)?;
     let folder = Folder::of(args.data.as_deref())?;
     let _lock = ports::lock(folder.path())?;
@@ -119,12 +148,11 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let (managers, edge) = (CancellationToken::new(), CancellationToken::new());
     let (mut tasks, auth) = (JoinSet::new(), CancellationToken::new());
     let config = settings.connect_dispatcher().await?;
-    roles::warn_of_own_upstreams(&settings, &config.listeners);
-    let dispatcher = Dispatcher::bind(config).await?;
+    warn_of_own_upstreams(&settings, &config.listeners);
+    let dispatcher = process.bind_dispatcher(config).await?;
     let ready = shutdown::ready_until(&shutdown, roles::cluster_ready(&dispatcher));
-    let draining = shutdown.clone();
-    let config = web::ApiConfig { ready: ready.clone(), metrics, draining, ..settings.web_config(http)? };
-    let web = Web::bind(config).await?;
+    let config = web::ApiConfig { ready: ready.clone(), ..settings.web_config(http)? };
+    let web = process.bind_api(config).await?;
     let http = web.address();
     set_bound_addresses(&mut settings, http, dispatcher.listeners());
     // By default a drain is useless here, because no other process takes over.
@@ -135,18 +163,22 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
             domains: settings.domains.clone(),
             ..settings.auth_config_with(inner.auth, source)
         };
-        let adapter = AuthAdapter::bind(config).await?;
+        let adapter = process.bind_auth(config).await?;
         let stop = auth.clone();
         tasks.spawn(async move { adapter.serve(stop).await.context("auth-adapter") });
     }
     let (mut all_ready, mut apis) = (Vec::new(), Vec::new());
     for (index, ports) in inner.managers.iter().enumerate() {
-        let manager = Manager::bind(member(&settings, index, ports, folder.path()).manager_config()?).await?;
+        let manager =
+            process.bind_manager(member(&settings, index, ports, folder.path()).manager_config()?).await?;
         all_ready.push(manager.ready());
         apis.push(manager.api());
         let stop = managers.clone();
         tasks.spawn(manager.serve(stop));
     }
+    let flags = args.clone();
+    let domains = settings.domains.clone();
+    process.follow_settings(&settings, move || flags.load_again(&domains));
     let mut serving = tokio::spawn(dispatcher.serve_until(CancellationToken::new(), edge.clone()));
     let api = CancellationToken::new();
     let web = tokio::spawn(web.serve(api.clone()));
@@ -259,9 +291,6 @@ fn fill(settings: &mut Settings, args: &Args, inner: &Inner) {
     settings.dispatcher.inner = Some(inner.dispatcher);
     // All inner ports are on loopback.
     settings.advertise = None;
-    if args.upstream.is_some() {
-        settings.dispatcher.upstream.clone_from(&args.upstream);
-    }
     let names = (1..).map(|number| format!("manager-{number}"));
     settings.dispatcher.directory = inner.managers.iter().map(|ports| ports.grpc.to_string()).collect();
     settings.manager.members = names

@@ -61,6 +61,7 @@ pub enum Way {
 }
 
 pub const BACKUP: &str = "GET /v1/backup";
+pub const SUPPORT: &str = "GET /v1/support";
 pub const WEBHOOK: &str = "a webhook";
 pub const LOG: &str = "the log";
 pub const DELIVERY: &str = "a MESSAGE to a phone";
@@ -292,6 +293,7 @@ fn of_server() -> Vec<Door> {
         get("/v1/members", &[]),
         get("/v1/upgrade", &[]),
         get("/v1/backup", &[Note, KeptMessage]),
+        Door { access: Access::Write(&[&[Operator]]), ..get("/v1/support", &[]) },
         get("/v1/history", &[History]),
         get("/v1/history?domain=vedette.test&format=ndjson", &[History]),
         get("/v1/history?domain=other.test", &[]),

@@ -92,6 +92,7 @@ fn try_all_doors(office: &Office) {
     run.deliver_messages();
     run.faults.extend(office.record.wait(|found| found.unseen(&run.doors)));
     run.check_hidden_changes();
+    office.read_support_archive();
     run.each(Visitor::end_subscriptions);
     run.faults.extend(office.record.findings().leaks());
 

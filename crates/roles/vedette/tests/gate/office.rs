@@ -20,7 +20,7 @@ use crate::ports::free_address;
 use crate::readers::Reader::{self, *};
 use crate::readers::{self, Account, BLOCKED_NUMBER, OWNER, OWNERS_NUMBER, STORED_TOKENS};
 use crate::record::{MAX_WAIT, Record};
-use crate::things::WEBHOOK_SECRET;
+use crate::things::{WEBHOOK_SECRET, without_words};
 use crate::{between, documents, grpc, server};
 
 pub struct Office {
@@ -46,8 +46,9 @@ pub struct Office {
 
 struct Process(Child);
 
-/// The default level of the roles, which includes that of `vedette up`.
-const LOG_LEVEL: &str = "info,openraft=off,sled=warn,h2=error";
+/// The default level of the roles, which includes that of `vedette up`, and debug lines for the support archive.
+const LOG_LEVEL: &str = "info,openraft=off,sled=warn,h2=error,\
+    presence_agent=debug,subscription_manager=debug,dispatcher=debug,web=debug,auth_adapter=debug,connectors=debug";
 /// The interval at which a state is read that has no event.
 const POLL: Duration = Duration::from_millis(50);
 
@@ -277,8 +278,31 @@ let token = json!({ "name": format!("{reader:?}"), "role": role, "scope": scope,
     pub fn read_log(&self) {
         let log = std::fs::read(self.folder.path().join("log")).expect("the log exists");
         let sink = self.record.sink(Log, LOG);
-        sink.add(&log);
-        sink.answered(String::from_utf8_lossy(&log).contains("refusals"), "");
+        let log = String::from_utf8_lossy(&log);
+        // Debug lines may be private. A line without a level continues the line before it.
+        let mut is_debug = false;
+        let mut shown = String::new();
+        for line in log.split_inclusive('\n') {
+            if let Some(level @ ("DEBUG" | "INFO" | "WARN" | "ERROR")) = line.split_whitespace().nth(1) {
+                is_debug = level == "DEBUG";
+            }
+            if !is_debug {
+                shown += line;
+            }
+        }
+        sink.add(shown.as_bytes());
+        sink.answered(shown.contains("refusals"), "");
+    }
+
+    /// Searches the support archive. The operator passes it on, so it may have no more than the log, and no address of a user.
+    pub fn read_support_archive(&self) {
+        let archive = self.get("/v1/support");
+        assert!(archive.contains("refusals") && archive.contains(" DEBUG "), "the archive lacks the log");
+        // The settings and the help texts of metrics name statuses.
+        self.record.sink(Log, doors::SUPPORT).add(without_words(&archive).as_bytes());
+        for line in archive.split("\\n") {
+            assert!(!line.contains("@vedette.test") && !line.contains("@other.test"), "an address in {line}");
+        }
     }
 
     fn store_directory(&self) {

@@ -190,8 +190,17 @@ impl Cluster {
 
     /// Sends SIGTERM.
     pub fn terminate(&self, name: &str) {
+        self.signal(name, "TERM");
+    }
+
+    /// Returns the file with the settings of a process.
+    pub fn settings_file(&self, name: &str) -> PathBuf {
+        self.folder.path().join(format!("{name}.toml"))
+    }
+
+    pub fn signal(&self, name: &str, signal: &str) {
         let (_, process) = self.processes.iter().find(|(running, _)| running == name).expect("it runs");
-        let sent = Command::new("sh").args(["-c", &format!("kill {}", process.id())]).status();
+        let sent = Command::new("sh").args(["-c", &format!("kill -{signal} {}", process.id())]).status();
         assert!(sent.expect("sh starts").success());
     }
 
@@ -471,7 +480,7 @@ impl Cluster {
         self.processes.push((name.to_owned(), process.expect("the binary starts")));
     }
 
-    fn log(&self, name: &str) -> PathBuf {
+    pub fn log(&self, name: &str) -> PathBuf {
         self.folder.path().join(format!("{name}.log"))
     }
 

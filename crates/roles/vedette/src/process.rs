@@ -1,0 +1,106 @@
+//! What every running process has, whatever its roles are: log and metrics, signals, the reload, and its report for a support archive.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use auth_adapter::{AdapterConfig, AuthAdapter};
+use dispatcher::{Dispatcher, DispatcherConfig};
+use proto::v1::ReportedRoleKind;
+use subscription_manager::{Manager, ManagerConfig};
+use tokio_util::sync::CancellationToken;
+use web::health::RenderMetrics;
+use web::{ApiConfig, Web};
+
+use crate::config::Settings;
+use crate::reload::{ReloadedRoles, Reloader, Triggers};
+use crate::support::{self, ReportSources};
+use crate::telemetry::Telemetry;
+use crate::{shutdown, telemetry};
+
+/// Call [`Process::start`], bind each role through this type, and then call [`Process::follow_settings`].
+pub struct Process {
+    /// Cancelled by the first signal that stops the process.
+    pub shutdown: CancellationToken,
+    telemetry: Telemetry,
+    triggers: Triggers,
+    roles: ReloadedRoles,
+    report: Arc<ReportSources>,
+}
+
+impl Process {
+    /// Reads the settings and starts the log. `log` is the level without `log.level`.
+    pub fn start(
+        file: Option<&Path>,
+        log: &'static str,
+        load: impl FnOnce() -> anyhow::Result<Settings>,
+    ) -> anyhow::Result<(Process, Settings)> {
+        // This comes first, so that neither a change nor a SIGHUP during the start is lost.
+        let triggers = Triggers::new(file)?;
+        let mut settings = load()?;
+        let telemetry = telemetry::start(log, &mut settings)?;
+        let report = ReportSources::new(&telemetry);
+        let shutdown = shutdown::on_signal()?;
+        Ok((Process { shutdown, telemetry, triggers, roles: ReloadedRoles::default(), report }, settings))
+    }
+
+    pub fn metrics(&self) -> RenderMetrics {
+        self.telemetry.metrics.clone()
+    }
+
+    pub async fn bind_dispatcher(&mut self, config: DispatcherConfig) -> anyhow::Result<Dispatcher> {
+        let dispatcher = Dispatcher::bind(config).await?;
+        self.roles.dispatcher = Some(dispatcher.reloader());
+        self.report.add_role(ReportedRoleKind::Dispatcher, dispatcher.name());
+        Ok(dispatcher)
+    }
+
+    pub async fn bind_manager(&mut self, config: ManagerConfig) -> anyhow::Result<Manager> {
+        self.report.add_role(ReportedRoleKind::Manager, config.node.name.clone());
+        let mut manager = Manager::bind(config).await?;
+        manager.set_reporter(self.report.reporter());
+        self.roles.managers.push(manager.reloader());
+        Ok(manager)
+    }
+
+    pub async fn bind_auth(&mut self, config: AdapterConfig) -> anyhow::Result<AuthAdapter> {
+        let mut adapter = AuthAdapter::bind(config).await?;
+        adapter.set_reporter(self.report.reporter());
+        self.report.add_role(ReportedRoleKind::AuthAdapter, adapter.address().to_string());
+        Ok(adapter)
+    }
+
+    pub async fn bind_api(&mut self, config: ApiConfig) -> anyhow::Result<Web> {
+        let config = ApiConfig {
+            metrics: self.metrics(),
+            draining: self.shutdown.clone(),
+            reporter: Some(self.report.reporter()),
+            ..config
+        };
+        let web = Web::bind(config).await?;
+        self.roles.api = Some(web.reloader());
+        self.report.add_role(ReportedRoleKind::ApiServer, web.name());
+        Ok(web)
+    }
+
+    /// Offers the report of a process that has no inner gRPC port to one of these managers.
+    pub fn attach_to(&self, managers: impl Fn() -> Vec<String> + Send + 'static, settings: &Settings) {
+        tokio::spawn(support::stay_attached(managers, settings.internal_tls.clone(), self.report.reporter()));
+    }
+
+    /// Reloads the settings until the process ends. `load` reads them again, and rejects a wrong file.
+    pub fn follow_settings(
+        self,
+        running: &Settings,
+        load: impl Fn() -> anyhow::Result<Settings> + Send + 'static,
+    ) {
+        self.report.set_listing(&running.listing);
+        let reloader = Reloader {
+            running: running.clone(),
+            load: Box::new(load),
+            roles: self.roles,
+            level: self.telemetry.level,
+            report: self.report,
+        };
+        reloader.start(self.triggers);
+    }
+}

@@ -1,0 +1,208 @@
+//! Reloads the settings on SIGHUP and when their file changes, in every role.
+//!
+//! A reload applies all changes that the table of settings marks as reloadable, or no change. Other changed settings are named, and keep
+//! their values until the next start.
+
+mod triggers;
+
+use std::sync::Arc;
+
+use anyhow::bail;
+use dispatcher::DispatcherReloader;
+use metrics::{counter, gauge};
+use subscription_manager::{ManagerLimits, ManagerReloader};
+use tracing::{error, info, warn};
+pub use triggers::Triggers;
+use web::ApiReloader;
+
+use crate::config::{STAND_IN, Settings};
+use crate::metrics::{AWAITING_RESTART, RELOADS, SETTINGS_REFUSED};
+use crate::own_upstreams::warn_of_own_upstreams;
+use crate::support::ReportSources;
+use crate::telemetry::LogLevel;
+
+pub struct Reloader {
+    pub running: Settings,
+    pub load: Box<dyn Fn() -> anyhow::Result<Settings> + Send>,
+    pub roles: ReloadedRoles,
+    pub level: LogLevel,
+    pub report: Arc<ReportSources>,
+}
+
+/// The roles of this process. An auth-adapter has only the level of the log to reload.
+#[derive(Default)]
+pub struct ReloadedRoles {
+    pub dispatcher: Option<DispatcherReloader>,
+    pub managers: Vec<ManagerReloader>,
+    pub api: Option<ApiReloader>,
+}
+
+/// The difference between the running settings and a new reading.
+struct ReloadPlan {
+    next: Settings,
+    reloaded: Vec<&'static str>,
+    awaiting_restart: Vec<&'static str>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Outcome {
+    Applied,
+    Unchanged,
+    Refused,
+}
+
+impl Reloader {
+    pub fn start(self, triggers: Triggers) {
+        for outcome in [Outcome::Applied, Outcome::Unchanged, Outcome::Refused] {
+            counter!(RELOADS, "outcome" => outcome.as_str()).increment(0);
+        }
+        gauge!(SETTINGS_REFUSED).set(0.0);
+        gauge!(AWAITING_RESTART).set(0.0);
+        tokio::spawn(self.run(triggers));
+    }
+
+    async fn run(mut self, mut triggers: Triggers) {
+        loop {
+            let file = triggers.next().await;
+            // Certificates and other files are read too, which must not delay requests.
+            let reloading = tokio::task::spawn_blocking(move || {
+                record(file.and_then(|()| self.reload()));
+                self
+            });
+            let Ok(reloader) = reloading.await else { return };
+            self = reloader;
+        }
+    }
+
+    fn reload(&mut self) -> anyhow::Result<Outcome> {
+        let ReloadPlan { next, reloaded, awaiting_restart } = ReloadPlan::of(&self.running, (self.load)()?)?;
+        // Also before a refusal: a new upstream may lack a domain or a listener that needs the restart.
+        if !awaiting_restart.is_empty() {
+            warn!(settings = awaiting_restart.join(", "), "Some changed settings need a restart");
+        }
+        gauge!(AWAITING_RESTART).set(awaiting_restart.len() as f64);
+        if !reloaded.is_empty() {
+            self.roles.apply(&next)?;
+            self.level.set(&next.log);
+        }
+        for warning in next.warnings.iter().filter(|warning| !self.running.warnings.contains(warning)) {
+            warn!("{warning}");
+        }
+        self.report.set_listing(&next.listing);
+        self.running = next;
+        if reloaded.is_empty() {
+            info!("Read the settings again; no reloadable setting has changed");
+            return Ok(Outcome::Unchanged);
+        }
+        info!(settings = reloaded.join(", "), "Reloaded the settings");
+        Ok(Outcome::Applied)
+    }
+}
+
+impl ReloadPlan {
+    fn of(running: &Settings, newer: Settings) -> anyhow::Result<ReloadPlan> {
+        // A start uses the default in place of such a level. Here the running level is the better choice.
+        if newer.log.level != running.log.level && newer.log.mistake().is_some() {
+            let level = newer.log.level.unwrap_or_default();
+            bail!(
+                "`log.level` is {level:?}, which has an unknown level or module: write it as info,dispatcher=debug"
+            );
+        }
+        let mut plan =
+            ReloadPlan { next: running.clone(), reloaded: Vec::new(), awaiting_restart: Vec::new() };
+        for change in running.listing.changes(&newer.listing) {
+            if change.is_reloadable {
+                plan.reloaded.push(change.key);
+            } else {
+                plan.awaiting_restart.push(change.key);
+            }
+        }
+        let next = &mut plan.next;
+        next.listing.adopt(&newer.listing);
+        next.warnings = newer.warnings;
+        next.log.level = newer.log.level;
+        // Each role takes only the limits that can change.
+        next.limits = newer.limits;
+        next.dispatcher.upstream = newer.dispatcher.upstream;
+        next.dispatcher.upstreams = newer.dispatcher.upstreams;
+        next.dispatcher.trusted_peers = newer.dispatcher.trusted_peers;
+        next.dispatcher.proxy_protocol = newer.dispatcher.proxy_protocol;
+        next.http.trusted_proxies = newer.http.trusted_proxies;
+        next.http.rate = newer.http.rate;
+        Ok(plan)
+    }
+}
+
+impl ReloadedRoles {
+    /// Changes all roles or no role: the dispatcher is the last role that can refuse, and the first that changes.
+    fn apply(&self, settings: &Settings) -> anyhow::Result<()> {
+        let api = self.api.as_ref().map(|_| settings.web_config(STAND_IN)).transpose()?;
+        let limits = &settings.limits;
+        if !self.managers.is_empty() {
+            limits.check_for_manager()?;
+        }
+        if let Some(dispatcher) = &self.dispatcher {
+            let config = settings.dispatcher_config()?;
+            warn_of_own_upstreams(settings, &config.listeners);
+            dispatcher.apply(config)?;
+        }
+        for manager in &self.managers {
+            manager.apply(ManagerLimits { agent: limits.agent, links: limits.links, room: limits.room });
+        }
+        if let Some((reloader, config)) = self.api.as_ref().zip(api) {
+            reloader.apply(&config);
+        }
+        Ok(())
+    }
+}
+
+impl Outcome {
+    fn as_str(self) -> &'static str {
+        match self {
+            Outcome::Applied => "applied",
+            Outcome::Unchanged => "unchanged",
+            Outcome::Refused => "refused",
+        }
+    }
+}
+
+fn record(result: anyhow::Result<Outcome>) {
+    let outcome = result.unwrap_or_else(|problems| {
+        for problem in format!("{problems:#}").lines() {
+            error!(problem, "The settings are not reloaded, and the old values stay");
+        }
+        Outcome::Refused
+    });
+    gauge!(SETTINGS_REFUSED).set(u8::from(outcome == Outcome::Refused));
+    counter!(RELOADS, "outcome" => outcome.as_str()).increment(1);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::with;
+
+    #[test]
+    fn a_setting_that_cannot_change_is_named_until_it_has_its_old_value_again() {
+        let changed = ["domains=lab.test", "dispatcher.upstream=sip:pbx.test"];
+
+        let first = ReloadPlan::of(&with(&[]).unwrap(), with(&changed).unwrap()).unwrap();
+        let second = ReloadPlan::of(&first.next, with(&changed).unwrap()).unwrap();
+        let third = ReloadPlan::of(&second.next, with(&[]).unwrap()).unwrap();
+
+        assert_eq!(first.next.domains, ["vedette.test"]);
+        assert_eq!(first.next.dispatcher.upstream.as_deref(), Some("sip:pbx.test"));
+        assert_eq!([first.reloaded, first.awaiting_restart], [["dispatcher.upstream"], ["domains"]]);
+        assert_eq!([second.reloaded, second.awaiting_restart], [vec![], vec!["domains"]]);
+        assert_eq!([third.reloaded, third.awaiting_restart], [vec!["dispatcher.upstream"], vec![]]);
+    }
+
+    #[test]
+    fn a_misspelt_level_is_refused_unless_the_process_has_started_with_it() {
+        let mut misspelt = with(&[]).unwrap();
+        misspelt.log.level = Some("degub".into());
+
+        assert!(ReloadPlan::of(&with(&[]).unwrap(), misspelt.clone()).is_err());
+        assert!(ReloadPlan::of(&misspelt, misspelt.clone()).is_ok());
+    }
+}
