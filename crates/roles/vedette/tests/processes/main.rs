@@ -21,6 +21,7 @@ mod roles;
 mod secrecy;
 mod sites;
 mod splits;
+mod support;
 mod survivor;
 mod traces;
 mod verdicts;

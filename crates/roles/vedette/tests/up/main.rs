@@ -17,6 +17,7 @@ mod phone;
 #[path = "../../../../../cluster/tests/it/ports.rs"]
 mod ports;
 mod released;
+mod reload;
 mod restart;
 mod server;
 mod start;
