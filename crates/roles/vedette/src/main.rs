@@ -10,12 +10,16 @@ mod kubernetes;
 mod local_api;
 mod manual;
 mod metrics;
+mod own_upstreams;
 mod ports;
+mod process;
 mod promotion;
+mod reload;
 mod restore;
 mod roles;
 mod show_settings;
 mod shutdown;
+mod support;
 mod telemetry;
 mod up;
 

@@ -98,7 +98,7 @@ impl Log {
         }
     }
 
-    fn mistake(&self) -> Option<String> {
+    pub fn mistake(&self) -> Option<String> {
         let level = self.directives().join(",");
         if level.is_empty() {
             return None;
