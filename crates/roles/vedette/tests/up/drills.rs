@@ -1,6 +1,6 @@
 //! One encrypted backup, which is checked and then restored in three ways: as a drill, under another secret, and over later data.
 
-use std::net::TcpListener;
+use std::net::{TcpListener, UdpSocket};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -60,7 +60,10 @@ fn back_up_production(folder: &Path) {
 
 fn try_drill(folder: &Path) {
     restore(folder, "drill", &["--drill"]);
-    let (drill, webhook) = start_with_webhook(folder, "drill");
+    // This upstream never answers, so the tester's REGISTER succeeds only if it is not relayed.
+    let pbx = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let upstream = format!("sip:{}", pbx.local_addr().unwrap());
+    let (drill, webhook) = start_with_webhook(folder, "drill", &["--upstream", &upstream]);
 
     assert!(done(&drill, &["--json", "sources", ALICE]).contains("backed up"));
     assert!(!done(&drill, &["watchers", ALICE]).contains("bob"));
@@ -78,7 +81,7 @@ fn try_drill(folder: &Path) {
 
 fn try_another_secret(folder: &Path) {
     assert!(restore(folder, "spare", &[]).contains("vedette ctl hold release"));
-    let (spare, webhook) = start_with_webhook(folder, "spare");
+    let (spare, webhook) = start_with_webhook(folder, "spare", &[]);
     done(&spare, &["publish", ALICE, "busy"]);
     assert!(done(&spare, &["--json", "connectors"]).contains("another secret"));
     assert!(webhook.accept().is_err());
@@ -94,7 +97,7 @@ fn restore(folder: &Path, name: &str, flags: &[&str]) -> String {
 }
 
 /// Starts a restored folder, for which `vedette up` draws a new secret.
-fn start_with_webhook(folder: &Path, name: &str) -> (Server, TcpListener) {
+fn start_with_webhook(folder: &Path, name: &str, flags: &[&str]) -> (Server, TcpListener) {
     let webhook = TcpListener::bind(crate::ports::free_address()).unwrap();
     webhook.set_nonblocking(true).unwrap();
     let address = webhook.local_addr().unwrap();
@@ -106,7 +109,7 @@ fn start_with_webhook(folder: &Path, name: &str) -> (Server, TcpListener) {
     .unwrap();
     let data = folder.join(name);
     let paths = ["--config", config.to_str().unwrap(), "--data", data.to_str().unwrap()];
-    (Server::up(&[["--managers", "1", "--auth", "directory"], paths].concat()), webhook)
+    (Server::up(&[flags, &["--managers", "1", "--auth", "directory"], &paths].concat()), webhook)
 }
 
 /// Repeats a change until a list shows it, because the repetition of a change that has timed out may be refused.

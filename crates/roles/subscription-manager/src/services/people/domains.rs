@@ -29,8 +29,11 @@ pub fn follow(api: &Api) -> BoxStream<'static, Result<AddedDomains, Status>> {
             version: served.catalogue.version(),
             domains: served.domains()[served.configured().domains.len()..].to_vec(),
             pbxs: integrations.running().upstreams(),
+            is_held: integrations.egress.hold().is_some(),
         };
-        if sent.as_ref().is_some_and(|sent| sent.domains == added.domains && sent.pbxs == added.pbxs) {
+        if sent.as_ref().is_some_and(|sent| {
+            sent.domains == added.domains && sent.pbxs == added.pbxs && sent.is_held == added.is_held
+        }) {
             return None;
         }
         Some(sent.insert(added).clone())
