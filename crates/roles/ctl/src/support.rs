@@ -82,7 +82,7 @@ fn zipped(archive: &SupportArchive, now: Timestamp) -> io::Result<Vec<u8>> {
         zip.start_file(format!("vedette-support/{name}"), SimpleFileOptions::default())?;
         zip.write_all(text.as_bytes())
     };
-    add("status.txt", &status::text(&archive.status))?;
+    add("status.txt", &(status::text(&archive.status) + &crate::view::positions(&archive.status)))?;
     add("status.json", &serde_json::to_string_pretty(&archive.status)?)?;
     let mut index = format!("Taken at {now:.0}.\n{}", missing_lines(&archive.missing));
     let mut folders = BTreeSet::new();

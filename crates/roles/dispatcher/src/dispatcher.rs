@@ -255,6 +255,7 @@ impl Dispatcher {
         let is_answered =
             timeout(receiver.config.timings.last_answers, all_answered(&receiver)).await.is_ok();
         info!(is_answered, left = receiver.proxy.lock().pending(), "The dispatcher stops");
+        manager_link::announce_stop(&receiver).await;
         closing.cancel();
         tasks.close();
         tasks.wait().await;

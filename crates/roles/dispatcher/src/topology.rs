@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metrics::{counter, gauge};
-use placement::host_port;
+use placement::{ClusterId, host_port};
 use proto::v1::directory_client::DirectoryClient;
 use proto::v1::{DirectoryState, FollowRequest};
 use tokio::sync::watch;
@@ -85,6 +85,7 @@ pub fn follow_cluster(
         internal_tls,
         wait,
         foreign_clusters: ForeignClusters::default(),
+        has_asked_all: false,
     };
     tokio::spawn(async move {
         tokio::select! {
@@ -116,6 +117,8 @@ struct TopologyWatcher {
     internal_tls: tls::InternalTls,
     wait: Duration,
     foreign_clusters: ForeignClusters,
+    /// Every configured address has had its turn, or has it at present.
+    has_asked_all: bool,
 }
 
 impl Default for TopologyTimings {
@@ -133,6 +136,7 @@ impl TopologyWatcher {
     async fn run(mut self) {
         for turn in 0_usize.. {
             let address = self.address(turn);
+            self.has_asked_all = turn + 1 >= self.configured.len();
             if let Err(reason) = self.listen(&address).await {
                 counter!(TOPOLOGY_LOST).increment(1);
                 debug!(address, reason, "The topology is followed at another address");
@@ -195,7 +199,26 @@ impl TopologyWatcher {
         Err("the stream ended".into())
     }
 
+    /// A drill may run at the address of a manager that is down. It gets only dispatchers whose configured addresses lead to no real cluster.
+    fn prefer_production(&mut self, theirs: ClusterId, address: &str) -> Result<(), String> {
+        let ours = self.known.cluster().map(ClusterId);
+        let accepts_drill = ours.map_or(self.has_asked_all, ClusterId::is_drill);
+        if theirs.is_drill() && !accepts_drill {
+            self.foreign_clusters.silent(address);
+            return Err("it belongs to a drill".to_owned());
+        }
+        let is_real = theirs.0 != 0 && !theirs.is_drill();
+        if let Some(drill) = ours.filter(|ours| ours.is_drill())
+            && is_real
+            && self.configured.iter().any(|configured| configured == address)
+        {
+            self.cluster.is_replaced(Replaced { ours: drill.0, theirs: theirs.0 });
+        }
+        Ok(())
+    }
+
     fn learn(&mut self, state: &DirectoryState, address: &str) -> Result<(), String> {
+        self.prefer_production(ClusterId(state.cluster), address)?;
         let skipped = self.known.learn(state).map_err(|refused| {
             warn!(address, %refused, "The topology of this address is rejected");
             if let TopologyRefused::Foreign { received, .. } = refused {

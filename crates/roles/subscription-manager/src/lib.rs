@@ -25,6 +25,7 @@ mod wire;
 
 pub use config::{Auth, ManagerConfig, PeerServer};
 pub use groups::catalogue_link::catalogue_slot;
+pub use groups::inventory::BackupInventory;
 pub use groups::restore::GroupConverter;
 pub use manager::{Manager, ManagerStartError};
 pub use reload::{ManagerLimits, ManagerReloader};

@@ -26,11 +26,13 @@ use crate::config::{Auth, ManagerConfig};
 use crate::groups::api_link::{Api, ApiLink};
 use crate::groups::driver::{Driver, Neighbours};
 use crate::health::backups::BackupHealth;
+use crate::health::observer::Observer;
 use crate::health::shortage;
 use crate::history::gaps::GapFiller;
 use crate::history::reader::HistoryReader;
 use crate::links::billing::AuthLink;
 use crate::links::dispatchers::{LIMITS, Links};
+use crate::links::egress::Egress;
 use crate::links::integrations::Integrations;
 use crate::links::managers::{GroupsService, ManagerLinks};
 use crate::links::pbx_client::PbxClient;
@@ -238,8 +240,12 @@ impl ActiveManager {
         let recorder = self.open_history().await;
         let internal_tls = self.config.node.internal_tls.clone();
         let flow_key = self.config.secret.derive("flow");
-        let links = Links::new(self.config.limits, internal_tls, flow_key, self.demux.clone());
-        let integrations = Integrations::new(self.config.connectors.clone(), self.config.pbxs.clone());
+        let egress = Egress::new(self.node.topology());
+        let links =
+            Links::new(self.config.limits, internal_tls, flow_key, self.demux.clone(), egress.clone());
+        let integrations =
+            Integrations::new(self.config.connectors.clone(), self.config.pbxs.clone(), egress.clone());
+        tokio::spawn(connections.clone().run_until_cancelled_owned(integrations.clone().start_after_hold()));
         let (collected, work) = watch::channel(Vec::new());
         let (adopted, is_adopted) = watch::channel(false);
         let history_reader = recorder.clone().map(|recorder| HistoryReader::new(recorder, is_adopted));
@@ -297,7 +303,12 @@ impl ActiveManager {
         let mut peers = JoinSet::new();
         let own_domain = self.config.domains.first().cloned().unwrap_or_default();
         for server in self.config.peers.clone() {
-            peers.spawn(crate::links::peers::keep_located(server, own_domain.clone(), self.demux.clone()));
+            peers.spawn(crate::links::peers::keep_located(
+                server,
+                own_domain.clone(),
+                self.demux.clone(),
+                egress.clone(),
+            ));
         }
         let (sender, shortage) = watch::channel(None);
         tokio::spawn(shortage::monitor(self.config.node.data.clone(), self.reloader.subscribe(), sender));
@@ -307,8 +318,16 @@ impl ActiveManager {
             self.services.admin.vitals.clone(),
             data,
             links.reached(),
-            shortage.clone(),
         ));
+        let supports = self.config.node.levels.supports;
+        self.services.admin.observer.set(Observer {
+            processes: links.processes(),
+            shortage: shortage.clone(),
+            supports,
+        });
+        tokio::spawn(
+            shutdown.clone().run_until_cancelled_owned(self.services.admin.clone().publish_verdicts()),
+        );
         let pbx_hubs = PbxHubs {
             system: self.node.system(),
             members: self.node.members(),

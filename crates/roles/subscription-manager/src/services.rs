@@ -11,6 +11,7 @@ mod people;
 mod presence;
 mod readers;
 mod support;
+mod verdicts;
 mod views;
 mod writes;
 
@@ -92,6 +93,8 @@ impl ManagerServices {
                 history: history.clone(),
                 started: Instant::now(),
                 vitals: Vitals::default(),
+                observer: OnceJoined::default(),
+                channels: Arc::default(),
                 promoted: CancellationToken::new(),
             },
             support: SupportService::new(link.clone()),

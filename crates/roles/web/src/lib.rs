@@ -53,7 +53,7 @@ use crate::clients::tokens::Tokens;
 pub use crate::clients::tokens::{BadToken, Token, TokenSecret};
 pub use crate::config::*;
 use crate::grpc::reflection;
-use crate::managers::{Managers, writes};
+use crate::managers::{Managers, announcement, writes};
 pub use crate::reload::ApiReloader;
 pub use crate::server::base_path::{BadBasePath, BasePath};
 pub use crate::server::cors::{BadCorsOrigin, CorsOrigin};
@@ -101,6 +101,11 @@ impl Web {
         self.server.address()
     }
 
+    /// Returns the name of this server in the status of the cluster.
+    pub fn name(&self) -> String {
+        announcement::server_name(self.config.listen).unwrap_or_else(|| self.address().to_string())
+    }
+
     pub fn reloader(&self) -> ApiReloader {
         self.reloader.clone()
     }
@@ -135,11 +140,15 @@ impl Web {
             .merge(reflection::router(shutdown.clone()))
             .merge(health::router(ready, config.metrics, &grpc::SERVICES, shutdown.clone()))
             .layer(from_fn_with_state(config.draining, server::close_while_draining));
+        let name = announcement::server_name(config.listen);
         tokio::select! {
             () = server.serve(config.base_path.serve(router), shutdown) => {}
-            () = managers.probe() => {}
+            () = managers.probe(name.as_deref()) => {}
             () = reloader.follow(&service, &trusted_proxies) => {}
             () = service.addresses.domains.follow(&managers) => {}
+        }
+        if let Some(name) = name {
+            managers.announce_stop(&name).await;
         }
     }
 }

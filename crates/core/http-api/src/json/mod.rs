@@ -117,6 +117,7 @@ mod connectors;
 mod credentials;
 mod errors;
 mod health;
+mod observations;
 mod pbxs;
 mod people;
 mod person_export;
@@ -126,6 +127,7 @@ mod states;
 mod support;
 mod tenants;
 mod typed;
+mod verdicts;
 
 pub use self::people::*;
 pub use calendars::*;
@@ -144,6 +146,7 @@ pub use support::*;
 pub use tenants::*;
 use utoipa::ToSchema;
 use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
+pub use verdicts::*;
 
 /// An object whose fields the manual describes.
 #[derive(ToSchema)]

@@ -10,10 +10,11 @@ use bytes::Bytes;
 use proxy::branch;
 use proxy::managers::Pong;
 use sip::control::{FOUNDED_AT_4, RequestOrigin};
-use sip::{Message, Method};
+use sip::{Edit, Message, MessageLimits, Method};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
+use verdict::ProcessContact;
 
 use crate::link::Link;
 use crate::outbox::Outbox;
@@ -21,6 +22,8 @@ use crate::receiver::Receiver;
 
 /// Time for an attempt to connect.
 const CONNECT: Duration = Duration::from_secs(1);
+/// Time for writing the last pings.
+const LAST_PINGS: Duration = Duration::from_millis(200);
 
 /// Connects and serves until the manager leaves or `closing` is cancelled.
 pub async fn run(link: Arc<Link>, receiver: Arc<Receiver>, closing: CancellationToken) {
@@ -30,6 +33,27 @@ pub async fn run(link: Arc<Link>, receiver: Arc<Receiver>, closing: Cancellation
         () = closing.cancelled() => {}
     }
     disconnected(&link, &receiver);
+}
+
+/// Sends a last ping to each manager, so that the verdict does not take the stop for a failure.
+pub async fn announce_stop(receiver: &Receiver) {
+    receiver.leave();
+    let mut outboxes = Vec::new();
+    for link in receiver.members.load().links() {
+        let outbox = link.outbox.lock().clone();
+        if let Some(outbox) = outbox
+            && outbox.push(ping_request(link, link.address(), receiver)).is_ok()
+        {
+            outboxes.push(outbox);
+        }
+    }
+    let written = async {
+        for outbox in outboxes {
+            outbox.drained().await;
+        }
+    };
+    // One manager that gets the ping is enough.
+    let _ = timeout(LAST_PINGS, written).await;
 }
 
 async fn keep(link: &Link, receiver: &Receiver) {
@@ -140,11 +164,15 @@ async fn ping(link: &Link, address: SocketAddr, receiver: &Receiver, outbox: &Ou
 fn ping_request(link: &Link, manager: SocketAddr, receiver: &Receiver) -> Bytes {
     let sequence = link.pings.fetch_add(1, Ordering::Relaxed) & 0x7fff_ffff;
     let via = [receiver.local.inner_via(), &branch::ping(sequence)].concat();
-    RequestOrigin { via, number: sequence.into() }.ping(
+    let ping = RequestOrigin { via, number: sequence.into() }.ping(
         receiver.local.inner(),
         manager,
         &receiver.local.udp_listeners(),
-    )
+    );
+    let Ok(message) = Message::parse(ping.clone(), &MessageLimits::default()) else { return ping };
+    let announcement =
+        ProcessContact::announcement(&receiver.local.inner().to_string(), receiver.is_leaving());
+    Edit::new(&message).append(ProcessContact::HEADER, announcement).finish()
 }
 
 fn is_pong(message: &Message) -> bool {

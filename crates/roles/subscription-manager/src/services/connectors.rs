@@ -166,9 +166,10 @@ fn listed(
     rights: &ConnectorRights,
     delivered: &BTreeMap<String, Delivered>,
 ) -> Vec<Connector> {
+    let hold = integrations.egress.hold().map_or("", placement::ClusterHold::reason);
     let in_file = integrations.connector_settings.iter().filter(|_| rights.is_operator);
     let in_file =
-        in_file.map(|(settings, _)| shown(settings, true, String::new(), delivered.get(&settings.name)));
+        in_file.map(|(settings, _)| shown(settings, true, hold.to_owned(), delivered.get(&settings.name)));
     let entries = integrations.entries();
     let stored = entries.connectors.stored.iter().filter_map(|(name, entry)| {
         let stored = StoredConnector::read(&entry.document).filter(|stored| opens(rights, stored))?;
@@ -176,7 +177,7 @@ fn listed(
         let problem = match &entry.runnable {
             _ if is_hidden => "the settings file of the managers has a connector with this name".to_owned(),
             Err(reason) => reason.clone(),
-            Ok(_) => String::new(),
+            Ok(_) => hold.to_owned(),
         };
         let revision = integrations.revision(&facts::connector_key(name), Fact::Connector, &entry.document);
         let delivered = delivered.get(name).filter(|_| !is_hidden);

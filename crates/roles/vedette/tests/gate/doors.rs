@@ -311,6 +311,7 @@ fn of_server() -> Vec<Door> {
         manage("PUT", "/v1/members/{name=manager-1}"),
         manage("DELETE", "/v1/members/{name=manager-1}"),
         manage("POST", "/v1/members/{name=manager-1}/drain"),
+        manage("DELETE", "/v1/hold"),
         manage("POST", "/v1/upgrade/finish"),
         manage("POST", "/v1/clock/confirmation"),
         manage("POST", "/v1/groups"),

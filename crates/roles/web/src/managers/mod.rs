@@ -4,6 +4,7 @@
 //! [`OperationKind`] decides when a call is repeated at the next manager. A write fails with UNAVAILABLE only if it was certainly not stored.
 
 mod address_selection;
+pub mod announcement;
 pub mod clock;
 pub mod domains;
 mod outages;

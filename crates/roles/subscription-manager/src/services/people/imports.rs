@@ -200,6 +200,7 @@ async fn of_pbx(
     domain: &str,
     warnings: &mut Vec<String>,
 ) -> Result<Vec<ImportRow>, Status> {
+    api.integrations.egress.check()?;
     let wanted = connectors::normalized(domain.trim());
     let is_meant =
         |domain: &String| people::covers(rights, domain) && (wanted.is_empty() || wanted == *domain);
