@@ -33,6 +33,8 @@ pub struct Servers {
     added: BTreeMap<usize, Added>,
     /// The last known kind of each listed server.
     kinds: BTreeMap<String, PbxKind>,
+    /// The cluster is a drill or a held restore. A relayed REGISTER would take the calls of a real phone.
+    is_held: bool,
 }
 
 struct Added {
@@ -52,6 +54,7 @@ impl Servers {
             configured: Vec::new(),
             added: BTreeMap::new(),
             kinds: BTreeMap::new(),
+            is_held: false,
         };
         servers.apply_config();
         for (position, destination) in receiver.config.peer_servers.iter().enumerate() {
@@ -69,8 +72,12 @@ impl Servers {
         loop {
             tokio::select! {
                 Ok(()) = listed.changed() => {
-                    let added = listed.borrow_and_update().clone();
-                    self.apply(&added.unwrap_or_default());
+                    let added = listed.borrow_and_update().clone().unwrap_or_default();
+                    if self.is_held != added.is_held {
+                        self.is_held = added.is_held;
+                        self.apply_config();
+                    }
+                    self.apply(&added);
                     waiting.cancel();
                 }
                 Ok(()) = self.config.changed() => self.apply_config(),
@@ -82,7 +89,13 @@ impl Servers {
 
     /// Changes settings and upstreams under one lock, so that no request finds a new upstream without its link.
     fn apply_config(&mut self) {
-        let config = self.config.borrow_and_update().clone();
+        let mut config = self.config.borrow_and_update().clone();
+        if self.is_held {
+            info!("No upstream is used: the cluster is a drill or a held restore");
+            let config = Arc::make_mut(&mut config);
+            config.upstream = None;
+            config.domain_upstreams.clear();
+        }
         let receiver = self.receiver.clone();
         let mut proxy = receiver.proxy.lock();
         let positions = proxy.reload(&config.proxy_settings(), receiver.now());

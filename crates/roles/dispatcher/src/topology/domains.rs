@@ -94,6 +94,10 @@ impl Lists {
     /// Returns a manager's list with the PBXs that only other managers list; `None` if the list is outdated. The settings of managers
     /// differ during a rolling restart, and a PBX in those settings must not come and go with each turn.
     fn merge(&mut self, cluster: u64, manager: &str, mut added: AddedDomains) -> Option<AddedDomains> {
+        // A manager of a drill may have a production address in its settings, and then production sends the list.
+        if placement::ClusterId(cluster).is_drill() && !added.is_held {
+            return Some(AddedDomains { is_held: true, pbxs: Vec::new(), ..added });
+        }
         // A cluster that was restored from a backup has an older catalogue.
         if cluster != self.cluster || added.version > self.version {
             *self = Lists { cluster, version: added.version, by_manager: BTreeMap::new() };
