@@ -3,14 +3,19 @@
 image:
   repository: vedette
   tag: ""               # empty: the chart's appVersion without its +COMMIT
+  digest: ""            # sha256:...; it wins over the tag, so change it with each upgrade
   pullPolicy: IfNotPresent
   pullSecrets: []       # names of Secrets
+
+# The start of the names of all objects, in place of the release's name. It cannot change after the installation.
+fullnameOverride: ""
 
 # The SIP domains served.
 domains: [vedette.test]
 # The PBX of these domains, as `--pbx`: 192.0.2.20 or pbx.example.com:5080. Without a source of accounts it vouches for the phones.
 pbx: ""
 # Any setting of vedette.toml, for all roles: {expires: {publish: {max: 7200}}, limits: {connections: 200000}}
+# The pods reload the settings in files/reloadable.txt. A change of another setting restarts them.
 config: {}
 # Secrets whose keys are environment variables for settings, such as VEDETTE_AUTH__HTTP__LOGIN__BODY.
 envFromSecrets: []
@@ -140,5 +145,16 @@ backup:
   size: 5Gi             # room for keep + 1 backups, each with the whole history
   storageClass: ""
   existingClaim: ""
+  recipients: []        # public keys of age (age1...) for which backups are encrypted
+  identity: ""          # a Secret with `identity`, the private key of a recipient; only a restore needs it
+  s3:                   # S3-compatible storage in place of the volume; `size` is then the room for one backup on the node
+    bucket: ""          # BUCKET or BUCKET/FOLDER. `keep` does not apply: give the bucket a lifecycle rule
+    endpoint: ""        # such as https://s3.example.com; empty: Amazon S3
+    region: ""
+    secret: ""          # a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+    ca: ""              # a Secret with ca.crt, for an endpoint with a private CA
+    options: {}         # further options of rclone's S3 backend, such as {storage_class: STANDARD_IA}
+    image: docker.io/rclone/rclone:1.73.3
+  drill: false          # true: `restore` creates a copy that has no effect outside, and the release makes no backups
   restore: ""           # the backup file from which to create a new cluster; see README.md
   survivor: ""          # or the manager from whose disk to create it, such as vedette-manager-2

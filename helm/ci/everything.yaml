@@ -1,5 +1,5 @@
 # All optional features that can be combined.
-image: {repository: registry.example.com/vedette, tag: "1", pullPolicy: Always, pullSecrets: [registry]}
+image: {repository: registry.example.com/vedette, tag: "1", digest: "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef", pullPolicy: Always, pullSecrets: [registry]}
 domains: [example.com]
 config: {log: {otlp: "http://collector:4317"}, limits: {connections: 2000000}, expires: {publish: {max: 7200}}}
 envFromSecrets: [vedette-settings]

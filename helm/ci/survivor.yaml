@@ -1,3 +1,3 @@
-# A new cluster from the disk of one manager of five.
+# A new cluster from the disk of one manager of eleven.
 managers: {replicas: 0}
-backup: {survivor: vedette-manager-4}
+backup: {survivor: vedette-manager-10}

@@ -1,6 +1,45 @@
 groups:
   - name: vedette
     rules:
+      - record: namespace_kind:vedette_verdict_findings:min
+        # The verdict of the cluster. A manager that is cut off reports an outage, so only the managers that see the most service count.
+        expr: |
+          min by (namespace, kind, severity) (
+            vedette_verdict_findings
+            and ignoring (kind, severity) (vedette_verdict_serving == on (namespace) group_left max by (namespace) (vedette_verdict_serving))
+          )
+      - alert: VedettePhonesNotServed
+        # Here and below, a kind that is left out has an alert of its own.
+        expr: max by (namespace, kind) (namespace_kind:vedette_verdict_findings:min{severity="outage", kind!="no_dispatcher"}) > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: Some or all phones in {{ $labels.namespace }} are not served ({{ $labels.kind }}); `vedette ctl status` has the remedy
+          runbook_url: docs/monitoring.md#vedettephonesnotserved
+      - alert: VedetteNotWell
+        expr: |
+          max by (namespace, kind) (
+            namespace_kind:vedette_verdict_findings:min{severity="fault", kind!~"manager_down|standby_site_down|clock_wrong|billing_failing"}
+          ) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A part of the service in {{ $labels.namespace }} has failed ({{ $labels.kind }}); `vedette ctl status` has the remedy
+          runbook_url: docs/monitoring.md#vedettenotwell
+      - alert: VedetteStandbySiteDown
+        expr: max by (namespace) (namespace_kind:vedette_verdict_findings:min{kind="standby_site_down"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The serving site in {{ $labels.namespace }} reaches no standby; the service would not survive the loss of this site
+          runbook_url: docs/monitoring.md#vedettestandbysitedown
+      - alert: VedetteCriticalZone
+        expr: max by (namespace) (namespace_kind:vedette_verdict_findings:min{kind="critical_zone"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The loss of one zone would stop the service in {{ $labels.namespace }}; `vedette ctl status` names the zone
+          runbook_url: docs/monitoring.md#vedettecriticalzone
       - alert: VedetteNoLeader
         expr: |
           max by (namespace, group) (vedette_log_leader) == 0
@@ -20,7 +59,8 @@ groups:
           runbook_url: docs/monitoring.md#vedettenomajority
       - alert: VedetteManagerDown
         expr: |
-          max by (namespace) (vedette_cluster_members)
+          max by (namespace) (namespace_kind:vedette_verdict_findings:min{kind="manager_down"}) > 0
+          or max by (namespace) (vedette_cluster_members)
           - on (namespace) max by (namespace) (count by (namespace, group) (vedette_log_leader or vedette_log_standby_lag_seconds)) > 0
         for: 5m
         labels: {severity: warning}
@@ -35,7 +75,9 @@ groups:
           summary: The standbys in {{ $labels.namespace }} are {{ $value | humanizeDuration }} behind; the serving site or the way to it may be lost
           runbook_url: docs/monitoring.md#vedettestandbybehind
       - alert: VedetteNoDispatcher
-        expr: group by (namespace) (vedette_log_leader) unless on (namespace) vedette_dispatcher_requests_in_flight
+        expr: |
+          max by (namespace) (namespace_kind:vedette_verdict_findings:min{kind="no_dispatcher"}) > 0
+          or group by (namespace) (vedette_log_leader) unless on (namespace) vedette_dispatcher_requests_in_flight
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -103,7 +145,7 @@ groups:
       - alert: VedetteBillingFailing
         # VedetteBillingDown needs requests of phones that miss the cache.
         expr: |
-          max by (namespace) (vedette_work_failing{kind="billing"}) > 0
+          max by (namespace) (namespace_kind:vedette_verdict_findings:min{kind="billing_failing"} or vedette_work_failing{kind="billing"}) > 0
           unless on (namespace) (vedette_auth_breaker_state == 2 or vedette_auth_billing_down == 1)
         for: 3m
         labels: {severity: warning}
@@ -182,7 +224,7 @@ groups:
       - alert: VedetteClockWrong
         # The managers cannot notice that all their clocks are wrong, so their time is also compared with that of Prometheus.
         expr: |
-          max by (namespace) (vedette_work_failing{kind="clock"}) > 0
+          max by (namespace) (namespace_kind:vedette_verdict_findings:min{kind="clock_wrong"} or vedette_work_failing{kind="clock"}) > 0
           or min by (namespace) (abs(time() - (vedette_work_last_success_timestamp_seconds{kind="clock"} > 0))) > 600
         for: 2m
         labels: {severity: warning}
@@ -203,6 +245,30 @@ groups:
         annotations:
           summary: Pods of more than one version or commit have been running in {{ $labels.namespace }} for an hour; an upgrade is incomplete
           runbook_url: docs/monitoring.md#vedettetwoversions
+      - alert: VedetteSettingsRefused
+        expr: count by (namespace) (vedette_settings_refused > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Processes in {{ $labels.namespace }} that refuse their changed settings file: {{ $value }}; their next start may fail"
+          runbook_url: docs/monitoring.md#vedettesettingsrefused
+      - alert: VedetteRestartNeeded
+        expr: count by (namespace) (vedette_settings_awaiting_restart > 0)
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          summary: "Processes in {{ $labels.namespace }} with changed settings that need a restart: {{ $value }}"
+          runbook_url: docs/monitoring.md#vedetterestartneeded
+      - alert: VedetteBackupJobFailing
+        # The managers do not see a failed check or upload. These metrics are those of kube-state-metrics.
+        expr: |
+          max by (namespace) (kube_cronjob_status_last_schedule_time{cronjob="vedette-backup"})
+          unless on (namespace) kube_cronjob_status_last_successful_time{cronjob="vedette-backup"} >= kube_cronjob_status_last_schedule_time
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The last backup job in {{ $labels.namespace }} has not stored a checked backup
+          runbook_url: docs/monitoring.md#vedettebackupjobfailing
   # Remove this group if you make no backups. 93600 s are 26 hours, for a backup each day.
   - name: vedette-backup
     rules:

@@ -6,7 +6,7 @@
 {{- define "vedette.name" -}}
 {{- $release := (index . 0).Release.Name -}}
 {{- if not (contains "vedette" $release) }}{{ $release = printf "%s-vedette" $release }}{{ end -}}
-{{ printf "%s-%s" ($release | trunc 40 | trimSuffix "-") (index . 1) }}
+{{ printf "%s-%s" ((index . 0).Values.fullnameOverride | default $release | trunc 40 | trimSuffix "-") (index . 1) }}
 {{- end }}
 
 {{/* The DNS name of a Service, valid in every namespace of the cluster. */}}
@@ -30,7 +30,7 @@
 
 {{/* The default tag is the version without the commit, as scripts/image.sh sets it. */}}
 {{- define "vedette.image" -}}
-{{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default (.Chart.AppVersion | splitList "+" | first)) }}
+{{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default (.Chart.AppVersion | splitList "+" | first)) }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
 {{- end }}
 
 {{/* The first of two API versions if the cluster has it, otherwise the second: (list $ "policy/v1" "policy/v1beta1"). */}}

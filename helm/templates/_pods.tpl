@@ -3,7 +3,9 @@ The pod template of a workload. Takes a dict: root, role, own (the values of the
 env, graceSeconds, ports, files (sources of /etc/vedette), ownFiles (the name under which the Secret `files` of the role is mounted), volumes and mounts.
 */}}
 {{- define "vedette.pod" -}}
-{{- $annotations := dict "checksum/config" (include "vedette.settings" .root | sha256sum) }}
+{{- $reloadable := .root.Files.Lines "files/reloadable.txt" }}
+{{- $fixed := include "vedette.fixedSettings" (list (include "vedette.settings" .root | fromYaml) "" $reloadable) }}
+{{- $annotations := dict "checksum/config" (sha256sum $fixed) }}
 {{- include "vedette.template" (dict "root" .root "role" .role "own" .own "annotations" $annotations "spec" (include "vedette.podSpec" .)) }}
 {{- end }}
 
@@ -77,33 +79,51 @@ volumes:
 
 {{/*
 The pod template of a job. Takes a dict: root, role, args, and what only some jobs need: api (true for the address and the token of the
-API), image, serviceAccount, volumes and mounts.
+API), image, serviceAccount, volumes and mounts. A job with several commands has `steps` in place of args, api, image and mounts.
+Each step is a dict for "vedette.step", and runs only if the steps before it have succeeded.
 */}}
 {{- define "vedette.job" -}}
 {{- include "vedette.template" (dict "root" .root "role" .role "own" (.root.Values.jobs | default dict) "spec" (include "vedette.jobSpec" .)) }}
 {{- end }}
 
 {{- define "vedette.jobSpec" -}}
-{{- $values := .root.Values }}
-{{- $resources := dict "requests" (dict "cpu" "10m" "memory" "32Mi") "limits" ($values.managers.resources.limits | default dict) -}}
+{{- $only := dict "name" (ternary "ctl" .role (not (empty .api))) "args" .args "image" .image "mounts" .mounts }}
+{{- if .api }}{{ $_ := set $only "env" (include "vedette.apiVariables" (list .root "api") | fromYamlArray) }}{{ end }}
+{{- $containers := list }}
+{{- range .steps | default (list $only) }}
+{{- $containers = append $containers (include "vedette.step" (set . "root" $.root) | fromYaml) }}
+{{- end -}}
 restartPolicy: Never
 {{ include "vedette.everyPod" . }}
-containers:
-  - name: {{ ternary "ctl" .role (not (empty .api)) }}
-    {{- include "vedette.container" . | nindent 4 }}
-    args: {{ toJson .args }}
-    resources: {{ ($values.jobs | default dict).resources | default $resources | toJson }}
-    {{- if .api }}
-    env:
-      - {name: VEDETTE_API, value: "http://{{ include "vedette.host" (list .root "api") }}"}
-      - {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: {{ include "vedette.secretName" .root }}, key: token}}}
-    {{- end }}
-    {{- with .mounts }}
-    volumeMounts: {{ toJson . }}
-    {{- end }}
+{{- with initial $containers }}
+initContainers: {{ toJson . }}
+{{- end }}
+containers: [{{ last $containers | toJson }}]
 {{- with .volumes }}
 volumes: {{ toJson . }}
 {{- end }}
+{{- end }}
+
+{{/* A container of a job. Takes a dict: root, name, args, and perhaps image, env and mounts. */}}
+{{- define "vedette.step" -}}
+{{- $values := .root.Values }}
+{{- $resources := dict "requests" (dict "cpu" "10m" "memory" "32Mi") "limits" ($values.managers.resources.limits | default dict) -}}
+name: {{ .name }}
+{{ include "vedette.container" . }}
+args: {{ toJson .args }}
+resources: {{ ($values.jobs | default dict).resources | default $resources | toJson }}
+{{- with .env }}
+env: {{ toJson . }}
+{{- end }}
+{{- with .mounts }}
+volumeMounts: {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* The variables with which `vedette ctl` uses a Service of the API: (list $ "api"). */}}
+{{- define "vedette.apiVariables" -}}
+- {name: VEDETTE_API, value: "http://{{ include "vedette.host" . }}"}
+- {name: VEDETTE_TOKEN, valueFrom: {secretKeyRef: {name: {{ include "vedette.secretName" (first .) }}, key: token}}}
 {{- end }}
 
 {{/* Adds the values for all pods, then those of the role, to a pod: a dict with root, role, own, spec and perhaps annotations. */}}

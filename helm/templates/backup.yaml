@@ -1,8 +1,28 @@
 {{- with .Values.backup }}
-{{- if .enabled }}
+{{- /* The backups of a drill would lie among those of production. */}}
+{{- if and .enabled (not .drill) }}
 {{- $name := include "vedette.name" (list $ "backup") }}
 {{- $labels := include "vedette.labels" (list $ "backup") }}
-{{- if not .existingClaim }}
+{{- $storage := include "vedette.backupStorage" $ | fromYaml }}
+
+{{- $args := list "ctl" "backup" "/backup/" "--check" "--keep" (toString .keep) }}
+{{- range .recipients }}{{ $args = concat $args (list "--recipient" .) }}{{ end }}
+{{- $env := include "vedette.apiVariables" (list $ "api-all") | fromYamlArray }}
+{{- $steps := list (dict "name" "ctl" "args" $args "env" $env "mounts" $storage.mounts) }}
+{{- with $storage.remote }}
+{{- $upload := list "copy" "/backup" . "--no-check-dest" }}
+{{- $steps = append $steps (include "vedette.s3Step" (list $ "upload" $upload) | fromYaml) }}
+{{- end }}
+# API servers are not ready without a majority of the managers, and a recovery then begins with a backup.
+apiVersion: v1
+kind: Service
+metadata: {name: {{ include "vedette.name" (list $ "api-all") }}, labels: {{ $labels }}}
+spec:
+  publishNotReadyAddresses: true
+  selector: {{ include "vedette.selector" (list $ "api") }}
+  ports: [{name: http, port: 80, targetPort: http, protocol: TCP}]
+---
+{{- if not (or .existingClaim $storage.remote) }}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {name: {{ $name }}, labels: {{ $labels }}, annotations: {helm.sh/resource-policy: keep}}
@@ -19,9 +39,6 @@ spec:
     spec:
       backoffLimit: 3
       template:
-        {{- include "vedette.job" (dict "root" $ "role" "backup" "api" true
-          "args" (list "ctl" "backup" "/backup/" "--keep" (.keep | toString))
-          "mounts" (list (dict "name" "backup" "mountPath" "/backup"))
-          "volumes" (list (dict "name" "backup" "persistentVolumeClaim" (dict "claimName" (.existingClaim | default $name))))) | nindent 8 }}
+        {{- include "vedette.job" (dict "root" $ "role" "backup" "steps" $steps "volumes" $storage.volumes) | nindent 8 }}
 {{- end }}
 {{- end }}

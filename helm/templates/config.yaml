@@ -1,7 +1,23 @@
 {{/* The end of an entry of manager.members. */}}
 {{- define "vedette.site" }}{{ with . }},site={{ . }}{{ end }}{{ end }}
 
-{{/* The settings file. Changing it restarts the pods one by one. */}}
+{{/*
+One line for each setting whose change needs a restart: (list $table $prefix $reloadable). The pods have a checksum of these lines.
+A table gives no line of its own, so the first reloadable setting in a new table restarts nothing.
+*/}}
+{{- define "vedette.fixedSettings" -}}
+{{- $prefix := index . 1 }}
+{{- $reloadable := index . 2 }}
+{{- range $name, $value := index . 0 }}
+{{- $key := print $prefix $name }}
+{{- if has $key $reloadable }}
+{{- else if kindIs "map" $value }}{{ include "vedette.fixedSettings" (list $value (print $key ".") $reloadable) }}
+{{- else }}{{ printf "%s=%s\n" $key (toJson $value) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The settings file. */}}
 {{- define "vedette.settings" -}}
 {{- $tls := .Values.tls }}
 {{- $secure := and (ne $tls.source "none") (ne $tls.mode "plain") }}

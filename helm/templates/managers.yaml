@@ -2,6 +2,13 @@
 {{- $labels := include "vedette.labels" (list . "manager") }}
 {{- $selector := include "vedette.selector" (list . "manager") }}
 {{- $persistence := .Values.managers.persistence }}
+{{- if and .Release.IsUpgrade (not (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+{{- if eq (toJson .spec.selector.matchLabels) $selector }}
+{{- fail (printf "fullnameOverride renames %s to %s, whose managers would start with empty disks: set it to %s" .metadata.name $name (trimSuffix "-manager" .metadata.name)) }}
+{{- end }}
+{{- end }}
+{{- end }}
 apiVersion: v1
 kind: Service
 metadata: {name: {{ $name }}, labels: {{ $labels }}}

@@ -23,6 +23,7 @@ spec:
   {{- $hours = ternary "26" "never" (and .Values.backup.enabled $isDaily) }}
   {{- end }}
   {{- $rules := .Files.Get "files/alerts.yaml" | replace "docs/monitoring.md" $own.runbookBaseUrl }}
+  {{- $rules = replace `"vedette-backup"` (include "vedette.name" (list . "backup") | quote) $rules }}
   {{- $groups := regexSplit "  # Remove this group.*\n" $rules 2 }}
   {{- first $groups | trim | nindent 2 }}
   {{- if ne $hours "never" }}

@@ -3,17 +3,21 @@
 import concurrent.futures
 import difflib
 import functools
+import json
 import os
 import pathlib
 import re
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator
+from typing import Any
 
 import kubernetes_validate
 import yaml
 
 CHART = pathlib.Path("helm")
+SETTINGS_SCHEMA = pathlib.Path("crates/roles/vedette/vedette.schema.json")
 VERSIONS = ["1.27", "1.31", "1.34"]
 HELM, PROMTOOL, BIN = (os.environ.get(name) for name in ["HELM", "PROMTOOL", "BIN"])
 UPDATES = sys.argv[1:] == ["update"]
@@ -33,6 +37,15 @@ MISTAKES = {
     "backup.survivor=vedette-manager-2": "replicas",
     "backup.survivor=manager-2,managers.replicas=0": "vedette-manager-2",
     "backup.survivor=vedette-manager-2,backup.restore=x.backup,managers.replicas=0": "both",
+    "image.digest=abcdef1": "digest",
+    "fullnameOverride=Presence": "fullnameOverride",
+    "config.limits.conections=5": "conections",
+    "backup.recipients={AGE-SECRET-KEY-1}": "recipients",
+    "backup.s3.bucket=s3://backups": "bucket",
+    "backup.enabled=true,backup.s3.bucket=backups": "backup.s3.secret",
+    "backup.restore=x.backup.age,managers.replicas=0": "backup.identity",
+    "backup.drill=true": "backup.restore",
+    "backup.drill=true,backup.restore=x.backup,managers.replicas=0,dispatchers.mode=host": "dispatchers.mode=service",
     "monitoring.backupHours=1d": "backupHours",
     "site.second=true,site.name=b,site.other.managers[0].name=a-0,site.other.managers[0].grpc=a:7201": "secret.existing",
     "site.second=true,site.name=b,site.other.managers[0].name=a-0,site.other.managers[0].grpc=a:7201,secret.existing=s": "tls.source",
@@ -150,7 +163,7 @@ def check_mistake(mistake):
 
 
 def check_alerts():
-    """Checks that Prometheus can parse the alerts, that their tests pass, and that each has a section in docs/monitoring.md."""
+    """Checks that Prometheus can parse the alerts, that their tests pass, and that each has tests and a section in docs/monitoring.md."""
     rules = CHART / "files" / "alerts.yaml"
     status, output, error = run(PROMTOOL, "check", "rules", rules) if PROMTOOL else (0, "", "")
     if status:
@@ -159,11 +172,79 @@ def check_alerts():
     if status:
         yield f"promtool: {output}{error}"
     recipes = {line[4:].strip().lower() for line in open("docs/monitoring.md") if line.startswith("### ")}
+    tests = yaml.safe_load((CHART / "ci" / "alerts" / "tests.yaml").read_text())["tests"]
+    tested = {(case["alertname"], bool(case["exp_alerts"])) for test in tests for case in test["alert_rule_test"]}
     for group in yaml.safe_load(rules.read_text())["groups"]:
         for rule in group["rules"]:
+            if "record" in rule:
+                continue
+            if not {(rule["alert"], True), (rule["alert"], False)} <= tested:
+                yield f"{rule['alert']}: helm/ci/alerts/tests.yaml needs a case in which it fires, and a case in which it does not"
             anchor = rule["annotations"]["runbook_url"].split("#")[1]
             if anchor != rule["alert"].lower() or anchor not in recipes:
                 yield f"{rule['alert']}: docs/monitoring.md has no section #{anchor}"
+
+
+def check_metric_names() -> Iterator[str]:
+    """Checks that the code has each metric and each `kind` that the alerts and the dashboard use."""
+    sources = (file for folder in ["cluster", "crates"] for file in pathlib.Path(folder).glob("**/src/**/*.rs"))
+    known = {name for file in sources for name in re.findall(r'"(\w+)"', file.read_text())}
+    for file in [CHART / "files" / "alerts.yaml", CHART / "files" / "dashboard.json"]:
+        text = file.read_text()
+        metrics = {name.removesuffix("_bucket") for name in re.findall(r"vedette_\w+", text)}
+        kinds = {kind for choice in re.findall(r'kind[=!~]+\\?"([\w|]+)', text) for kind in choice.split("|")}
+        for name in sorted((metrics | kinds) - known):
+            yield f"{file} uses {name}, which the code does not have"
+
+
+def check_generated() -> Iterator[str]:
+    """Checks or updates the files that follow the schema of the settings: `config` in the values' schema, and the reloadable settings."""
+    settings = json.loads(SETTINGS_SCHEMA.read_text())
+    del settings["$schema"]
+    values = CHART / "values.schema.json"
+    line = f'    "config": {json.dumps(settings)},'
+    expected = {
+        values: re.sub(r'^    "config": .*', lambda _: line, values.read_text(), flags=re.M),
+        CHART / "files" / "reloadable.txt": "".join(f"{key}\n" for key in sorted(reloadable(settings))),
+    }
+    for file, text in expected.items():
+        if UPDATES:
+            file.write_text(text)
+        elif file.read_text() != text:
+            yield f"{file} does not follow {SETTINGS_SCHEMA}: run scripts/kubernetes/chart.sh update"
+
+
+def reloadable(schema: dict[str, Any], prefix: str = "") -> Iterator[str]:
+    for name, setting in schema.get("properties", {}).items():
+        if setting.get("x-reloadable"):
+            yield prefix + name
+        else:
+            yield from reloadable(setting, f"{prefix}{name}.")
+
+
+def objects_with(values: str) -> list[Any]:
+    command = [HELM, "template", "vedette", CHART, "--set", f"tls.source=none,{values}"]
+    return [found for found in yaml.safe_load_all(subprocess.check_output(command)) if found]
+
+
+def check_restarts() -> Iterator[str]:
+    """Checks that a setting changes the pods only if it cannot be reloaded."""
+
+    def pods(values: str) -> list[Any]:
+        return [found["spec"]["template"] for found in objects_with(values) if found["kind"] in ("StatefulSet", "Deployment")]
+
+    before = pods("")
+    if pods("config.log.level=debug,config.limits.connections=5000,config.http.trusted_proxies={10.0.0.0/8}") != before:
+        yield "reloadable settings restart pods"
+    if any(pod in before for pod in pods("config.log.format=text")):
+        yield "log.format needs a restart, but some pods stay"
+
+
+def check_names() -> Iterator[str]:
+    """Checks that fullnameOverride reaches each name and each reference to a name."""
+    objects = objects_with("fullnameOverride=presence,backup.enabled=true,networkPolicy.enabled=true,tls.source=generated")
+    if names := re.findall(r"(?<!/etc/)vedette-[\w-]+", json.dumps(objects)):
+        yield f"fullnameOverride does not change {sorted(set(names))}"
 
 
 def check_version():
@@ -187,10 +268,14 @@ def check_packaged():
 
 
 def main():
+    # The other checks read the generated files.
+    outdated = [*check_generated()]
     files = sorted((CHART / "ci").glob("*.yaml"))
     jobs = {f"helm/ci/{values.name}": lambda values=values: [*check(values)] for values in files}
     jobs |= {"mistakes": lambda: [wrong for mistake in MISTAKES for wrong in check_mistake(mistake)]}
     jobs |= {"alerts": lambda: [*check_alerts()], "version": lambda: [*check_version()], "packaged": lambda: [*check_packaged()]}
+    jobs |= {"generated": lambda: outdated, "metrics": lambda: [*check_metric_names()]}
+    jobs |= {"restarts": lambda: [*check_restarts()], "names": lambda: [*check_names()]}
     with concurrent.futures.ThreadPoolExecutor() as pool:
         found = {name: pool.submit(job) for name, job in jobs.items()}
     wrong = 0

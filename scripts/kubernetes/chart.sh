@@ -6,7 +6,7 @@ set -euo pipefail
 
 usage() {
   cat <<'EOF'
-Usage: chart.sh [update]       update: write the rendered files to helm/ci/rendered
+Usage: chart.sh [update]       update: write helm/ci/rendered, and the chart's files that follow vedette.schema.json
 
 From the environment:
   BIN=FILE                     the vedette binary for checking the rendered settings [not checked]

@@ -1,6 +1,7 @@
 """The clients of run.py besides its phones: programs that use the API, and users who store data that a recovery must keep."""
 
 import collections
+import contextlib
 import http.client
 import json
 import os
@@ -36,11 +37,20 @@ def host_port(host: str, port: int) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
+def metrics(host: str, port: int) -> dict[str, float]:
+    """Returns the samples of a process, by the name of the metric with its labels."""
+    with contextlib.closing(http.client.HTTPConnection(host, port, timeout=30)) as connection:
+        connection.request("GET", "/metrics")
+        lines = connection.getresponse().read().decode().splitlines()
+    samples = (line.rsplit(" ", 1) for line in lines if line.startswith("vedette_"))
+    return {series: float(value) for series, value in samples}
+
+
 class Api:
     """One connection to the API. It is opened again only after the server has announced its end, or after an error."""
 
-    def __init__(self, host: str, token: str) -> None:
-        self.connection, self.token = http.client.HTTPConnection(host, 80, timeout=10), token
+    def __init__(self, host: str, token: str, port: int = 80) -> None:
+        self.connection, self.token = http.client.HTTPConnection(host, port, timeout=10), token
 
     def ask(self, method: str, path: str, body: Any = None) -> Any:
         """Returns the JSON of the answer. Raises OSError or HTTPException for all but a success."""
@@ -140,9 +150,9 @@ class StoredData:
 class Phone:
     """A phone on UDP with one request at a time. It accepts all requests, and `texts` has their bodies."""
 
-    def __init__(self, host: str) -> None:
+    def __init__(self, host: str, port: int = 5060) -> None:
         self.socket = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_DGRAM)
-        self.socket.connect((host, 5060))
+        self.socket.connect((host, port))
         self.address = host_port(*self.socket.getsockname()[:2])
         self.texts: list[str] = []
 

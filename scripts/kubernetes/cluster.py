@@ -12,8 +12,9 @@
 The cluster has its own namespaces for network, mounts and processes, and no route to other machines. The programs come from PATH:
 
     apt install containerd runc containernetworking-plugins iptables conntrack iproute2 dnsmasq-base busybox-static e2fsprogs openssl \\
-        binutils
-    micromamba create -p FOLDER -c conda-forge kubernetes-server=1.34 kubernetes-node=1.34 kubernetes-client=1.34 kubernetes-helm etcd
+        binutils age
+    micromamba create -p FOLDER -c conda-forge kubernetes-server=1.34 kubernetes-node=1.34 kubernetes-client=1.34 kubernetes-helm etcd \\
+        rclone minio-server
 
 From the environment: CLUSTER, the folder for files and logs [/var/tmp/vedette-cluster]; CNI, that of the plugins [/usr/lib/cni].
 Exit status: 0 done, 1 failed, 2 wrong usage; for `run` that of the command.
@@ -45,7 +46,7 @@ FOLDER = Path(os.environ.get("CLUSTER", "/var/tmp/vedette-cluster")).resolve()
 CNI = Path(os.environ.get("CNI", "/usr/lib/cni"))
 PROGRAMS = [
     *["etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy", "kubectl", "containerd", "ctr"],
-    *["runc", "iptables", "ip", "dnsmasq", "busybox", "mkfs.ext4", "openssl", "unshare", "nsenter", "ldd", "readelf"],
+    *["runc", "iptables", "ip", "dnsmasq", "busybox", "mkfs.ext4", "openssl", "unshare", "nsenter", "ldd", "readelf", "rclone"],
 ]
 # Marks the folder as that of a cluster, and has the id and the start time of the process that holds the namespaces.
 HOLDER = FOLDER / "holder"
@@ -53,8 +54,9 @@ KUBECONFIG = FOLDER / "kubeconfig"
 SOCKET = FOLDER / "containerd.sock"
 CGROUP = "vedette-cluster-" + hashlib.sha256(bytes(FOLDER)).hexdigest()[:8]
 PAUSE_IMAGE = "localhost/pause:1"
-# The chart's default for jobs.kubectlImage.
+# The chart's defaults for jobs.kubectlImage and backup.s3.image.
 KUBECTL_IMAGE = "registry.k8s.io/kubectl:v1.34.3"
+RCLONE_IMAGE = "docker.io/rclone/rclone:1.73.3"
 START_SECONDS = 240
 # The kubelet sets these for the whole machine, so it gets files in their place.
 KERNEL_SETTINGS = [
@@ -264,6 +266,7 @@ def start_containerd(network: Network) -> None:
     wait_for("containerd", SOCKET.exists)
     import_program(PAUSE_IMAGE, "busybox", "sleep", "2147483647")
     import_program(KUBECTL_IMAGE, "kubectl")
+    import_program(RCLONE_IMAGE, "rclone")
 
 
 def import_program(image: str, program: str, *arguments: str) -> None:

@@ -5,11 +5,15 @@ Each row makes a change and prints one line with the effect on phones and its li
 nodes. Must run where pods and Services can be reached, such as on the node of cluster.py. `run.py --list` lists the rows.
 
 From the environment: KUBECTL and HELM, commands with their arguments; NAMESPACE, which is created and deleted [vedette-test]; KEEP=1 keeps it;
-OLD_CHART and OLD_IMAGE, those of the last release, without which the row from_release is skipped.
+OLD_CHART and OLD_IMAGE, those of the last release, without which the row from_release is skipped. The row s3 must run on the node, and
+needs minio, rclone and age-keygen.
 Exit status: 0 all limits were kept, 1 a limit was exceeded, 2 the test could not run.
 """
 
 import base64
+import contextlib
+import copy
+import itertools
 import json
 import os
 import pathlib
@@ -18,8 +22,10 @@ import shlex
 import subprocess
 import sys
 import time
+from collections.abc import Iterator
 
-from clients import Api, Requests, StoredData, accounts, host_port
+import bucket
+from clients import Api, Requests, StoredData, accounts, host_port, metrics
 
 CHART = pathlib.Path(__file__).resolve().parents[2] / "helm"
 PHONES = pathlib.Path(__file__).with_name("phones.py")
@@ -96,6 +102,37 @@ def address(service: str) -> str:
     return kubectl("get", "service", service, "-o", "jsonpath={.spec.clusterIP}")
 
 
+def node_address() -> str:
+    return kubectl("get", "nodes", "-o", "jsonpath={.items[0].status.addresses[?(@.type=='InternalIP')].address}").split()[0]
+
+
+def set_secret(name: str, files: dict[str, str]) -> None:
+    kubectl("apply", "-f", "-", text=json.dumps({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": files}))
+
+
+@contextlib.contextmanager
+def other_namespace(suffix: str) -> Iterator[None]:
+    """Runs the commands of a block in a new namespace, and deletes it."""
+    global NAMESPACE
+    own = NAMESPACE
+    kubectl("create", "namespace", own + suffix)
+    NAMESPACE = own + suffix
+    try:
+        yield
+    finally:
+        NAMESPACE = own
+        kubectl("delete", "namespace", own + suffix)
+
+
+def samples(series: str) -> list[float]:
+    """Returns the value of a metric in each pod."""
+    return [metrics(pod["status"]["podIP"], 8080).get(series, 0) for pod in pods()]
+
+
+def containers() -> set[str]:
+    return {status["containerID"] for pod in pods() for status in pod["status"]["containerStatuses"]}
+
+
 def token() -> str:
     return base64.b64decode(kubectl("get", "secret", "vedette-secret", "-o", "jsonpath={.data.token}")).decode().strip()
 
@@ -107,7 +144,7 @@ def replicas(workload: str) -> int:
 def job_log(name: str) -> str:
     """Waits until the job has succeeded."""
     until(lambda: kubectl("get", "job", name, "-o", "jsonpath={.status.succeeded}{.status.failed}"), f"the job {name}")
-    log = kubectl("logs", f"job/{name}")
+    log = kubectl("logs", f"job/{name}", "--all-containers", "--ignore-errors")
     if not kubectl("get", "job", name, "-o", "jsonpath={.status.succeeded}"):
         raise Failed(f"the job {name} has failed: {log[-600:]}")
     return log
@@ -117,7 +154,7 @@ def backup() -> str:
     """Returns the name of the new file."""
     job = f"vedette-backup-{int(time.time())}"
     kubectl("create", "job", "--from=cronjob/vedette-backup", job)
-    return max(re.findall(r"vedette-\w+\.backup", job_log(job)))
+    return max(re.findall(r"vedette-\w+\.backup(?:\.age)?", job_log(job)))
 
 
 def are_spread(managers: int) -> bool:
@@ -200,17 +237,17 @@ class Trial:
         self.report, self.phones = Report(), None
 
     def begin(self, chart=CHART, **values):
-        """Installs the chart and waits until all nine pods are ready. Returns the seconds."""
+        """Installs the chart and waits until all pods are ready. Returns the seconds."""
         began = time.monotonic()
         # Nine managers must fit on a node with two cores.
         values = {"managers__persistence__size": "1Gi", "managers__resources__requests__cpu": "100m", **values}
         values = {"image__repository": self.repository, "image__tag": self.tag, **values}
-        if ":" in kubectl("get", "nodes", "-o", "jsonpath={.items[0].status.addresses[?(@.type=='InternalIP')].address}").split()[0]:
+        if ":" in node_address():
             values["ipFamily"] = "IPv6"
         if "auth__accounts" not in values:
             values["config__manager__auth"] = "open"
         helm("install", RELEASE, chart, "--create-namespace", **values)
-        until(lambda: all_ready(9), "nine ready pods")
+        until(lambda: all_ready(6 + values.get("managers__replicas", 3)), "ready pods")
         return time.monotonic() - began
 
     def install(self):
@@ -241,6 +278,24 @@ class Trial:
         """a changed setting, which replaces every pod"""
         self.upgrade(config__expires__publish__max=3600 + int(time.time()) % 3600)
         self.noticed("settings changed", replaced=True)
+
+    def reload(self) -> None:
+        """changed settings are reloaded, and a wrong ConfigMap is refused, both without a restart"""
+        applied = 'vedette_settings_reloads_total{outcome="applied"}'
+        before = containers()
+        reloads = samples(applied)
+        self.upgrade(config__log__level="info\\,subscriptions=debug", config__limits__connections=5000 + int(time.time()) % 5000)
+        took = until(lambda: all(now > earlier for now, earlier in zip(samples(applied), reloads)), "a reload in each pod")
+        until(lambda: '"DEBUG"' in kubectl("logs", "-l", MANAGERS, "--tail=100"), "a line of the new log level")
+
+        settings = json.loads(kubectl("get", "configmap", "vedette-config", "-o", "json"))["data"]["vedette.yaml"]
+        for text, refused in [(settings + "limitz: 1\n", 1), (settings, 0)]:
+            kubectl("patch", "configmap", "vedette-config", "--field-manager=helm", "-p", json.dumps({"data": {"vedette.yaml": text}}))
+            until(lambda: set(samples("vedette_settings_refused")) == {refused}, f"vedette_settings_refused {refused} in each pod")
+        self.upgrade(config__log__level="info")
+        restarted = len(before - containers())
+        self.report.line("reload", not restarted, f"in force after {took:.0f} s; {restarted} containers restarted")
+        self.noticed("reload")
 
     def wrong_setting(self) -> None:
         """a wrong setting is refused before any pod changes, and the next upgrade succeeds"""
@@ -353,10 +408,66 @@ class Trial:
         self.stop_managers()
         self.recover("backup restored", stored, "backup__restore", file, first=1)
 
+    def many_disks(self) -> None:
+        """three disks of five are deleted, and a backup of the other two makes a new cluster, as in helm/README.md"""
+        stored = self.begin_with_data(managers__replicas=5)
+        until(lambda: are_spread(5), "groups that are spread over five managers")
+        replicas_of_groups = [set(group["managers"]) for group in ctl("group")["groups"]]
+        lost = next((names for names in itertools.combinations(self.directory(), 3) if set(names) not in replicas_of_groups), None)
+        if not lost:
+            raise Failed("any three managers have all replicas of a group")
+        kubectl("delete", "pvc", *(f"data-{name}" for name in lost), "--wait=false")
+        kubectl("delete", "pod", *lost, "--grace-period=1")
+        until(lambda: not any(map(is_ready, pods(MANAGERS))), "managers without a majority")
+        helm("upgrade", RELEASE, CHART, "--reuse-values", "--no-hooks", backup__enabled="true", backup__size="1Gi")
+        file = backup()
+        self.stop_managers()
+        self.recover("three disks of five deleted", stored, "backup__restore", file, first=1, managers=5)
+
+    def s3(self) -> None:
+        """an encrypted backup in S3 makes a drill beside the cluster, and a new cluster after all disks are deleted"""
+        identity = subprocess.run(["age-keygen"], capture_output=True, text=True, check=True).stdout
+        recipient = re.findall(r"age1\w+", identity)[0]
+        with bucket.served(node_address()) as storage:
+            credentials = {"AWS_ACCESS_KEY_ID": storage.key_id, "AWS_SECRET_ACCESS_KEY": storage.key}
+            set_secret("s3", credentials)
+            target = {"backup__s3__bucket": f"{bucket.NAME}/nightly", "backup__s3__endpoint": storage.endpoint, "backup__s3__secret": "s3"}
+            stored = self.begin_with_data(backup__enabled="true", backup__recipients=f"{{{recipient}}}", backup__identity="identity", **target)
+            file = backup()
+            content = storage.read(f"nightly/{file}")
+            self.report.line("backup in S3", content.startswith(b"age-encryption.org/v1"), f"{file}, {len(content)} bytes")
+
+            self.drill(file, stored, {"s3": credentials, "identity": {"identity": identity}, "accounts": {"accounts.toml": accounts()}})
+
+            self.stop_managers()
+            kubectl("delete", "pvc", "--all")
+            set_secret("identity", {"identity": identity})
+            self.recover("restored from S3", stored, "backup__restore", file, first=1)
+
+    def drill(self, file: str, stored: StoredData, secrets: dict[str, dict[str, str]]) -> None:
+        production = helm("get", "values", RELEASE, "-o", "yaml")
+        before = containers()
+        with other_namespace("-drill"):
+            for name, files in secrets.items():
+                set_secret(name, files)
+            # Both releases must fit on a node with two cores.
+            values = f"managers.replicas=0,backup.drill=true,backup.restore={file},dispatchers.replicas=1"
+            run("helm", "install", RELEASE, CHART, "-f", "-", "--set", values, text=production)
+            job_log("vedette-restore")
+            self.upgrade(managers__replicas=1, backup__restore="")
+            copied = copy.copy(stored)
+            copied.api = Api(address("vedette-api"), token())
+            is_whole = copied.read() == stored.before
+            kinds = [finding["kind"] for finding in ctl("status")["verdict"]["findings"]]
+            jobs = kubectl("get", "cronjobs", "-o", "name").split()
+        self.report.line("drill", is_whole and "drill" in kinds and not jobs, f"data whole: {is_whole}; findings {kinds}; backup jobs {jobs}")
+        restarted = len(before - containers())
+        lost = total(self.phones.step("drill"), "lost")
+        self.report.line("drill, production", restarted + lost == 0, f"{restarted} containers restarted, {lost} lost")
+
     def begin_with_data(self, chart: pathlib.Path | str = CHART, **values: object) -> StoredData:
         """Only users with accounts can leave messages."""
-        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "accounts"}, "stringData": {"accounts.toml": accounts()}}
-        kubectl("apply", "-f", "-", text=json.dumps(secret))
+        set_secret("accounts", {"accounts.toml": accounts()})
         self.begin_again(chart, auth__accounts="accounts", **values)
         return StoredData(Api(address("vedette-api"), token()), address("vedette-dispatcher"))
 
@@ -364,16 +475,16 @@ class Trial:
         helm("upgrade", RELEASE, CHART, "--reuse-values", managers__replicas=0)
         until(lambda: not pods(MANAGERS), "stopped managers")
 
-    def recover(self, row: str, stored: StoredData, key: str, origin: str, first: int = 3) -> None:
+    def recover(self, row: str, stored: StoredData, key: str, origin: str, first: int = 3, managers: int = 3) -> None:
         helm("upgrade", RELEASE, CHART, "--reuse-values", **{key: origin})
         job_log("vedette-restore")
         helm("upgrade", RELEASE, CHART, "--reuse-values", managers__replicas=first, **{key: ""})
         kubectl("rollout", "status", "statefulset/vedette-manager", f"--timeout={TIME_LIMIT}s")
-        if first < 3:
-            helm("upgrade", RELEASE, CHART, "--reuse-values", managers__replicas=3)
+        if first < managers:
+            helm("upgrade", RELEASE, CHART, "--reuse-values", managers__replicas=managers)
         kubectl("rollout", "restart", "deployment/vedette-dispatcher")
         rolled("statefulset/vedette-manager", "deployment/vedette-dispatcher")
-        until(lambda: len(self.directory()) == 3, "three members")
+        until(lambda: len(self.directory()) == managers, f"{managers} members")
         self.check_kept(row, stored)
 
     def check_kept(self, row: str, stored: StoredData) -> None:
@@ -387,6 +498,8 @@ class Trial:
         published, behind = total(after, "published"), sum(figures["waited_ms"] > 1500 for figures in after.values())
         is_good = dialogs + total(after, "lost") + behind == 0 and published > 0
         self.report.line(f"{row}, phones", is_good, f"{dialogs} dialogs lost; then {published} PUBLISHes, {behind} transports with late watchers")
+        verdict = ctl("status")["verdict"]
+        self.report.line(f"{row}, verdict", verdict["is_well"], " ".join(finding["text"] for finding in verdict["findings"]))
 
     def secret(self):
         """a new secret by three rolling restarts"""
@@ -538,9 +651,9 @@ def termination(pod):
     return None
 
 
-NEW_INSTALLATIONS = ["disk_full", "two_disks", "restore", "from_release", "platform"]
+NEW_INSTALLATIONS = ["disk_full", "two_disks", "many_disks", "restore", "s3", "from_release", "platform"]
 ROWS = [
-    "install", "helm_test", "leader", "roll_managers", "settings", "wrong_setting", "roll_dispatchers", "roll_api", "all_managers",
+    "install", "helm_test", "leader", "roll_managers", "settings", "reload", "wrong_setting", "roll_dispatchers", "roll_api", "all_managers",
     "grow", "scale", "scale_and_upgrade", "disk", "secret", "wrong_secret", "tls", "certificate", "drain", "memory_full", "end",
     *NEW_INSTALLATIONS,
 ]

@@ -301,3 +301,314 @@ tests:
             exp_annotations:
               summary: A group in sip has been moving between managers for 20 minutes
               runbook_url: docs/monitoring.md#vedettemovestuck
+
+  - name: a manager that is cut off counts as down, and its own verdict fires nothing
+    interval: 1m
+    input_series:
+      - {series: 'vedette_verdict_serving{namespace="sip", pod="a"}', values: 1x10}
+      - {series: 'vedette_verdict_serving{namespace="sip", pod="c"}', values: 0x10}
+      - {series: 'vedette_verdict_findings{namespace="sip", pod="a", kind="group_down", severity="outage"}', values: 0x10}
+      - {series: 'vedette_verdict_findings{namespace="sip", pod="c", kind="group_down", severity="outage"}', values: 1x10}
+      - {series: 'vedette_verdict_findings{namespace="sip", pod="a", kind="manager_down", severity="fault"}', values: 1x10}
+      - {series: 'vedette_verdict_findings{namespace="sip", pod="c", kind="manager_down", severity="fault"}', values: 2x10}
+    alert_rule_test:
+      - {alertname: VedettePhonesNotServed, eval_time: 8m, exp_alerts: []}
+      - {alertname: VedetteNotWell, eval_time: 8m, exp_alerts: []}
+      - alertname: VedetteManagerDown
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: warning}
+            exp_annotations:
+              summary: "Managers down in sip: 1; the cluster survives fewer failures"
+              runbook_url: docs/monitoring.md#vedettemanagerdown
+
+  - name: an address that no dispatcher has fires although all processes run
+    interval: 1m
+    input_series:
+      - {series: 'vedette_verdict_serving{namespace="sip", pod="a"}', values: 1 0.5x3 1}
+      - {series: 'vedette_verdict_findings{namespace="sip", pod="a", kind="address_unassigned", severity="outage"}', values: 0 1x3 0}
+    alert_rule_test:
+      - alertname: VedettePhonesNotServed
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {namespace: sip, kind: address_unassigned, severity: critical}
+            exp_annotations:
+              summary: Some or all phones in sip are not served (address_unassigned); `vedette ctl status` has the remedy
+              runbook_url: docs/monitoring.md#vedettephonesnotserved
+      - {alertname: VedettePhonesNotServed, eval_time: 5m, exp_alerts: []}
+
+  - name: a replica that is behind fires, also if a manager that is cut off does not see it, and a warning does not
+    interval: 1m
+    input_series:
+      - {series: 'vedette_verdict_serving{namespace="sip", pod="a"}', values: 1x10}
+      - {series: 'vedette_verdict_serving{namespace="sip", pod="c"}', values: 0x10}
+      - {series: 'vedette_verdict_findings{namespace="sip", pod="a", kind="replica_behind", severity="fault"}', values: 1x10}
+      - {series: 'vedette_verdict_findings{namespace="sip", pod="c", kind="replica_behind", severity="fault"}', values: 0x10}
+      - {series: 'vedette_verdict_findings{namespace="sip", pod="a", kind="no_zones", severity="warning"}', values: 1x10}
+    alert_rule_test:
+      - {alertname: VedetteNotWell, eval_time: 4m, exp_alerts: []}
+      - alertname: VedetteNotWell
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {namespace: sip, kind: replica_behind, severity: warning}
+            exp_annotations:
+              summary: A part of the service in sip has failed (replica_behind); `vedette ctl status` has the remedy
+              runbook_url: docs/monitoring.md#vedettenotwell
+
+  - name: a dead standby site fires without any metric of a standby
+    interval: 1m
+    input_series:
+      - {series: 'vedette_verdict_serving{namespace="sip", pod="a"}', values: 1x10}
+      - {series: 'vedette_verdict_findings{namespace="sip", pod="a", kind="standby_site_down", severity="fault"}', values: 0 1x7 0}
+    alert_rule_test:
+      - alertname: VedetteStandbySiteDown
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: critical}
+            exp_annotations:
+              summary: The serving site in sip reaches no standby; the service would not survive the loss of this site
+              runbook_url: docs/monitoring.md#vedettestandbysitedown
+      - {alertname: VedetteNotWell, eval_time: 8m, exp_alerts: []}
+      - {alertname: VedetteStandbySiteDown, eval_time: 9m, exp_alerts: []}
+
+  - name: a zone with a majority fires once the groups had time to move
+    interval: 1m
+    input_series:
+      - {series: 'vedette_verdict_serving{namespace="sip", pod="a"}', values: 1x40}
+      - {series: 'vedette_verdict_findings{namespace="sip", pod="a", kind="critical_zone", severity="warning"}', values: 2x40}
+    alert_rule_test:
+      - {alertname: VedetteCriticalZone, eval_time: 20m, exp_alerts: []}
+      - alertname: VedetteCriticalZone
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: warning}
+            exp_annotations:
+              summary: The loss of one zone would stop the service in sip; `vedette ctl status` names the zone
+              runbook_url: docs/monitoring.md#vedettecriticalzone
+
+  - name: findings with an alert of their own fire only that alert
+    interval: 1m
+    input_series:
+      - {series: 'vedette_verdict_serving{namespace="sip", pod="a"}', values: 0x10}
+      - {series: 'vedette_verdict_findings{namespace="sip", pod="a", kind="no_dispatcher", severity="outage"}', values: 1x10}
+      - {series: 'vedette_verdict_findings{namespace="sip", pod="a", kind="clock_wrong", severity="fault"}', values: 1x10}
+      - {series: 'vedette_verdict_findings{namespace="sip", pod="a", kind="billing_failing", severity="fault"}', values: 1x10}
+    alert_rule_test:
+      - {alertname: VedettePhonesNotServed, eval_time: 8m, exp_alerts: []}
+      - {alertname: VedetteNotWell, eval_time: 8m, exp_alerts: []}
+      - alertname: VedetteNoDispatcher
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: critical}
+            exp_annotations:
+              summary: No dispatcher runs in sip; phones get no answers
+              runbook_url: docs/monitoring.md#vedettenodispatcher
+      - alertname: VedetteClockWrong
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: warning}
+            exp_annotations:
+              summary: A clock of the cluster in sip is wrong; `vedette ctl clock` names it
+              runbook_url: docs/monitoring.md#vedetteclockwrong
+      - alertname: VedetteBillingFailing
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: warning}
+            exp_annotations:
+              summary: The billing system or the accounts file in sip cannot be used; changes of accounts do not arrive
+              runbook_url: docs/monitoring.md#vedettebillingfailing
+
+  - name: a group that loses two managers of three fires, and then the loss of the third
+    interval: 1m
+    input_series:
+      - {series: 'vedette_log_leader{namespace="sip", pod="a", group="2"}', values: 0x6 stale}
+      - {series: 'vedette_log_leader{namespace="sip", pod="b", group="2"}', values: 1x2 stale}
+      - {series: 'vedette_log_voters{namespace="sip", pod="a", group="2"}', values: 3x6 stale}
+      - {series: 'vedette_dispatcher_requests_in_flight{namespace="sip", pod="d"}', values: 0x10}
+    alert_rule_test:
+      - {alertname: VedetteNoLeader, eval_time: 2m, exp_alerts: []}
+      - {alertname: VedetteNoMajority, eval_time: 2m, exp_alerts: []}
+      - alertname: VedetteNoLeader
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {namespace: sip, group: "2", severity: critical}
+            exp_annotations:
+              summary: Group 2 has no leader in sip; phones get 503
+              runbook_url: docs/monitoring.md#vedettenoleader
+      - alertname: VedetteNoMajority
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {namespace: sip, group: "2", severity: critical}
+            exp_annotations:
+              summary: Half or more of the managers of group 2 are down in sip
+              runbook_url: docs/monitoring.md#vedettenomajority
+      - alertname: VedetteNoLeader
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: critical}
+            exp_annotations:
+              summary: No manager runs in sip; phones get 503
+              runbook_url: docs/monitoring.md#vedettenoleader
+
+  - name: the loss of the last dispatcher fires without a verdict
+    interval: 1m
+    input_series:
+      - {series: 'vedette_log_leader{namespace="sip", pod="a", group="1"}', values: 1x6}
+      - {series: 'vedette_dispatcher_requests_in_flight{namespace="sip", pod="d"}', values: 0x2 stale}
+    alert_rule_test:
+      - {alertname: VedetteNoDispatcher, eval_time: 2m, exp_alerts: []}
+      - alertname: VedetteNoDispatcher
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: critical}
+            exp_annotations:
+              summary: No dispatcher runs in sip; phones get no answers
+              runbook_url: docs/monitoring.md#vedettenodispatcher
+
+  - name: the first event of a counter fires for a while
+    interval: 1m
+    input_series:
+      - {series: 'vedette_manager_replicas_diverged_total{namespace="sip", pod="a"}', values: _ 1x70}
+      - {series: 'vedette_manager_questions_failed_total{namespace="sip", pod="a"}', values: _ 1x70}
+      - {series: 'vedette_manager_full_total{namespace="sip", pod="a", bound="memory"}', values: _ 1x70}
+    alert_rule_test:
+      - alertname: VedetteReplicasDiverged
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {namespace: sip, pod: a, severity: critical}
+            exp_annotations:
+              summary: The state of a differs from that of the other managers
+              runbook_url: docs/monitoring.md#vedettereplicasdiverged
+      - alertname: VedetteNoAuthAdapter
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {namespace: sip, pod: a, severity: critical}
+            exp_annotations:
+              summary: a gets no answers from the auth-adapters; phones without a cached authorisation are refused
+              runbook_url: docs/monitoring.md#vedettenoauthadapter
+      - alertname: VedetteLimitReached
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {namespace: sip, pod: a, bound: memory, limit: memory, severity: warning}
+            exp_annotations:
+              summary: a has reached a limit (memory) and refused requests
+              runbook_url: docs/monitoring.md#vedettelimitreached
+      - {alertname: VedetteReplicasDiverged, eval_time: 65m, exp_alerts: []}
+      - {alertname: VedetteNoAuthAdapter, eval_time: 5m, exp_alerts: []}
+      - {alertname: VedetteLimitReached, eval_time: 8m, exp_alerts: []}
+
+  - name: stale watchers are summed over the groups
+    interval: 1m
+    input_series:
+      - {series: 'vedette_manager_subscriptions_dirty{namespace="sip", pod="a", group="1"}', values: 40x20}
+      - {series: 'vedette_manager_subscriptions_dirty{namespace="sip", pod="a", group="2"}', values: 0x9 40x10}
+      - {series: 'vedette_manager_subscriptions_owned{namespace="sip", pod="a", group="1"}', values: 500x20}
+      - {series: 'vedette_manager_subscriptions_owned{namespace="sip", pod="a", group="2"}', values: 500x20}
+    alert_rule_test:
+      - {alertname: VedetteStaleWatchers, eval_time: 9m, exp_alerts: []}
+      - alertname: VedetteStaleWatchers
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: warning}
+            exp_annotations:
+              summary: 80 watchers in sip have not accepted the latest state for 5 minutes
+              runbook_url: docs/monitoring.md#vedettestalewatchers
+
+  - name: disk and memory fire before the manager refuses new state
+    interval: 1m
+    input_series:
+      - {series: 'vedette_manager_disk_free_bytes{namespace="sip", pod="a"}', values: 130x9 120x10}
+      - {series: 'vedette_manager_disk_needed_bytes{namespace="sip", pod="a"}', values: 100x20}
+      - {series: 'vedette_process_memory_bytes{namespace="sip", pod="a"}', values: 90x9 95x10}
+      - {series: 'vedette_manager_memory_usable_bytes{namespace="sip", pod="a"}', values: 100x20}
+    alert_rule_test:
+      - {alertname: VedetteDiskFull, eval_time: 9m, exp_alerts: []}
+      - {alertname: VedetteMemoryFull, eval_time: 9m, exp_alerts: []}
+      - alertname: VedetteDiskFull
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {namespace: sip, pod: a, severity: warning}
+            exp_annotations:
+              summary: a has little free disk; below limits.free_disk_percent it refuses new state
+              runbook_url: docs/monitoring.md#vedettediskfull
+      - alertname: VedetteMemoryFull
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {namespace: sip, pod: a, severity: warning}
+            exp_annotations:
+              summary: a has little memory left; it refuses new state above limits.memory_percent, or with less than 96 MiB free
+              runbook_url: docs/monitoring.md#vedettememoryfull
+
+  - name: a certificate fires in its last two weeks
+    interval: 1m
+    input_series:
+      - {series: 'vedette_tls_certificate_expires_seconds{namespace="sip", pod="a", for="inner"}', values: 1209720x5}
+    alert_rule_test:
+      - {alertname: VedetteCertificateExpires, eval_time: 1m, exp_alerts: []}
+      - alertname: VedetteCertificateExpires
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {namespace: sip, pod: a, for: inner, severity: warning}
+            exp_annotations:
+              summary: The certificate (inner) of a expires in 13d 23h 59m 0s
+              runbook_url: docs/monitoring.md#vedettecertificateexpires
+
+  - name: an open circuit breaker fires
+    interval: 1m
+    input_series:
+      - {series: 'vedette_auth_breaker_state{namespace="sip", pod="a"}', values: 0 2x2 0}
+    alert_rule_test:
+      - alertname: VedetteBillingDown
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {namespace: sip, pod: a, severity: critical}
+            exp_annotations:
+              summary: a gets no response from the billing system; phones without a cached authorisation are refused
+              runbook_url: docs/monitoring.md#vedettebillingdown
+      - {alertname: VedetteBillingDown, eval_time: 4m, exp_alerts: []}
+
+  - name: settings that are not in force fire, but not during a rolling restart
+    interval: 1m
+    input_series:
+      - {series: 'vedette_settings_refused{namespace="sip", pod="a"}', values: 1x7 0x60}
+      - {series: 'vedette_settings_awaiting_restart{namespace="sip", pod="a"}', values: 2x70}
+      - {series: 'vedette_settings_awaiting_restart{namespace="sip", pod="b"}', values: 2x10 0x60}
+    alert_rule_test:
+      - alertname: VedetteSettingsRefused
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: warning}
+            exp_annotations:
+              summary: "Processes in sip that refuse their changed settings file: 1; their next start may fail"
+              runbook_url: docs/monitoring.md#vedettesettingsrefused
+      - {alertname: VedetteSettingsRefused, eval_time: 9m, exp_alerts: []}
+      - {alertname: VedetteRestartNeeded, eval_time: 30m, exp_alerts: []}
+      - alertname: VedetteRestartNeeded
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: info}
+            exp_annotations:
+              summary: "Processes in sip with changed settings that need a restart: 1"
+              runbook_url: docs/monitoring.md#vedetterestartneeded
+
+  - name: a backup job fires if it has never succeeded, or not since its last start
+    interval: 1m
+    input_series:
+      - {series: 'kube_cronjob_status_last_schedule_time{namespace="sip", cronjob="vedette-backup"}', values: 0x79 4800x70}
+      - {series: 'kube_cronjob_status_last_successful_time{namespace="sip", cronjob="vedette-backup"}', values: _x70 4200x80}
+    alert_rule_test:
+      - alertname: VedetteBackupJobFailing
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: warning}
+            exp_annotations:
+              summary: The last backup job in sip has not stored a checked backup
+              runbook_url: docs/monitoring.md#vedettebackupjobfailing
+      - {alertname: VedetteBackupJobFailing, eval_time: 75m, exp_alerts: []}
+      - alertname: VedetteBackupJobFailing
+        eval_time: 145m
+        exp_alerts:
+          - exp_labels: {namespace: sip, severity: warning}
+            exp_annotations:
+              summary: The last backup job in sip has not stored a checked backup
+              runbook_url: docs/monitoring.md#vedettebackupjobfailing
