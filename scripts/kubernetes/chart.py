@@ -22,6 +22,7 @@ VERSIONS = ["1.27", "1.31", "1.34"]
 HELM, PROMTOOL, BIN = (os.environ.get(name) for name in ["HELM", "PROMTOOL", "BIN"])
 UPDATES = sys.argv[1:] == ["update"]
 VALIDATED = set()
+LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 # Wrong values, each with a word that the error must contain.
 MISTAKES = {
     "managers.replicas=2": "either fails",
@@ -93,7 +94,7 @@ def check(values):
         if shown != before and not UPDATES:
             diff = difflib.unified_diff(before.splitlines(), shown.splitlines(), str(kept), f"for {version}", lineterm="", n=1)
             yield "\n".join([*diff][:40]) + "\nIf this change is intended, run scripts/kubernetes/chart.sh update"
-        objects = [found for found in yaml.safe_load_all(text) if found]
+        objects = [found for found in yaml.load_all(text, LOADER) if found]
         for found in objects:
             name = f"{found['kind']} {found['metadata']['name']} for {version}"
             if (as_text := version + repr(found)) in VALIDATED:
@@ -224,7 +225,7 @@ def reloadable(schema: dict[str, Any], prefix: str = "") -> Iterator[str]:
 
 def objects_with(values: str) -> list[Any]:
     command = [HELM, "template", "vedette", CHART, "--set", f"tls.source=none,{values}"]
-    return [found for found in yaml.safe_load_all(subprocess.check_output(command)) if found]
+    return [found for found in yaml.load_all(subprocess.check_output(command), LOADER) if found]
 
 
 def check_restarts() -> Iterator[str]:

@@ -115,13 +115,24 @@
 +kind: ConfigMap
 +metadata: {name: vedette-monitoring-dashboard, labels: {"app.kubernetes.io/component":"monitoring","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0","grafana_dashboard":"1","release":"prometheus"}}
 +data:
-+  vedette.json: "{\"panels\":[{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":0},\"id\":1,\"targets\":[{\"expr\":\"sum by (method) (rate(vedette_manager_requests_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{method}}\",\"refId\":\"A\"}],\"title\":\"Requests per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":0},\"id\":2,\"targets\":[{\"expr\":\"sum by (status) (rate(vedette_manager_responses_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{status}}\",\"refId\":\"A\"}],\"title\":\"Responses per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"s\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":8},\"id\":3,\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(vedette_manager_publish_to_notify_seconds_bucket{namespace=\\\"$namespace\\\"}[$__rate_interval])))\",\"legendFormat\":\"99 %\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.5, sum by (le) (rate(vedette_manager_publish_to_notify_seconds_bucket{namespace=\\\"$namespace\\\"}[$__rate_interval])))\",\"legendFormat\":\"50 %\",\"refId\":\"B\"}],\"title\":\"Time from PUBLISH to NOTIFY\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":8},\"id\":4,\"targets\":[{\"expr\":\"sum by (outcome) (rate(vedette_manager_notify_outcomes_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{outcome}}\",\"refId\":\"A\"}],\"title\":\"NOTIFY outcomes per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":16},\"id\":5,\"targets\":[{\"expr\":\"max(vedette_manager_subscriptions{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"subscriptions\",\"refId\":\"A\"},{\"expr\":\"sum(vedette_manager_subscriptions_dirty{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"not up to date\",\"refId\":\"B\"}],\"title\":\"Subscriptions\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":16},\"id\":6,\"targets\":[{\"expr\":\"max(vedette_manager_presentities{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"presentities\",\"refId\":\"A\"},{\"expr\":\"max(vedette_manager_bindings{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"bindings\",\"refId\":\"B\"}],\"title\":\"Presentities and bindings\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":24},\"id\":7,\"targets\":[{\"expr\":\"vedette_log_leader{namespace=\\\"$namespace\\\"}\",\"legendFormat\":\"{{pod}}, group {{group}}\",\"refId\":\"A\"}],\"title\":\"Leader of each group\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"s\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":24},\"id\":8,\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le, pod) (rate(vedette_log_sync_seconds_bucket{namespace=\\\"$namespace\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Journal write and sync, 99th percentile\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":32},\"id\":9,\"targets\":[{\"expr\":\"sum by (pod, transport) (vedette_dispatcher_connections{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"{{pod}} {{transport}}\",\"refId\":\"A\"}],\"title\":\"Phone connections\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":32},\"id\":10,\"targets\":[{\"expr\":\"sum by (outcome) (rate(vedette_auth_questions_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{outcome}}\",\"refId\":\"A\"}],\"title\":\"Requests to billing\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"percentunit\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":40},\"id\":11,\"targets\":[{\"expr\":\"vedette_process_memory_bytes{namespace=\\\"$namespace\\\"} / vedette_process_memory_limit_bytes{namespace=\\\"$namespace\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Memory used, share of the limit\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"percentunit\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":40},\"id\":12,\"targets\":[{\"expr\":\"vedette_manager_disk_free_bytes{namespace=\\\"$namespace\\\"} / vedette_manager_disk_size_bytes{namespace=\\\"$namespace\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Free disk\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":48},\"id\":13,\"targets\":[{\"expr\":\"max by (kind, name) (vedette_work_failing{namespace=\\\"$namespace\\\", kind!=\\\"calendars\\\"})\",\"legendFormat\":\"{{kind}} {{name}}\",\"refId\":\"A\"},{\"expr\":\"sum(vedette_work_failing{namespace=\\\"$namespace\\\", kind=\\\"calendars\\\"})\",\"legendFormat\":\"calendars\",\"refId\":\"B\"}],\"title\":\"Failing work in the background\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"s\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":48},\"id\":14,\"targets\":[{\"expr\":\"time() - max by (kind, name) (vedette_work_last_success_timestamp_seconds{namespace=\\\"$namespace\\\"} \\u003e 0)\",\"legendFormat\":\"{{kind}} {{name}}\",\"refId\":\"A\"}],\"title\":\"Time since the last success\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"ops\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":56},\"id\":15,\"targets\":[{\"expr\":\"sum by (connector, outcome) (rate(vedette_connector_states_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{connector}}, {{outcome}}\",\"refId\":\"A\"}],\"title\":\"States for connectors per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":56},\"id\":16,\"targets\":[{\"expr\":\"sum by (connector) (vedette_connector_presentities{namespace=\\\"$namespace\\\", phase=\\\"waiting\\\"})\",\"legendFormat\":\"{{connector}}\",\"refId\":\"A\"}],\"title\":\"Presentities that wait for a connector\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":64},\"id\":17,\"targets\":[{\"expr\":\"min by (upstream) (vedette_dispatcher_upstreams_live{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"upstream {{upstream}}\",\"refId\":\"A\"},{\"expr\":\"min by (peer) (vedette_manager_peer_up{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"peer {{peer}}\",\"refId\":\"B\"}],\"title\":\"Upstreams and peers that answer\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":64},\"id\":18,\"targets\":[{\"expr\":\"sum by (upstream) (rate(vedette_dispatcher_upstream_requests_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{upstream}}\",\"refId\":\"A\"}],\"title\":\"Requests to upstreams per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":72},\"id\":19,\"targets\":[{\"expr\":\"sum by (pbx, state) (vedette_pbx_subscriptions{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"{{pbx}}, {{state}}\",\"refId\":\"A\"},{\"expr\":\"sum by (peer) (vedette_manager_peer_subscriptions{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"peer {{peer}}\",\"refId\":\"B\"}],\"title\":\"Subscriptions at PBXs and peers\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"ops\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":72},\"id\":20,\"targets\":[{\"expr\":\"sum by (pbx, outcome) (rate(vedette_pbx_calls_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{pbx}}, {{outcome}}\",\"refId\":\"A\"}],\"title\":\"Calls through the API per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":80},\"id\":21,\"targets\":[{\"expr\":\"sum by (code) (rate(vedette_http_responses_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"HTTP {{code}}\",\"refId\":\"A\"},{\"expr\":\"sum by (code) (rate(vedette_http_grpc_responses_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"gRPC {{code}}\",\"refId\":\"B\"}],\"title\":\"API responses per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":80},\"id\":22,\"targets\":[{\"expr\":\"sum(max by (group) (vedette_manager_sources{namespace=\\\"$namespace\\\"}))\",\"legendFormat\":\"sources of programs\",\"refId\":\"A\"},{\"expr\":\"sum(vedette_http_event_streams{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"followed presentities\",\"refId\":\"B\"},{\"expr\":\"sum(max by (group) (vedette_manager_mailboxes{namespace=\\\"$namespace\\\"}))\",\"legendFormat\":\"users with kept messages\",\"refId\":\"C\"}],\"title\":\"Sources, event streams and kept messages\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"bytes\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":88},\"id\":23,\"targets\":[{\"expr\":\"vedette_record_bytes{namespace=\\\"$namespace\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Size of the record of changes\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":88},\"id\":24,\"targets\":[{\"expr\":\"max(vedette_cluster_members{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"members\",\"refId\":\"A\"},{\"expr\":\"min(count by (group) (vedette_log_leader{namespace=\\\"$namespace\\\"}))\",\"legendFormat\":\"running\",\"refId\":\"B\"},{\"expr\":\"sum(vedette_record_gaps{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"gaps\",\"refId\":\"C\"}],\"title\":\"Managers, and gaps in their records\",\"type\":\"timeseries\"}],\"refresh\":\"30s\",\"schemaVersion\":39,\"templating\":{\"list\":[{\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"name\":\"namespace\",\"query\":\"label_values(vedette_manager_subscriptions, namespace)\",\"refresh\":1,\"type\":\"query\"}]},\"time\":{\"from\":\"now-3h\",\"to\":\"now\"},\"title\":\"Vedette\",\"uid\":\"vedette\"}"
++  vedette.json: "{\"panels\":[{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"mappings\":[{\"options\":{\"0\":{\"color\":\"red\",\"text\":\"no\"},\"0.5\":{\"color\":\"orange\",\"text\":\"partly\"},\"1\":{\"color\":\"green\",\"text\":\"yes\"}},\"type\":\"value\"}]}},\"gridPos\":{\"h\":6,\"w\":3,\"x\":0,\"y\":0},\"id\":25,\"targets\":[{\"expr\":\"max(vedette_verdict_serving{namespace=\\\"$namespace\\\"})\",\"instant\":true,\"legendFormat\":\"served\",\"refId\":\"A\"}],\"title\":\"Phones are served\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"mappings\":[{\"options\":{\"0\":{\"color\":\"red\",\"text\":\"no\"},\"1\":{\"color\":\"green\",\"text\":\"yes\"}},\"type\":\"value\"}]}},\"gridPos\":{\"h\":6,\"w\":3,\"x\":3,\"y\":0},\"id\":26,\"targets\":[{\"expr\":\"max(vedette_verdict_well{namespace=\\\"$namespace\\\"})\",\"instant\":true,\"legendFormat\":\"well\",\"refId\":\"A\"}],\"title\":\"All is well\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"color\":{\"fixedColor\":\"text\",\"mode\":\"fixed\"}}},\"gridPos\":{\"h\":6,\"w\":6,\"x\":6,\"y\":0},\"id\":27,\"targets\":[{\"expr\":\"max by (of) (vedette_verdict_tolerated_failures{namespace=\\\"$namespace\\\"})\",\"instant\":true,\"legendFormat\":\"{{of}}s\",\"refId\":\"A\"}],\"title\":\"Can fail without harm\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":6,\"w\":12,\"x\":12,\"y\":0},\"id\":28,\"targets\":[{\"expr\":\"min by (kind, severity) (vedette_verdict_findings{namespace=\\\"$namespace\\\"} and ignoring (kind, severity) (vedette_verdict_serving == scalar(max(vedette_verdict_serving{namespace=\\\"$namespace\\\"})))) \\u003e 0\",\"legendFormat\":\"{{severity}}: {{kind}}\",\"refId\":\"A\"}],\"title\":\"Findings\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":6},\"id\":1,\"targets\":[{\"expr\":\"sum by (method) (rate(vedette_manager_requests_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{method}}\",\"refId\":\"A\"}],\"title\":\"Requests per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":6},\"id\":2,\"targets\":[{\"expr\":\"sum by (status) (rate(vedette_manager_responses_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{status}}\",\"refId\":\"A\"}],\"title\":\"Responses per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"s\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":14},\"id\":3,\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(vedette_manager_publish_to_notify_seconds_bucket{namespace=\\\"$namespace\\\"}[$__rate_interval])))\",\"legendFormat\":\"99 %\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.5, sum by (le) (rate(vedette_manager_publish_to_notify_seconds_bucket{namespace=\\\"$namespace\\\"}[$__rate_interval])))\",\"legendFormat\":\"50 %\",\"refId\":\"B\"}],\"title\":\"Time from PUBLISH to NOTIFY\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":14},\"id\":4,\"targets\":[{\"expr\":\"sum by (outcome) (rate(vedette_manager_notify_outcomes_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{outcome}}\",\"refId\":\"A\"}],\"title\":\"NOTIFY outcomes per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":22},\"id\":5,\"targets\":[{\"expr\":\"sum(max by (group) (vedette_manager_subscriptions{namespace=\\\"$namespace\\\"} and vedette_log_leader \\u003e 0) or max by (group) (vedette_manager_subscriptions{namespace=\\\"$namespace\\\"}))\",\"legendFormat\":\"subscriptions\",\"refId\":\"A\"},{\"expr\":\"sum(vedette_manager_subscriptions_dirty{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"not up to date\",\"refId\":\"B\"}],\"title\":\"Subscriptions\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":22},\"id\":6,\"targets\":[{\"expr\":\"sum(max by (group) (vedette_manager_presentities{namespace=\\\"$namespace\\\"} and vedette_log_leader \\u003e 0) or max by (group) (vedette_manager_presentities{namespace=\\\"$namespace\\\"}))\",\"legendFormat\":\"presentities\",\"refId\":\"A\"},{\"expr\":\"sum(max by (group) (vedette_manager_bindings{namespace=\\\"$namespace\\\"} and vedette_log_leader \\u003e 0) or max by (group) (vedette_manager_bindings{namespace=\\\"$namespace\\\"}))\",\"legendFormat\":\"bindings\",\"refId\":\"B\"}],\"title\":\"Presentities and bindings\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":30},\"id\":7,\"targets\":[{\"expr\":\"vedette_log_leader{namespace=\\\"$namespace\\\"}\",\"legendFormat\":\"{{pod}}, group {{group}}\",\"refId\":\"A\"}],\"title\":\"Leader of each group\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"s\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":30},\"id\":8,\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le, pod) (rate(vedette_log_sync_seconds_bucket{namespace=\\\"$namespace\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Journal write and sync, 99th percentile\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":38},\"id\":9,\"targets\":[{\"expr\":\"sum by (pod, transport) (vedette_dispatcher_connections{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"{{pod}} {{transport}}\",\"refId\":\"A\"}],\"title\":\"Phone connections\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":38},\"id\":10,\"targets\":[{\"expr\":\"sum by (outcome) (rate(vedette_auth_questions_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{outcome}}\",\"refId\":\"A\"}],\"title\":\"Requests to billing\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"percentunit\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":46},\"id\":11,\"targets\":[{\"expr\":\"vedette_process_memory_bytes{namespace=\\\"$namespace\\\"} / vedette_process_memory_limit_bytes{namespace=\\\"$namespace\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Memory used, share of the limit\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"percentunit\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":46},\"id\":12,\"targets\":[{\"expr\":\"vedette_manager_disk_free_bytes{namespace=\\\"$namespace\\\"} / vedette_manager_disk_size_bytes{namespace=\\\"$namespace\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Free disk\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":54},\"id\":13,\"targets\":[{\"expr\":\"max by (kind, name) (vedette_work_failing{namespace=\\\"$namespace\\\", kind!=\\\"calendars\\\"})\",\"legendFormat\":\"{{kind}} {{name}}\",\"refId\":\"A\"},{\"expr\":\"sum(vedette_work_failing{namespace=\\\"$namespace\\\", kind=\\\"calendars\\\"})\",\"legendFormat\":\"calendars\",\"refId\":\"B\"}],\"title\":\"Failing work in the background\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"s\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":54},\"id\":14,\"targets\":[{\"expr\":\"time() - max by (kind, name) (vedette_work_last_success_timestamp_seconds{namespace=\\\"$namespace\\\"} \\u003e 0)\",\"legendFormat\":\"{{kind}} {{name}}\",\"refId\":\"A\"}],\"title\":\"Time since the last success\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"ops\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":62},\"id\":15,\"targets\":[{\"expr\":\"sum by (connector, outcome) (rate(vedette_connector_states_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{connector}}, {{outcome}}\",\"refId\":\"A\"}],\"title\":\"States for connectors per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":62},\"id\":16,\"targets\":[{\"expr\":\"sum by (connector) (vedette_connector_presentities{namespace=\\\"$namespace\\\", phase=\\\"waiting\\\"})\",\"legendFormat\":\"{{connector}}\",\"refId\":\"A\"}],\"title\":\"Presentities that wait for a connector\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":70},\"id\":17,\"targets\":[{\"expr\":\"min by (upstream) (vedette_dispatcher_upstreams_live{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"upstream {{upstream}}\",\"refId\":\"A\"},{\"expr\":\"min by (peer) (vedette_manager_peer_up{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"peer {{peer}}\",\"refId\":\"B\"}],\"title\":\"Upstreams and peers that answer\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":70},\"id\":18,\"targets\":[{\"expr\":\"sum by (upstream) (rate(vedette_dispatcher_upstream_requests_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{upstream}}\",\"refId\":\"A\"}],\"title\":\"Requests to upstreams per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":78},\"id\":19,\"targets\":[{\"expr\":\"sum by (pbx, state) (vedette_pbx_subscriptions{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"{{pbx}}, {{state}}\",\"refId\":\"A\"},{\"expr\":\"sum by (peer) (vedette_manager_peer_subscriptions{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"peer {{peer}}\",\"refId\":\"B\"}],\"title\":\"Subscriptions at PBXs and peers\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"ops\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":78},\"id\":20,\"targets\":[{\"expr\":\"sum by (pbx, outcome) (rate(vedette_pbx_calls_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{pbx}}, {{outcome}}\",\"refId\":\"A\"}],\"title\":\"Calls through the API per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"reqps\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":86},\"id\":21,\"targets\":[{\"expr\":\"sum by (code) (rate(vedette_http_responses_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"HTTP {{code}}\",\"refId\":\"A\"},{\"expr\":\"sum by (code) (rate(vedette_http_grpc_responses_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\"legendFormat\":\"gRPC {{code}}\",\"refId\":\"B\"}],\"title\":\"API responses per second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":86},\"id\":22,\"targets\":[{\"expr\":\"sum(max by (group) (vedette_manager_sources{namespace=\\\"$namespace\\\"} and vedette_log_leader \\u003e 0) or max by (group) (vedette_manager_sources{namespace=\\\"$namespace\\\"}))\",\"legendFormat\":\"sources of programs\",\"refId\":\"A\"},{\"expr\":\"sum(vedette_http_event_streams{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"followed presentities\",\"refId\":\"B\"},{\"expr\":\"sum(max by (group) (vedette_manager_mailboxes{namespace=\\\"$namespace\\\"} and vedette_log_leader \\u003e 0) or max by (group) (vedette_manager_mailboxes{namespace=\\\"$namespace\\\"}))\",\"legendFormat\":\"users with kept messages\",\"refId\":\"C\"}],\"title\":\"Sources, event streams and kept messages\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"bytes\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":94},\"id\":23,\"targets\":[{\"expr\":\"vedette_record_bytes{namespace=\\\"$namespace\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Size of the record of changes\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"}},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":94},\"id\":24,\"targets\":[{\"expr\":\"max(vedette_cluster_members{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"members\",\"refId\":\"A\"},{\"expr\":\"count(vedette_cluster_members{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"running\",\"refId\":\"B\"},{\"expr\":\"sum(vedette_record_gaps{namespace=\\\"$namespace\\\"})\",\"legendFormat\":\"gaps\",\"refId\":\"C\"}],\"title\":\"Managers, and gaps in their records\",\"type\":\"timeseries\"}],\"refresh\":\"30s\",\"schemaVersion\":39,\"templating\":{\"list\":[{\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"name\":\"namespace\",\"query\":\"label_values(vedette_manager_subscriptions, namespace)\",\"refresh\":1,\"type\":\"query\"}]},\"time\":{\"from\":\"now-3h\",\"to\":\"now\"},\"title\":\"Vedette\",\"uid\":\"vedette\"}"
 +---
 +# Source: vedette/templates/backup.yaml
 +apiVersion: v1
 +kind: PersistentVolumeClaim
 +metadata: {name: vedette-backup, labels: {"app.kubernetes.io/component":"backup","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {helm.sh/resource-policy: keep}}
 +spec: {"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"5Gi"}},"storageClassName":"slow"}
+
++# Source: vedette/templates/backup.yaml
++# API servers are not ready without a majority of the managers, and a recovery then begins with a backup.
++apiVersion: v1
++kind: Service
++metadata: {name: vedette-api-all, labels: {"app.kubernetes.io/component":"backup","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++spec:
++  publishNotReadyAddresses: true
++  selector: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
++  ports: [{name: http, port: 80, targetPort: http, protocol: TCP}]
++---
 
 -metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {}}
 -spec:
@@ -171,7 +182,7 @@
 +        envFrom:
 +        - secretRef:
 +            name: vedette-settings
-+        image: registry.example.com/vedette:1
++        image: registry.example.com/vedette:1@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
 +        imagePullPolicy: Always
 
 +      imagePullSecrets:
@@ -185,7 +196,7 @@
 +        envFrom:
 +        - secretRef:
 +            name: vedette-settings
-+        image: registry.example.com/vedette:1
++        image: registry.example.com/vedette:1@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
 +        imagePullPolicy: Always
 
 +      imagePullSecrets:
@@ -212,7 +223,7 @@
 +        envFrom:
 +        - secretRef:
 +            name: vedette-settings
-+        image: registry.example.com/vedette:1
++        image: registry.example.com/vedette:1@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
 +        imagePullPolicy: Always
 
 +          protocol: TCP
@@ -261,7 +272,7 @@
 +        envFrom:
 +        - secretRef:
 +            name: vedette-settings
-+        image: registry.example.com/vedette:1
++        image: registry.example.com/vedette:1@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
 +        imagePullPolicy: Always
 
 +        - mountPath: /etc/vedette-pbx
@@ -307,17 +318,18 @@
 +            - ctl
 +            - backup
 +            - /backup/
++            - --check
 +            - --keep
 +            - "14"
 +            env:
 +            - name: VEDETTE_API
-+              value: http://vedette-api.sip.svc
++              value: http://vedette-api-all.sip.svc
 +            - name: VEDETTE_TOKEN
 +              valueFrom:
 +                secretKeyRef:
 +                  key: token
 +                  name: vedette-secrets
-+            image: registry.example.com/vedette:1
++            image: registry.example.com/vedette:1@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
 +            imagePullPolicy: Always
 +            name: ctl
 +            resources:
@@ -370,6 +382,45 @@
 +  groups:
 +    - name: vedette
 +      rules:
++        - record: namespace_kind:vedette_verdict_findings:min
++          # The verdict of the cluster. A manager that is cut off reports an outage, so only the managers that see the most service count.
++          expr: |
++            min by (namespace, kind, severity) (
++              vedette_verdict_findings
++              and ignoring (kind, severity) (vedette_verdict_serving == on (namespace) group_left max by (namespace) (vedette_verdict_serving))
++            )
++        - alert: VedettePhonesNotServed
++          # Here and below, a kind that is left out has an alert of its own.
++          expr: max by (namespace, kind) (namespace_kind:vedette_verdict_findings:min{severity="outage", kind!="no_dispatcher"}) > 0
++          for: 30s
++          labels: {severity: critical}
++          annotations:
++            summary: Some or all phones in {{ $labels.namespace }} are not served ({{ $labels.kind }}); `vedette ctl status` has the remedy
++            runbook_url: https://runbooks.example.com/vedette#vedettephonesnotserved
++        - alert: VedetteNotWell
++          expr: |
++            max by (namespace, kind) (
++              namespace_kind:vedette_verdict_findings:min{severity="fault", kind!~"manager_down|standby_site_down|clock_wrong|billing_failing"}
++            ) > 0
++          for: 5m
++          labels: {severity: warning}
++          annotations:
++            summary: A part of the service in {{ $labels.namespace }} has failed ({{ $labels.kind }}); `vedette ctl status` has the remedy
++            runbook_url: https://runbooks.example.com/vedette#vedettenotwell
++        - alert: VedetteStandbySiteDown
++          expr: max by (namespace) (namespace_kind:vedette_verdict_findings:min{kind="standby_site_down"}) > 0
++          for: 1m
++          labels: {severity: critical}
++          annotations:
++            summary: The serving site in {{ $labels.namespace }} reaches no standby; the service would not survive the loss of this site
++            runbook_url: https://runbooks.example.com/vedette#vedettestandbysitedown
++        - alert: VedetteCriticalZone
++          expr: max by (namespace) (namespace_kind:vedette_verdict_findings:min{kind="critical_zone"}) > 0
++          for: 30m
++          labels: {severity: warning}
++          annotations:
++            summary: The loss of one zone would stop the service in {{ $labels.namespace }}; `vedette ctl status` names the zone
++            runbook_url: https://runbooks.example.com/vedette#vedettecriticalzone
 +        - alert: VedetteNoLeader
 +          expr: |
 +            max by (namespace, group) (vedette_log_leader) == 0
@@ -389,7 +440,8 @@
 +            runbook_url: https://runbooks.example.com/vedette#vedettenomajority
 +        - alert: VedetteManagerDown
 +          expr: |
-+            max by (namespace) (vedette_cluster_members)
++            max by (namespace) (namespace_kind:vedette_verdict_findings:min{kind="manager_down"}) > 0
++            or max by (namespace) (vedette_cluster_members)
 +            - on (namespace) max by (namespace) (count by (namespace, group) (vedette_log_leader or vedette_log_standby_lag_seconds)) > 0
 +          for: 5m
 +          labels: {severity: warning}
@@ -404,7 +456,9 @@
 +            summary: The standbys in {{ $labels.namespace }} are {{ $value | humanizeDuration }} behind; the serving site or the way to it may be lost
 +            runbook_url: https://runbooks.example.com/vedette#vedettestandbybehind
 +        - alert: VedetteNoDispatcher
-+          expr: group by (namespace) (vedette_log_leader) unless on (namespace) vedette_dispatcher_requests_in_flight
++          expr: |
++            max by (namespace) (namespace_kind:vedette_verdict_findings:min{kind="no_dispatcher"}) > 0
++            or group by (namespace) (vedette_log_leader) unless on (namespace) vedette_dispatcher_requests_in_flight
 +          for: 1m
 +          labels: {severity: critical}
 +          annotations:
@@ -472,7 +526,7 @@
 +        - alert: VedetteBillingFailing
 +          # VedetteBillingDown needs requests of phones that miss the cache.
 +          expr: |
-+            max by (namespace) (vedette_work_failing{kind="billing"}) > 0
++            max by (namespace) (namespace_kind:vedette_verdict_findings:min{kind="billing_failing"} or vedette_work_failing{kind="billing"}) > 0
 +            unless on (namespace) (vedette_auth_breaker_state == 2 or vedette_auth_billing_down == 1)
 +          for: 3m
 +          labels: {severity: warning}
@@ -551,7 +605,7 @@
 +        - alert: VedetteClockWrong
 +          # The managers cannot notice that all their clocks are wrong, so their time is also compared with that of Prometheus.
 +          expr: |
-+            max by (namespace) (vedette_work_failing{kind="clock"}) > 0
++            max by (namespace) (namespace_kind:vedette_verdict_findings:min{kind="clock_wrong"} or vedette_work_failing{kind="clock"}) > 0
 +            or min by (namespace) (abs(time() - (vedette_work_last_success_timestamp_seconds{kind="clock"} > 0))) > 600
 +          for: 2m
 +          labels: {severity: warning}
@@ -572,6 +626,30 @@
 +          annotations:
 +            summary: Pods of more than one version or commit have been running in {{ $labels.namespace }} for an hour; an upgrade is incomplete
 +            runbook_url: https://runbooks.example.com/vedette#vedettetwoversions
++        - alert: VedetteSettingsRefused
++          expr: count by (namespace) (vedette_settings_refused > 0)
++          for: 5m
++          labels: {severity: warning}
++          annotations:
++            summary: "Processes in {{ $labels.namespace }} that refuse their changed settings file: {{ $value }}; their next start may fail"
++            runbook_url: https://runbooks.example.com/vedette#vedettesettingsrefused
++        - alert: VedetteRestartNeeded
++          expr: count by (namespace) (vedette_settings_awaiting_restart > 0)
++          for: 1h
++          labels: {severity: info}
++          annotations:
++            summary: "Processes in {{ $labels.namespace }} with changed settings that need a restart: {{ $value }}"
++            runbook_url: https://runbooks.example.com/vedette#vedetterestartneeded
++        - alert: VedetteBackupJobFailing
++          # The managers do not see a failed check or upload. These metrics are those of kube-state-metrics.
++          expr: |
++            max by (namespace) (kube_cronjob_status_last_schedule_time{cronjob="vedette-backup"})
++            unless on (namespace) kube_cronjob_status_last_successful_time{cronjob="vedette-backup"} >= kube_cronjob_status_last_schedule_time
++          for: 1h
++          labels: {severity: warning}
++          annotations:
++            summary: The last backup job in {{ $labels.namespace }} has not stored a checked backup
++            runbook_url: https://runbooks.example.com/vedette#vedettebackupjobfailing
 +    - name: vedette-backup
 +      rules:
 +        - alert: VedetteBackupOld
@@ -594,7 +672,7 @@
 -    image: vedette:0.4.0
 -    imagePullPolicy: IfNotPresent
 +          name: vedette-secrets
-+    image: registry.example.com/vedette:1
++    image: registry.example.com/vedette:1@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
 +    imagePullPolicy: Always
 
 +  imagePullSecrets:
@@ -611,7 +689,7 @@
 -    image: vedette:0.4.0
 -    imagePullPolicy: IfNotPresent
 +          name: vedette-secrets
-+    image: registry.example.com/vedette:1
++    image: registry.example.com/vedette:1@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
 +    imagePullPolicy: Always
 
 +  imagePullSecrets:
@@ -628,7 +706,7 @@
 -    image: vedette:0.4.0
 -    imagePullPolicy: IfNotPresent
 +          name: vedette-secrets
-+    image: registry.example.com/vedette:1
++    image: registry.example.com/vedette:1@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
 +    imagePullPolicy: Always
 
 +  imagePullSecrets:
@@ -642,7 +720,7 @@
 +        envFrom:
 +        - secretRef:
 +            name: vedette-settings
-+        image: registry.example.com/vedette:1
++        image: registry.example.com/vedette:1@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
 +        imagePullPolicy: Always
 
 +        - mountPath: /etc/vedette-pbx
@@ -664,7 +742,7 @@
 +        envFrom:
 +        - secretRef:
 +            name: vedette-settings
-+        image: registry.example.com/vedette:1
++        image: registry.example.com/vedette:1@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
 +        imagePullPolicy: Always
 
 -        image: vedette:0.4.0
@@ -672,7 +750,7 @@
 +        envFrom:
 +        - secretRef:
 +            name: vedette-settings
-+        image: registry.example.com/vedette:1
++        image: registry.example.com/vedette:1@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
 +        imagePullPolicy: Always
 
 -          value: vedette-manager-0.sip.svc:7201,vedette-manager-1.sip.svc:7201,vedette-manager-2.sip.svc:7201
@@ -683,7 +761,7 @@
 +        envFrom:
 +        - secretRef:
 +            name: vedette-settings
-+        image: registry.example.com/vedette:1
++        image: registry.example.com/vedette:1@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
 +        imagePullPolicy: Always
 
 +      imagePullSecrets:
@@ -721,7 +799,7 @@
 -        image: vedette:0.4.0
 -        imagePullPolicy: IfNotPresent
 +              name: vedette-secrets
-+        image: registry.example.com/vedette:1
++        image: registry.example.com/vedette:1@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
 +        imagePullPolicy: Always
 
 +      imagePullSecrets:

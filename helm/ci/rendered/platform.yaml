@@ -47,6 +47,17 @@
 +spec: {"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"5Gi"}}}
 +---
 
++# Source: vedette/templates/backup.yaml
++# API servers are not ready without a majority of the managers, and a recovery then begins with a backup.
++apiVersion: v1
++kind: Service
++metadata: {name: vedette-api-all, labels: {"app.kubernetes.io/component":"backup","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++spec:
++  publishNotReadyAddresses: true
++  selector: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
++  ports: [{name: http, port: 80, targetPort: http, protocol: TCP}]
++---
+
 -metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {}}
 -spec:
 +metadata: {name: vedette-dispatcher-tcp, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {}}
@@ -222,11 +233,12 @@
 +            - ctl
 +            - backup
 +            - /backup/
++            - --check
 +            - --keep
 +            - "14"
 +            env:
 +            - name: VEDETTE_API
-+              value: http://vedette-api.sip.svc
++              value: http://vedette-api-all.sip.svc
 +            - name: VEDETTE_TOKEN
 +              valueFrom:
 +                secretKeyRef:

@@ -1,8 +1,8 @@
 
 -  members: "[{name=vedette-manager-0,grpc=vedette-manager-0.sip.svc:7201},{name=vedette-manager-1,grpc=vedette-manager-1.sip.svc:7201},{name=vedette-manager-2,grpc=vedette-manager-2.sip.svc:7201}]"
 -  managers: "vedette-manager-0.sip.svc:7201,vedette-manager-1.sip.svc:7201,vedette-manager-2.sip.svc:7201"
-+  members: "[{name=vedette-manager-0,grpc=vedette-manager-0.sip.svc:7201},{name=vedette-manager-1,grpc=vedette-manager-1.sip.svc:7201},{name=vedette-manager-2,grpc=vedette-manager-2.sip.svc:7201},{name=vedette-manager-3,grpc=vedette-manager-3.sip.svc:7201},{name=vedette-manager-4,grpc=vedette-manager-4.sip.svc:7201}]"
-+  managers: "vedette-manager-0.sip.svc:7201,vedette-manager-1.sip.svc:7201,vedette-manager-2.sip.svc:7201,vedette-manager-3.sip.svc:7201,vedette-manager-4.sip.svc:7201"
++  members: "[{name=vedette-manager-0,grpc=vedette-manager-0.sip.svc:7201},{name=vedette-manager-1,grpc=vedette-manager-1.sip.svc:7201},{name=vedette-manager-2,grpc=vedette-manager-2.sip.svc:7201},{name=vedette-manager-3,grpc=vedette-manager-3.sip.svc:7201},{name=vedette-manager-4,grpc=vedette-manager-4.sip.svc:7201},{name=vedette-manager-5,grpc=vedette-manager-5.sip.svc:7201},{name=vedette-manager-6,grpc=vedette-manager-6.sip.svc:7201},{name=vedette-manager-7,grpc=vedette-manager-7.sip.svc:7201},{name=vedette-manager-8,grpc=vedette-manager-8.sip.svc:7201},{name=vedette-manager-9,grpc=vedette-manager-9.sip.svc:7201},{name=vedette-manager-10,grpc=vedette-manager-10.sip.svc:7201}]"
++  managers: "vedette-manager-0.sip.svc:7201,vedette-manager-1.sip.svc:7201,vedette-manager-2.sip.svc:7201,vedette-manager-3.sip.svc:7201,vedette-manager-4.sip.svc:7201,vedette-manager-5.sip.svc:7201,vedette-manager-6.sip.svc:7201,vedette-manager-7.sip.svc:7201,vedette-manager-8.sip.svc:7201,vedette-manager-9.sip.svc:7201,vedette-manager-10.sip.svc:7201"
 
 +  ports: [{name: grpc, port: 7201, protocol: TCP}]
 +---
@@ -24,6 +24,66 @@
 +spec:
 +  publishNotReadyAddresses: true
 +  selector: {statefulset.kubernetes.io/pod-name: vedette-manager-4}
++  ports: [{name: grpc, port: 7201, protocol: TCP}]
++---
++# Source: vedette/templates/managers.yaml
++# An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
++apiVersion: v1
++kind: Service
++metadata: {name: vedette-manager-5, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++spec:
++  publishNotReadyAddresses: true
++  selector: {statefulset.kubernetes.io/pod-name: vedette-manager-5}
++  ports: [{name: grpc, port: 7201, protocol: TCP}]
++---
++# Source: vedette/templates/managers.yaml
++# An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
++apiVersion: v1
++kind: Service
++metadata: {name: vedette-manager-6, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++spec:
++  publishNotReadyAddresses: true
++  selector: {statefulset.kubernetes.io/pod-name: vedette-manager-6}
++  ports: [{name: grpc, port: 7201, protocol: TCP}]
++---
++# Source: vedette/templates/managers.yaml
++# An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
++apiVersion: v1
++kind: Service
++metadata: {name: vedette-manager-7, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++spec:
++  publishNotReadyAddresses: true
++  selector: {statefulset.kubernetes.io/pod-name: vedette-manager-7}
++  ports: [{name: grpc, port: 7201, protocol: TCP}]
++---
++# Source: vedette/templates/managers.yaml
++# An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
++apiVersion: v1
++kind: Service
++metadata: {name: vedette-manager-8, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++spec:
++  publishNotReadyAddresses: true
++  selector: {statefulset.kubernetes.io/pod-name: vedette-manager-8}
++  ports: [{name: grpc, port: 7201, protocol: TCP}]
++---
++# Source: vedette/templates/managers.yaml
++# An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
++apiVersion: v1
++kind: Service
++metadata: {name: vedette-manager-9, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++spec:
++  publishNotReadyAddresses: true
++  selector: {statefulset.kubernetes.io/pod-name: vedette-manager-9}
++  ports: [{name: grpc, port: 7201, protocol: TCP}]
++---
++# Source: vedette/templates/managers.yaml
++# An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
++apiVersion: v1
++kind: Service
++metadata: {name: vedette-manager-10, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++spec:
++  publishNotReadyAddresses: true
++  selector: {statefulset.kubernetes.io/pod-name: vedette-manager-10}
 
 -metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {vedette/replicas: "3"}}
 +metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {vedette/replicas: "0"}}
@@ -46,7 +106,7 @@
 +# Source: vedette/templates/restore.yaml
 +apiVersion: batch/v1
 +kind: Job
-+metadata: {name: vedette-restore, labels: {"app.kubernetes.io/component":"restore","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {vedette/manager: vedette-manager-4}}
++metadata: {name: vedette-restore, labels: {"app.kubernetes.io/component":"restore","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {vedette/manager: vedette-manager-10}}
 +spec:
 +  backoffLimit: 0
 +  template:
@@ -92,7 +152,7 @@
 +      volumes:
 +      - name: data
 +        persistentVolumeClaim:
-+          claimName: data-vedette-manager-4
++          claimName: data-vedette-manager-10
 
 ----
 -# Source: vedette/templates/settings-check.yaml

@@ -9,7 +9,6 @@ use verdict::{ClusterVerdict, FindingKind, PhonesServed, ServicePart};
 use super::Rule;
 use crate::coverage::Seen;
 use crate::names::{self, DISPATCHERS, LISTENER, MANAGERS, group_id};
-use crate::service::status::DISPATCHERS_KNOWN_AFTER;
 use crate::world::World;
 
 #[derive(Default)]
@@ -141,11 +140,7 @@ impl World {
 
     /// Returns whether a running manager knows a dispatcher. Dispatchers are not in the topology, so a manager forgets them at its start.
     fn is_remembered(&self, dispatcher: usize) -> bool {
-        self.topology.members.iter().any(|&node| {
-            let manager = &self.managers[node];
-            let is_reporting =
-                self.network.runs(node) && self.now >= manager.started_at + DISPATCHERS_KNOWN_AFTER;
-            is_reporting && manager.pinged_by[dispatcher]
-        })
+        let mut members = self.topology.members.iter();
+        members.any(|&node| self.network.runs(node) && self.managers[node].pinged_by[dispatcher])
     }
 }

@@ -231,7 +231,7 @@ impl World {
             ..ProcessContact::default()
         };
         let manager = &mut self.managers[node];
-        manager.processes.record(contact, Duration::from_millis(self.now));
+        manager.processes.record(contact, Duration::from_millis(self.now - manager.started_at));
         manager.pinged_by[dispatcher] = true;
     }
 

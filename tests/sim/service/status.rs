@@ -23,8 +23,8 @@ pub enum StatusMutant {
     LagNeverEnds,
 }
 
-/// For this time after its start, in ms, a manager does not know which dispatchers exist.
-pub const DISPATCHERS_KNOWN_AFTER: u64 = 5_000;
+/// The time in ms in which every dispatcher finds a new manager.
+const CONNECT_TIME: u64 = 10_000;
 
 impl World {
     pub fn observe_status(&mut self) -> Observations {
@@ -69,7 +69,8 @@ impl World {
         if let Some(report) = groups.iter().find(|report| report.group == of_catalogue).cloned() {
             groups.insert(0, GroupReport { group: 0, ..report });
         }
-        let processes = self.managers[node].processes.sightings(Duration::from_millis(self.now));
+        let uptime = Duration::from_millis(self.now - self.managers[node].started_at);
+        let processes = self.managers[node].processes.sightings(uptime);
         let manager = &self.managers[node];
         let mut report = ManagerReport {
             version: VERSION.into(),
@@ -77,7 +78,8 @@ impl World {
             is_withdrawn: manager.topology.withdrawn.contains_key(&node_id(node)),
             refuses_requests: !manager.replicas.values().any(|replica| replica.agent.is_serving()),
             groups,
-            processes: (self.now >= manager.started_at + DISPATCHERS_KNOWN_AFTER).then_some(processes),
+            processes: Some(processes),
+            is_new: self.now < manager.started_at + CONNECT_TIME,
             ..ManagerReport::default()
         };
         for &other in &self.topology.members {
