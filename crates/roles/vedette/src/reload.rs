@@ -1,4 +1,4 @@
-//! Reloads the settings on SIGHUP and when their file changes, in every role.
+//! Reloads the settings on SIGHUP and when their ConfigMap changes, in every role.
 //!
 //! A reload applies all changes that the table of settings marks as reloadable, or no change. Other changed settings are named, and keep
 //! their values until the next start.
@@ -101,11 +101,11 @@ impl Reloader {
 
 impl ReloadPlan {
     fn of(running: &Settings, newer: Settings) -> anyhow::Result<ReloadPlan> {
-        // A start uses the default in place of such a level. Here the running level is the better choice.
+        // A start only warns of such a level, because it has no earlier level to keep.
         if newer.log.level != running.log.level && newer.log.mistake().is_some() {
             let level = newer.log.level.unwrap_or_default();
             bail!(
-                "`log.level` is {level:?}, which has an unknown level or module: write it as info,dispatcher=debug"
+                "`log.level` is {level:?}, which has an unknown word or no level for all modules: write it as info,dispatcher=debug"
             );
         }
         let mut plan =
@@ -195,6 +195,25 @@ mod tests {
         assert_eq!([first.reloaded, first.awaiting_restart], [["dispatcher.upstream"], ["domains"]]);
         assert_eq!([second.reloaded, second.awaiting_restart], [vec![], vec!["domains"]]);
         assert_eq!([third.reloaded, third.awaiting_restart], [vec!["dispatcher.upstream"], vec![]]);
+    }
+
+    #[test]
+    fn the_plan_has_every_setting_that_the_table_marks_as_reloadable() {
+        let schema: serde_json::Value = serde_json::from_str(&crate::config::schema::text()).unwrap();
+        let mut marked = Vec::new();
+        for (section, table) in schema["properties"].as_object().unwrap() {
+            for (key, setting) in table["properties"].as_object().into_iter().flatten() {
+                if section != "limits" && setting.to_string().contains("\"x-reloadable\":true") {
+                    marked.push(key.as_str());
+                }
+            }
+        }
+
+        marked.sort_unstable();
+        assert_eq!(
+            marked,
+            ["level", "proxy_protocol", "rate", "trusted_peers", "trusted_proxies", "upstream", "upstreams"]
+        );
     }
 
     #[test]

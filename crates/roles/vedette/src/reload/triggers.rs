@@ -1,7 +1,7 @@
-//! The events that cause a reload: SIGHUP, and new content in the file of the settings.
+//! The events that cause a reload: SIGHUP, and new content in a mounted ConfigMap or Secret.
 //!
-//! The content is compared, because Kubernetes replaces a link to a folder and editors replace the file: neither a watch on the file
-//! nor its date shows every change.
+//! Any other file waits for SIGHUP, because operators save changes that are meant for a later restart. The content is compared, because
+//! Kubernetes replaces a link to a folder, which a watch on the file does not show.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,10 +10,13 @@ use anyhow::bail;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// The link that Kubernetes replaces in a mounted volume.
+const VOLUME_LINK: &str = "..data";
 
 pub struct Triggers {
     hangup: Signal,
     file: Option<PathBuf>,
+    is_watched: bool,
     contents: Contents,
 }
 
@@ -32,22 +35,24 @@ struct Contents {
 impl Triggers {
     pub fn new(file: Option<&Path>) -> std::io::Result<Triggers> {
         let hangup = signal(SignalKind::hangup())?;
-        Ok(Triggers { hangup, file: file.map(Path::to_owned), contents: Contents::new(file.and_then(read)) })
+        let mut folders = file.into_iter().flat_map(Path::ancestors).skip(1);
+        let is_watched = folders.any(|folder| folder.join(VOLUME_LINK).is_symlink());
+        Ok(Triggers {
+            hangup,
+            is_watched,
+            file: file.map(Path::to_owned),
+            contents: Contents::new(file.and_then(read)),
+        })
     }
 
     /// Waits for the next trigger. Returns an error if the file must not be used.
     pub async fn next(&mut self) -> anyhow::Result<()> {
         loop {
             let is_signal = tokio::select! {
-                Some(()) = self.hangup.recv() => true,
-                () = tokio::time::sleep(CHECK_EVERY) => false,
+                _ = self.hangup.recv() => true,
+                () = tokio::time::sleep(CHECK_EVERY), if self.is_watched => false,
             };
-            let Some(file) = &self.file else {
-                if is_signal {
-                    return Ok(());
-                }
-                continue;
-            };
+            let Some(file) = &self.file else { return Ok(()) };
             let path = file.clone();
             let content = tokio::task::spawn_blocking(move || read(&path)).await.unwrap_or_default();
             if self.contents.has_settled(content) || is_signal {
@@ -63,7 +68,7 @@ impl Contents {
         Contents { handled: content.clone(), seen: content, had_text }
     }
 
-    /// Records a check. New content counts when two checks in a row find it, because a file may be half written.
+    /// Records a check. New content counts when two checks in a row find it, because a read may fail while the link is replaced.
     fn has_settled(&mut self, content: Content) -> bool {
         let has_settled = content == self.seen && content != self.handled;
         self.seen = content;
@@ -93,6 +98,17 @@ fn read(file: &Path) -> Content {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn only_a_file_in_a_volume_of_kubernetes_is_watched() {
+        let folder = tempfile::tempdir().unwrap();
+        let is_watched = || Triggers::new(Some(&folder.path().join("vedette.toml"))).unwrap().is_watched;
+        assert!(!is_watched());
+
+        std::os::unix::fs::symlink(".", folder.path().join(VOLUME_LINK)).unwrap();
+
+        assert!(is_watched());
+    }
 
     #[test]
     fn new_content_counts_once_and_only_after_two_equal_checks() {

@@ -1,6 +1,7 @@
-//! A changed file of the settings reaches the running roles.
+//! A changed ConfigMap reaches the running roles.
 
 use std::net::UdpSocket;
+use std::os::unix::fs::symlink;
 use std::time::{Duration, Instant};
 
 use crate::server::Server;
@@ -8,13 +9,16 @@ use crate::server::Server;
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
 #[test]
-fn a_changed_file_reaches_every_role_and_a_wrong_file_changes_nothing() {
+fn a_changed_config_map_reaches_every_role_and_a_wrong_file_changes_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("vedette.toml");
-    // As Kubernetes and many editors do it.
+    symlink("..data/vedette.toml", &file).unwrap();
+    // As Kubernetes does it.
     let save = |text: &str| {
-        std::fs::write(folder.path().join("new"), text).unwrap();
-        std::fs::rename(folder.path().join("new"), &file).unwrap();
+        let version = tempfile::tempdir_in(folder.path()).unwrap().keep();
+        std::fs::write(version.join("vedette.toml"), text).unwrap();
+        symlink(version, folder.path().join("..data_tmp")).unwrap();
+        std::fs::rename(folder.path().join("..data_tmp"), folder.path().join("..data")).unwrap();
     };
     save("");
     let server = Server::up(&["--managers", "1", "--config", file.to_str().unwrap()]);
