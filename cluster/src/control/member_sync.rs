@@ -81,9 +81,14 @@ pub async fn sync_members(
             }
             _ => wanted,
         };
-        let Some(step) = members.next_step(&wanted.with_leader(me)) else {
+        let Some(mut step) = members.next_step(&wanted.with_leader(me)) else {
             continue;
         };
+        // The unfinished change of an earlier leader may remove this leader. After a restart it could then have the longest log without
+        // being a candidate, and would refuse the vote that the others still need.
+        if let MemberStep::SetVoters(voters) = &mut step {
+            voters.insert(me);
+        }
         let text = describe(&step, &topology);
         match group.apply_step(step).await {
             Ok(()) => info!(group = name, step = text, "Changed the members of a group"),

@@ -101,7 +101,12 @@ impl GroupLog {
     }
 
     pub async fn save_forgotten(&self, last: LogId) -> io::Result<()> {
-        *self.0.forgotten.lock() = Some(last);
+        let last = {
+            let mut forgotten = self.0.forgotten.lock();
+            let highest = forgotten.map_or(last, |earlier| earlier.max(last));
+            *forgotten = Some(highest);
+            highest
+        };
         let key = Key::forgotten(self.0.group);
         let write = Write::Put(key, record::encode(key, &wire::log_id(&last)));
         // openraft may be appending, so the end of the log may not be on the disk. Its next write raises the mark again.

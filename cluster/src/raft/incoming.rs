@@ -21,6 +21,10 @@ pub async fn append_to(group: &RaftGroup, message: v1::AppendRequest) -> Result<
     let log_end = message.log_end;
     let acknowledged = message.acknowledged.map(wire::read_log_id);
     let request = read_append(message).map_err(malformed)?;
+    // This node would never vote again, because no log can reach such a record.
+    if acknowledged.is_some_and(|id| id.leader_id > request.vote.leader_id) {
+        return Err(malformed(Malformed("acknowledged record")));
+    }
     let report = LeaderReport { leader_id: wire::leader_id(&request.vote), quorum_age, our_clock, log_end };
     let response = group.append(request, report, now).await.map_err(stopped)?;
     if let (AppendEntriesResponse::Conflict, Some(acknowledged)) = (&response, acknowledged) {

@@ -59,6 +59,8 @@ impl World {
             lengths.push(self.now - begun);
             self.until_all_serve()?;
         }
+        self.end_faults();
+        self.until_well()?;
         Ok(format!("switchovers of {lengths:?} ms, {} swaps acknowledged", self.check_data()?))
     }
 

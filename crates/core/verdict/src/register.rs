@@ -16,6 +16,7 @@ const MAX_ANNOUNCEMENT_BYTES: usize = 320;
 #[derive(Clone, Debug, Default)]
 pub struct ProcessRegister {
     entries: BTreeMap<(ProcessRole, String), Entry>,
+    first_contact: Option<Duration>,
 }
 
 /// What a process reports with each ping or probe.
@@ -52,7 +53,7 @@ struct Entry {
     contact: ProcessContact,
     connected_since: Duration,
     last_seen: Duration,
-    /// The first contact; `None` once this process has replaced another process.
+    /// The first contact; `None` if this process is not new, or has replaced another process.
     new_since: Option<Duration>,
 }
 
@@ -60,8 +61,10 @@ impl ProcessRegister {
     /// Records a contact. Returns false if the register was full, and has dropped the process with the oldest contact.
     pub fn record(&mut self, contact: ProcessContact, now: Duration) -> bool {
         let key = (contact.role, contact.name.clone());
+        // To a manager that has just started, the processes that have long been running appear one after the other.
+        let is_new = now > *self.first_contact.get_or_insert(now) + MAX_SILENCE;
         let known = self.entries.get(&key);
-        let new_since = known.map_or(Some(now), |known| known.new_since);
+        let new_since = known.map_or(is_new.then_some(now), |known| known.new_since);
         let connected = known.filter(|known| known.silent_for(now) <= MAX_SILENCE);
         let connected_since = connected.map_or(now, |known| known.connected_since);
         self.entries.insert(key, Entry { contact, connected_since, last_seen: now, new_since });
@@ -154,7 +157,7 @@ mod tests {
     #[test]
     fn a_new_process_replaces_one_failed_process_and_an_older_process_replaces_none() {
         let mut register = ProcessRegister::default();
-        for (name, second) in [("a", 0), ("b", 0), ("old", 0), ("old", 10)] {
+        for (name, second) in [("a", 0), ("b", 0), ("old", 1), ("old", 10)] {
             register.record(contact(name), Duration::from_secs(second));
         }
         assert_eq!(failed(&mut register, 10), ["a", "b"]);
