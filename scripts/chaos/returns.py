@@ -90,6 +90,13 @@ class Run:
     def restore(self, file: Path, host: int, flag: str) -> None:
         execute(self.hosts.command(host, self.cluster.binary, "restore", file, "--data", self.cluster.data(host), "--name", "m1", flag))
 
+    def await_finding(self, kind: str, host: int = OPERATOR) -> None:
+        def is_found() -> bool:
+            verdict = json.loads(self.call("GET", "/v1/status", host=host))["verdict"]
+            return any(finding["kind"] == kind for finding in verdict["findings"])
+
+        until(f"the finding {kind}", is_found, FAULT_SECONDS)
+
     def expect(self, is_true: bool, rule: str) -> None:
         if not is_true:
             self.violations.append(f"not true: {rule}")
@@ -131,6 +138,7 @@ def one_clock(run: Run) -> None:
                 run.cluster.kill(host)
                 run.cluster.set_clock(host, error)
                 run.cluster.start(host)
+                run.await_finding("clock_wrong")
             with run.failure(f"m{other} is killed", other):
                 run.cluster.kill(other)
             run.cluster.set_clock(host, 0)
@@ -144,6 +152,7 @@ def all_clocks(run: Run) -> None:
             with run.failure(f"all clocks jump by {error // HOUR} hours"):
                 for host in MANAGERS:
                     run.cluster.set_clock(host, error)
+                run.await_finding("time_jumped")
             leader = until("a leader", run.cluster.leader)
             with run.failure(f"the leader m{leader} is killed", leader):
                 run.cluster.kill(leader)
@@ -194,6 +203,7 @@ def drill(run: Run) -> None:
     (cluster.folder / f"{SPARE}.toml").write_text(settings.replace("[http]\n", api))
     cluster.start(SPARE)
     until("the state of the backup in the drill", partial(run.shows_note, "before the backup", SPARE))
+    run.await_finding("drill", SPARE)
     run.set_note("only in the drill", SPARE)
     time.sleep(FAULT_SECONDS)
     run.fail_leader()

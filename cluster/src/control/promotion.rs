@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use crate::control::members::Members;
 use crate::machine;
+use crate::membership::node_info::Answer;
 use crate::membership::succession::{has_majority, successor};
 
 /// Longer than the founder needs.
@@ -62,7 +63,13 @@ impl Members {
                 return Err(NotPromoted::WrongClock(topology.name_of(me)));
             }
         }
-        let answers = self.discovery.ask_members(&self.local).await;
+        let mut answers = self.discovery.ask_members(&self.local).await;
+        // During a switchover the majority of this node's own site counts too.
+        answers.push(Answer {
+            name: topology.name_of(me),
+            address: String::new(),
+            info: Ok(self.local.info()),
+        });
         if successor(topology.cluster, &answers).is_some() {
             return Err(NotPromoted::Done);
         }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use verdict::{ClusterVerdict, FindingKind, PhonesServed, ServicePart};
+use verdict::{ClusterVerdict, FindingKind, ServicePart};
 
 use super::Rule;
 use crate::coverage::Seen;
@@ -92,14 +92,16 @@ impl World {
             }
             Failure::AddressUnassigned => (ServicePart::Listener(LISTENER.to_string()), Seen::AddressNamed),
         };
-        // Without any manager or any dispatcher the verdict names the whole cluster.
-        let is_all_down = verdict.served == PhonesServed::No && verdict.names(&ServicePart::Cluster);
-        // While a group has no leader, the reports cannot show which manager is on the wrong side of a cut.
-        let is_hidden = matches!(failure, Failure::Isolated(_))
-            && verdict.faults().any(|finding| finding.kind == FindingKind::GroupDown);
+        let larger_failure = match failure {
+            // While a group has no leader, the reports cannot show which manager is on the wrong side of a cut.
+            Failure::Isolated(_) => Some(FindingKind::GroupDown),
+            Failure::NoMajority(_) => Some(FindingKind::NoManager),
+            Failure::AddressUnassigned => Some(FindingKind::NoDispatcher),
+            _ => None,
+        };
         if verdict.names(&part) {
             self.seen.count(seen);
-        } else if !is_all_down && !is_hidden {
+        } else if !verdict.faults().any(|finding| Some(finding.kind) == larger_failure) {
             self.violated(Rule::VerdictNamesFailure, format!("{failure:?} is not in {:?}", verdict.findings));
         }
     }

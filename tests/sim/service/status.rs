@@ -72,11 +72,12 @@ impl World {
         let uptime = Duration::from_millis(self.now - self.managers[node].started_at);
         let processes = self.managers[node].processes.sightings(uptime);
         let manager = &self.managers[node];
+        let routes = manager.router.routes();
         let mut report = ManagerReport {
             version: VERSION.into(),
             supports_higher_level: manager.topology.level < Level::HIGHEST.recorded(),
             is_withdrawn: manager.topology.withdrawn.contains_key(&node_id(node)),
-            refuses_requests: !manager.replicas.values().any(|replica| replica.agent.is_serving()),
+            refuses_requests: !routes.serves_all() && !routes.serves_some(),
             groups,
             processes: Some(processes),
             is_new: self.now < manager.started_at + CONNECT_TIME,

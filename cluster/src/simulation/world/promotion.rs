@@ -68,7 +68,7 @@ impl World {
         self.run_until(until, World::step_with_clients)
     }
 
-    fn ask_for_promotion(&mut self, host: usize) -> Result<Result<(), NotPromoted>, String> {
+    pub(super) fn ask_for_promotion(&mut self, host: usize) -> Result<Result<(), NotPromoted>, String> {
         let node = self.hosts[host].serving(self.now).ok_or("the standby does not serve")?;
         let agree = async move { node.members.agree_to_promotion(node.groups[0].node()).await };
         let mut asked = self.hosts[host].enter(|| tokio::spawn(agree)).ok_or("the standby does not run")?;

@@ -25,7 +25,7 @@ impl World {
         world.network = Network::new(seed);
         world.moves_groups = seed % 4 == 2;
         let first = 3 + usize::from(world.moves_groups);
-        let second = [3, 1, 3, 4, 2][(seed / 4 % 5) as usize];
+        let second = [1, 3, 4, 3, 2][(seed % 5) as usize];
         let member = |host| {
             let site = if host < first { "" } else { SECOND_SITE };
             DeclaredMember { name: name(host), grpc: Network::address(host), site: site.to_owned() }
@@ -54,6 +54,8 @@ impl World {
             if has_faults {
                 self.disturb_switchover()?;
                 self.disturb_switchover()?;
+            } else if self.ask_for_promotion(self.hosts.len() - 1)?.is_ok() {
+                return Err("a promotion was not refused while both sites ran".to_owned());
             }
             self.until_switched(begun + if has_faults { RECOVERY } else { SWITCHOVER })?;
             lengths.push(self.now - begun);

@@ -98,8 +98,7 @@ fn diverged(observations: &Observations, one: u64, other: u64) -> Option<Finding
     let one = observations.member(one)?;
     let text =
         format!("Managers {} and {} have different states.", one.name, observations.member(other)?.name);
-    let remedy =
-        "Start the manager that differs from most others with an empty data folder, so that it joins again.";
+    let remedy = "Take a backup, then follow \"VedetteReplicasDiverged\" in docs/monitoring.md.";
     Some(FindingKind::Diverged.at(one.part(), text, remedy))
 }
 
@@ -121,7 +120,7 @@ fn failing(FailingWork { area, title, reason }: &FailingWork) -> Finding {
     kind.at(
         ServicePart::Work(title.clone()),
         text,
-        "The list of work in the operator's status has the reason.",
+        "`vedette ctl status` with the operator's token has the reason, under WORK.",
     )
 }
 

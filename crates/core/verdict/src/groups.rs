@@ -11,7 +11,9 @@ use crate::words;
 const MAX_ELECTION: Duration = Duration::from_secs(3);
 /// A replica that lacks older entries is not current.
 const MAX_LAG: Duration = Duration::from_secs(5);
-/// The same in entries, under a leader that reports no lags. The reports are not made at the same moment.
+/// A new replica may need this time for its first copy of a large group.
+const MAX_COPYING: Duration = Duration::from_secs(300);
+/// [`MAX_LAG`] in entries, under a leader that reports no lags. The reports are not made at the same moment.
 const MAX_MISSING_ENTRIES: u64 = 2_048;
 
 /// The reports of all managers about one group, merged.
@@ -97,6 +99,11 @@ impl<'a> GroupState<'a> {
         leaderless_for > MAX_LAG || (lacks_entries && !member.is_standby)
     }
 
+    /// Returns whether a member that does not vote yet should long have caught up.
+    pub fn is_stuck_at(&self, member: &ObservedMember) -> bool {
+        matches!(self.leadership, Leadership::Led(leader) if leader.lags.get(&member.node) > Some(&MAX_COPYING))
+    }
+
     fn of(observations: &'a Observations, group: u32) -> GroupState<'a> {
         let reports =
             || observations.members.iter().filter_map(|member| Some((member, member.group(group)?)));
@@ -132,30 +139,34 @@ impl<'a> GroupState<'a> {
 
     fn finding(&self) -> Option<Finding> {
         let part = ServicePart::Group(self.group);
-        let subject =
-            if self.group == 0 { "The system group".to_owned() } else { format!("Group {}", self.group) };
+        let subject = if self.group == 0 {
+            "The system group, which all users need,".to_owned()
+        } else {
+            format!("Group {} of the users", self.group)
+        };
         let time = match self.leadership {
             Leadership::Led(_) => return None,
             Leadership::Election => {
                 return Some(FindingKind::Election.at(
                     part,
-                    format!("{subject} is changing its leader."),
+                    format!("{subject} is passing to another manager."),
                     "Requests wait for up to 3 seconds.",
                 ));
             }
             Leadership::Lost(time) => words::lasting(time),
         };
         let names = words::list(self.voting_members().map(|member| member.name.as_str()));
+        let all = self.voters.len();
         let answering = self.voting_members().filter(|member| member.report.is_some()).count();
         let text = format!(
-            "{subject} has been out of service{time}, with answers from {answering} of its managers ({names})."
+            "{subject} has been out of service{time}, with answers from {answering} of its {all} managers ({names})."
         );
         let remedy = if answering >= self.majority() {
-            "They agree on no leader: check the network between them, their disks and their logs."
+            "They cannot work together: check the network between them, their disks and their logs."
         } else if can_promote(self.observations) {
             "Check the network to the serving site. Only if that site is lost, run `vedette ctl site promote`."
         } else {
-            "Start more than half of these managers. If most have lost their disks, take a backup and restore it."
+            "Start more than half of these managers. If most have lost their disks, see \"Lost majority\" in docs/recovery.md."
         };
         Some(FindingKind::GroupDown.at(part, text, remedy))
     }
@@ -170,7 +181,13 @@ impl<'a> GroupState<'a> {
 
     fn current_members(&self) -> impl Iterator<Item = &'a ObservedMember> {
         self.voting_members()
-            .filter(|member| !self.is_lost() && member.report.is_some() && !self.is_behind_at(member))
+            .filter(|member| !self.is_lost() && self.has_started_at(member) && !self.is_behind_at(member))
+    }
+
+    /// The lag of a manager that has just restarted is short also if its replica does not work.
+    fn has_started_at(&self, member: &ObservedMember) -> bool {
+        let is_led = member.group(self.group).is_some_and(|own| own.leaderless_for.is_none());
+        member.report.as_ref().is_some_and(|report| is_led || !report.is_new)
     }
 
     fn spare_replicas(&self) -> usize {
@@ -207,7 +224,7 @@ fn layout(observations: &Observations, groups: &[GroupState<'_>]) -> Vec<Finding
         findings.push(FindingKind::NoZones.at(
             ServicePart::Cluster,
             text,
-            "Set `manager.zone` at each manager.",
+            "Set `manager.zone` at each manager. The Helm chart does that from Kubernetes 1.35 on.",
         ));
     }
     for state in groups {

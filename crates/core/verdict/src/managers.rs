@@ -24,7 +24,9 @@ fn down(member: &ObservedMember) -> Finding {
         (FindingKind::ManagerDown, "Manager")
     };
     let reason = if error.is_empty() { String::new() } else { format!(": {error}") };
-    let remedy = "Start it, or check its network. If it is gone for good, run `vedette ctl member remove`.";
+    let remedy = format!(
+        "Start it, or check its network. If it is gone for good: `vedette ctl member remove {name}`."
+    );
     kind.at(member.part(), format!("{role} {name} does not answer{reason}."), remedy)
 }
 
@@ -56,7 +58,7 @@ fn voter(
         if votes(state) {
             state.is_behind_at(member)
         } else {
-            state.has_replaced_voter() && state.is_assigned_to(member)
+            (state.has_replaced_voter() || state.is_stuck_at(member)) && state.is_assigned_to(member)
         }
     };
     let behind: Vec<_> = groups.iter().filter(lacks).map(|state| state.group).collect();
@@ -70,7 +72,7 @@ fn voter(
         return Some(FindingKind::Withdrawn.at(
             member.part(),
             text,
-            "`vedette ctl member add NAME` takes it back.",
+            format!("`vedette ctl member add {name}` takes it back."),
         ));
     }
     if groups
@@ -86,7 +88,7 @@ fn voter(
     // A group without a leader explains the refusals, and has a finding of its own.
     let has_leaders = groups.iter().all(|state| matches!(state.leadership, Leadership::Led(_)));
     if report.refuses_requests && has_leaders && observations.opening_group.is_none() {
-        let text = format!("Manager {name} refuses requests.");
+        let text = format!("Manager {name} refuses requests, so the other managers get them.");
         return Some(FindingKind::ManagerNotServing.at(
             member.part(),
             text,

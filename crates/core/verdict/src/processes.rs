@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::findings::{ClusterVerdict, Finding, FindingKind, PhonesServed, ServicePart};
 use crate::observations::{Observations, ObservedMember};
-use crate::register::{MAX_SILENCE, ProcessRole, ProcessSighting};
+use crate::register::{MAX_SILENCE, ProcessContact, ProcessRole, ProcessSighting};
 use crate::words;
 
 /// The reports of the managers may be this far apart. An announced stop counts unless another contact is clearly later.
@@ -22,7 +22,7 @@ pub fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
         let lost = words::list(
             process.contact.listeners.iter().filter(|listener| !is_held(listener)).map(String::as_str),
         );
-        if !lost.is_empty() {
+        if !lost.is_empty() && !process.contact.all_listeners().any(is_held) {
             verdict.served = verdict.served.min(PhonesServed::Partly);
         }
         verdict.findings.push(down(process, &lost));
@@ -53,11 +53,26 @@ pub fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
             remedy,
         ));
     }
-    let staying: Vec<_> = running.iter().filter(|process| !process.contact.is_leaving).collect();
-    let cut_off: Vec<_> = staying.iter().filter_map(|process| cut_off(observations, process)).collect();
-    verdict.tolerance.dispatchers = (staying.len() - cut_off.len()).saturating_sub(1);
-    verdict.findings.extend(cut_off);
+    let mut healthy = Vec::new();
+    for process in running.iter().filter(|process| !process.contact.is_leaving) {
+        match cut_off(observations, process) {
+            Some(finding) => verdict.findings.push(finding),
+            None => healthy.push(&process.contact),
+        }
+    }
+    verdict.tolerance.dispatchers = spare_dispatchers(&healthy);
     verdict.processes = processes;
+}
+
+/// Only a dispatcher with the same listener can serve the phones of a failed dispatcher. Beside a shared address a dispatcher usually
+/// listens on its host's own address, which phones do not use.
+fn spare_dispatchers(healthy: &[&ProcessContact]) -> usize {
+    let sharing = |listener: &String| {
+        healthy.iter().filter(|other| other.all_listeners().any(|own| own == listener)).count()
+    };
+    let counts =
+        healthy.iter().map(|contact| contact.all_listeners().map(sharing).max().unwrap_or(healthy.len()));
+    counts.min().unwrap_or(0).saturating_sub(1)
 }
 
 /// Returns the latest sighting of each process that runs or has failed.

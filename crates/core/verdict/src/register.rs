@@ -116,6 +116,10 @@ impl ProcessContact {
         format!("{} {state} {name}", env!("CARGO_PKG_VERSION"))
     }
 
+    pub(crate) fn all_listeners(&self) -> impl Iterator<Item = &String> {
+        self.listeners.iter().chain(&self.absent_listeners)
+    }
+
     /// Reads an announcement. A later version may add words.
     pub fn announced(role: ProcessRole, announcement: &[u8]) -> Option<ProcessContact> {
         if announcement.len() > MAX_ANNOUNCEMENT_BYTES {

@@ -63,6 +63,17 @@ fn a_replaced_disk_is_a_missing_replica_until_its_manager_votes() {
 }
 
 #[test]
+fn a_new_manager_that_never_catches_up_becomes_a_fault() {
+    let mut observed = cluster("abc", 1);
+    observed.members[3].is_standby = false;
+    assert_eq!(found(&observed), ["joining m4", "no_zones"]);
+
+    report(&mut observed, 1).groups[1].lags.insert(4, 2 * LONG);
+
+    assert_eq!(found(&observed), ["replica_behind m4", "no_zones"]);
+}
+
+#[test]
 fn an_election_becomes_an_outage_although_one_manager_keeps_restarting() {
     let without_leader = |seconds: [u64; 3]| {
         let mut observed = cluster("abc", 0);
@@ -76,7 +87,9 @@ fn an_election_becomes_an_outage_although_one_manager_keeps_restarting() {
     assert!(without_leader([1, 1, 300]).is_missing("m3"));
     let verdict = without_leader([1, 300, 300]);
     assert_eq!(verdict.served, PhonesServed::Partly);
-    assert!(verdict.findings[0].text.starts_with("Group 1 has been out of service for 5 minutes"));
+    assert!(
+        verdict.findings[0].text.starts_with("Group 1 of the users has been out of service for 5 minutes")
+    );
 }
 
 #[test]
@@ -132,6 +145,17 @@ fn a_virtual_address_must_be_at_a_running_dispatcher() {
     report(&mut observed, 1).processes.as_mut().unwrap()[1].contact.listeners = vec!["192.0.2.1:5060".into()];
 
     assert!(judge(&observed).is_well());
+}
+
+#[test]
+fn a_dispatcher_with_an_address_of_its_own_cannot_fail_without_harm() {
+    let mut observed = cluster("a", 0);
+    dispatcher(&mut observed, 1).contact.listeners = vec!["192.0.2.1:5060".into()];
+    assert_eq!(judge(&observed).tolerance.dispatchers, 0);
+
+    dispatcher(&mut observed, 1).silent_for = LONG;
+
+    assert_eq!(judge(&observed).served, PhonesServed::Partly);
 }
 
 #[test]

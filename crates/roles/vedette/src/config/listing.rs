@@ -163,8 +163,8 @@ mod tests {
 
     #[test]
     fn each_value_is_listed_with_its_origin() {
-        let mut given = settings::toml("[limits]\nmessage = 60\ndocument = 2048\nwindow = 5").unwrap();
-        given.merge(Value::nested(&["limits", "window"], "7", "VEDETTE_LIMITS__WINDOW"));
+        let mut given = settings::toml("[limits]\nmessage = 60\ndocument = 2048\nwindow = 50").unwrap();
+        given.merge(Value::nested(&["limits", "window"], "70", "VEDETTE_LIMITS__WINDOW"));
 
         let listed = Listing::read(&mut given, "a.toml", &mut Vec::new()).to_string();
 
@@ -172,7 +172,7 @@ mod tests {
         for line in [
             "limits.message = \"60KiB\" # in place of the value of a.toml:2",
             "limits.document = \"2KiB\" # a.toml:3",
-            "limits.window = 7 # VEDETTE_LIMITS__WINDOW",
+            "limits.window = 70 # VEDETTE_LIMITS__WINDOW",
             "history.keep_days = 365 # default",
         ] {
             assert!(words.contains(line), "{line} in {listed}");

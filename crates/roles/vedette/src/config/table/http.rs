@@ -41,7 +41,7 @@ pub const SETTINGS: &[Setting] = rows! {
     /// or 0 on loopback, without `managers`, and for `vedette up`.
     "http.drain_seconds": Time(TimeUnit::Seconds), example("8");
     /// The longest duration, in seconds, of a call reported to /call_state.htm without an end.
-    "http.max_call_duration": Time(TimeUnit::Seconds), default("7200");
+    "http.max_call_duration": Time(TimeUnit::Seconds), floor(1), default("7200");
     /// Whether watchers see the number of a call reported to /call_state.htm.
     "http.expose_remote": Switch, default("false");
     /// The most presentities in event streams; the next one is answered 503.

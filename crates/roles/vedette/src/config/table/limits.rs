@@ -73,7 +73,7 @@ limits! {
     /// The longest time from the first to the last byte of a message: its connection is closed.
     message_wait_ms: Milliseconds => dispatcher.message_wait, default("32000"), floor(100), not_zero();
     /// Pending requests at one dispatcher: 503.
-    window: usize => proxy.window, default("65536"), not_zero(), reloadable();
+    window: usize => proxy.window, default("65536"), floor(10), not_zero(), reloadable();
     /// Phones on UDP with a keep-alive at one dispatcher: others get no datagrams.
     kept_flows: usize => proxy.kept_flows, default("100000");
     /// Calls to and from the upstream, at one dispatcher: others light no lamp.
@@ -111,9 +111,9 @@ limits! {
     /// Bytes of a NOTIFY over UDP: see dispatcher.oversize_udp.
     datagram: Size => proxy.datagram, default("1300"), not_zero(), reloadable();
     /// Requests that the upstream has not answered, at one dispatcher: 503.
-    relayed: usize => proxy.relayed, default("16384");
+    relayed: usize => proxy.relayed, default("16384"), floor(1);
     /// Unanswered requests to the upstream of one address: 480; trusted_peers are exempt.
-    relayed_per_source: usize => proxy.relayed_per_source, default("4096"), reloadable();
+    relayed_per_source: usize => proxy.relayed_per_source, default("4096"), floor(1), reloadable();
     /// Simultaneous DNS queries: the next one waits.
     dns_lookups: usize => dispatcher.lookups, default("16");
     /// Cached DNS answers: the least recently used are removed.
