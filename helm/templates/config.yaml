@@ -50,6 +50,8 @@ A table gives no line of its own, so the first reloadable setting in a new table
 {{- if eq (int .Values.managers.replicas) 2 }}{{ fail "managers.replicas is 2, but two managers stop when either fails: use 1, or 3 and more" }}{{ end }}
 {{- $manager := include "vedette.name" (list . "manager") }}
 {{- $site := mergeOverwrite (dict "name" "" "second" false "other" (dict "name" "")) (deepCopy (.Values.site | default dict)) }}
+{{- /* A drill must not get the addresses of production's other site. */}}
+{{- if .Values.backup.drill }}{{ $site = dict "name" $site.name "second" false "other" (dict "name" "") }}{{ end }}
 {{- $members := list }}
 {{- $addresses := list }}
 {{- range $i := until (include "vedette.founders" . | int) }}
@@ -72,6 +74,9 @@ kind: ConfigMap
 metadata:
   name: {{ include "vedette.name" (list . "config") }}
   labels: {{ include "vedette.labels" (list . "config") }}
+  {{- if .Values.backup.drill }}
+  annotations: {vedette/drill: "true"}
+  {{- end }}
 data:
   vedette.yaml: |
     {{- include "vedette.settings" . | nindent 4 }}

@@ -1,3 +1,5 @@
+{{- /* A drill must raise no alerts. */}}
+{{- if not .Values.backup.drill }}
 {{- $own := .Values.monitoring }}
 {{- $name := include "vedette.name" (list . "monitoring") }}
 {{- $labels := merge (deepCopy $own.labels) (include "vedette.labels" (list . "monitoring") | fromJson) | toJson }}
@@ -37,4 +39,5 @@ kind: ConfigMap
 metadata: {name: {{ $name }}-dashboard, labels: {{ merge (dict "grafana_dashboard" "1") (fromJson $labels) | toJson }}}
 data:
   vedette.json: {{ .Files.Get "files/dashboard.json" | fromJson | toJson | quote }}
+{{- end }}
 {{- end }}

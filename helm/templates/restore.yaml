@@ -2,6 +2,11 @@
 {{- $set := include "vedette.name" (list . "manager") }}
 {{- $managers := include "vedette.managers" . | int }}
 {{- $own := .Values.backup }}
+{{- with lookup "v1" "ConfigMap" .Release.Namespace (include "vedette.name" (list . "config")) }}
+{{- if ne (dig "annotations" "vedette/drill" "" .metadata | empty) (empty $own.drill) }}
+{{- fail "backup.drill has changed, but a release is a drill either always or never: install another release in a namespace of its own" }}
+{{- end }}
+{{- end }}
 {{- if $own.drill }}{{ include "vedette.checkDrill" . }}{{ end }}
 {{- if or $own.restore $own.survivor }}
 {{- $key := ternary "backup.survivor" "backup.restore" (empty $own.restore) }}

@@ -30,8 +30,11 @@ HOST = "127.0.0.1"
 MANAGERS = 3
 USERS = [f"p{number}-udp@{DOMAIN}" for number in range(12)]
 TIMEOUT_SECONDS = 120
-# The check adds the counters that need a call at a PBX, a gRPC client, or the metrics of the auth-adapter, which local.sh does not serve.
+# The check adds the series that need a call at a PBX, a calendar, a program with a stream or with gRPC, or the metrics of the
+# auth-adapter, which local.sh does not serve. chart.sh compares their names with the code.
 ADDED_SERIES = {
+    'vedette_work_failing{kind="calendars",name=""}': 0.0,
+    "vedette_http_event_streams": 1.0,
     'vedette_auth_questions_total{method="PUBLISH",outcome="allow"}': 1.0,
     'vedette_pbx_calls_total{pbx="pbx.test",outcome="started"}': 1.0,
     'vedette_http_grpc_responses_total{code="ok"}': 1.0,
@@ -107,9 +110,9 @@ def check(settings: dict[str, str], folder: Path) -> None:
                     waiting.pop()
                 while phone.receive(1):
                     pass
-                evaluate(scrape(ports), totals(api), folder)
+                evaluate(scrape(ports), totals(settings), folder)
                 return
-            except (OSError, http.client.HTTPException) as error:
+            except (OSError, http.client.HTTPException, subprocess.CalledProcessError) as error:
                 if time.monotonic() > deadline:
                     sys.exit(f"dashboard.py: {error}")
                 api.connection.close()
@@ -134,9 +137,10 @@ def add_state(phone: Phone, api: Api, user: str) -> None:
     api.ask("PUT", f"/v1/presence/{user}/sources/trial", {"status": "away"})
 
 
-def totals(api: Api) -> dict[str, int]:
+def totals(settings: dict[str, str]) -> dict[str, int]:
     """Returns the right values, by the legend of the expression."""
-    groups = api.ask("GET", "/v1/groups")["groups"]
+    env = {"VEDETTE_API": f"http://{settings['HTTP']}", "VEDETTE_TOKEN": settings["TOKEN"]}
+    groups = json.loads(subprocess.check_output([settings["BIN"], "ctl", "--json", "group"], env=env))["groups"]
     if sum(bool(group["subscriptions"]) for group in groups) < 2:
         raise OSError(f"the subscriptions are not in several groups: {groups}")
     counted = {name: sum(group[name] or 0 for group in groups) for name in ["subscriptions", "presentities"]}

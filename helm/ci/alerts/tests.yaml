@@ -331,9 +331,9 @@ tests:
       - alertname: VedettePhonesNotServed
         eval_time: 3m
         exp_alerts:
-          - exp_labels: {namespace: sip, kind: address_unassigned, severity: critical}
+          - exp_labels: {namespace: sip, severity: critical}
             exp_annotations:
-              summary: Some or all phones in sip are not served (address_unassigned); `vedette ctl status` has the remedy
+              summary: Some or all phones in sip are not served; `vedette ctl status` has the remedy
               runbook_url: docs/monitoring.md#vedettephonesnotserved
       - {alertname: VedettePhonesNotServed, eval_time: 5m, exp_alerts: []}
 
@@ -366,7 +366,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: sip, severity: critical}
             exp_annotations:
-              summary: The serving site in sip reaches no standby; the service would not survive the loss of this site
+              summary: The serving site in sip has no standby site that could take over with current data
               runbook_url: docs/monitoring.md#vedettestandbysitedown
       - {alertname: VedetteNotWell, eval_time: 8m, exp_alerts: []}
       - {alertname: VedetteStandbySiteDown, eval_time: 9m, exp_alerts: []}

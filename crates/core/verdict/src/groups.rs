@@ -53,10 +53,8 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
     }
     verdict.findings.extend(groups.iter().filter_map(GroupState::finding));
     if groups.iter().any(GroupState::is_lost) {
-        // The catalogue, which every request needs, is at the same managers as the system group.
-        let has_system = groups.iter().all(|state| state.group != 0 || !state.is_lost());
         let serves_some = groups.iter().any(|state| state.group != 0 && !state.is_lost());
-        verdict.served = if has_system && serves_some { PhonesServed::Partly } else { PhonesServed::No };
+        verdict.served = if serves_some { PhonesServed::Partly } else { PhonesServed::No };
     }
     verdict.tolerance.managers = groups.iter().map(GroupState::spare_replicas).min().unwrap_or(0);
     verdict.tolerance.zones = groups.iter().map(GroupState::spare_zones).min().unwrap_or(0);
@@ -140,7 +138,7 @@ impl<'a> GroupState<'a> {
     fn finding(&self) -> Option<Finding> {
         let part = ServicePart::Group(self.group);
         let subject = if self.group == 0 {
-            "The system group, which all users need,".to_owned()
+            "The system group, which lists the managers,".to_owned()
         } else {
             format!("Group {} of the users", self.group)
         };

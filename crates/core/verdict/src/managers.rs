@@ -87,7 +87,11 @@ fn voter(
     }
     // A group without a leader explains the refusals, and has a finding of its own.
     let has_leaders = groups.iter().all(|state| matches!(state.leadership, Leadership::Led(_)));
-    if report.refuses_requests && has_leaders && observations.opening_group.is_none() {
+    // A manager needs a moment after its start, an election or a split. If it finds no leader for longer, its replica is behind.
+    let is_settled = !report.is_new
+        && observations.opening_group.is_none()
+        && report.groups.iter().all(|own| own.leaderless_for.is_none());
+    if report.refuses_requests && has_leaders && is_settled {
         let text = format!("Manager {name} refuses requests, so the other managers get them.");
         return Some(FindingKind::ManagerNotServing.at(
             member.part(),

@@ -74,6 +74,17 @@ fn a_new_manager_that_never_catches_up_becomes_a_fault() {
 }
 
 #[test]
+fn a_manager_may_refuse_requests_only_while_it_starts() {
+    let mut observed = cluster("abc", 0);
+    report(&mut observed, 2).refuses_requests = true;
+    assert_eq!(found(&observed), ["manager_not_serving m2"]);
+
+    report(&mut observed, 2).is_new = true;
+
+    assert_eq!(found(&observed), NONE);
+}
+
+#[test]
 fn an_election_becomes_an_outage_although_one_manager_keeps_restarting() {
     let without_leader = |seconds: [u64; 3]| {
         let mut observed = cluster("abc", 0);
@@ -97,7 +108,7 @@ fn a_promotion_is_advised_only_if_standbys_answer_and_most_of_the_serving_site_d
     let advises = |silent, standbys| {
         let mut observed = cluster("abc", standbys);
         for node in 1..=3 {
-            report(&mut observed, node).groups[0].leaderless_for = Some(LONG);
+            report(&mut observed, node).groups.iter_mut().for_each(|group| group.leaderless_for = Some(LONG));
         }
         observed.members.iter_mut().take(silent).for_each(|member| member.report = None);
         let verdict = judge(&observed);

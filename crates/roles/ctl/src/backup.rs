@@ -213,7 +213,9 @@ fn is_output(file: &Path) -> bool {
 }
 
 fn name(begin: &BackupBegin) -> String {
-    taken_at(begin).strftime(NAME).to_string()
+    // In production's folder the backup of a drill must neither count for `--keep` nor pass for the latest backup.
+    let prefix = if begin.topology.cluster.is_drill() { "drill-" } else { "" };
+    format!("{prefix}{}", taken_at(begin).strftime(NAME))
 }
 
 /// Returns the time of a backup, in whole seconds.
@@ -343,6 +345,16 @@ mod tests {
 
         assert_eq!(latest, folder.path().join(names[2]));
         assert_eq!(remove_old(folder.path(), &latest, 1).unwrap(), [names[1]]);
+    }
+
+    #[test]
+    fn the_backup_of_a_drill_does_not_count_in_a_folder() {
+        let mut begin = BackupBegin::default();
+        assert!(is_backup_name(&name(&begin)));
+
+        begin.topology.cluster = placement::ClusterId::of_drill(7);
+
+        assert!(!is_backup_name(&name(&begin)));
     }
 
     #[test]

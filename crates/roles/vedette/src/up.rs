@@ -78,13 +78,19 @@ impl Args {
         Ok(settings)
     }
 
-    /// Reads the settings for a reload. `domains` are those of the start, which may have come from the accounts file.
+    /// Reads and checks the settings for a reload. `domains` are those of the start, which may have come from the accounts file.
     fn load_again(&self, domains: &[String]) -> anyhow::Result<Settings> {
         let mut settings = self.load()?;
-        refuse_tls(&settings)?;
         settings.domains = domains.to_vec();
+        settings.domains_named = true;
         let has_accounts = self.has_accounts(&settings);
         self.pbx.apply(&mut settings, has_accounts);
+        settings.dispatcher.assume_found();
+        assume_started_with(self, &mut settings)?;
+        settings.auth.check_rules()?;
+        settings.dispatcher_config()?;
+        settings.manager_config()?;
+        settings.web_config(HTTP)?;
         Ok(settings)
     }
 
@@ -226,12 +232,16 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
 
 /// Completes settings that are only checked with the values that `up` chooses at its start. Opens no port and writes nothing.
 pub fn assume_started(settings: &mut Settings) -> anyhow::Result<()> {
-    let (args, mut problems) = (Args::default(), Problems::default());
+    assume_started_with(&Args::default(), settings)
+}
+
+fn assume_started_with(args: &Args, settings: &mut Settings) -> anyhow::Result<()> {
+    let mut problems = Problems::default();
     problems.take(refuse_tls(settings), ());
-    problems.take(accounts(&args, settings).map(drop), ());
+    problems.take(accounts(args, settings).map(drop), ());
     let ports = ManagerPorts { sip: SIP, grpc: SIP };
     let inner = Inner { secret: "0".repeat(32), dispatcher: SIP, auth: SIP, managers: vec![ports.clone()] };
-    fill(settings, &args, &inner);
+    fill(settings, args, &inner);
     *settings = member(settings, 0, &ports, Path::new(""));
     settings.auth.listen = Some(inner.auth);
     problems.end()

@@ -30,6 +30,8 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_ATTACHED: usize = 256;
 /// The collections that wait for one process. A further collection lacks its report.
 const MAX_WAITING: usize = 8;
+/// Half of the largest answer that an API server accepts. Further reports are left out.
+const MAX_COLLECTED_BYTES: usize = 64 << 20;
 
 #[derive(Clone)]
 pub struct SupportService {
@@ -56,7 +58,15 @@ impl Support for SupportService {
 
         let mut collected = CollectedReports::default();
         collected.reports.extend(self.reporter.as_ref().map(|report| report()));
-        collected.reports.extend(of_attached.into_iter().flatten());
+        let mut bytes = 0;
+        for report in of_attached.into_iter().flatten() {
+            bytes += report.settings.len() + report.metrics.len() + report.log.len();
+            if bytes > MAX_COLLECTED_BYTES {
+                counter!(FULL, "bound" => "support_reports").increment(1);
+                break;
+            }
+            collected.reports.push(report);
+        }
         for (address, report) in of_adapters {
             if let Some(report) = report {
                 collected.reports.push(report);
