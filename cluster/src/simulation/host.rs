@@ -241,7 +241,7 @@ impl Host {
             purpose: crate::RestorePurpose::Recovery,
             data,
             replace: true,
-            name: None,
+            name: Some(&self.config.name),
             now: (WALL + now).saturating_add_signed(wall_error.load(Ordering::Relaxed)),
         };
         let convert = |lost: LostGroup, start: &GroupStart<'_>| {

@@ -140,7 +140,9 @@ fn versions(observations: &Observations, processes: &[ProcessSighting]) -> Optio
             "Complete the upgrade or the rollback.",
         ));
     }
-    if observations.reports().any(|(_, report)| report.supports_higher_level) {
+    // A manager that does not answer may run the older version.
+    let all_answer = observations.reports().count() == observations.members.len();
+    if all_answer && observations.reports().any(|(_, report)| report.supports_higher_level) {
         let text = "The upgrade is not finished, so its new features are off and a rollback is possible.";
         return Some(FindingKind::UpgradeUnfinished.at(
             ServicePart::Cluster,

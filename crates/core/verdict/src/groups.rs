@@ -154,10 +154,11 @@ impl<'a> GroupState<'a> {
             Leadership::Lost(time) => words::lasting(time),
         };
         let names = words::list(self.voting_members().map(|member| member.name.as_str()));
+        let verb = if time.is_empty() { "is" } else { "has been" };
         let all = self.voters.len();
         let answering = self.voting_members().filter(|member| member.report.is_some()).count();
         let text = format!(
-            "{subject} has been out of service{time}, with answers from {answering} of its {all} managers ({names})."
+            "{subject} {verb} out of service{time}, with answers from {answering} of its {all} managers ({names})."
         );
         let remedy = if answering >= self.majority() {
             "They cannot work together: check the network between them, their disks and their logs."

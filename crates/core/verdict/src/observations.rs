@@ -112,6 +112,22 @@ pub enum WorkArea {
 }
 
 impl Observations {
+    /// Replaces the addresses of dispatchers, listeners and API servers by numbers, for a reader who is no operator.
+    pub fn hide_addresses(&mut self) {
+        let mut numbers = BTreeMap::<String, usize>::new();
+        for report in self.members.iter_mut().filter_map(|member| member.report.as_mut()) {
+            for process in report.processes.iter_mut().flatten() {
+                let contact = &mut process.contact;
+                let listeners = contact.listeners.iter_mut().chain(&mut contact.absent_listeners);
+                for address in std::iter::once(&mut contact.name).chain(listeners) {
+                    let next = numbers.len() + 1;
+                    let number = *numbers.entry(address.clone()).or_insert(next);
+                    *address = format!("#{number}");
+                }
+            }
+        }
+    }
+
     pub(crate) fn member(&self, node: u64) -> Option<&ObservedMember> {
         self.members.iter().find(|member| member.node == node)
     }

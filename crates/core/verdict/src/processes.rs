@@ -106,7 +106,11 @@ fn down(process: &ProcessSighting, lost_listeners: &str) -> Finding {
             " Phones that use {lost_listeners} are not served until they change to another address."
         );
     }
-    kind.at(part, text, "Start it or a replacement, or check its network. It is forgotten after an hour.")
+    kind.at(
+        part,
+        text,
+        "Start it, or check its network. If it is gone for good: `vedette ctl member remove ADDRESS`.",
+    )
 }
 
 /// A manager cannot send NOTIFYs through a dispatcher that is connected only to other managers.

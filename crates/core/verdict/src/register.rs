@@ -1,7 +1,7 @@
 //! The dispatchers and API servers that one manager has seen.
 //!
 //! These processes are not in the topology, and may start anywhere. So a process counts as failed if it falls silent without having
-//! announced its stop, until it returns, a new process of its role replaces it, or an hour has passed.
+//! announced its stop, until it returns, a new process of its role replaces it, an operator removes it, or an hour has passed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -76,6 +76,12 @@ impl ProcessRegister {
             self.entries.remove(&key);
         }
         false
+    }
+
+    /// Records that a failed process is gone for good. The entry is later than the last contact at any manager, so one register is enough.
+    pub fn record_removal(&mut self, contact: ProcessContact, now: Duration) {
+        let stopped_at = now.saturating_sub(MAX_SILENCE + Duration::from_millis(1));
+        self.record(ProcessContact { is_leaving: true, ..contact }, stopped_at);
     }
 
     /// Returns the processes. Those that have left are included, because another manager may have missed their last contact.

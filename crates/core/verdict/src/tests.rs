@@ -148,6 +148,34 @@ fn a_silent_dispatcher_is_a_fault_unless_a_manager_has_seen_its_stop() {
 }
 
 #[test]
+fn a_failed_dispatcher_can_be_removed_at_one_manager() {
+    let mut observed = cluster("abc", 0);
+    for node in 1..=3 {
+        dispatcher(&mut observed, node).silent_for = Duration::from_secs(6);
+    }
+    let mut register = ProcessRegister::default();
+
+    register.record_removal(dispatcher(&mut observed, 1).contact.clone(), LONG);
+    *dispatcher(&mut observed, 1) = register.sightings(LONG).remove(0);
+
+    assert_eq!(found(&observed), NONE);
+    assert_eq!(judge(&observed).processes.len(), 1);
+}
+
+#[test]
+fn hidden_addresses_give_the_same_findings() {
+    let mut observed = cluster("a", 0);
+    dispatcher(&mut observed, 1).contact.listeners = vec!["192.0.2.1:5060".into()];
+    dispatcher(&mut observed, 1).silent_for = LONG;
+
+    observed.hide_addresses();
+
+    assert_eq!(found(&observed), ["dispatcher_down #1", "few_managers"]);
+    let text = format!("{:?}", judge(&observed));
+    assert!(!text.contains("192.0.2.1") && !text.contains("d1"), "{text}");
+}
+
+#[test]
 fn a_virtual_address_must_be_at_a_running_dispatcher() {
     let mut observed = cluster("a", 0);
     dispatcher(&mut observed, 1).contact.absent_listeners = vec!["192.0.2.1:5060".into()];

@@ -25,7 +25,7 @@ pub enum Step {
     },
     /// Remove a manager permanently; returns when it is no voter in any group
     Remove {
-        /// Such as manager-2
+        /// Such as manager-2; or the address of a failed dispatcher or API server, which the status then forgets
         name: String,
     },
     /// Move leadership and subscriptions away from a manager, for maintenance; returns when it has none, or fails if none has moved

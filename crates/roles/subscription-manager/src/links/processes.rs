@@ -54,6 +54,12 @@ impl SeenProcesses {
         }
     }
 
+    pub fn record_removal(&self, contact: ProcessContact) {
+        let mut seen = self.0.lock();
+        let now = seen.since.elapsed();
+        seen.register.record_removal(contact, now);
+    }
+
     pub fn sightings(&self) -> Vec<ProcessSighting> {
         let mut seen = self.0.lock();
         let now = seen.since.elapsed();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use cluster::{BackupOrder, Backups, NotChanged, NotRaised, NotSwitched, Upgrade};
+use cluster::{BackupOrder, Backups, MemberAction, NotChanged, NotRaised, NotSwitched, Upgrade};
 use futures_util::StreamExt;
 use futures_util::future::{join_all, try_join_all};
 use futures_util::stream::BoxStream;
@@ -202,19 +202,34 @@ impl Admin for AdminService {
             .ok_or_else(|| Status::invalid_argument("the action for the member is missing or unknown"))?;
         let verdict = self.verdict(api).await;
         let topology = api.topology.borrow().clone();
+        let name = &request.get_ref().name;
+        let process = verdict.processes.iter().find(|process| process.contact.name == *name);
+        if let Some(process) =
+            process.filter(|_| action == MemberAction::Remove && topology.id_of(name).is_none())
+        {
+            if process.is_running() {
+                return Err(Status::failed_precondition(format!(
+                    "{name} is running: stop it, and it leaves the list"
+                )));
+            }
+            if members.is_standby() {
+                return Err(Status::unavailable("a standby has no list of dispatchers and API servers"));
+            }
+            self.observer.get()?.processes.record_removal(process.contact.clone());
+            info!(process = %name, "An operator has removed a failed process");
+            return Ok(Response::new(codec::members(members.status().await)));
+        }
         let missing: BTreeSet<_> = topology
             .members
             .keys()
             .copied()
             .filter(|node| verdict.is_missing(&topology.name_of(*node)))
             .collect();
-        members.change_without(&request.get_ref().name, action, &missing).await.map_err(
-            |reason| match reason {
-                NotChanged::Unknown { .. } => Status::not_found(reason.to_string()),
-                NotChanged::Overtaken | NotChanged::NotCommitted => Status::unavailable(reason.to_string()),
-                _ => Status::failed_precondition(reason.to_string()),
-            },
-        )?;
+        members.change_without(name, action, &missing).await.map_err(|reason| match reason {
+            NotChanged::Unknown { .. } => Status::not_found(reason.to_string()),
+            NotChanged::Overtaken | NotChanged::NotCommitted => Status::unavailable(reason.to_string()),
+            _ => Status::failed_precondition(reason.to_string()),
+        })?;
         Ok(Response::new(codec::members(members.status().await)))
     }
 

@@ -37,6 +37,14 @@ fn the_check_names_killed_processes_and_passes_after_their_return() {
         verdict["phones_served"] == "no"
             && ["dispatcher_down", "api_server_down"].iter().all(|kind| names(&verdict, kind).len() == 1)
     });
+    until("the removed dispatcher to be forgotten", || {
+        let (_, verdict) = check(&cluster);
+        let failed = names(&verdict, "dispatcher_down");
+        for address in &failed {
+            cluster.asking(api).args(["member", "remove", *address]).output().expect("ctl starts");
+        }
+        failed.is_empty() && names(&verdict, "api_server_down").len() == 1
+    });
 }
 
 /// Returns the parts that the findings of a kind name.

@@ -104,7 +104,7 @@ fn start_with_webhook(folder: &Path, name: &str, flags: &[&str]) -> (Server, Tcp
     let config = folder.join("vedette.toml");
     std::fs::write(
         &config,
-        format!("[[manager.connectors]]\nname = 'crm'\nkind = 'http'\nurl = 'http://{address}/'\n"),
+        format!("[manager]\nconnector_networks = ['127.0.0.1/32']\n[[manager.connectors]]\nname = 'crm'\nkind = 'http'\nurl = 'http://{address}/'\n"),
     )
     .unwrap();
     let data = folder.join(name);
