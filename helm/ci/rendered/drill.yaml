@@ -1,4 +1,6 @@
 
++  annotations: {vedette/drill: "true"}
+
 +---
 +# Source: vedette/templates/restore.yaml
 +# The disk of the first manager, which creates the new cluster. The StatefulSet uses this claim because of its name.

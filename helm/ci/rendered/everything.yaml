@@ -391,11 +391,11 @@
 +            )
 +        - alert: VedettePhonesNotServed
 +          # Here and below, a kind that is left out has an alert of its own.
-+          expr: max by (namespace, kind) (namespace_kind:vedette_verdict_findings:min{severity="outage", kind!="no_dispatcher"}) > 0
++          expr: max by (namespace) (vedette_verdict_serving) < 1 unless on (namespace) namespace_kind:vedette_verdict_findings:min{kind="no_dispatcher"} > 0
 +          for: 30s
 +          labels: {severity: critical}
 +          annotations:
-+            summary: Some or all phones in {{ $labels.namespace }} are not served ({{ $labels.kind }}); `vedette ctl status` has the remedy
++            summary: Some or all phones in {{ $labels.namespace }} are not served; `vedette ctl status` has the remedy
 +            runbook_url: https://runbooks.example.com/vedette#vedettephonesnotserved
 +        - alert: VedetteNotWell
 +          expr: |
@@ -412,7 +412,7 @@
 +          for: 1m
 +          labels: {severity: critical}
 +          annotations:
-+            summary: The serving site in {{ $labels.namespace }} reaches no standby; the service would not survive the loss of this site
++            summary: The serving site in {{ $labels.namespace }} has no standby site that could take over with current data
 +            runbook_url: https://runbooks.example.com/vedette#vedettestandbysitedown
 +        - alert: VedetteCriticalZone
 +          expr: max by (namespace) (namespace_kind:vedette_verdict_findings:min{kind="critical_zone"}) > 0

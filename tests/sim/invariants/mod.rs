@@ -163,6 +163,9 @@ impl Invariants {
     /// Forgets what a restore has undone. `groups` have the restored state.
     pub fn follow_restore(&mut self, groups: &[Group]) {
         self.answers.follow_restore();
+        for (number, group) in groups.iter().enumerate() {
+            self.of_group(number).publications.follow_restore(&group.committed);
+        }
         let is_restored =
             |tag: &str| groups.iter().any(|group| group.committed.shard().subscription_of(tag).is_some());
         self.notifies.follow_restore(is_restored);

@@ -20,6 +20,10 @@ pub struct Publications {
     /// The outcome of each request, at each of its log indices.
     outcomes: BTreeMap<IdempotencyKey, Vec<(u64, Outcome)>>,
     is_level_2: bool,
+    /// The publications that have run out. A backup has those that the leader had not removed yet.
+    run_out: BTreeMap<String, Live>,
+    /// After a restore no publication ends before this time.
+    expires_from: u64,
 }
 
 /// A live publication, kept under its entity-tag.
@@ -47,6 +51,7 @@ enum Outcome {
 impl Publications {
     /// `is_own`: whether a presentity is in this group. The parent of a split refuses the commands for the others.
     pub fn committed(&mut self, entry: &Entry, history: &History, is_own: impl Fn(&str) -> bool) -> Check {
+        self.expires_from = history.shard().expires_from().0;
         let mut touched = Vec::new();
         for (offset, submitted) in entry.commands.iter().enumerate() {
             match log::read(&submitted.command) {
@@ -58,7 +63,13 @@ impl Publications {
                 _ => {}
             }
         }
-        self.live.retain(|_, publication| entry.stamp < publication.expires_at);
+        for (tag, publication) in std::mem::take(&mut self.live) {
+            if entry.stamp < publication.expires_at.max(self.expires_from) {
+                self.live.insert(tag, publication);
+            } else {
+                self.run_out.insert(tag, publication);
+            }
+        }
         touched.iter().try_for_each(|presentity| self.agrees(presentity, entry.stamp, history))
     }
 
@@ -78,6 +89,16 @@ impl Publications {
             "an answer that does not follow from the log",
             format!("{answered:?}, but {outcomes:?}, applied {applied}"),
         )
+    }
+
+    /// Lets phones refresh every publication of a restored state.
+    pub fn follow_restore(&mut self, history: &History) {
+        for (_, presentity) in history.shard().presentities() {
+            for (tag, _) in presentity.publications.iter() {
+                let tag = tag.to_string();
+                self.live.extend(self.run_out.remove_entry(&tag));
+            }
+        }
     }
 
     /// Returns the documents of the live publications of a presentity.
@@ -131,7 +152,11 @@ impl Publications {
         }
         let old = match publish.if_match.as_str() {
             "" => None,
-            quoted => match self.live.remove(quoted).filter(|publication| stamp < publication.expires_at) {
+            quoted => match self
+                .live
+                .remove(quoted)
+                .filter(|publication| stamp < publication.expires_at.max(self.expires_from))
+            {
                 Some(publication) => Some(publication),
                 None => return Outcome::Refused,
             },
@@ -166,7 +191,7 @@ impl Publications {
         let state = history.shard().presentity(&PresentityKey::restored(presentity));
         let stored = state.into_iter().flat_map(|state| state.publications.iter());
         let mut stored: Vec<_> = stored
-            .filter(|(_, publication)| stamp < publication.expires_at.0)
+            .filter(|(_, publication)| stamp < publication.expires_at.0.max(self.expires_from))
             .map(|(tag, _)| tag.to_string())
             .collect();
         stored.sort();

@@ -48,7 +48,9 @@ fn resources(member: &ObservedMember, report: &ManagerReport) -> Option<Finding>
             "is short of memory and refuses new state",
             "Give it more memory, or add managers.",
         ),
-        None if report.is_disk_low => (FindingKind::DiskLow, "has little free disk space", MORE_DISK),
+        None if report.is_disk_low => {
+            (FindingKind::DiskLow, "has less than 10 % of its disk available", MORE_DISK)
+        }
         None => return None,
     };
     Some(kind.at(member.part(), format!("Manager {} {state}.", member.name), remedy))
@@ -120,7 +122,7 @@ fn failing(FailingWork { area, title, reason }: &FailingWork) -> Finding {
     kind.at(
         ServicePart::Work(title.clone()),
         text,
-        "`vedette ctl status` with the operator's token has the reason, under WORK.",
+        "An operator sees the reason in the table WORK of `vedette ctl status`.",
     )
 }
 

@@ -223,7 +223,7 @@ fn layout(observations: &Observations, groups: &[GroupState<'_>]) -> Vec<Finding
         findings.push(FindingKind::NoZones.at(
             ServicePart::Cluster,
             text,
-            "Set `manager.zone` at each manager. The Helm chart does that from Kubernetes 1.35 on.",
+            "On several machines set `manager.zone`; the Helm chart does so from Kubernetes 1.35 on.",
         ));
     }
     for state in groups {

@@ -126,9 +126,18 @@ impl Managers {
     pub async fn announce_stop(&self, name: &str) {
         let metadata = announcement::metadata(name, true);
         let used = self.used();
-        let probes: Vec<_> =
-            used.iter().map(|manager| manager.status_with(&metadata, PROBE_TIMEOUT)).collect();
+        let probes: Vec<_> = used.iter().map(|manager| self.announce_to(manager, &metadata)).collect();
         join_all(probes).await;
+    }
+
+    /// Probes a manager. The topology of a drill may have production's addresses, and production's verdict would miss this server after
+    /// the drill. So the API server of a drill names itself only at its configured addresses.
+    async fn announce_to(&self, manager: &Manager, metadata: &MetadataMap) -> Result<NodeStatus, Status> {
+        let is_drill = ClusterId(self.cluster.load(Ordering::Relaxed)).is_drill();
+        if is_drill && !self.configured.iter().any(|configured| configured.address == manager.address) {
+            return manager.status(PROBE_TIMEOUT).await;
+        }
+        manager.status_with(metadata, PROBE_TIMEOUT).await
     }
 
     /// Returns the id of the cluster, 0 if no manager answers. Positions are valid within one cluster only.
@@ -172,7 +181,7 @@ impl Managers {
         let number = self.probes.load(Ordering::Relaxed) + 1;
         let known = self.known.lock().clone();
         let probes = known.iter().map(async |manager| {
-            let status = manager.status_with(metadata, PROBE_TIMEOUT).await;
+            let status = self.announce_to(manager, metadata).await;
             let clock = status.as_ref().ok().and_then(LogClock::of);
             (status, clock)
         });
@@ -210,7 +219,9 @@ impl Managers {
                 "it belongs to the new cluster {theirs}, which this API uses from its next probe on"
             )));
         }
-        let remedy = if ours.succeeds(theirs) {
+        let remedy = if ours.is_drill() != theirs.is_drill() {
+            "one of them is a drill; give the managers of the drill addresses of their own in `manager.members`"
+        } else if ours.succeeds(theirs) {
             "restart it unless it does that itself, so that it joins"
         } else {
             "find out which cluster has your data. Start the managers of the other one with empty data folders, and with a `manager.members` \
