@@ -45,8 +45,10 @@ impl ClusterApi {
             managers = self.managers.status().await;
         }
         let mut observations = ClusterStatus::without_verdict(managers.clone()).observations();
-        if self.gate.access.check::<op::Vitals>(caller).is_err() {
-            // Every reader learns whether the cluster is well, but only the operator sees names and reasons of work.
+        let is_operator = self.gate.access.check::<op::Vitals>(caller).is_ok();
+        if !is_operator {
+            // Every reader learns whether the cluster is well, but only the operator sees the processes, and names and reasons of work.
+            observations.hide_addresses();
             observations.failing_work.retain(|work| work.area != WorkArea::Tenant);
             for work in &mut observations.failing_work {
                 work.title = work.title.split(' ').next().unwrap_or_default().to_owned();
@@ -58,7 +60,11 @@ impl ClusterApi {
                 reasons.for_each(|health| (health.last_error, health.passed_over) = Default::default());
             }
         }
-        Ok((verdict::judge(&observations).into(), managers))
+        let mut verdict = verdict::judge(&observations);
+        if !is_operator {
+            verdict.processes.clear();
+        }
+        Ok((verdict.into(), managers))
     }
 
     /// Returns the cluster's present level and the level that the build of each member supports.
