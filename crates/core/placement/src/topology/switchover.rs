@@ -17,7 +17,9 @@ pub enum SwitchoverRefused {
     Level(u32),
     #[error("the cluster has no standbys: add a second site first")]
     OneSite,
-    #[error("a switchover of the sites is in progress; wait until that has ended")]
+    #[error(
+        "a switchover of the sites is in progress: wait until that has ended. If a site is lost, run `vedette ctl site promote`"
+    )]
     InProgress,
     #[error(
         "{0} is drained or leaves the cluster: wait until it has left, or run `vedette ctl member add {0}`"

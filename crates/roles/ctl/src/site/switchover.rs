@@ -96,6 +96,9 @@ fn progress(cluster: &ClusterStatus, to: &str) -> Option<String> {
         let mut parts = vec![format!("the new site leads {} of {} groups", led.len(), groups.len())];
         let silent = newest.members.iter().filter(is_silent);
         parts.extend(silent.map(|member| format!("{} does not answer", member.name)));
+        if [true, false].into_iter().any(|is_standby| lacks_majority(cluster, newest, is_standby)) {
+            parts.push("start them, or if their site is lost, run `vedette ctl site promote`".to_owned());
+        }
         return Some(parts.join("; "));
     }
 
@@ -106,4 +109,34 @@ fn progress(cluster: &ClusterStatus, to: &str) -> Option<String> {
     }
     let behind = nodes(cluster).find(|node| !serves(node.node) && !node.follows_closely(&groups))?;
     Some(format!("the new site serves, and {} catches up", behind.name))
+}
+
+/// Returns whether at most half of the managers of one site answer.
+fn lacks_majority(cluster: &ClusterStatus, newest: &NodeStatus, is_standby: bool) -> bool {
+    let site = || newest.members.iter().filter(|member| member.is_standby == is_standby);
+    let answering = site().filter(|member| nodes(cluster).any(|node| node.node == member.node));
+    2 * answering.count() <= site().count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::view::tests::up;
+
+    #[test]
+    fn a_switchover_that_waits_for_a_whole_site_names_the_remedy_and_is_not_reversed_by_a_repeat() {
+        let mut manager = up(3, "follower");
+        let node = manager.status.as_mut().unwrap();
+        node.is_switching_sites = true;
+        for member in &mut node.members {
+            member.is_standby = member.node == 3;
+            member.site = if member.is_standby { "vienna" } else { "berlin" }.to_owned();
+        }
+        let cluster = ClusterStatus { managers: vec![manager], ..Default::default() };
+
+        let progress = progress(&cluster, "berlin").unwrap();
+
+        assert!(progress.contains("m1 does not answer") && progress.contains("site promote"), "{progress}");
+        assert_eq!(next_site(&cluster).unwrap(), "berlin");
+    }
 }
