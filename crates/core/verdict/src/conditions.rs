@@ -114,6 +114,13 @@ fn failing(FailingWork { area, title, reason }: &FailingWork) -> Finding {
                 "See `vedette ctl clock`.",
             );
         }
+        WorkArea::AbsentSite => {
+            let site = title.split_once(' ').map_or("", |(_, name)| name);
+            let text = "No site can take over: no manager of the other site in `manager.members` has joined.";
+            let remedy =
+                "Start its managers, or read their logs. If the site is given up, delete it from that list.";
+            return FindingKind::StandbySiteDown.at(ServicePart::Site(site.to_owned()), text, remedy);
+        }
         WorkArea::Billing => (FindingKind::BillingFailing, " New and changed accounts may be refused."),
         WorkArea::Operator => (FindingKind::WorkFailing, ""),
         WorkArea::Tenant => (FindingKind::TenantWorkFailing, ""),

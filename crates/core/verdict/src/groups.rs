@@ -160,7 +160,9 @@ impl<'a> GroupState<'a> {
         let text = format!(
             "{subject} {verb} out of service{time}, with answers from {answering} of its {all} managers ({names})."
         );
-        let remedy = if answering >= self.majority() {
+        let remedy = if self.observations.is_switching_sites {
+            "A switchover is in progress, and needs most managers of both sites: start them. Only if a site is lost, run `vedette ctl site promote`."
+        } else if answering >= self.majority() {
             "They cannot work together: check the network between them, their disks and their logs."
         } else if can_promote(self.observations) {
             "Check the network to the serving site. Only if that site is lost, run `vedette ctl site promote`."

@@ -8,7 +8,7 @@ use crate::words;
 pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &mut ClusterVerdict) {
     for member in &observations.members {
         verdict.findings.extend(match &member.report {
-            None => Some(down(member)),
+            None => Some(down(member, groups)),
             Some(_) if member.is_standby => standby(member, groups),
             Some(report) => voter(observations, member, report, groups),
         });
@@ -16,7 +16,7 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
     standby_site(observations, groups, verdict);
 }
 
-fn down(member: &ObservedMember) -> Finding {
+fn down(member: &ObservedMember, groups: &[GroupState<'_>]) -> Finding {
     let ObservedMember { name, error, .. } = member;
     let (kind, role) = if member.is_standby {
         (FindingKind::StandbyDown, "Standby")
@@ -24,9 +24,11 @@ fn down(member: &ObservedMember) -> Finding {
         (FindingKind::ManagerDown, "Manager")
     };
     let reason = if error.is_empty() { String::new() } else { format!(": {error}") };
-    let remedy = format!(
-        "Start it, or check its network. If it is gone for good: `vedette ctl member remove {name}`."
-    );
+    let mut remedy = "Start it, or check its network.".to_owned();
+    // A removal needs a majority.
+    if !groups.iter().any(GroupState::is_lost) {
+        remedy += &format!(" If it is gone for good: `vedette ctl member remove {name}`.");
+    }
     kind.at(member.part(), format!("{role} {name} does not answer{reason}."), remedy)
 }
 

@@ -17,6 +17,8 @@ pub struct Observations {
     pub placed: BTreeMap<u32, Vec<u64>>,
     /// The new group of a split in progress. It is judged once the split has ended.
     pub opening_group: Option<u32>,
+    /// A switchover has begun and not ended.
+    pub is_switching_sites: bool,
     pub failing_work: Vec<FailingWork>,
     /// Deletion by age is behind, after a long stop or a jump of all clocks.
     pub has_time_jumped: bool,
@@ -105,6 +107,8 @@ pub struct FailingWork {
 pub enum WorkArea {
     Billing,
     Clock,
+    /// A site of the settings has no member. The title is `site` and its name.
+    AbsentSite,
     /// Any other work that the operator has set up.
     Operator,
     /// Work that a tenant has ordered. A tenant's mistake is no fault of the cluster.

@@ -176,6 +176,30 @@ fn hidden_addresses_give_the_same_findings() {
 }
 
 #[test]
+fn an_interrupted_switchover_is_named_and_no_removal_is_advised() {
+    let mut observed = Observations { is_switching_sites: true, ..cluster("ab", 0) };
+    observed.members[1].report = None;
+    report(&mut observed, 1).groups[1].leaderless_for = Some(LONG);
+
+    let findings = judge(&observed).findings;
+
+    assert!(findings[0].remedy.starts_with("A switchover"));
+    assert_eq!(findings[1].remedy, "Start it, or check its network.");
+}
+
+#[test]
+fn a_site_that_has_not_joined_after_a_promotion_is_a_fault() {
+    let mut observed = cluster("abc", 0);
+    observed.failing_work.push(FailingWork {
+        area: WorkArea::AbsentSite,
+        title: "site vienna".into(),
+        reason: String::new(),
+    });
+
+    assert_eq!(found(&observed), ["standby_site_down vienna"]);
+}
+
+#[test]
 fn a_virtual_address_must_be_at_a_running_dispatcher() {
     let mut observed = cluster("a", 0);
     dispatcher(&mut observed, 1).contact.absent_listeners = vec!["192.0.2.1:5060".into()];

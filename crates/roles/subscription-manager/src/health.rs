@@ -5,6 +5,7 @@ pub(crate) mod clocks;
 pub(crate) mod memory;
 pub(crate) mod observer;
 pub(crate) mod shortage;
+mod sites;
 pub(crate) mod vitals;
 pub(crate) mod work;
 
@@ -19,6 +20,7 @@ enum WorkKind {
     Connector,
     Pbx,
     People,
+    Site,
 }
 
 impl WorkKind {
@@ -33,6 +35,7 @@ impl WorkKind {
             WorkKind::Connector => "connector",
             WorkKind::Pbx => "pbx",
             WorkKind::People => "people",
+            WorkKind::Site => "site",
         }
     }
 

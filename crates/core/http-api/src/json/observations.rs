@@ -50,6 +50,7 @@ impl ClusterStatus {
             placed: newest.holders.iter().map(|holders| (holders.group, holders.voters.clone())).collect(),
             opening_group: newest.splitting.map(|split| split.child),
             failing_work: self.work.iter().filter(|work| work.is_failing()).map(failing).collect(),
+            is_switching_sites: newest.is_switching_sites,
             has_time_jumped: self.work.iter().any(has_jumped),
         }
     }
@@ -158,6 +159,7 @@ fn failing(work: &Work) -> FailingWork {
     let area = match work.kind {
         BackgroundWork::Billing => WorkArea::Billing,
         BackgroundWork::Clock => WorkArea::Clock,
+        BackgroundWork::Site => WorkArea::AbsentSite,
         _ if work.is_of_tenant => WorkArea::Tenant,
         _ => WorkArea::Operator,
     };

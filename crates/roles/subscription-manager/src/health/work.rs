@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cluster::DeclaredMember;
 use futures_util::future::join_all;
 use metrics::gauge;
 use presence_agent::shard::{Capability, Level};
@@ -14,6 +15,7 @@ use crate::groups::documents;
 use crate::health::WorkKind;
 use crate::health::backups::BackupHealth;
 use crate::health::clocks::ClockHealth;
+use crate::health::sites::absent_site;
 use crate::metrics::{WORK_FAILING, WORK_LAST_SUCCESS};
 use crate::routing::input::Input;
 use crate::wall_clock::now;
@@ -29,6 +31,7 @@ const OF_TENANTS: &str = "(tenants)";
 /// Never returns while the manager is a member.
 pub async fn collect(
     link: ApiLink,
+    declared: Vec<DeclaredMember>,
     backups: BackupHealth,
     supply: watch::Receiver<Option<Health>>,
     collected: watch::Sender<Vec<Work>>,
@@ -48,6 +51,7 @@ pub async fn collect(
         }
         all.extend(supply.borrow().clone().map(|health| work(WorkKind::People, "", health)));
         all.extend(catalogue(api));
+        all.extend(site(api, &declared));
         all.extend(connectors(&link, api).await);
         all.extend(pbxs(&link, api).await);
         all.extend(backups.work());
@@ -78,6 +82,12 @@ fn catalogue(api: &Api) -> Option<Work> {
         )
     };
     Some(work(WorkKind::Catalogue, "", failing(reason)))
+}
+
+fn site(api: &Api, declared: &[DeclaredMember]) -> Option<Work> {
+    let topology = api.topology.borrow().clone();
+    let name = absent_site(declared, &topology)?;
+    Some(work(WorkKind::Site, name, failing("no manager of this site has joined".to_owned())))
 }
 
 async fn connectors(link: &ApiLink, api: &Api) -> Vec<Work> {
