@@ -70,6 +70,10 @@ pub enum BadBackup {
     AnotherVersion,
     #[error("it is damaged in part {0}: use another backup")]
     Damaged(u64),
+    #[error(
+        "other output follows its end, and the backup itself is complete: keep only the backup, as with `head -c {0}`"
+    )]
+    TrailingBytes(u64),
     #[error("it ends too early, because writing it was interrupted: use another backup")]
     Short,
     #[error("the manager could not complete it: {0}")]
@@ -138,6 +142,8 @@ impl BackupEncoder {
 #[derive(Debug, Default)]
 pub struct BackupDecoder {
     bytes: BytesMut,
+    /// The number of all pushed bytes.
+    pushed: u64,
     has_magic: bool,
     /// Number of the next part.
     next: u64,
@@ -154,6 +160,7 @@ pub struct BackupDecoder {
 impl BackupDecoder {
     pub fn push(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
+        self.pushed += bytes.len() as u64;
     }
 
     /// Returns `None` if more bytes are needed.
@@ -197,7 +204,7 @@ impl BackupDecoder {
     fn content(&mut self) -> Result<Option<Bytes>, BadBackup> {
         let damaged = BadBackup::Damaged(self.next);
         if self.has_ended && !self.bytes.is_empty() {
-            return Err(damaged);
+            return Err(BadBackup::TrailingBytes(self.pushed - self.bytes.len() as u64));
         }
         let Some((head, rest)) = self.bytes.split_first_chunk::<HEAD>() else { return Ok(None) };
         let [length, stored] =

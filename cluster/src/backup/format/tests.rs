@@ -35,7 +35,10 @@ fn a_lost_duplicated_or_moved_part_is_detected() {
     let doubled = pieces[..4].iter().chain(&pieces[3..]);
     assert_eq!(read(doubled.map(|piece| &piece[..])).1, Err(BadBackup::Damaged(4)));
     let followed = pieces.iter().chain(&pieces[..1]);
-    assert_eq!(read(followed.map(|piece| &piece[..])).1, Err(BadBackup::Damaged(6)));
+    assert_eq!(
+        read(followed.map(|piece| &piece[..])).1,
+        Err(BadBackup::TrailingBytes(pieces.concat().len() as u64))
+    );
 }
 
 #[test]

@@ -41,7 +41,7 @@ pub struct Args {
     #[arg(value_name = "FILE", value_parser = path_flag())]
     file: PathBuf,
     /// Keep the N latest backups in the folder, and remove older ones
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "N", value_parser = number_to_keep)]
     keep: Option<u32>,
     /// Encrypt for this public key of `age-keygen`; may be repeated
     #[arg(long, value_name = "KEY")]
@@ -176,6 +176,9 @@ async fn copy(
     let begin = seen.begin.ok_or_else(|| Failure::Incomplete("it has no header".into()))?;
     let mut warnings = begin.lacks.clone();
     warnings.extend(begin.topology.hold().map(|hold| hold.to_string()));
+    if recipients.is_empty() && args.file.to_string_lossy().ends_with(ENCRYPTED) {
+        warnings.push(format!("it is NOT encrypted, although its name ends in {ENCRYPTED}: add --recipient"));
+    }
     let written = Written {
         file: args.file.display().to_string(),
         bytes,
@@ -202,6 +205,13 @@ pub fn latest_backup(folder: &Path) -> io::Result<Option<PathBuf>> {
         }
     }
     Ok(latest.map(|(_, path)| path))
+}
+
+fn number_to_keep(text: &str) -> Result<u32, &'static str> {
+    text.parse::<u32>()
+        .ok()
+        .filter(|number| *number > 0)
+        .ok_or("write 1 or more; without --keep all backups stay")
 }
 
 fn is_backup_name(name: &str) -> bool {

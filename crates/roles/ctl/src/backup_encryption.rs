@@ -34,9 +34,12 @@ impl Recipients {
     pub fn read(keys: &[String], files: &[PathBuf]) -> Result<Recipients, String> {
         let mut recipients: Vec<Recipient> = Vec::new();
         for (number, key) in (1..).zip(keys) {
-            recipients.push(
-                key.trim().parse().map_err(|_| format!("--recipient number {number} is no {PUBLIC_KEY}"))?,
-            );
+            for key in key.split(',') {
+                recipients.push(
+                    parse_key(key, PUBLIC_KEY)
+                        .map_err(|reason| format!("--recipient number {number} {reason}"))?,
+                );
+            }
         }
         for file in files {
             recipients.append(&mut read_keys(file, PUBLIC_KEY)?);
@@ -80,12 +83,18 @@ impl<W: Write> BackupWriter<W> {
 pub fn decrypt(mut backup: impl Read + 'static, identity_files: &[PathBuf]) -> Result<Box<dyn Read>, String> {
     let mut first = Vec::new();
     backup.by_ref().take(MAGIC.len() as u64).read_to_end(&mut first).map_err(|error| error.to_string())?;
+    if first.is_empty() {
+        return Err("it is empty: check the command that wrote it, or use another backup".to_owned());
+    }
     if first.starts_with(ARMOUR) {
         return Err("it is encrypted as text (`age --armor`): pipe it through `age --decrypt`".to_owned());
     }
     let is_encrypted = first == MAGIC;
     let backup = Cursor::new(first).chain(backup);
     if !is_encrypted {
+        if !identity_files.is_empty() {
+            eprintln!("vedette: the backup is NOT encrypted, so --identity is not used");
+        }
         return Ok(Box::new(backup));
     }
     let decryptor = Decryptor::new_buffered(BufReader::new(backup)).map_err(reason)?;
@@ -135,21 +144,42 @@ fn read_keys<K: FromStr>(file: &Path, expected: &str) -> Result<Vec<K>, String> 
     if name.contains("AGE-SECRET-KEY-") {
         return Err("a private key stands in place of a file name: name the file of the key".to_owned());
     }
+    if name == "-" {
+        return Err("keys are not read from `-`: name their file, or /dev/stdin".to_owned());
+    }
     let mut bytes = Vec::new();
     let read =
         std::fs::File::open(file).and_then(|file| file.take(MAX_KEY_FILE_BYTES).read_to_end(&mut bytes));
     read.map_err(|error| format!("cannot read {name}: {error}"))?;
-    let text = String::from_utf8_lossy(&bytes);
+    let text =
+        settings::decode(&bytes).map_err(|_| format!("{name} is no text, and has no {expected}"))?.text;
     let mut keys = Vec::new();
     for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim)) {
         if !line.is_empty() && !line.starts_with('#') {
-            keys.push(line.parse().map_err(|_| format!("line {number} of {name} is no {expected}"))?);
+            keys.push(
+                parse_key(line, expected).map_err(|reason| format!("line {number} of {name} {reason}"))?,
+            );
         }
     }
     if keys.is_empty() {
         return Err(format!("{name} has no {expected}"));
     }
     Ok(keys)
+}
+
+/// Accepts the line that `age-keygen` prints, and a comment after the key.
+fn parse_key<K: FromStr>(text: &str, expected: &str) -> Result<K, String> {
+    let key = text.split('#').next().unwrap_or_default().trim();
+    let key = key.strip_prefix("Public key:").unwrap_or(key).trim();
+    key.parse::<K>().map_err(|_| {
+        if expected == PUBLIC_KEY && key.starts_with("AGE-SECRET-KEY-") {
+            format!("is a PRIVATE key, and no {expected}")
+        } else if Path::new(key).is_file() {
+            "is the name of a file, and no key: --recipients-file and --identity take files".to_owned()
+        } else {
+            format!("is no {expected}")
+        }
+    })
 }
 
 #[cfg(test)]
@@ -211,6 +241,17 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn keys_are_read_as_people_paste_and_save_them() {
+        let file = NamedTempFile::new().unwrap();
+        let text = format!("\u{feff}{PUBLIC} # anna\r\n");
+        std::fs::write(&file, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()).unwrap();
+
+        let read = Recipients::read(&[format!("Public key: {PUBLIC}, {PUBLIC}")], &[file.path().into()]);
+
+        assert_eq!(read.unwrap().0.len(), 3);
     }
 
     fn written(keys: &[String], plain: &[u8]) -> Vec<u8> {

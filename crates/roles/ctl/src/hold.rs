@@ -17,6 +17,6 @@ pub async fn run(client: &Client, step: Step, as_json: bool, out: &mut impl Writ
     let Step::Release = step;
     client.call(routes::RELEASE_HOLD).await?;
     super::answer(out, as_json, &serde_json::json!({ "is_held": false }), |_| {
-        "the cluster is not held: its connectors, PBXs, peers and calendars run".to_owned()
+        "the cluster is released: its connectors, PBXs, peers and calendars run".to_owned()
     })
 }

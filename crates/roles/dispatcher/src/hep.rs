@@ -5,6 +5,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::{BufMut, Bytes};
@@ -32,6 +33,7 @@ pub struct HepSettings {
 
 pub(crate) struct Hep {
     settings: HepSettings,
+    is_held: AtomicBool,
     room: Arc<Semaphore>,
     /// `room` limits the queue.
     queue: mpsc::UnboundedSender<(Captured, OwnedSemaphorePermit)>,
@@ -60,10 +62,16 @@ impl Hep {
         let (queue, queued) = mpsc::unbounded_channel();
         Hep {
             room: Arc::new(Semaphore::new(settings.queue_bytes as usize)),
+            is_held: AtomicBool::new(false),
             settings,
             queue,
             queued: Mutex::new(queued),
         }
+    }
+
+    /// A drill or a held restore sends no copies, because the collector belongs to production.
+    pub fn set_held(&self, is_held: bool) {
+        self.is_held.store(is_held, Ordering::Relaxed);
     }
 
     pub fn copy(&self, message: &[u8], transport: Transport, source: SocketAddr, destination: SocketAddr) {
@@ -80,6 +88,9 @@ impl Hep {
     pub async fn run(&self) {
         let (mut queued, mut socket, mut resolve_at) = (self.queued.lock().await, None, Instant::now());
         while let Some((captured, _room)) = queued.recv().await {
+            if self.is_held.load(Ordering::Relaxed) {
+                continue;
+            }
             if resolve_at <= Instant::now() {
                 match timeout(RESOLVE_TIMEOUT, connect(&self.settings.collector))
                     .await

@@ -281,6 +281,7 @@ impl ActiveManager {
             .map(|auth| tokio::spawn(crate::tasks::supplier::run(self.api.clone(), auth, supplied)));
         let collecting = tokio::spawn(crate::health::work::collect(
             self.api.clone(),
+            self.config.node.declared.members.clone(),
             backup_health.clone(),
             supply,
             collected,

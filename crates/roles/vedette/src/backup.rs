@@ -58,9 +58,13 @@ pub fn run(args: &Args) -> anyhow::Result<String> {
 
 fn latest_in(folder: &Path) -> anyhow::Result<PathBuf> {
     let latest = ctl::latest_backup(folder).with_context(|| format!("cannot read {}", folder.display()))?;
-    latest.with_context(|| {
+    let latest = latest.with_context(|| {
         format!("{} has no file vedette-TIME.backup: name the file of the backup", folder.display())
-    })
+    })?;
+    eprintln!(
+        "vedette: checking only the file that was written last; in a copied folder that may be an older backup"
+    );
+    Ok(latest)
 }
 
 fn contents(backup: &BackupBegin, inventory: &BackupInventory, seen: &Seen) -> String {

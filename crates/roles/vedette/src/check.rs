@@ -10,7 +10,7 @@ use dispatcher::Dispatcher;
 use tracing::Level;
 use web::Web;
 
-use crate::config::{Problems, RoleArgs, STAND_IN, Settings};
+use crate::config::{Listing, Problems, RoleArgs, STAND_IN, Settings};
 use crate::up;
 
 #[derive(clap::Args)]
@@ -27,6 +27,9 @@ pub struct Args {
     /// The role to check [default: each role that has settings in the file, or `up` if no setting connects separate roles]
     #[arg(long, value_enum)]
     role: Option<Role>,
+    /// Also refuse the values that a reload refuses, and of which a start only warns
+    #[arg(long)]
+    reload: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
@@ -54,6 +57,9 @@ pub fn run(args: &Args) -> anyhow::Result<()> {
 fn examine(args: &Args) -> anyhow::Result<()> {
     let (mut settings, mut problems) = args.config.read()?;
     settings.warnings.iter().for_each(|warning| eprintln!("vedette: {warning}"));
+    if args.reload {
+        problems.take(settings.listing.check_reload(&Listing::default()), ());
+    }
     settings.dispatcher.assume_found();
     let mut role = args.role;
     if role.is_none() && !connects_roles(&settings) {

@@ -40,7 +40,7 @@ pub use dispatcher::Dispatcher;
 pub use http::{Http, Tenant};
 pub use limits::Limits;
 pub use listing::Listing;
-pub use log::{Log, LogFormat};
+pub use log::{Log, LogFormat, OWN_MODULES};
 pub use manager::{Manager, Member};
 use networks::networks;
 pub use pbxs::PbxFlags;
@@ -246,6 +246,7 @@ fn read(file: Option<&PathBuf>, overrides: &[String]) -> anyhow::Result<(Setting
     settings.auth.zeros = settings.listing.forbidden_zeros("auth.");
     settings.limits.warn_of_unlikely_sizes(&mut settings.warnings);
     settings.read_log_level();
+    safe_values::warn_of_unlikely_values(&mut settings);
     if settings.domains.is_empty() {
         settings.domains.push("vedette.test".into());
     }

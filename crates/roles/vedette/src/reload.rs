@@ -7,7 +7,6 @@ mod triggers;
 
 use std::sync::Arc;
 
-use anyhow::bail;
 use dispatcher::DispatcherReloader;
 use metrics::{counter, gauge};
 use subscription_manager::{ManagerLimits, ManagerReloader};
@@ -101,13 +100,7 @@ impl Reloader {
 
 impl ReloadPlan {
     fn of(running: &Settings, newer: Settings) -> anyhow::Result<ReloadPlan> {
-        // A start only warns of such a level, because it has no earlier level to keep.
-        if newer.log.level != running.log.level && newer.log.mistake().is_some() {
-            let level = newer.log.level.unwrap_or_default();
-            bail!(
-                "`log.level` is {level:?}, which has an unknown word or no level for all modules: write it as info,dispatcher=debug"
-            );
-        }
+        newer.listing.check_reload(&running.listing)?;
         let mut plan =
             ReloadPlan { next: running.clone(), reloaded: Vec::new(), awaiting_restart: Vec::new() };
         for change in running.listing.changes(&newer.listing) {
@@ -217,11 +210,13 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_level_is_refused_unless_the_process_has_started_with_it() {
-        let mut misspelt = with(&[]).unwrap();
-        misspelt.log.level = Some("degub".into());
+    fn a_value_that_cannot_be_meant_is_refused_unless_the_process_has_started_with_it() {
+        for set in ["log.level=degub", "limits.memory=4096"] {
+            let wrong = with(&[set]).unwrap();
 
-        assert!(ReloadPlan::of(&with(&[]).unwrap(), misspelt.clone()).is_err());
-        assert!(ReloadPlan::of(&misspelt, misspelt.clone()).is_ok());
+            assert!(ReloadPlan::of(&with(&[]).unwrap(), wrong.clone()).is_err(), "{set}");
+            assert!(ReloadPlan::of(&wrong, wrong.clone()).is_ok(), "{set}");
+        }
+        assert!(ReloadPlan::of(&with(&[]).unwrap(), with(&["log.level=dispatcher=debug"]).unwrap()).is_ok());
     }
 }

@@ -167,12 +167,13 @@ fn report(founded: &Founded, seen: &Seen, undone: &str, data: &Path, now: u64) -
             folder.display()
         );
     }
+    let with_up = start_with_up(name, data);
     let data = data.display();
     let steps = if cluster.is_drill() {
         format!(
             "It is a drill: production ignores it, and it contacts no connector, PBX, peer or calendar. It has none of the subscriptions and \
              registrations of production's phones.\n\n  \
-             1. Start {name} with `manager.data` = {data} and addresses of its own, or `vedette up` on the folder above.\n  \
+             1. Start {name} with `manager.data` = {data} and addresses of its own. {with_up}\n  \
              2. Give its dispatcher, API server and `ctl` only that manager: with production's addresses they work on production.\n"
         )
     } else {
@@ -189,6 +190,16 @@ fn report(founded: &Founded, seen: &Seen, undone: &str, data: &Path, now: u64) -
         size(seen.bytes + seen.record_bytes),
         backup.topology.cluster,
     )
+}
+
+/// `vedette up` on any other folder would found an ordinary cluster, which has effects outside.
+fn start_with_up(name: &str, data: &Path) -> String {
+    if name != "manager-1" || !data.ends_with(name) {
+        return "For `vedette up --data DIR`, restore with `--data DIR/manager-1 --name manager-1`."
+            .to_owned();
+    }
+    let parent = data.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    format!("Or run `vedette up --managers 1 --data {}`.", parent.display())
 }
 
 fn effects_outside(backup: &BackupBegin) -> String {

@@ -344,6 +344,7 @@ fn banner(args: &Args, settings: &Settings, minted: Option<&String>, folder: &Fo
         true => "as reception / receptionpw, admin / adminpw, alice, or with the token",
         false => "with an account or the token",
     };
+    let managers = if args.managers == 1 { "manager" } else { "managers" };
     let user = if has_own_accounts { "USER" } else { demo::USERS[0] };
     let pbx = args.pbx.pbx.as_ref();
     let pbx = pbx
@@ -354,7 +355,7 @@ fn banner(args: &Args, settings: &Settings, minted: Option<&String>, folder: &Fo
     let build =
         if build_info::is_optimised() { String::new() } else { format!(", {}", build_info::NOT_OPTIMISED) };
     format!(
-        "\nVedette is ready: {} managers, one dispatcher, HTTP.\n\n  \
+        "\nVedette is ready: {} {managers}, one dispatcher, HTTP.\n\n  \
          SIP       {}\n  \
          {pbx}Domains   {}\n  \
          HTTP      http://{}, gRPC on the same port\n  \
@@ -454,10 +455,12 @@ impl Folder {
             Some(data) => {
                 std::fs::create_dir_all(data)
                     .with_context(|| format!("cannot create the folder {}", data.display()))?;
-                if cluster::holds_a_member(data)? {
+                // A restored drill would be ignored, and an ordinary cluster would start with production's settings.
+                let is_of_manager = data.join("node").is_file() && !data.join("up.toml").exists();
+                if is_of_manager || cluster::holds_a_member(data)? {
                     let folder = data.display();
                     anyhow::bail!(
-                        "{folder} is the data folder of one manager; `up` needs it as {folder}/manager-1"
+                        "{folder} is the data folder of one manager; `up` needs it as DIR/manager-1, with --data DIR"
                     );
                 }
                 Ok(Folder::Kept(data.to_owned()))
@@ -501,6 +504,16 @@ fn address(text: &str) -> Result<SocketAddr, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_data_folder_of_a_manager_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        assert!(Folder::of(Some(folder.path())).is_ok());
+
+        std::fs::write(folder.path().join("node"), "").unwrap();
+
+        assert!(Folder::of(Some(folder.path())).is_err());
+    }
 
     #[test]
     fn the_printed_command_starts_this_program_from_any_folder() {

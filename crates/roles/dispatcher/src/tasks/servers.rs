@@ -75,6 +75,9 @@ impl Servers {
                     let added = listed.borrow_and_update().clone().unwrap_or_default();
                     if self.is_held != added.is_held {
                         self.is_held = added.is_held;
+                        if let Some(hep) = &self.receiver.hep {
+                            hep.set_held(added.is_held);
+                        }
                         self.apply_config();
                     }
                     self.apply(&added);

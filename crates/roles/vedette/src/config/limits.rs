@@ -81,9 +81,12 @@ fn check_room(RoomLimits { memory_percent, free_disk_percent, .. }: RoomLimits) 
             bail!("`limits.{name}` is {percent}: write a percentage from 0 to 100");
         }
     }
-    if memory_percent == 0 || free_disk_percent == 100 {
+    if memory_percent == 0 {
+        bail!("`limits.memory_percent` is 0, so nothing would be stored: write the usable part, such as 85");
+    }
+    if free_disk_percent == 100 {
         bail!(
-            "`limits.memory_percent` is 0 or `limits.free_disk_percent` is 100, so nothing would be stored: write a larger or a smaller number"
+            "`limits.free_disk_percent` is 100, so nothing would be stored: write the part that stays free, such as 10"
         );
     }
     Ok(())

@@ -6,7 +6,7 @@ use std::fmt;
 use serde_json::Value as Json;
 use settings::{Value, ValueOrigin, ValueSyntax};
 
-use super::table::{self, Setting};
+use super::table::{self, Setting, SettingKind};
 use super::{redaction, safe_values};
 
 /// One entry for each row of the table, in its order. Displayed as TOML, without secrets and addresses of users.
@@ -20,6 +20,8 @@ struct Entry {
     value: Option<Json>,
     /// `None` if no source has the setting.
     origin: Option<String>,
+    /// The source has a value that cannot be meant, and `value` is the safe value.
+    is_replaced: bool,
 }
 
 /// A setting whose meaning differs between two readings.
@@ -34,16 +36,19 @@ impl Listing {
     pub(super) fn read(given: &mut Value, file: &str, warnings: &mut Vec<String>) -> Listing {
         let entry = |setting: &'static Setting| {
             let Some(value) = find(given, setting.key) else {
-                return Entry { setting, value: setting.default_value(), origin: None };
+                return Entry { setting, value: setting.default_value(), origin: None, is_replaced: false };
             };
-            let mut origin = origin_of(value, file);
+            let origin = origin_of(value, file);
             let written = setting.kind.read(value.clone());
             safe_values::correct(setting, setting.key, value, warnings);
             let used = setting.kind.read(value.clone());
-            if used != written {
-                origin = format!("in place of the value of {origin}");
+            let is_replaced = used != written;
+            Entry {
+                setting,
+                value: used.or_else(|| setting.default_value()),
+                origin: Some(origin),
+                is_replaced,
             }
-            Entry { setting, value: used.or_else(|| setting.default_value()), origin: Some(origin) }
         };
         Listing(table::all().map(entry).collect())
     }
@@ -53,6 +58,7 @@ impl Listing {
         if let Some(entry) = self.entry(key) {
             entry.value = Some(value);
             entry.origin = Some(origin.to_owned());
+            entry.is_replaced = false;
         }
     }
 
@@ -68,6 +74,33 @@ impl Listing {
             Some(origin) => format!("{origin}, {flag}"),
             None => flag.to_owned(),
         });
+    }
+
+    /// Records that the default applies in place of the value of the source.
+    pub(super) fn record_default(&mut self, key: &str) {
+        if let Some(entry) = self.entry(key) {
+            entry.value = entry.setting.default_value();
+            entry.is_replaced = true;
+        }
+    }
+
+    /// Rejects a reloadable value that cannot be meant, unless `running` has such a value too. A start only warns of it, because a
+    /// start has no old value to keep.
+    pub fn check_reload(&self, running: &Listing) -> anyhow::Result<()> {
+        let mut problems = super::Problems::default();
+        for entry in self.0.iter().filter(|entry| entry.is_replaced && entry.setting.is_reloadable) {
+            let Setting { key, kind, floor, .. } = *entry.setting;
+            if running.0.iter().any(|old| old.setting.key == key && old.is_replaced) {
+                continue;
+            }
+            let origin = entry.origin.as_deref().unwrap_or_default();
+            let reason = match kind {
+                SettingKind::Text => "is misspelt: write it as `vedette settings --example` shows".to_owned(),
+                _ => format!("is too small to be meant: write at least {}", kind.quantity(floor)),
+            };
+            problems.add(format!("{origin}: `{key}` {reason}"));
+        }
+        problems.end()
     }
 
     pub fn changes(&self, newer: &Listing) -> Vec<SettingChange> {
@@ -105,12 +138,15 @@ impl fmt::Display for Listing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut entries: Vec<_> = self.0.iter().collect();
         entries.sort_by_key(|entry| entry.origin.is_none());
-        for Entry { setting, value, origin } in entries {
-            let line = match value {
-                Some(value) => format!("{} = {}", setting.key, redaction::shown(setting, value)),
-                None => format!("# {} is not set", setting.key),
+        for Entry { setting, value, origin, is_replaced } in entries {
+            let effect = setting.unlimited_below_floor.filter(|_| *is_replaced);
+            let line = match (value, effect) {
+                (_, Some(effect)) => format!("# {}: {effect}", setting.key),
+                (Some(value), None) => format!("{} = {}", setting.key, redaction::shown(setting, value)),
+                (None, None) => format!("# {} is not set", setting.key),
             };
-            writeln!(f, "{line:<52}  # {}", origin.as_deref().unwrap_or("default"))?;
+            let note = if *is_replaced { "in place of the value of " } else { "" };
+            writeln!(f, "{line:<52}  # {note}{}", origin.as_deref().unwrap_or("default"))?;
         }
         Ok(())
     }

@@ -12,6 +12,27 @@ use super::Settings;
 /// Overrides `log.level`.
 const VARIABLE: &str = "VEDETTE_LOG";
 
+/// The crates of Vedette that write to the log.
+pub const OWN_MODULES: &[&str] = &[
+    "auth_adapter",
+    "cluster",
+    "connectors",
+    "dispatcher",
+    "dns",
+    "history",
+    "logins",
+    "pbx",
+    "presence_agent",
+    "proxy",
+    "router",
+    "shard",
+    "subscription_manager",
+    "tls",
+    "traces",
+    "vedette",
+    "web",
+];
+
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Log {
@@ -49,6 +70,9 @@ impl Settings {
         }
         if let Some(mistake) = self.log.mistake() {
             self.warnings.push(format!("{name}: {mistake}"));
+        }
+        if self.log.is_misspelt() {
+            self.listing.record_default("log.level");
         }
     }
 }
@@ -98,7 +122,14 @@ impl Log {
         }
     }
 
-    pub fn mistake(&self) -> Option<String> {
+    /// Returns whether the default applies although a level is set.
+    fn is_misspelt(&self) -> bool {
+        let level = self.directives().join(",");
+        let is_unreadable = !level.is_empty() && level.parse::<EnvFilter>().is_err();
+        is_unreadable || (self.unknown_word().is_some() && !self.has_general_level())
+    }
+
+    fn mistake(&self) -> Option<String> {
         let level = self.directives().join(",");
         if level.is_empty() {
             return None;
@@ -109,14 +140,23 @@ impl Log {
             ));
         }
         if let Some(word) = self.unknown_word() {
+            let effect = if self.has_general_level() { "" } else { ", so the default applies" };
             return Some(format!(
-                "{word:?} is no level: write error, warn, info, debug, trace or off, and for a module info,dispatcher=debug"
+                "{word:?} is no level{effect}: write error, warn, info, debug, trace or off, and for a module info,dispatcher=debug"
             ));
         }
         if !self.has_general_level() {
             return Some(format!(
                 "{level:?} turns off the log of all other modules, even their errors: write info,{level}"
             ));
+        }
+        for directive in self.directives().into_iter().filter(|directive| directive.contains('=')) {
+            let module = directive.split([':', '=']).next().unwrap_or_default();
+            if !OWN_MODULES.iter().any(|own| own.starts_with(module))
+                && let Some(similar) = settings::closest(module, OWN_MODULES)
+            {
+                return Some(format!("{module:?} is no module of Vedette: write {similar}"));
+            }
         }
         None
     }
@@ -153,6 +193,7 @@ mod tests {
             "inof,dispatcher=debug",
             "${LEVEL}",
             "info debug",
+            "warn,dispacher=debug",
         ] {
             assert!(log(level).mistake().unwrap().contains("write "), "{level}");
             assert!(has_directive(level, "warn"), "{level}");

@@ -2,15 +2,34 @@
 
 use settings::{Problem, ValueOrigin};
 
-use super::table::{self, Setting, SettingKind};
+use super::table::{self, Preset, Setting, SettingKind};
 
 /// Returns the problem, with a better remedy if it is about a key that the table has elsewhere.
 pub fn explain(problem: &Problem) -> Problem {
-    let Some((found, known)) = problem.unknown_key() else { return problem.clone() };
+    let Some((found, known)) = problem.unknown_key() else { return with_example(problem) };
     match remedy(problem, found, known) {
         Some(remedy) => problem.with_reason(format!("unknown field `{found}`: {remedy}")),
         None => problem.clone(),
     }
+}
+
+/// Replaces advice that follows from the type alone, and does not suit the setting, by the value in its row.
+fn with_example(problem: &Problem) -> Problem {
+    let key = problem.key();
+    let Some(setting) = table::all().find(|setting| setting.key == key) else { return problem.clone() };
+    let (Preset::Default(example) | Preset::Needed(example)) = setting.preset else { return problem.clone() };
+    let text = problem.to_string();
+    let cause = text.split(": write ").next().unwrap_or_default();
+    let reason = if key.ends_with("_percent") {
+        format!("the value is no whole percentage: write a number from 0 to 100, such as {example}")
+    } else if key.ends_with("_days") && text.contains("write for example") {
+        format!("{cause}: write days or weeks, such as {example}d")
+    } else if text.ends_with("{key = value}") || text.ends_with("socket address is needed") {
+        format!("{cause}: write for example {example}")
+    } else {
+        return problem.clone();
+    };
+    problem.with_reason(reason)
 }
 
 fn remedy(problem: &Problem, found: &str, known: &[&str]) -> Option<String> {

@@ -4,8 +4,8 @@
 use serde_json::Value as Json;
 use settings::{Value, ValueSyntax};
 
-use super::placeholder;
 use super::table::{Privacy, Setting, SettingKind};
+use super::{Settings, placeholder};
 
 /// The largest number that a settings file can have.
 const UNLIMITED: i64 = i64::MAX;
@@ -27,6 +27,11 @@ pub fn correct(setting: &Setting, key: &str, value: &mut Value, warnings: &mut V
         SettingKind::Table(fields) => correct_fields(fields, key, value, warnings),
         kind => {
             let Some(meaning) = kind.read(value.clone()) else { return };
+            if matches!(value.kind, ValueSyntax::Float(_))
+                && let Some(number @ 1..1_000) = meaning.as_u64()
+            {
+                warnings.push(format!("`{key}` has a decimal point, and is read as {number}: write thousands without a separator"));
+            }
             let warning = match meaning.as_u64() {
                 Some(number) => apply_floor(setting, number, value),
                 None => check_placeholders(setting, &meaning, value),
@@ -34,6 +39,24 @@ pub fn correct(setting: &Setting, key: &str, value: &mut Value, warnings: &mut V
             if let Some(warning) = warning {
                 warnings.push(format!("`{key}` {warning}"));
             }
+        }
+    }
+}
+
+/// Warns of values that were probably meant in another unit. They are used, because a test may mean them.
+pub fn warn_of_unlikely_values(settings: &mut Settings) {
+    let proxy = &settings.dispatcher.proxy;
+    let reported_call = settings.http.web.call_state.max_call_duration;
+    for (key, value, likely, unit) in [
+        ("dispatcher.max_call_duration", proxy.max_call_duration.as_secs(), 60..=u64::MAX, "seconds"),
+        ("http.max_call_duration", reported_call.as_secs(), 60..=u64::MAX, "seconds"),
+        ("dispatcher.keepalive_seconds", proxy.keep_alive.as_secs(), 1..=3_600, "seconds"),
+        ("limits.memory_percent", u64::from(settings.limits.room.memory_percent), 10..=u64::MAX, "percent"),
+    ] {
+        if value != 0 && !likely.contains(&value) {
+            settings
+                .warnings
+                .push(format!("{value} {unit} is unlikely for `{key}`, but is used: check the unit"));
         }
     }
 }
@@ -102,6 +125,17 @@ fn has_placeholder(value: &Json) -> bool {
 #[cfg(test)]
 mod tests {
     use crate::config::with;
+
+    #[test]
+    fn a_value_in_another_unit_gets_a_warning() {
+        for set in [
+            "dispatcher.max_call_duration=2",
+            "dispatcher.keepalive_seconds=25000",
+            "limits.memory_percent=1",
+        ] {
+            assert!(with(&[set]).unwrap().warnings.concat().contains("is unlikely"), "{set}");
+        }
+    }
 
     #[test]
     fn a_placeholder_is_no_token_wherever_it_stands() {

@@ -13,6 +13,7 @@ use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::layer::Context;
 
 use super::masking::masked;
+use crate::config::OWN_MODULES;
 
 /// For each level, so that refused requests and debug lines displace no warning.
 const MAX_LINES: usize = 500;
@@ -23,6 +24,7 @@ const LEVELS: [Level; 4] = [Level::ERROR, Level::WARN, Level::INFO, Level::DEBUG
 const PUBLIC_FIELDS: &[&str] = &[
     "cluster",
     "commit",
+    "connector",
     "dispatcher",
     "group",
     "listen",
@@ -34,6 +36,13 @@ const PUBLIC_FIELDS: &[&str] = &[
     "upstream",
     "version",
 ];
+/// Fields that are public only in these modules. Elsewhere a phone may choose their values.
+const PUBLIC_IN_MODULE: [(&str, &str); 4] = [
+    ("subscription_manager::links::dispatchers", "peer"),
+    ("subscription_manager::links::integrations", "domain"),
+    ("subscription_manager::links::pbxs", "domain"),
+    ("subscription_manager::links::peers", "peer"),
+];
 /// This crate does not decode the commands that it replicates, so its values stay too.
 const PUBLIC_TARGET: &str = "cluster::";
 
@@ -43,7 +52,7 @@ pub struct RecentLog(Arc<Mutex<[VecDeque<String>; LEVELS.len()]>>);
 
 struct Line {
     text: String,
-    is_public: bool,
+    target: &'static str,
 }
 
 impl RecentLog {
@@ -60,12 +69,17 @@ impl<S: Subscriber> Layer<S> for RecentLog {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let metadata = event.metadata();
         let Some(level) = LEVELS.iter().position(|level| level == metadata.level()) else { return };
+        // The debug lines of HTTP/2 alone would displace all others within a second.
+        let module = metadata.target().split(':').next().unwrap_or_default();
+        if *metadata.level() == Level::DEBUG && !OWN_MODULES.contains(&module) {
+            return;
+        }
         let mut time = String::new();
         // Writing to a String cannot fail.
         let _ = SystemTime.format_time(&mut Writer::new(&mut time));
         let mut line = Line {
             text: format!("{time} {} {}:", metadata.level(), metadata.target()),
-            is_public: metadata.target().starts_with(PUBLIC_TARGET),
+            target: metadata.target(),
         };
         event.record(&mut line);
         let kept = line.text.char_indices().take_while(|(at, _)| *at < MAX_LINE_BYTES);
@@ -81,7 +95,9 @@ impl<S: Subscriber> Layer<S> for RecentLog {
 
 impl Line {
     fn add_text(&mut self, field: &Field, value: fmt::Arguments<'_>) {
-        let is_public = self.is_public || PUBLIC_FIELDS.contains(&field.name());
+        let is_public = self.target.starts_with(PUBLIC_TARGET)
+            || PUBLIC_IN_MODULE.contains(&(self.target, field.name()))
+            || PUBLIC_FIELDS.contains(&field.name());
         // The URI of a server may have a user and a password.
         let public = is_public.then(|| value.to_string()).filter(|text| !text.contains('@'));
         self.add(field, public.unwrap_or_else(|| masked(value)));
@@ -143,9 +159,11 @@ mod tests {
         let text = logged(|| {
             warn!("The disk is full");
             (0..=MAX_LINES).for_each(|number| debug!(number));
+            debug!(target: "h2::codec", "A frame");
         });
 
         assert_eq!(text.lines().count(), MAX_LINES + 1);
+        assert!(!text.contains("A frame"));
         assert!(text.contains("The disk is full") && !text.contains("number=0\n"));
     }
 

@@ -111,9 +111,9 @@ limits! {
     /// Bytes of a NOTIFY over UDP: see dispatcher.oversize_udp.
     datagram: Size => proxy.datagram, default("1300"), not_zero(), reloadable();
     /// Requests that the upstream has not answered, at one dispatcher: 503.
-    relayed: usize => proxy.relayed, default("16384"), floor(1);
+    relayed: usize => proxy.relayed, default("16384");
     /// Unanswered requests to the upstream of one address: 480; trusted_peers are exempt.
-    relayed_per_source: usize => proxy.relayed_per_source, default("4096"), floor(1), reloadable();
+    relayed_per_source: usize => proxy.relayed_per_source, default("4096"), reloadable();
     /// Simultaneous DNS queries: the next one waits.
     dns_lookups: usize => dispatcher.lookups, default("16");
     /// Cached DNS answers: the least recently used are removed.

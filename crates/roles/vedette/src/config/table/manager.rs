@@ -173,7 +173,7 @@ const PBX: &[Setting] = rows! {
 
 const AMI: &[Setting] = rows! {
     "server": Url;
-    "user": Text;
+    "user": Text, personal();
     "password": Text, secret();
     "password_file": Path;
     "contexts": List(&Text);
