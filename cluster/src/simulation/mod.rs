@@ -115,7 +115,8 @@ fn a_promoted_site_lacks_at_most_the_last_second_and_the_lost_site_returns_as_it
 
 #[test]
 fn a_switchover_and_back_loses_no_swap_unless_a_site_is_lost() {
-    for seed in SWITCHOVERS_FROM..SWITCHOVERS_FROM + 4 {
+    // The runs with moves are long, so only `.ci/full` plays them.
+    for seed in [0, 1, 3].map(|seed| SWITCHOVERS_FROM + seed) {
         let (result, report) = play(seed, None);
 
         assert!(result.starts_with("ok"), "seed {seed}:\n{report}");

@@ -117,8 +117,11 @@ fn standby_site(observations: &Observations, groups: &[GroupState<'_>], verdict:
         )
     } else if answering.iter().all(|member| standby(member, groups).is_some()) {
         "The standby site would take over with old data: no standby is current.".to_owned()
+    } else if answering.iter().any(|member| has_wrong_clock(observations, &member.name)) {
+        "The standby site may refuse to take over, because a standby has a wrong clock.".to_owned()
     } else {
-        verdict.tolerance.sites = usize::from(!groups.iter().any(GroupState::is_lost));
+        let has_serving_site = observations.serving_site().any(|member| member.report.is_some());
+        verdict.tolerance.sites = usize::from(has_serving_site && !groups.iter().any(GroupState::is_lost));
         return;
     };
     let remedy = "Check the standbys and the network between the sites.";
@@ -127,4 +130,8 @@ fn standby_site(observations: &Observations, groups: &[GroupState<'_>], verdict:
         text,
         remedy,
     ));
+}
+
+fn has_wrong_clock(observations: &Observations, manager: &str) -> bool {
+    observations.reports().flat_map(|(_, report)| &report.wrong_clocks).any(|(name, _)| name == manager)
 }

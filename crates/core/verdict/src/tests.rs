@@ -200,6 +200,15 @@ fn a_site_that_has_not_joined_after_a_promotion_is_a_fault() {
 }
 
 #[test]
+fn a_standby_with_a_wrong_clock_is_not_ready_to_take_over() {
+    let mut observed = cluster("abc", 1);
+    report(&mut observed, 1).wrong_clocks = vec![("m4".into(), 7_200_000)];
+
+    assert_eq!(found(&observed), ["standby_site_down", "clock_wrong m4"]);
+    assert_eq!(judge(&observed).tolerance.sites, 0);
+}
+
+#[test]
 fn a_virtual_address_must_be_at_a_running_dispatcher() {
     let mut observed = cluster("a", 0);
     dispatcher(&mut observed, 1).contact.absent_listeners = vec!["192.0.2.1:5060".into()];
