@@ -25,6 +25,7 @@ use super::append_size::AppendSize;
 use super::applier::Progress;
 use super::commit_notification::{CommitNotifications, Sending, committed_when_stored};
 use super::group_log::GroupLog;
+use super::older_disk::without_forgotten_candidacy;
 use super::replication::Acknowledgements;
 use super::standby_feed::StandbyFeed;
 use super::wire::{self, Malformed};
@@ -156,6 +157,7 @@ impl RaftNetwork<TypeConfig> for GroupLink {
         let reply = reply.into_inner();
         self.answer_received(None);
         let vote = wire::required_vote(reply.vote).map_err(invalid_reply)?;
+        let vote = without_forgotten_candidacy(rpc.vote, vote);
         Ok(VoteResponse { vote, vote_granted: reply.granted, last_log_id: reply.last.map(wire::read_log_id) })
     }
 

@@ -83,3 +83,27 @@ impl RaftGroup {
         }
     }
 }
+
+/// Returns the vote of a reply as openraft may see it. A voter can know a later term of the candidate than the candidate's disk has. openraft
+/// would adopt that vote, remain the candidate of the earlier term, and panic if it wins there.
+pub(super) fn without_forgotten_candidacy(requested: Vote, replied: Vote) -> Vote {
+    let is_own = replied.leader_id.node_id == requested.leader_id.node_id;
+    if is_own && replied.leader_id.term > requested.leader_id.term {
+        return Vote::new(replied.leader_id.term, NO_CANDIDATE);
+    }
+    replied
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_later_vote_for_the_candidate_itself_loses_its_candidate() {
+        let seen = |replied| without_forgotten_candidacy(Vote::new(5, 1), replied);
+
+        assert_eq!(seen(Vote::new_committed(6, 1)), Vote::new(6, NO_CANDIDATE));
+        assert_eq!(seen(Vote::new(5, 1)), Vote::new(5, 1));
+        assert_eq!(seen(Vote::new(6, 2)), Vote::new(6, 2));
+    }
+}
