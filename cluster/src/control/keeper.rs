@@ -52,6 +52,8 @@ pub struct TopologyKeeper {
     data: PathBuf,
     /// The topology according to the log.
     state: Topology,
+    /// The last version of `state` that was saved and published; at first that of the start.
+    saved_version: u64,
     /// The last applied entry. Copied to `read` once the topology is published.
     applied: u64,
     read: AppliedPosition,
@@ -100,6 +102,7 @@ impl TopologyKeeper {
     ) -> (TopologyKeeper, mpsc::Sender<ChangeRequest>) {
         let (sender, requests) = mpsc::channel(REQUESTS);
         let keeper = TopologyKeeper {
+            saved_version: local.topology().version,
             group,
             events,
             requests,
@@ -220,9 +223,11 @@ impl TopologyKeeper {
 
     async fn publish(&mut self) {
         let known = self.local.topology();
-        if self.state.version <= known.version {
+        // The published topology may come from another node, and is then not on the disk.
+        if self.state.version < known.version || self.state.version <= self.saved_version {
             return;
         }
+        self.saved_version = self.state.version;
         let topology = self.state.clone();
         info!(
             cluster = %topology.cluster,

@@ -109,7 +109,7 @@ pub enum StartRefusal {
     #[error("{0} was removed from the cluster; `vedette ctl member add {0}` lets it join again")]
     Removed(String),
     #[error(
-        "the data folder is an old copy: start {latest} of {name} was seen, this is start {ours}; \
+        "the data folder is an old copy: it ends before start {ours} of {name}, and the cluster has seen start {latest}; \
          it joins as a new member when it starts while the other managers have a majority"
     )]
     OldCopy { name: String, latest: u64, ours: u64 },
@@ -118,6 +118,11 @@ pub enum StartRefusal {
          it joins as a new member when it starts while the other managers have a majority"
     )]
     Outgrown(String),
+    #[error(
+        "{0} has served on a disk from before a switchover, and the changes that its site has accepted since then are lost; \
+         it joins as a standby when it starts. Restart the dispatchers and API servers of this site"
+    )]
+    MissedSwitchover(String),
     #[error(
         "the cluster is at level {needed}, this build supports level {ours} at most: its upgrade was finished; \
          start the newer release"

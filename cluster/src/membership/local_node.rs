@@ -15,7 +15,7 @@ use crate::clocks::SharedWallClocks;
 use crate::config::{DeclaredMember, NodeConfig};
 use crate::machine;
 use crate::membership::data_folder::Identity;
-use crate::membership::node_info::NodeInfo;
+use crate::membership::node_info::{NodeInfo, recency};
 use crate::secrets::{Keys, Nonce, PROOF};
 
 /// Nonces that are kept; beyond this number those of non-members are dropped.
@@ -186,7 +186,7 @@ impl LocalNode {
     /// Stores a newer topology of the same cluster; an older one changes nothing.
     pub fn set_topology(&self, topology: Topology) {
         self.0.topology.send_if_modified(|known| {
-            let newer = known.cluster == topology.cluster && known.version < topology.version;
+            let newer = known.cluster == topology.cluster && recency(known) < recency(&topology);
             if newer {
                 *known = Arc::new(topology);
             }

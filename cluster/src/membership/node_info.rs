@@ -99,7 +99,12 @@ pub fn answer_by<'a>(answers: &'a [Answer], node: NodeId, name: &str) -> Result<
 /// Returns the newest topology of a cluster among the answers.
 pub fn newest_topology(answers: &[Answer], cluster: ClusterId) -> Option<&Topology> {
     let topologies = answers.iter().filter_map(Answer::expected).filter_map(|info| info.topology.as_ref());
-    topologies.filter(|topology| topology.cluster == cluster).max_by_key(|topology| topology.version)
+    topologies.filter(|topology| topology.cluster == cluster).max_by_key(|topology| recency(topology))
+}
+
+/// Orders the topologies of a cluster. The version alone would do, but a site that has served on older disks has used versions again.
+pub fn recency(topology: &Topology) -> (u64, u64) {
+    (topology.members_version, topology.version)
 }
 
 pub fn introduce(info: NodeInfo, nonce: &Nonce) -> v1::Introduction {

@@ -19,7 +19,7 @@ use placement::{ClusterId, NodeId, Topology};
 
 use crate::config::Declared;
 use crate::membership::bootstrap::{StartRefusal, WaitReason, conflict, missing, removal};
-use crate::membership::node_info::{Answer, NodeInfo, info_of, newest_topology};
+use crate::membership::node_info::{Answer, NodeInfo, info_of, newest_topology, recency};
 use crate::membership::releases;
 use crate::membership::succession::{has_majority, successor, without_lost};
 
@@ -57,9 +57,16 @@ pub fn decide(
     }
     let answers = &without_lost(answers, Some(own.cluster));
     let newest =
-        newest_topology(answers, own.cluster).filter(|info| info.version > own.version).unwrap_or(own);
+        newest_topology(answers, own.cluster).filter(|theirs| recency(theirs) > recency(own)).unwrap_or(own);
     if let Some(refusal) = conflict(me, answers) {
         return RejoinAction::Refuse(refusal);
+    }
+    if newest.standby.contains(&me.id) && !own.standby.contains(&me.id) && has_forked(own, newest) {
+        let refusal = StartRefusal::MissedSwitchover(me.name.clone());
+        return match phase {
+            Phase::Start => RejoinAction::UseNewId(refusal),
+            Phase::Running => RejoinAction::Refuse(refusal),
+        };
     }
     match (removal(me, newest), phase) {
         (None, _) => {}
@@ -127,6 +134,14 @@ fn after_restore(me: &NodeInfo, own: &Topology, answers: &[Answer], phase: Phase
         true => RejoinAction::UseNewId(StartRefusal::SiteReturned(lost)),
         false => RejoinAction::Refuse(StartRefusal::NotLost(lost)),
     })
+}
+
+/// Returns whether `own` is no earlier state of `newest`: it has passed a change of the members without that change, or has a later start.
+fn has_forked(own: &Topology, newest: &Topology) -> bool {
+    let has_later_start = own.members.iter().any(|(node, ours)| {
+        newest.members.get(node).is_some_and(|theirs| theirs.incarnation < ours.incarnation)
+    });
+    own.members_version < newest.members_version && (own.version >= newest.members_version || has_later_start)
 }
 
 /// Returns a refusal if `newest` shows that the data folder is an old copy.
@@ -359,6 +374,24 @@ mod tests {
 
         let joins = RejoinAction::UseNewId(StartRefusal::Outgrown("a".into()));
         assert_eq!(at_start("a", 7, &alone, &answers), joins);
+    }
+
+    #[test]
+    fn a_site_that_has_served_on_disks_from_before_a_switchover_gives_way() {
+        let founded = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3), &node("c", 9)]));
+        let before = Topology { version: 10, members_version: 10, standby: [NodeId(9)].into(), ..founded };
+        let standby = [NodeId(7), NodeId(3)].into();
+        let switched = Topology { version: 40, members_version: 30, standby, ..before.clone() };
+        let mut restarted = Topology { version: 20, ..before.clone() };
+        restarted.members.get_mut(&NodeId(3)).unwrap().incarnation = 2;
+        let further = Topology { version: 50, ..before.clone() };
+        let answers = [answer_of(&with(&node("b", 3), &further)), answer_of(&with(&node("c", 9), &switched))];
+
+        let joins = RejoinAction::UseNewId(StartRefusal::MissedSwitchover("a".into()));
+        assert_eq!(at_start("a", 7, &restarted, &answers), joins);
+        assert_eq!(at_start("a", 7, &further, &answers), joins);
+        assert_eq!(at_start("a", 7, &before, &answers), RejoinAction::Continue, "it was only absent");
+        assert_eq!(at_start("c", 9, &switched, &answers[..1]), RejoinAction::Continue);
     }
 
     #[test]

@@ -102,6 +102,24 @@ impl Service {
         Ok((group, queue, to))
     }
 
+    /// Returns the group for a message of a leader or a candidate. A standby sends such a message if its site has started on disks from
+    /// before a switchover, and would overwrite committed records.
+    fn group_for_voter(
+        &self,
+        to: Option<Envelope>,
+        proven: Option<NodeId>,
+    ) -> Result<(RaftGroup, Envelope), Status> {
+        let (group, _, to) = self.group(to, proven)?;
+        let local = &self.0.local;
+        if local.is_standby(NodeId(to.source)) && !local.topology().is_switching_sites {
+            metrics::counter!(MESSAGES_REFUSED, "reason" => "standby").increment(1);
+            // This node may be the outdated one.
+            local.request_recheck();
+            return Err(Status::failed_precondition("its sender is a standby, which leads no group"));
+        }
+        Ok((group, to))
+    }
+
     fn admit(&self, serving: &Serving, to: &Envelope, proven: Option<NodeId>) -> Result<(), Status> {
         let topology = self.0.local.topology();
         let Err(rejected) = serving.filter.lock().check(to, proven, &topology) else {
@@ -139,7 +157,7 @@ impl Service {
         proven: Option<NodeId>,
     ) -> Result<v1::AppendReply, Status> {
         let is_placed = message.placed_in == 0 || message.placed_in <= self.0.local.topology().version;
-        match self.group(message.to, proven) {
+        match self.group_for_voter(message.to, proven) {
             Ok((group, ..)) if is_placed => append_to(&group, message).await,
             Err(status) if status.code() != Code::NotFound => Err(status),
             _ => Ok(v1::AppendReply {
@@ -220,7 +238,7 @@ impl RaftService for Service {
     async fn vote(&self, request: Request<v1::VoteRequest>) -> Result<Response<v1::VoteReply>, Status> {
         let proven = self.proven(&request);
         let message = request.into_inner();
-        let (group, ..) = self.group(message.to, proven)?;
+        let (group, ..) = self.group_for_voter(message.to, proven)?;
         Ok(Response::new(vote_in(&group, message).await?))
     }
 
@@ -249,7 +267,7 @@ impl RaftService for Service {
         let proven = self.proven(&request);
         let mut pieces = request.into_inner();
         let first = next_piece(&mut pieces).await?.ok_or_else(|| malformed(Malformed("offer")))?;
-        let (group, _, to) = self.group(first.to, proven)?;
+        let (group, to) = self.group_for_voter(first.to, proven)?;
         let Some(snapshot_piece::Part::Offer(offer)) = first.part else {
             return Err(malformed(Malformed("offer")));
         };

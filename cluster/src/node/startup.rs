@@ -156,7 +156,10 @@ impl Startup {
     async fn use_new_id(&mut self, refusal: StartRefusal) -> Result<WaitReason, StartError> {
         let quarantine = self.reset_data(&refusal.to_string()).await?;
         // The history of another cluster may have changes that the managers of this one lack.
-        if matches!(refusal, StartRefusal::Replaced { .. } | StartRefusal::SiteReturned(_)) {
+        if matches!(
+            refusal,
+            StartRefusal::Replaced { .. } | StartRefusal::SiteReturned(_) | StartRefusal::MissedSwitchover(_)
+        ) {
             let path = self.config.data.clone();
             let move_history = move || {
                 data_folder::set_history_aside(&path, &quarantine)

@@ -21,6 +21,7 @@ use crate::groups::open_groups::{GroupStarter, OpenGroups};
 use crate::membership::bootstrap::StartRefusal;
 use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
+use crate::membership::node_info::newest_topology;
 use crate::membership::rejoin_check::{self, Phase, RejoinAction};
 use crate::membership::releases;
 use crate::node::opener::Opener;
@@ -126,6 +127,14 @@ pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: wat
         let action = rejoin_check::decide(&me, &own, &declared, &answers, Phase::Running);
         if matches!(action, RejoinAction::Refuse(StartRefusal::Replaced { .. })) {
             local.set_replaced();
+        }
+        // A node that has missed the beginning of a switchover refuses the new leaders, so the log cannot bring it this topology.
+        if action == RejoinAction::Continue
+            && !own.is_switching_sites
+            && let Some(newest) = newest_topology(&answers, own.cluster)
+            && newest.active().any(|node| own.standby.contains(&node))
+        {
+            local.set_topology(newest.clone());
         }
         let reason = match action {
             // The node leaves the cluster, so the others are expected to report its removal.

@@ -183,7 +183,8 @@ fn an_old_copy_of_a_data_folder_is_refused_until_the_others_can_admit_it_as_a_ne
         let refused = start(&mut cluster).expect_err("that start was seen before");
 
         let (refused, name) = (refused.to_string(), &cluster.nodes[at].name);
-        let expected = format!("is an old copy: start 2 of {name} was seen, this is start 2;");
+        let expected =
+            format!("is an old copy: it ends before start 2 of {name}, and the cluster has seen start 2;");
         assert!(refused.contains(&expected), "{refused}");
     }
     cluster.run(absent);
