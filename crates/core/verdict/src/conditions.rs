@@ -121,7 +121,10 @@ fn failing(FailingWork { area, title, reason }: &FailingWork) -> Finding {
                 "Start its managers, or read their logs. If the site is given up, delete it from that list.";
             return FindingKind::StandbySiteDown.at(ServicePart::Site(site.to_owned()), text, remedy);
         }
-        WorkArea::Billing => (FindingKind::BillingFailing, " New and changed accounts may be refused."),
+        WorkArea::Billing => (
+            FindingKind::BillingFailing,
+            " The auth-adapters do not answer, or cannot use billing or the accounts file. New and changed accounts may be refused.",
+        ),
         WorkArea::Operator => (FindingKind::WorkFailing, ""),
         WorkArea::Tenant => (FindingKind::TenantWorkFailing, ""),
     };

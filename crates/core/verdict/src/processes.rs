@@ -99,8 +99,9 @@ fn down(process: &ProcessSighting, lost_listeners: &str) -> Finding {
             (FindingKind::ApiServerDown, ServicePart::ApiServer(name.clone()), "API server")
         }
     };
-    let mut text =
-        format!("{role} {name} has had no contact with the managers{}.", words::lasting(process.silent_for));
+    let time = words::lasting(process.silent_for);
+    let verb = if time.is_empty() { "has lost" } else { "has had no" };
+    let mut text = format!("{role} {name} {verb} contact with the managers{time}.");
     if !lost_listeners.is_empty() {
         text += &format!(
             " Phones that use {lost_listeners} are not served until they change to another address."

@@ -30,6 +30,8 @@ const COMPARE_EVERY: Duration = Duration::from_secs(1);
 const MEASURE_DISK_EVERY: Duration = Duration::from_secs(5);
 /// A disk with less than this percentage free gets a warning.
 const LOW_DISK_PERCENT: u64 = 10;
+/// A large disk gets the warning only shortly before 16 GiB, which are always enough.
+const LOW_DISK_BYTES: u64 = 20 << 30;
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Clones share their state.
@@ -80,7 +82,11 @@ impl Vitals {
     }
 
     pub fn is_disk_low(&self) -> bool {
-        self.recent.lock().disk.as_ref().is_some_and(|disk| disk.free < disk.size / 100 * LOW_DISK_PERCENT)
+        self.recent
+            .lock()
+            .disk
+            .as_ref()
+            .is_some_and(|disk| disk.free < LOW_DISK_BYTES.min(disk.size / 100 * LOW_DISK_PERCENT))
     }
 
     /// Returns the number of responses with 503 in the last minute.
