@@ -12,7 +12,7 @@ use web::health::RenderMetrics;
 use web::{ApiConfig, Web};
 
 use crate::config::Settings;
-use crate::reload::{ReloadedRoles, Reloader, Triggers};
+use crate::reload::{ReloadedRoles, Reloader, SecretFiles, Triggers};
 use crate::support::{self, ReportSources};
 use crate::telemetry::Telemetry;
 use crate::{shutdown, telemetry};
@@ -97,6 +97,7 @@ impl Process {
         let reloader = Reloader {
             running: running.clone(),
             load: Box::new(load),
+            secret_files: SecretFiles::of(running),
             roles: self.roles,
             level: self.telemetry.level,
             report: self.report,

@@ -3,12 +3,14 @@
 //! A reload applies all changes that the table of settings marks as reloadable, or no change. Other changed settings are named, and keep
 //! their values until the next start.
 
+mod secret_files;
 mod triggers;
 
 use std::sync::Arc;
 
 use dispatcher::DispatcherReloader;
 use metrics::{counter, gauge};
+pub use secret_files::SecretFiles;
 use subscription_manager::{ManagerLimits, ManagerReloader};
 use tracing::{error, info, warn};
 pub use triggers::Triggers;
@@ -23,6 +25,7 @@ use crate::telemetry::LogLevel;
 pub struct Reloader {
     pub running: Settings,
     pub load: Box<dyn Fn() -> anyhow::Result<Settings> + Send>,
+    pub secret_files: SecretFiles,
     pub roles: ReloadedRoles,
     pub level: LogLevel,
     pub report: Arc<ReportSources>,
@@ -74,7 +77,11 @@ impl Reloader {
     }
 
     fn reload(&mut self) -> anyhow::Result<Outcome> {
-        let ReloadPlan { next, reloaded, awaiting_restart } = ReloadPlan::of(&self.running, (self.load)()?)?;
+        let ReloadPlan { next, reloaded, mut awaiting_restart } =
+            ReloadPlan::of(&self.running, (self.load)()?)?;
+        awaiting_restart.extend(self.secret_files.changed());
+        awaiting_restart.sort_unstable();
+        awaiting_restart.dedup();
         // Also before a refusal: a new upstream may lack a domain or a listener that needs the restart.
         if !awaiting_restart.is_empty() {
             warn!(settings = awaiting_restart.join(", "), "Some changed settings need a restart");

@@ -91,7 +91,7 @@ impl Contents {
 }
 
 /// Does not read a pipe, whose content can be read only once.
-fn read(file: &Path) -> Content {
+pub(super) fn read(file: &Path) -> Content {
     if file.is_file() { std::fs::read(file).ok() } else { None }
 }
 

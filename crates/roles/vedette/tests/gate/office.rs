@@ -361,7 +361,19 @@ let token = json!({ "name": format!("{reader:?}"), "role": role, "scope": scope,
 
     fn accepted(&self, reader: Reader, request: &Request) -> Response {
         let token = reader.token().expect("the reader has a token");
-        let response = request.with(&format!("Authorization: Bearer {token}\r\n")).send(self.http);
+        let send = || request.with(&format!("Authorization: Bearer {token}\r\n")).send(self.http);
+        let deadline = Instant::now() + MAX_WAIT;
+        let mut response = send();
+        // After a 504 the write may be stored, and a second POST would conflict with it.
+        while (response.status == 503 || (response.status == 504 && request.method != "POST"))
+            && Instant::now() < deadline
+        {
+            std::thread::sleep(POLL);
+            response = send();
+            if request.method == "DELETE" && response.status == 404 {
+                return response;
+            }
+        }
         assert!((200..300).contains(&response.status), "{request:?}: {response:?}");
         response
     }
