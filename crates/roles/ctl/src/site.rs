@@ -75,16 +75,14 @@ async fn promote(client: &Client, yes: bool, as_json: bool) -> Result<Promotion,
 }
 
 async fn until_served(client: &Client, promotion: &Promotion) -> Result<(), Failure> {
-    let Promotion { founder, replaces, .. } = promotion;
+    let Promotion { founder, .. } = promotion;
     let begun = Instant::now();
     let mut hint_at = Some(begun + USUAL_PROMOTION);
-    let serves =
-        |node: &NodeStatus| node.cluster != *replaces && node.groups.iter().all(|group| group.leader != 0);
     while begun.elapsed() < PROMOTION {
         let waited = begun.elapsed();
         // The API may be part of the founder's process, which starts again.
         match client.call(routes::STATUS).await {
-            Ok(status) if nodes(&status).any(serves) => return Ok(()),
+            Ok(status) if is_established(&status, promotion) => return Ok(()),
             Ok(status) if is_abandoned(&status, promotion) => {
                 return Err(Failure::NotDone(format!(
                     "nothing was promoted: the other site came back, and {founder} is its standby again. To promote anyway, make sure \
@@ -100,13 +98,23 @@ async fn until_served(client: &Client, promotion: &Promotion) -> Result<(), Fail
         }
         if hint_at.take_if(|at| *at <= Instant::now()).is_some() {
             eprintln!(
-                "vedette: waiting for {}, whose log has the reason; if it has failed or given the promotion up, see docs/sites.md",
+                "vedette: waiting until {} serves and most standbys have joined it. Start those that have failed, before the former site",
                 printable(founder)
             );
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
-    Err(Failure::NotDone(format!("the new cluster does not serve yet: read the log of {founder}")))
+    Err(Failure::NotDone(format!(
+        "the new cluster does not serve yet, or most standbys have not joined it: read their logs and that of {founder}"
+    )))
+}
+
+/// Returns whether the new cluster serves, and most managers of its site belong to it. While only the founder knows the new cluster, the
+/// former site can return during a failure of the founder, and would lose its changes at the founder's next start.
+fn is_established(status: &ClusterStatus, promotion: &Promotion) -> bool {
+    let joined = || nodes(status).filter(|node| node.cluster != promotion.replaces);
+    let serves = |node: &NodeStatus| node.groups.iter().all(|group| group.leader != 0);
+    joined().any(serves) && 2 * joined().count() > promotion.managers
 }
 
 /// Returns whether the founder has joined the cluster that it was to replace, which it does under a new id.
@@ -195,6 +203,22 @@ mod tests {
     use crate::view::tests::{away, up};
 
     #[test]
+    fn a_promotion_is_not_done_while_only_the_founder_knows_the_new_cluster() {
+        let promotion = Promotion {
+            founder: "m1".into(),
+            founder_node: 7,
+            replaces: "0000000000000abb".into(),
+            managers: 3,
+            groups: vec![],
+        };
+        let is_done =
+            |managers| is_established(&ClusterStatus { managers, ..Default::default() }, &promotion);
+
+        assert!(!is_done(vec![up(1, "leader"), away(2), away(3)]));
+        assert!(is_done(vec![up(1, "leader"), up(2, "follower"), away(3)]));
+    }
+
+    #[test]
     fn a_promotion_is_abandoned_if_the_founder_has_a_new_id_in_the_former_cluster_even_without_its_voters() {
         let status = ClusterStatus {
             managers: vec![away(1), up(2, "follower"), up(3, "follower")],
@@ -203,7 +227,13 @@ mod tests {
         let abandoned = |founder_node, replaces: &str| {
             is_abandoned(
                 &status,
-                &Promotion { founder: "m3".into(), founder_node, replaces: replaces.into(), groups: vec![] },
+                &Promotion {
+                    founder: "m3".into(),
+                    founder_node,
+                    replaces: replaces.into(),
+                    managers: 3,
+                    groups: vec![],
+                },
             )
         };
 
@@ -221,6 +251,7 @@ mod tests {
                 founder: "m3".into(),
                 founder_node: 3,
                 replaces: replaces.into(),
+                managers: 3,
                 groups: vec![],
             };
             has_restarted(&status, &promotion, Duration::from_secs(waited))

@@ -255,6 +255,9 @@ pub struct Promotion {
     pub founder_node: u64,
     /// The cluster that is replaced; `GET /v1/status` shows another one when the promotion is done.
     pub replaces: String,
+    /// The number of managers at the promoted site. Until most of them have joined, a failure of the founder hides the new cluster.
+    #[serde(default)]
+    pub managers: usize,
     /// What the new cluster gets of each group of presentities.
     pub groups: Vec<StandbyCopy>,
 }

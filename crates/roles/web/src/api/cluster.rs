@@ -100,9 +100,11 @@ pub async fn promote(
     let founder = service.cluster.promote(&caller).await?;
     let groups =
         founder.groups.iter().filter(|group| group.group != 0).filter_map(json::StandbyCopy::of).collect();
+    let managers = founder.members.iter().filter(|member| member.is_standby == founder.is_standby).count();
     let promotion = json::Promotion {
         founder: founder.name,
         founder_node: founder.node,
+        managers,
         replaces: ClusterId(founder.cluster).to_string(),
         groups,
     };
