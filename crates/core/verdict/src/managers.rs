@@ -8,12 +8,26 @@ use crate::words;
 pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &mut ClusterVerdict) {
     for member in &observations.members {
         verdict.findings.extend(match &member.report {
+            None if member.is_standby && observations.agreed_founder == Some(member.node) => {
+                Some(silent_founder(member))
+            }
             None => Some(down(member, groups)),
             Some(_) if member.is_standby => standby(member, groups),
             Some(report) => voter(observations, member, report, groups),
         });
     }
     standby_site(observations, groups, verdict);
+}
+
+fn silent_founder(member: &ObservedMember) -> Finding {
+    let name = &member.name;
+    let text =
+        format!("Standby {name} does not answer. It was being promoted, and may have founded a new cluster.");
+    let remedy = format!(
+        "Start it to complete the promotion; the other site then loses its later changes. To keep that site instead, first move the \
+         data folder of {name} aside."
+    );
+    FindingKind::StandbyDown.at(member.part(), text, remedy)
 }
 
 fn down(member: &ObservedMember, groups: &[GroupState<'_>]) -> Finding {

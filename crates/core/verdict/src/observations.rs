@@ -19,6 +19,8 @@ pub struct Observations {
     pub opening_group: Option<u32>,
     /// A switchover has begun and not ended.
     pub is_switching_sites: bool,
+    /// The standby to whose promotion a standby has agreed.
+    pub agreed_founder: Option<u64>,
     pub failing_work: Vec<FailingWork>,
     /// Deletion by age is behind, after a long stop or a jump of all clocks.
     pub has_time_jumped: bool,

@@ -209,6 +209,14 @@ fn a_standby_with_a_wrong_clock_is_not_ready_to_take_over() {
 }
 
 #[test]
+fn the_start_of_a_silent_founder_comes_with_a_warning() {
+    let mut observed = Observations { agreed_founder: Some(4), ..cluster("abc", 3) };
+    observed.members[3].report = None;
+
+    assert!(judge(&observed).findings[0].remedy.contains("loses its later changes"));
+}
+
+#[test]
 fn a_virtual_address_must_be_at_a_running_dispatcher() {
     let mut observed = cluster("a", 0);
     dispatcher(&mut observed, 1).contact.absent_listeners = vec!["192.0.2.1:5060".into()];

@@ -51,6 +51,7 @@ impl ClusterStatus {
             opening_group: newest.splitting.map(|split| split.child),
             failing_work: self.work.iter().filter(|work| work.is_failing()).map(failing).collect(),
             is_switching_sites: newest.is_switching_sites,
+            agreed_founder: self.nodes().map(|node| node.agreed_founder).find(|founder| *founder != 0),
             has_time_jumped: self.work.iter().any(has_jumped),
         }
     }
