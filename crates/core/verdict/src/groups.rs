@@ -47,7 +47,7 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
         verdict.findings.push(FindingKind::NoManager.at(
             ServicePart::Cluster,
             "No manager answers.",
-            "Start the managers, or check the network to them.",
+            "Start the managers, or check `http.managers` and the network to them.",
         ));
         return;
     }
@@ -217,7 +217,7 @@ fn layout(observations: &Observations, groups: &[GroupState<'_>]) -> Vec<Finding
     {
         let text =
             "The data has fewer than three copies, so the failure of one manager interrupts the service.";
-        return vec![FindingKind::FewManagers.at(ServicePart::Cluster, text, "Run at least three managers.")];
+        return vec![FindingKind::FewManagers.at(ServicePart::Cluster, text, "Run at least three managers. After a restore or a promotion, check that the other managers run and join.")];
     }
     let mut findings = Vec::new();
     if observations.serving_site().any(|member| member.zone.is_empty()) {

@@ -47,6 +47,9 @@ pub struct NodeStatus {
     /// Clients get the verdict instead.
     #[serde(skip)]
     pub observed: Option<v1::NodeObservations>,
+    /// The standby whose promotion this standby has agreed to, for the verdict; 0: none.
+    #[serde(skip)]
+    pub agreed_founder: u64,
     /// Sixteen hexadecimal digits.
     #[serde(default)]
     #[schema(required)]
@@ -367,7 +370,7 @@ impl From<v1::NodeStatus> for NodeStatus {
             is_withdrawn,
             work: _,
             backs_up_record: _,
-            agreed_founder: _,
+            agreed_founder,
             issuers: _,
             refuses_requests,
             observed,
@@ -378,6 +381,7 @@ impl From<v1::NodeStatus> for NodeStatus {
             version: observed.as_ref().map(|observed| observed.version.clone()).unwrap_or_default(),
             refuses_requests,
             observed,
+            agreed_founder,
             cluster: ClusterId(cluster).to_string(),
             level,
             directory,
