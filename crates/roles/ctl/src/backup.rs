@@ -125,6 +125,13 @@ async fn write(client: &Client, args: &Args, out: &mut impl Write) -> Result<Wri
         let usage = format!("{} is no regular file: write `-`, and redirect the output", file.display());
         return Err(Failure::Usage(usage));
     }
+    if has_private_key(file) {
+        let usage = format!(
+            "{} has a private key, which the backup would replace: write another file name",
+            file.display()
+        );
+        return Err(Failure::Usage(usage));
+    }
     let mut unfinished = unfinished(&folder.map_or(file.clone(), |folder| folder.join("vedette.backup")))?;
     let (written, begin) = copy(client, args, unfinished.as_file_mut(), file).await?;
     let suffix = if written.is_encrypted { ENCRYPTED } else { "" };
@@ -205,6 +212,12 @@ pub fn latest_backup(folder: &Path) -> io::Result<Option<PathBuf>> {
         }
     }
     Ok(latest.map(|(_, path)| path))
+}
+
+fn has_private_key(file: &Path) -> bool {
+    const MAX_KEY_BYTES: u64 = 4_096;
+    let is_small = fs::metadata(file).is_ok_and(|found| found.len() <= MAX_KEY_BYTES);
+    is_small && fs::read_to_string(file).is_ok_and(|text| text.contains("AGE-SECRET-KEY-"))
 }
 
 fn number_to_keep(text: &str) -> Result<u32, &'static str> {

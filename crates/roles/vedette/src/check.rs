@@ -67,6 +67,9 @@ fn examine(args: &Args) -> anyhow::Result<()> {
         role = Some(Role::Up);
     }
     if role == Some(Role::Up) {
+        if let Some(warning) = up::unused_secret(&settings) {
+            eprintln!("vedette: {warning}");
+        }
         problems.take(up::assume_started(&mut settings), ());
     }
     match settings.tls.internal_tls() {

@@ -179,7 +179,7 @@ fn report(founded: &Founded, seen: &Seen, undone: &str, data: &Path, now: u64) -
     } else {
         format!(
             "{undone}{}\n  \
-             1. Start {name} with `manager.data` = {data} and the `secret` of the lost cluster.\n  \
+             1. Start {name} with `manager.data` = {data} and the `secret` of the lost cluster (for `vedette up --data DIR`: its DIR/up.toml).\n  \
              2. Start {others}; they join. Empty data folders always work; docs/recovery.md says when the old ones do.\n  \
              3. Restart the dispatchers.\n",
             effects_outside(backup)

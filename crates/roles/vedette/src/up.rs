@@ -62,6 +62,10 @@ impl Args {
     /// Reads the settings, and lists the flags that replace some of them.
     fn load(&self) -> anyhow::Result<Settings> {
         let mut settings = config::load(self.config.as_ref(), &[])?;
+        if let Some(warning) = unused_secret(&settings) {
+            settings.warnings.push(warning.to_owned());
+        }
+        settings.listing.record("secret", json!(""), "up.toml in the data folder");
         if let Some(upstream) = &self.upstream {
             settings.dispatcher.upstream = Some(upstream.clone());
             settings.listing.record("dispatcher.upstream", json!(upstream), "--upstream");
@@ -245,6 +249,15 @@ fn assume_started_with(args: &Args, settings: &mut Settings) -> anyhow::Result<(
     *settings = member(settings, 0, &ports, Path::new(""));
     settings.auth.listen = Some(inner.auth);
     problems.end()
+}
+
+/// Returns a warning if the settings have a secret. An operator who saves only that secret gets a held cluster after a restore.
+pub fn unused_secret(settings: &Settings) -> Option<&'static str> {
+    let is_set =
+        !settings.secret.is_empty() || !settings.secrets.is_empty() || settings.secret_file.is_some();
+    is_set.then_some(
+        "`vedette up` does not use the secret of the settings, but the secret in up.toml of its data folder: save that file with your backups",
+    )
 }
 
 fn refuse_tls(settings: &Settings) -> anyhow::Result<()> {
@@ -513,6 +526,12 @@ mod tests {
         std::fs::write(folder.path().join("node"), "").unwrap();
 
         assert!(Folder::of(Some(folder.path())).is_err());
+    }
+
+    #[test]
+    fn a_secret_in_the_settings_gets_a_warning() {
+        assert!(unused_secret(&config::with(&["secret=abc"]).unwrap()).is_some());
+        assert!(unused_secret(&config::with(&[]).unwrap()).is_none());
     }
 
     #[test]

@@ -218,6 +218,10 @@ fn tokens_in(file: &Path) -> anyhow::Result<Vec<String>> {
             file.display()
         );
     }
+    // Notepad begins a file with a byte order mark.
+    if let Some(first) = tokens.first_mut() {
+        *first = first.replace('\u{feff}', "");
+    }
     // A placeholder can be guessed, so it grants no rights.
     tokens.retain(|token| !placeholder::is_whole(token));
     Ok(tokens)
