@@ -56,6 +56,8 @@ struct Shared {
     leaving: AtomicBool,
     /// A successor of this node's cluster has answered.
     replaced: AtomicBool,
+    /// A request of another node has arrived since the start.
+    reached: AtomicBool,
 }
 
 /// Identifies the sender; part of every message between nodes.
@@ -104,6 +106,7 @@ impl LocalNode {
             recheck: Notify::new(),
             leaving: AtomicBool::new(false),
             replaced: AtomicBool::new(false),
+            reached: AtomicBool::new(false),
         }));
         local.follow_topology();
         local
@@ -335,6 +338,14 @@ impl LocalNode {
 
     pub fn is_leaving(&self) -> bool {
         self.0.leaving.load(Ordering::Relaxed)
+    }
+
+    pub fn set_reached(&self) {
+        self.0.reached.store(true, Ordering::Relaxed);
+    }
+
+    pub fn was_reached(&self) -> bool {
+        self.0.reached.load(Ordering::Relaxed)
     }
 
     pub fn set_replaced(&self) {

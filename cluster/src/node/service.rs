@@ -94,6 +94,7 @@ impl Service {
         let serving = self.0.serving.get();
         let serving = serving.ok_or_else(|| Status::unavailable("this node does not take part yet"))?;
         self.admit(serving, &to, proven)?;
+        self.0.local.set_reached();
         let (group, queue) = serving
             .groups
             .with_queue(GroupId(to.group))

@@ -188,6 +188,13 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers, members: Members)
                 let silent = groups.iter().filter(|group| !group.is_led()).flat_map(RaftGroup::silent_voters);
                 let silent: BTreeSet<_> = silent.map(|node| peers.name_of(node)).collect();
                 let silent: Vec<_> = silent.into_iter().collect();
+                if topology.members.len() > 1 && !peers.local.was_reached() {
+                    warn!(
+                        address = peers.local.member().grpc,
+                        "No other manager has reached this manager since its start. If they run, check that this address leads to \
+                         `manager.grpc`"
+                    );
+                }
                 let sync = groups.iter().map(RaftGroup::sync_time).max().unwrap_or_default();
                 match silent.is_empty() {
                     true => warn!(

@@ -102,6 +102,9 @@ impl Elections {
         match self.leader_state.election_step(self.group.sync_time()) {
             _ if self.group.is_transferring() => retry,
             ElectionStep::Wait { until } => until,
+            // A node that has returned without its address can win an election and keep its lease, but receives no proposals.
+            // The other members ask each node for its clock at their start and every few seconds.
+            ElectionStep::Ask { .. } if !self.network.peers.local.was_reached() => retry,
             ElectionStep::Ask { round } => {
                 self.ask(round);
                 retry

@@ -1,6 +1,5 @@
 //! A node with a lost disk joins under its name with a new id.
 
-use bytes::Bytes;
 use cluster::NodeLimits;
 use placement::GroupId;
 use tonic::Code;
@@ -117,13 +116,6 @@ fn a_running_node_that_is_replaced_ends_with_the_reason() {
     let mut cluster = Cluster::start(1, patient());
     let lost = follower(&cluster);
     cluster.stop(lost);
-    // With the whole log it could win an election on a busy machine, and no proposal would reach that leader.
-    for id in [GROUP, GroupId::SYSTEM] {
-        let groups = others(lost).map(|at| cluster.group(at, id));
-        let end = groups.iter().map(|group| group.status().last_log).max().unwrap();
-        groups[0].propose(u64::MAX, Bytes::new()).unwrap();
-        until("longer logs at the others", || groups.iter().all(|group| group.status().applied > end));
-    }
     // It reaches the others, but they do not reach it.
     cluster.nodes[lost].hidden = Some(free_address());
     cluster.run(lost);

@@ -111,9 +111,17 @@ impl World {
                 self.outdated.insert(host);
             }
             Return::WithoutAddress => {
-                self.hosts[host].kill(self.now + SWAPS);
+                // The host starts first, so it would be the first candidate.
+                self.kill_all(self.now + MOMENT);
+                self.hosts[host].wakes_at = self.now;
                 self.network.remove_address(host);
                 self.swap_for(SWAPS + LONG)?;
+                if self.hosts[host]
+                    .serving(self.now)
+                    .is_some_and(|node| node.groups.iter().any(Group::is_leader))
+                {
+                    return Err(format!("host {host} leads a group, and no proposal reaches it"));
+                }
                 self.network.heal();
             }
             Return::WithWrongClock => {
