@@ -82,6 +82,10 @@ fn a_restored_manager_does_not_start_beside_a_majority_of_the_cluster_that_it_ca
 
     assert!(cluster.end_of(3).contains("a majority of that cluster runs"));
     until("a change", || cluster.ctl(&["publish", "alice@vedette.test", "busy"])["position"].is_string());
+
+    cluster.kill(2);
+    cluster.start_manager(3);
+    assert!(cluster.end_of(3).contains("this restore was refused before"));
 }
 
 /// Returns all files below a folder, with their content.
