@@ -87,10 +87,15 @@ pub enum StartRefusal {
     )]
     Replaced { ours: ClusterId, theirs: ClusterId },
     #[error(
-        "this node was restored from cluster {0}, but a majority of that cluster runs and may have newer data: stop its managers to \
-         replace it, or empty this data folder to join it"
+        "this node was restored from cluster {0}, but a majority of that cluster runs and may have newer data: empty this data \
+         folder to join it. To replace it, stop its managers, and remove the file `restore.refused` from this data folder"
     )]
     NotLost(ClusterId),
+    #[error(
+        "this restore was refused before, because its cluster ran and may have newer data: empty this data folder to join that \
+         cluster. To replace it, stop its managers, and restore again or remove the file `restore.refused` from this data folder"
+    )]
+    RefusedRestore,
     #[error(
         "this standby was promoted or restored, but the serving site of cluster {0} runs; it joins as a standby again"
     )]

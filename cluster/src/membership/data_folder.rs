@@ -131,6 +131,21 @@ pub const BACKUP_HEALTH: &str = "backup-health";
 /// Where a restore writes the new files while the data folder still has the earlier ones.
 pub const STAGING: &str = "restored.unfinished";
 
+/// Has the id of a restored cluster that has met the running cluster of its backup.
+const REFUSED_RESTORE: &str = "restore.refused";
+
+/// Keeps a restored cluster from beginning. A service manager repeats the start, and would replace the running cluster at its next outage.
+pub fn refuse_restore(data: &Path, restored: ClusterId) -> io::Result<()> {
+    let mark = data.join(REFUSED_RESTORE);
+    fs::write(&mark, restored.to_string())?;
+    File::open(mark)?.sync_all()?;
+    File::open(data)?.sync_all()
+}
+
+pub fn is_refused_restore(data: &Path, cluster: ClusterId) -> bool {
+    fs::read_to_string(data.join(REFUSED_RESTORE)).is_ok_and(|mark| ClusterId::parse(&mark) == Some(cluster))
+}
+
 /// Returns whether a restore has moved the earlier identity away, and has not put the new one in its place.
 pub fn has_interrupted_restore(data: &Path) -> bool {
     path(&data.join(STAGING)).exists() && !path(data).exists()
@@ -189,7 +204,7 @@ pub fn empty_folder(data: &Path) -> io::Result<()> {
     let aside = numbers(data)?.into_iter().map(|number| format!("{PREFIX}{number}"));
     for name in OURS
         .into_iter()
-        .chain([disk_space::RESERVE, HISTORY_FOLDER, BACKUP_HEALTH])
+        .chain([disk_space::RESERVE, HISTORY_FOLDER, BACKUP_HEALTH, REFUSED_RESTORE])
         .map(str::to_owned)
         .chain(aside)
     {

@@ -149,6 +149,16 @@ impl Startup {
                 Ok(Some(WaitReason::Bootstrap(cluster)))
             }
             RejoinAction::UseNewId(refusal) => self.use_new_id(refusal).await.map(Some),
+            RejoinAction::Refuse(refusal @ StartRefusal::NotLost(_)) => {
+                let path = self.config.data.clone();
+                let restored = own.cluster;
+                let mark = move || {
+                    data_folder::refuse_restore(&path, restored)
+                        .map_err(|error| StartError::Storage { path, error })
+                };
+                blocking(mark).await?;
+                Err(refusal.into())
+            }
             RejoinAction::Refuse(refusal) => Err(refusal.into()),
         }
     }
@@ -301,6 +311,9 @@ fn read_folder(config: &NodeConfig) -> Result<OpenedFolder, StartError> {
     let topology = copy::read(&config.data)?.ok_or_else(|| damaged("it is missing"))?;
     if topology.cluster != cluster {
         return Err(damaged("it belongs to another cluster").into());
+    }
+    if data_folder::is_refused_restore(&config.data, topology.cluster) {
+        return Err(StartRefusal::RefusedRestore.into());
     }
     let topology = topology.started_with(&config.secrets);
     Ok(OpenedFolder { identity, topology: Some(topology), was_reset: false })
