@@ -82,6 +82,9 @@ class Day:
         self.p102 = self.plug_in("102", VEDETTE, DOMAIN, transport)
         self.p103 = self.plug_in("103", SECOND_DISPATCHER, DOMAIN, transport)
         self.p104 = self.plug_in("104", PBX, DOMAIN, "udp")
+        if variant.has_control_link:
+            # A key that subscribes earlier is relayed, and would not test the link.
+            check("the link reports a phone at the PBX", lambda: "available" in self.cluster.ctl("sources", f"104@{DOMAIN}"))
         self.table = Table(partial(differences.explain, f"{name} {variant.summary}"))
         self.reception, self.direct = self.add_panels(DOMAIN, transport, USERS, product.slot, product.night, product.dnd)
         if product.has_tenants:
