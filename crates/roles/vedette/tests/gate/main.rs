@@ -71,6 +71,24 @@ fn no_reader_learns_or_changes_more_than_its_rights_allow_with_several_groups() 
     try_all_doors(&Office::start(groups).with_roles());
 }
 
+/// At level debug the log has the addresses of users and the reasons of refusals.
+#[test]
+fn the_support_archive_has_nothing_private_at_level_debug() {
+    let office = Office::start_with_log(1, "debug,h2=error,sled=warn");
+    let sink = office.record.sink(Owner, "");
+    let refused = phone::Request { from: OWNER.into(), ..doors::subscribe("unknown", OWNER, "", "") };
+    phone::Phone::connect(office.sip, Owner.account(), sink.clone()).begin(&refused, &sink);
+    for path in ["/v1/presence/marker-name@marker-location.test", "/v1/marker-name"] {
+        http::Request::new("GET", path, "").send(office.http);
+    }
+
+    office.read_support_archive();
+
+    let leaks = office.record.findings().leaks();
+    assert!(leaks.is_empty(), "{leaks:?}");
+    assert!(office.get("/v1/support").contains(" DEBUG web::refusals"));
+}
+
 fn try_all_doors(office: &Office) {
     office.store_rules();
     let visitors = USERS.iter().chain(PROGRAMS).map(|reader| Visitor::arrive(office, *reader)).collect();

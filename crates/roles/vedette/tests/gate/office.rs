@@ -46,14 +46,17 @@ pub struct Office {
 
 struct Process(Child);
 
-/// The default level of the roles, which includes that of `vedette up`, and debug lines for the support archive.
-const LOG_LEVEL: &str = "info,openraft=off,sled=warn,h2=error,\
-    presence_agent=debug,subscription_manager=debug,dispatcher=debug,web=debug,auth_adapter=debug,connectors=debug";
+/// The default level of the roles, which includes that of `vedette up`.
+const LOG_LEVEL: &str = "info,openraft=off,sled=warn,h2=error";
 /// The interval at which a state is read that has no event.
 const POLL: Duration = Duration::from_millis(50);
 
 impl Office {
     pub fn start(groups: u32) -> Office {
+        Office::start_with_log(groups, LOG_LEVEL)
+    }
+
+    pub fn start_with_log(groups: u32, level: &str) -> Office {
         let (folder, record) = (tempfile::tempdir().expect("a folder"), Record::default());
         let (sip, http, web) = (free_address(), free_address(), http::serve(record.clone()));
         let file = |name| folder.path().join(name);
@@ -62,10 +65,7 @@ impl Office {
         let mut command = server::vedette();
         command.args(["up", "--managers", "1", "--accounts", "accounts.toml", "--config", "vedette.toml"]);
         command.args(["--sip", &sip.to_string(), "--http", &http.to_string()]).current_dir(folder.path());
-        command
-            .env("TMPDIR", folder.path())
-            .env("XDG_RUNTIME_DIR", folder.path())
-            .env("VEDETTE_LOG", LOG_LEVEL);
+        command.env("TMPDIR", folder.path()).env("XDG_RUNTIME_DIR", folder.path()).env("VEDETTE_LOG", level);
         command.stdout(Stdio::piped()).stderr(File::create(file("log")).expect("room for a file"));
         let mut process = Process(command.spawn().expect("the binary starts"));
         let mut lines = BufReader::new(process.0.stdout.take().expect("stdout is piped")).lines();
@@ -278,26 +278,14 @@ let token = json!({ "name": format!("{reader:?}"), "role": role, "scope": scope,
     pub fn read_log(&self) {
         let log = std::fs::read(self.folder.path().join("log")).expect("the log exists");
         let sink = self.record.sink(Log, LOG);
-        let log = String::from_utf8_lossy(&log);
-        // Debug lines may be private. A line without a level continues the line before it.
-        let mut is_debug = false;
-        let mut shown = String::new();
-        for line in log.split_inclusive('\n') {
-            if let Some(level @ ("DEBUG" | "INFO" | "WARN" | "ERROR")) = line.split_whitespace().nth(1) {
-                is_debug = level == "DEBUG";
-            }
-            if !is_debug {
-                shown += line;
-            }
-        }
-        sink.add(shown.as_bytes());
-        sink.answered(shown.contains("refusals"), "");
+        sink.add(&log);
+        sink.answered(String::from_utf8_lossy(&log).contains("refusals"), "");
     }
 
     /// Searches the support archive. The operator passes it on, so it may have no more than the log, and no address of a user.
     pub fn read_support_archive(&self) {
         let archive = self.get("/v1/support");
-        assert!(archive.contains("refusals") && archive.contains(" DEBUG "), "the archive lacks the log");
+        assert!(archive.contains("::refusals"), "the archive lacks the log");
         // The settings and the help texts of metrics name statuses.
         self.record.sink(Log, doors::SUPPORT).add(without_words(&archive).as_bytes());
         for line in archive.split("\\n") {
