@@ -313,7 +313,7 @@ fn an_operator_manages_extensions_and_finds_out_who_sees_what() {
     site.browser.look_at("subscriptions");
 
     site.browser.follow("link", "Cluster");
-    site.browser.shows(&["The manager answers"]);
+    site.browser.shows(&["Phones are served", "fewer than three copies"]);
     site.browser.look_at("cluster");
 
     site.browser.follow("link", "Who sees what");
