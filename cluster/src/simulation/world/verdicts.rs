@@ -84,7 +84,12 @@ impl World {
     fn complaint(&self) -> Option<String> {
         let has_wrong_clock = self.hosts.iter().any(Host::has_wrong_clock);
         let mut faults = self.verdicts.samples.back()?.verdict.faults();
-        let fault = faults.find(|fault| fault.kind != FindingKind::ClockWrong || !has_wrong_clock)?;
+        let fault = faults.find(|fault| match fault.kind {
+            FindingKind::ClockWrong => !has_wrong_clock,
+            // A promotion makes that host a standby.
+            FindingKind::StandbySiteDown if fault.text.contains("wrong clock") => !has_wrong_clock,
+            _ => true,
+        })?;
         Some(format!("{:?}: {}", fault.kind, fault.text))
     }
 
