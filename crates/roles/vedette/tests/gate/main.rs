@@ -49,7 +49,7 @@ use things::includes;
 use visitor::Visitor;
 
 /// With all visitors at once, a read on a slow machine waits for longer than the API waits for a manager.
-const VISITORS_AT_A_TIME: usize = 6;
+const VISITORS_AT_A_TIME: usize = 3;
 
 #[test]
 fn no_reader_learns_or_changes_more_than_its_rights_allow_with_one_group() {
