@@ -1,15 +1,15 @@
 //! `vedette ctl support`: writes the reports of all processes to a ZIP file. Each process has removed what is private.
 
 use std::collections::BTreeSet;
-use std::fs::OpenOptions;
+use std::fs::{self, OpenOptions};
 use std::io::{self, Cursor, IsTerminal, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use http_api::json::{SupportArchive, SupportPart, SupportProcess};
 use http_api::routes;
 use jiff::Timestamp;
 use serde::Serialize;
+use tempfile::NamedTempFile;
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
@@ -61,8 +61,18 @@ pub async fn run(client: &Client, args: &Args, as_json: bool, out: &mut impl Wri
     answer(out, as_json, &written, summary)
 }
 
+/// Replaces the file only by a complete archive, with mode 0600. A link stays, and its target is replaced.
 fn save(file: &Path, bytes: &[u8]) -> io::Result<()> {
-    OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(file)?.write_all(bytes)
+    let is_pipe_or_device = file.exists() && !file.is_file();
+    if is_pipe_or_device {
+        return OpenOptions::new().write(true).open(file)?.write_all(bytes);
+    }
+    let file = fs::canonicalize(file).or_else(|_| std::path::absolute(file))?;
+    let mut unfinished = NamedTempFile::new_in(file.parent().unwrap_or(Path::new("/")))?;
+    unfinished.as_file_mut().write_all(bytes)?;
+    unfinished.as_file().sync_all()?;
+    unfinished.persist(file)?;
+    Ok(())
 }
 
 fn summary(written: &WrittenArchive) -> String {
@@ -117,6 +127,20 @@ mod tests {
     use http_api::json::SupportRole;
 
     use super::*;
+
+    #[test]
+    fn an_earlier_archive_is_replaced_and_never_cut() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("support.zip");
+        save(&file, b"earlier").unwrap();
+        let earlier = fs::File::open(&file).unwrap();
+
+        save(&file, b"new").unwrap();
+
+        assert_eq!(io::read_to_string(earlier).unwrap(), "earlier");
+        assert_eq!(fs::read_to_string(&file).unwrap(), "new");
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+    }
 
     #[test]
     fn each_process_has_a_folder_of_its_own_and_the_index_names_the_missing_parts() {
