@@ -25,6 +25,8 @@ pub enum DispatcherStartError {
     InUse(SocketAddr),
     #[error("cannot listen on {address}: {error}")]
     Io { address: SocketAddr, error: io::Error },
+    #[error("{cause}; set `{setting}` to a free port at an address of this machine")]
+    Unbound { setting: &'static str, cause: Box<DispatcherStartError> },
     #[error("{0} is bound to all addresses: set `advertise` to the address that others use")]
     NoAdvertise(SocketAddr),
     #[error("{0} is advertised by two listeners: give each its own address or port")]
@@ -39,6 +41,13 @@ pub enum DispatcherStartError {
         "the upstream has the address {0}: configure a listener for UDP and TCP with the same address family"
     )]
     UpstreamFamily(SocketAddr),
+}
+
+impl DispatcherStartError {
+    /// Adds the setting with the address that could not be bound.
+    pub(crate) fn of_setting(self, setting: &'static str) -> DispatcherStartError {
+        DispatcherStartError::Unbound { setting, cause: Box::new(self) }
+    }
 }
 
 /// Binds a public listener to one port for TCP and UDP. Port 0 selects one that is free for both.
