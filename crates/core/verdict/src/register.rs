@@ -8,6 +8,8 @@ use std::time::Duration;
 
 /// A process without contact for longer is down. Dispatchers and API servers make contact at least once a second.
 pub(crate) const MAX_SILENCE: Duration = Duration::from_secs(5);
+/// A virtual address is at no host while it moves. VRRP needs three missed advertisements for that, by default under 4 s.
+const MAX_ADDRESS_MOVE: Duration = Duration::from_secs(4);
 const FORGET_AFTER: Duration = Duration::from_secs(3_600);
 const MAX_PROCESSES: usize = 1_024;
 const MAX_ANNOUNCEMENT_BYTES: usize = 320;
@@ -55,6 +57,8 @@ struct Entry {
     last_seen: Duration,
     /// The first contact; `None` if this process is not new, or has replaced another process.
     new_since: Option<Duration>,
+    /// The absent listeners that the process had within `MAX_ADDRESS_MOVE`, each with the last contact at which it had the listener.
+    moving: BTreeMap<String, Duration>,
 }
 
 impl ProcessRegister {
@@ -67,7 +71,10 @@ impl ProcessRegister {
         let new_since = known.map_or(is_new.then_some(now), |known| known.new_since);
         let connected = known.filter(|known| known.silent_for(now) <= MAX_SILENCE);
         let connected_since = connected.map_or(now, |known| known.connected_since);
-        self.entries.insert(key, Entry { contact, connected_since, last_seen: now, new_since });
+        // The first contacts after a break may have waited in a queue, and then they report a loss of long ago.
+        let steady = connected.filter(|_| now > connected_since + MAX_SILENCE);
+        let moving = steady.map(|known| known.moving_listeners(&contact, now)).unwrap_or_default();
+        self.entries.insert(key, Entry { contact, connected_since, last_seen: now, new_since, moving });
         if self.entries.len() <= MAX_PROCESSES {
             return true;
         }
@@ -89,7 +96,7 @@ impl ProcessRegister {
         self.entries.retain(|_, entry| entry.silent_for(now) < FORGET_AFTER);
         self.mark_replaced(now);
         let sighting = |entry: &Entry| ProcessSighting {
-            contact: entry.contact.clone(),
+            contact: entry.reported_contact(now),
             silent_for: entry.silent_for(now),
             connected_for: entry.last_seen.saturating_sub(entry.connected_since),
         };
@@ -155,6 +162,28 @@ impl ProcessRole {
 }
 
 impl Entry {
+    /// Returns the value of `moving` after the next contact.
+    fn moving_listeners(&self, next: &ProcessContact, now: Duration) -> BTreeMap<String, Duration> {
+        let mut moving = self.moving.clone();
+        for lost in next.absent_listeners.iter().filter(|absent| self.contact.listeners.contains(absent)) {
+            moving.insert(lost.clone(), self.last_seen);
+        }
+        moving.retain(|listener, since| next.absent_listeners.contains(listener) && now < *since + MAX_ADDRESS_MOVE);
+        moving
+    }
+
+    /// Returns the last contact, in which a moving address still belongs to this process. So an ordinary move is no outage.
+    fn reported_contact(&self, now: Duration) -> ProcessContact {
+        let mut contact = self.contact.clone();
+        for (listener, since) in &self.moving {
+            if now < *since + MAX_ADDRESS_MOVE {
+                contact.absent_listeners.retain(|absent| absent != listener);
+                contact.listeners.push(listener.clone());
+            }
+        }
+        contact
+    }
+
     fn silent_for(&self, now: Duration) -> Duration {
         now.saturating_sub(self.last_seen)
     }
@@ -177,6 +206,23 @@ mod tests {
         assert_eq!(failed(&mut register, 11), ["b"]);
         assert_eq!(failed(&mut register, 12), ["b"]);
         assert_eq!(failed(&mut register, 4_000), [""; 0]);
+    }
+
+    #[test]
+    fn a_lost_address_is_absent_only_after_the_time_of_a_move() {
+        let mut register = ProcessRegister::default();
+        let holder = ProcessContact { listeners: vec!["192.0.2.1:5060".into()], ..contact("a") };
+        let former = ProcessContact { absent_listeners: holder.listeners.clone(), ..contact("a") };
+        for second in 0..=10 {
+            register.record(holder.clone(), Duration::from_secs(second));
+        }
+
+        for (second, reported) in [(11, &holder), (13, &holder), (14, &former)] {
+            let now = Duration::from_secs(second);
+            register.record(former.clone(), now);
+
+            assert_eq!(register.sightings(now)[0].contact, *reported, "at {second} s");
+        }
     }
 
     #[test]
