@@ -83,6 +83,11 @@ pub fn identity(folder: &Path) -> Result<Option<Identity>, FileError> {
     content.map(|content| read(&content).map_err(|reason| FileError::damaged(&path, reason))).transpose()
 }
 
+/// Returns whether the folder belongs to a drill. The start of the node reports an identity that cannot be read.
+pub fn holds_a_drill(folder: &Path) -> bool {
+    identity(folder).ok().flatten().and_then(|identity| identity.cluster).is_some_and(ClusterId::is_drill)
+}
+
 impl Identity {
     /// Writes the identity to the disk.
     pub fn save(&self, folder: &Path) -> Result<(), FileError> {

@@ -43,6 +43,8 @@ pub struct DispatcherConfig {
     pub domain_upstreams: Vec<(Vec<String>, UpstreamConfig)>,
     /// Whether requests wait at the start until a manager has listed the PBXs that are upstreams.
     pub awaits_pbxs: bool,
+    /// The cluster is known to be a drill, so no upstream is used even before a manager answers.
+    pub starts_held: bool,
     /// Opens TLS to these upstreams; `None` if no CA is trusted.
     pub added_upstream_tls: Option<Arc<tls::ExternalTls>>,
     /// The DNS servers for upstreams and peers; empty: those of the system.
@@ -183,6 +185,7 @@ impl DispatcherConfig {
             upstream: None,
             domain_upstreams: Vec::new(),
             awaits_pbxs: false,
+            starts_held: false,
             added_upstream_tls: None,
             name_servers: Vec::new(),
             pbx_tls: None,

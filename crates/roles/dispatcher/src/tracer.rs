@@ -33,6 +33,10 @@ impl Tracer {
         if sampling.is_off() || !is_recorded || cluster.level() < KNOWN_BY_KEY {
             return;
         }
+        // The collector in the settings of a drill belongs to production.
+        if placement::ClusterId(cluster.id()).is_drill() {
+            return;
+        }
         let keys = self.keys_of(cluster.id());
         let trace = keys.key(request, request.checked().ok().as_ref());
         if !sampling.takes(&trace) {

@@ -66,7 +66,8 @@ pub async fn follow(
             lists.by_manager.remove(&address);
             addresses = vec![address];
         } else if cluster.level() < UPSTREAMS_LEVEL {
-            listed.send_replace(Some(AddedDomains::default()));
+            let is_held = placement::ClusterId(cluster.id()).is_drill();
+            listed.send_replace(Some(AddedDomains { is_held, ..AddedDomains::default() }));
         }
         let id = cluster.id();
         let request = request();

@@ -29,6 +29,20 @@ async fn only_a_registration_goes_to_the_upstream_over_udp() {
 }
 
 #[tokio::test]
+async fn the_dispatcher_of_a_drill_uses_no_upstream_before_the_first_list() {
+    let mut manager = FakeManager::start().await;
+    let registrar = Phone::new().await;
+    let mut drill = before(&manager, &registrar.address().to_string());
+    drill.starts_held = true;
+    let server = Running::serving(drill).await;
+    let mut phone = Stream::connect(server.public).await;
+
+    phone.write(request(Method::Register, "TCP", phone.address(), "1")).await;
+
+    assert_eq!(manager.receive().await.method(), Method::Register);
+}
+
+#[tokio::test]
 async fn a_registration_goes_to_the_upstream_over_tcp() {
     let manager = FakeManager::start().await;
     let listener = TcpListener::bind(loopback()).await.unwrap();

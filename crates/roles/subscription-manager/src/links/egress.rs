@@ -5,6 +5,7 @@
 //! | connectors; subscriptions, control links and calls at PBXs; PBXs as upstreams | `Integrations` lists no entry as running |
 //! | checks of PBXs, imports from PBXs, calendars | refused with the reason |
 //! | upstreams in the settings of dispatchers | dispatchers get the hold with the list of PBXs, and drop these upstreams |
+//! | traces | a drill samples no request |
 //! | peers | get no servers |
 //! | NOTIFYs, kept messages and other SIP requests | go only to a dispatcher that has connected to this manager |
 //!

@@ -76,6 +76,8 @@ fn try_drill(folder: &Path) {
     until("the refusal", || {
         ctl(&drill, &["hold", "release"]).is_err_and(|error| error.contains("never released"))
     });
+    pbx.set_nonblocking(true).unwrap();
+    assert!(pbx.recv(&mut [0; 16]).is_err(), "the upstream got a request");
     assert!(webhook.accept().is_err());
 }
 
