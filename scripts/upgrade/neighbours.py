@@ -30,6 +30,7 @@ class Phone:
         self.transactions = sip.Transactions()
         self.publication = sip.Dialog(self.uri, self.uri)
         self.entity_tag: str | None = None
+        self.list_call_id = ""
         self.last_notify = -1
 
     async def connect(self, dispatcher: Address) -> None:
@@ -47,7 +48,11 @@ class Phone:
             "Accept: application/pidf+xml, application/rlmi+xml, multipart/related",
             f"Contact: <sip:{self.user}@{self.socket.me}>",
         ]
-        await self.request("SUBSCRIBE", sip.Dialog(self.uri, f"sip:{address}"), lines)
+        dialog = sip.Dialog(self.uri, f"sip:{address}")
+        self.list_call_id = dialog.call_id
+        self.last_notify = -1
+        response = await self.request("SUBSCRIBE", dialog, lines)
+        expect(response.value("Require") == "eventlist", f"{address} is not served as a list")
 
     async def request(self, method: str, dialog: sip.Dialog, lines: list[str], body: str = "") -> Any:
         response = await self.transactions.ask(self.socket, method, dialog.target, [*dialog.lines(method), "Expires: 3600", *lines], body)
@@ -60,7 +65,7 @@ class Phone:
             self.transactions.answered(message)
             return
         self.socket.send(message.answer())
-        if message.cseq() > self.last_notify:
+        if message.value("Call-ID") == self.list_call_id and message.cseq() > self.last_notify:
             self.last_notify = message.cseq()
             self.notes.read(message.body)
 

@@ -99,7 +99,8 @@ class Rehearsal:
             address = f"keys-{phone.user}@{DOMAIN}"
             await self.put("http-2", f"/v1/lists/{address}", {"entries": [f"all@{DOMAIN}"]})
             await phone.connect(("127.0.0.1", self.cluster.port("dispatcher", "sip")))
-            await phone.subscribe_to_list(address)
+            # A manager of 0.3.0 that has not applied the list yet serves its address as a user, until the refresh.
+            await eventually(phone.subscribe_to_list, address)
 
     @contextlib.asynccontextmanager
     async def publishing(self) -> AsyncIterator[None]:

@@ -168,7 +168,9 @@ impl Entry {
         for lost in next.absent_listeners.iter().filter(|absent| self.contact.listeners.contains(absent)) {
             moving.insert(lost.clone(), self.last_seen);
         }
-        moving.retain(|listener, since| next.absent_listeners.contains(listener) && now < *since + MAX_ADDRESS_MOVE);
+        moving.retain(|listener, since| {
+            next.absent_listeners.contains(listener) && now < *since + MAX_ADDRESS_MOVE
+        });
         moving
     }
 

@@ -55,7 +55,9 @@ pub struct AuthAdapter {
 /// Why the role does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum AdapterStartError {
-    #[error("cannot listen for authorisation requests (gRPC) on {address}: {error}; set `auth.listen` to a free port at an address of this machine")]
+    #[error(
+        "cannot listen for authorisation requests (gRPC) on {address}: {error}; set `auth.listen` to a free port at an address of this machine"
+    )]
     Bind { address: SocketAddr, error: std::io::Error },
     #[error(transparent)]
     Accounts(#[from] LoadError),

@@ -68,14 +68,18 @@ impl Dispatcher {
             let address = listener.endpoint.bind;
             let (socket, port) = match listener.protocol {
                 ListenerProtocol::UdpAndTcp => {
-                    let (tcp, udp) = transport::pair(address, &config.limits).map_err(|error| error.of_setting("dispatcher.listen"))?;
-(tcp, Some(udp))
+                    let (tcp, udp) = transport::pair(address, &config.limits)
+                        .map_err(|error| error.of_setting("dispatcher.listen"))?;
+                    (tcp, Some(udp))
                 }
                 secure if secure.over_tls() && config.phone_tls.is_none() => {
                     return Err(DispatcherStartError::NoCertificate(address));
                 }
-                _ => {let tcp = transport::listener(address).map_err(|error| error.of_setting("dispatcher.listeners"))?;
-(tcp, None)}
+                _ => {
+                    let tcp = transport::listener(address)
+                        .map_err(|error| error.of_setting("dispatcher.listeners"))?;
+                    (tcp, None)
+                }
             };
             let bound = bound(&socket, &listener.endpoint)?;
             listeners.push(bound);
@@ -87,7 +91,8 @@ impl Dispatcher {
             phone_listeners.push(PhoneListener { listener: socket, position });
             ports.push(port);
         }
-        let inner = transport::listener(config.inner.bind).map_err(|error| error.of_setting("dispatcher.inner"))?;
+        let inner =
+            transport::listener(config.inner.bind).map_err(|error| error.of_setting("dispatcher.inner"))?;
         let inner_address = bound(&inner, &config.inner)?;
         let inner_name = known_as(&config.inner, inner_address);
         let local = LocalAddresses::new(inner_name, &advertised, &config.domains);

@@ -158,7 +158,8 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let (managers, edge) = (CancellationToken::new(), CancellationToken::new());
     let (mut tasks, auth) = (JoinSet::new(), CancellationToken::new());
     let mut config = settings.connect_dispatcher().await?;
-    config.starts_held = (1..=args.managers).any(|number| cluster::holds_a_drill(&folder.path().join(format!("manager-{number}"))));
+    config.starts_held = (1..=args.managers)
+        .any(|number| cluster::holds_a_drill(&folder.path().join(format!("manager-{number}"))));
     warn_of_own_upstreams(&settings, &config.listeners);
     let dispatcher = process.bind_dispatcher(config).await?;
     let ready = shutdown::ready_until(&shutdown, roles::cluster_ready(&dispatcher));

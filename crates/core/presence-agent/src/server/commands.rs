@@ -12,13 +12,14 @@ use crate::context::pending::Waiting;
 use crate::context::{Context, MetricEvent, TraceStep};
 use crate::features::calls::{decision, dial, feature_keys, with_call_times};
 use crate::features::name_migration;
+use crate::requests::common::presentity;
 use crate::requests::intent::{ClientRequest, Intent};
 use crate::requests::publish::PublishRequest;
 use crate::requests::register::RegisterAction;
 use crate::requests::responses::{self, Refusal};
-use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};
+use crate::requests::subscribe::{SubscribeKind, SubscribeRequest, supports_lists};
 use crate::server::{Server, bindings};
-use crate::shard::{Capability, CommandRefusal, Outcome};
+use crate::shard::{Capability, CommandRefusal, Outcome, SubscriptionId, WatcherStatus};
 
 impl Server<'_> {
     /// Proposes the command of the request. Reads are proposed too, so that the response is never older than an
@@ -171,6 +172,7 @@ impl Server<'_> {
                 if subscribe.kind == SubscribeKind::Initial && subscribe.is_pending() {
                     cx.outbox.count(MetricEvent::Pending);
                 }
+                self.end_if_list_was_missed(cx, id, &client, &subscribe);
                 self.responder.answer_subscribe(cx, client, &subscribe, lifetime.0);
             }
             (Intent::Subscribe(subscribe), Outcome::Done) if subscribe.kind == SubscribeKind::Fetch => {
@@ -207,6 +209,40 @@ impl Server<'_> {
                 self.responder.answer_register(cx, client, &register, cx.shard.stamp())
             }
             (_, _) => self.responder.refuse(cx, client, &Refusal::Unavailable),
+        }
+    }
+
+    /// Ends a new subscription to an address that has become a list since the request was parsed. A replica that is behind the
+    /// leader lacks a list whose write is already acknowledged, and the phone would show no entry until its refresh. A subscription
+    /// never changes into a list (RFC 4662 section 4.5), so the phone is asked to subscribe again (RFC 6665 section 4.1.3).
+    fn end_if_list_was_missed(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: SubscriptionId,
+        client: &ClientRequest,
+        subscribe: &SubscribeRequest,
+    ) {
+        if subscribe.kind != SubscribeKind::Initial || subscribe.is_list() || !supports_lists(&client.request)
+        {
+            return;
+        }
+        let sender = client.sender.as_ref().map_or("", PresentityKey::as_str);
+        // A request to an alias does not get the list at the main address, so the phone would subscribe again without end.
+        let is_missed = self.notifier.lists().is_list(cx.env, subscribe.presentity.as_str(), sender)
+            && presentity(client.request.request_uri(), cx.env)
+                .is_ok_and(|named| named == subscribe.presentity);
+        if is_missed
+            && cx.shard.level().has(Capability::AddressOwners)
+            && let Some(subscription) = cx.shard.subscription(id).filter(|stored| !stored.dialog.is_list())
+        {
+            let cause = "the address has become a list";
+            self.notifier.propose_subscription_state(
+                cx,
+                id,
+                subscription.epoch,
+                WatcherStatus::Deactivated,
+                cause,
+            );
         }
     }
 }

@@ -300,7 +300,10 @@ async fn a_bind_error_names_the_address_in_use() {
 
     let error = Dispatcher::bind(config).await.err().unwrap();
 
-    assert_eq!(error.to_string(), format!("{address} is in use; set `dispatcher.listen` to a free port at an address of this machine"));
+    assert_eq!(
+        error.to_string(),
+        format!("{address} is in use; set `dispatcher.listen` to a free port at an address of this machine")
+    );
 }
 
 #[tokio::test]

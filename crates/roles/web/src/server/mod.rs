@@ -52,7 +52,9 @@ pub struct HttpServer {
 
 /// The port cannot be opened.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot listen for HTTP on {address}: {reason}; set `http.listen` to a free port at an address of this machine")]
+#[error(
+    "cannot listen for HTTP on {address}: {reason}; set `http.listen` to a free port at an address of this machine"
+)]
 pub struct BindError {
     pub address: SocketAddr,
     reason: String,

@@ -57,8 +57,11 @@ async fn a_port_in_use_is_refused_by_name() {
     let line = refused.err().expect("the port is taken").to_string();
     assert_eq!(
         line,
-        format!("cannot listen for HTTP on {}: the port is in use by another process; \
-             set `http.listen` to a free port at an address of this machine", api.address)
+        format!(
+            "cannot listen for HTTP on {}: the port is in use by another process; \
+             set `http.listen` to a free port at an address of this machine",
+            api.address
+        )
     );
     let short = vec![token("s3cret", Rights::Everything)];
     let short = Web::bind(ApiConfig { tokens: short, ..config(&["127.0.0.1:1"]) }).await;

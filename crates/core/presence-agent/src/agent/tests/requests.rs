@@ -1,7 +1,12 @@
+use facts::Fact;
+use proto::v1;
+use proto::v1::command::Kind;
 use sip::{FlowToken, Message, MessageLimits, Secret, Transport};
 
 use crate::agent::testing::{Manager, config, now};
 use crate::config::AgentConfig;
+use crate::context::pending::Waiting;
+use crate::shard::Ended;
 use crate::values::LinkId;
 
 const OLD: &str = "the old secret";
@@ -16,6 +21,27 @@ fn recorded(secret: &str) -> String {
 
 fn manager(secret: Secret, level: u32, incarnation: u64, state: Option<&Manager>) -> Manager {
     Manager::start(AgentConfig { secret, level, incarnation, ..config(true) }, state)
+}
+
+#[test]
+fn a_phone_is_asked_to_subscribe_again_if_the_replica_had_not_applied_its_list() {
+    let mut manager = Manager::start(config(true), None);
+    let list = v1::SetDocument {
+        presentity: "keys@lab.test".into(),
+        name: Fact::List.name().into(),
+        document: "alice@lab.test".into(),
+        ..v1::SetDocument::default()
+    };
+    // The list precedes the subscription in the log, and is applied after the first request is parsed.
+    manager.agent.outbox.propose(Waiting::Nothing, Kind::SetDocument(list));
+
+    for (required, ended) in [("", Some(Ended::Deactivated)), ("eventlist", None)] {
+        assert_eq!(manager.request("SUBSCRIBE sip:keys@lab.test", "Supported: eventlist\r\n", ""), 200);
+
+        let (_, tag) = manager.header("To").split_once("tag=").unwrap();
+        assert_eq!(manager.header("Require"), required);
+        assert_eq!(manager.agent.shard.subscription_of(tag).unwrap().ended, ended);
+    }
 }
 
 #[test]
