@@ -66,6 +66,8 @@ pub enum WaitReason {
     OtherSecret(SecretConflict),
     /// An operator removed the member with this name.
     NameRemoved(String),
+    /// The standby with this name was being promoted, and does not answer.
+    Promotion(String),
 }
 
 /// Why a node must not start or continue. Most of these need an operator.
@@ -289,6 +291,11 @@ impl fmt::Display for WaitReason {
             WaitReason::OtherSecret(conflict) => {
                 write!(f, "waiting for members with the same secret: {conflict}")
             }
+            WaitReason::Promotion(name) => write!(
+                f,
+                "waiting for {name}, which was being promoted and may have founded a cluster that replaces this one: start it. \
+                 If its data is lost, start it with an empty data folder, or restart the other standbys"
+            ),
             WaitReason::NameRemoved(name) => write!(
                 f,
                 "{name} was removed from the cluster: it joins again after `vedette ctl member add {name}`"

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use placement::topology::Member;
@@ -20,6 +21,8 @@ use crate::secrets::{Keys, Nonce, PROOF};
 
 /// Nonces that are kept; beyond this number those of non-members are dropped.
 const NONCES: usize = 256;
+/// Each member asks this node for its clock every 3 s, and may wait another 1.5 s for a silent member.
+const REACHABLE_FOR: Duration = Duration::from_secs(5);
 
 /// Clones share their state.
 #[derive(Clone)]
@@ -56,8 +59,10 @@ struct Shared {
     leaving: AtomicBool,
     /// A successor of this node's cluster has answered.
     replaced: AtomicBool,
-    /// A request of another node has arrived since the start.
-    reached: AtomicBool,
+    /// When the last request of another node arrived.
+    reached_at: Mutex<Option<Instant>>,
+    /// See [`NodeInfo::agreed_founder`].
+    agreed_founder: Mutex<Option<NodeId>>,
 }
 
 /// Identifies the sender; part of every message between nodes.
@@ -106,7 +111,8 @@ impl LocalNode {
             recheck: Notify::new(),
             leaving: AtomicBool::new(false),
             replaced: AtomicBool::new(false),
-            reached: AtomicBool::new(false),
+            reached_at: Mutex::default(),
+            agreed_founder: Mutex::default(),
         }));
         local.follow_topology();
         local
@@ -145,6 +151,7 @@ impl LocalNode {
             set_aside,
             topology,
             moved: moved.into_iter().collect(),
+            agreed_founder: *self.0.agreed_founder.lock(),
         }
     }
 
@@ -341,11 +348,20 @@ impl LocalNode {
     }
 
     pub fn set_reached(&self) {
-        self.0.reached.store(true, Ordering::Relaxed);
+        *self.0.reached_at.lock() = Some(Instant::now());
     }
 
     pub fn was_reached(&self) -> bool {
-        self.0.reached.load(Ordering::Relaxed)
+        self.0.reached_at.lock().is_some()
+    }
+
+    /// Returns whether a request of another node has arrived in the last seconds.
+    pub fn is_reachable(&self) -> bool {
+        self.0.reached_at.lock().is_some_and(|at| at.elapsed() < REACHABLE_FOR)
+    }
+
+    pub fn set_agreed_founder(&self, founder: Option<NodeId>) {
+        *self.0.agreed_founder.lock() = founder;
     }
 
     pub fn set_replaced(&self) {

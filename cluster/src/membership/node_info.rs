@@ -32,6 +32,8 @@ pub struct NodeInfo {
     pub topology: Option<Topology>,
     /// Members that reported a newer address to it than its topology has.
     pub moved: Vec<(NodeId, Member)>,
+    /// The founder of a promotion that it has agreed to since it last had leaders.
+    pub agreed_founder: Option<NodeId>,
 }
 
 /// The answer, or the failure, of one node that was asked who it is.
@@ -124,6 +126,7 @@ pub fn introduce(info: NodeInfo, nonce: &Nonce) -> v1::Introduction {
         site: info.site,
         heard: info.moved.iter().map(|(node, member)| wire::member(*node, member)).collect(),
         nonce: Bytes::copy_from_slice(nonce),
+        agreed_founder: info.agreed_founder.map(|founder| founder.0),
         wall_ms: Some(machine::wall()),
     }
 }
@@ -148,5 +151,6 @@ pub fn read(info: v1::Introduction) -> Result<NodeInfo, wire::BadRecord> {
         advertise: info.advertise,
         site: info.site,
         moved: info.heard.into_iter().take(MAX_MEMBERS).map(wire::read_member).collect(),
+        agreed_founder: info.agreed_founder.map(NodeId),
     })
 }

@@ -107,11 +107,25 @@ pub fn wait_for_standbys(
     answers: &[Answer],
     waited: Duration,
 ) -> Option<WaitReason> {
+    if own.standby.contains(&me.id) {
+        return None;
+    }
+    // This wait has no limit: the founder's return would discard all changes that this site accepts until then.
+    if let Some(founder) = silent_founder(me, own, answers) {
+        return Some(WaitReason::Promotion(founder));
+    }
     let standbys = own.standby.iter().map(|node| own.name_of(*node));
     let silent = standbys.filter(|name| info_of(answers, name).is_none());
     let silent: Vec<_> = silent.filter_map(|name| missing(answers, &name)).collect();
-    (waited < STANDBY_WAIT && !own.standby.contains(&me.id) && !silent.is_empty())
+    (waited < STANDBY_WAIT && !silent.is_empty())
         .then_some(WaitReason::NoAnswer(silent))
+}
+
+/// Returns the name of a member that does not answer, and to whose promotion another member has agreed.
+fn silent_founder(me: &NodeInfo, own: &Topology, answers: &[Answer]) -> Option<String> {
+    let founders = answers.iter().filter_map(|answer| answer.expected()?.agreed_founder);
+    let members = founders.filter(|founder| *founder != me.id && own.members.contains_key(founder));
+    members.map(|founder| own.name_of(founder)).find(|name| info_of(answers, name).is_none())
 }
 
 /// Decides between a restored cluster and the one that it came from, if this node and an answer belong to such a pair.
@@ -262,6 +276,21 @@ mod tests {
         assert!(waits(no_answer("c"), 5));
         assert!(!waits(no_answer("c"), 6));
         assert!(!waits(answer_of(&with(&node("c", 9), &topology)), 0));
+    }
+
+    #[test]
+    fn a_voter_waits_for_the_founder_of_an_agreed_promotion_until_it_answers() {
+        let mut topology = bootstrapped(&initial(1, &[&node("a", 7), &node("b", 3), &node("c", 9)]));
+        topology.standby.extend([NodeId(3), NodeId(9)]);
+        let reason = |agreed_founder, of_founder| {
+            let standby = NodeInfo { agreed_founder, ..with(&node("b", 3), &topology) };
+            let answers = [answer_of(&standby), of_founder];
+            wait_for_standbys(&node("a", 7), &topology, &answers, Duration::MAX)
+        };
+
+        assert_eq!(reason(Some(NodeId(9)), no_answer("c")), Some(WaitReason::Promotion("c".into())));
+        assert_eq!(reason(Some(NodeId(9)), answer_of(&node("c", 10))), None, "its disk is empty");
+        assert_eq!(reason(None, no_answer("c")), None);
     }
 
     #[test]

@@ -30,6 +30,20 @@ fn a_node_that_reaches_the_others_but_not_the_leader_does_not_depose_it() {
 }
 
 #[test]
+fn a_leader_that_becomes_unreachable_is_replaced() {
+    let mut cluster = Cluster::prepare_wired(1, patient());
+    cluster.settle = cluster::RaftTimings::default().lease + Duration::from_millis(250);
+    cluster.be_born();
+    let leader = cluster.leader(GROUP);
+    let others = [(leader + 1) % 3, (leader + 2) % 3];
+
+    cluster.relays().make_unreachable(leader);
+
+    until_at_last("another leader", || others.iter().any(|at| cluster.group(*at, GROUP).is_leader()));
+    cluster.commit(others[0], GROUP, 0..1);
+}
+
+#[test]
 fn a_killed_leader_is_replaced() {
     let mut cluster = Cluster::start(1, patient());
 

@@ -130,12 +130,17 @@ impl Cluster {
         }
     }
 
-    /// Prepares three nodes with relays between them.
     pub fn start_wired(groups: u32, limits: NodeLimits) -> Cluster {
+        let mut cluster = Cluster::prepare_wired(groups, limits);
+        cluster.be_born();
+        cluster
+    }
+
+    /// Prepares three nodes with relays between them.
+    pub fn prepare_wired(groups: u32, limits: NodeLimits) -> Cluster {
         let mut cluster = Cluster::prepare(groups, limits);
         let places: Vec<_> = cluster.nodes.iter().map(|place| place.address).collect();
         cluster.relays = Some(Relays::between(&places));
-        cluster.be_born();
         cluster
     }
 

@@ -61,6 +61,15 @@ impl Relays {
         self.set(one, other, true);
     }
 
+    /// Cuts the connections that other nodes open to this node. Its own connections stay.
+    pub fn make_unreachable(&self, node: usize) {
+        for ((_, to), relay) in &self.relays {
+            if *to == node {
+                relay.cut.send_replace(true);
+            }
+        }
+    }
+
     pub fn mend(&self, one: usize, other: usize) {
         self.set(one, other, false);
     }

@@ -249,6 +249,7 @@ pub fn node(name: &str, id: u64) -> NodeInfo {
         supports: 1,
         secrets: Vec::new(),
         set_aside: false,
+        agreed_founder: None,
         topology: None,
         moved: Vec::new(),
         site: String::new(),
