@@ -71,6 +71,10 @@ class Hosts:
             if other != host and other not in but:
                 self.cut(host, other)
 
+    def close_port(self, host: int, port: int) -> None:
+        """Drops the packets to a TCP port. The host's own connections stay."""
+        self._in(host, f"nft add rule inet faults input tcp dport {port} drop")
+
     def lose(self, percent):
         """Makes every host lose this percentage of the packets that it receives."""
         for host in self.hosts:

@@ -34,6 +34,8 @@ GROUPS = 3
 # Several verdicts must name the part, and each may wait for a manager that does not answer.
 FAULT_SECONDS = NAMED_SECONDS + 5
 SERVED_SECONDS = 20
+# An unreachable leader transfers one group at a time.
+TRANSFER_SECONDS = 60
 PERSON = f"clerk@{DOMAIN}"
 
 
@@ -110,6 +112,17 @@ def address(run: Run) -> None:
             run.hosts.move_address(VIRTUAL, other)
         run.recover(f"dispatcher {failing} returns without the address", failing)
         run.phones.add_watchers()
+    run.fail_leader()
+
+
+def unreachable(run: Run) -> None:
+    """a firewall closes the gRPC port of each manager in turn; then the leader fails"""
+    for host in MANAGERS:
+        with run.failure(f"m{host} becomes unreachable", host):
+            run.hosts.close_port(host, 7200)
+            run.phones.await_service(TRANSFER_SECONDS)
+        run.hosts.heal()
+        run.recover(f"m{host} is reachable")
     run.fail_leader()
 
 
@@ -244,6 +257,7 @@ def survives_a_manager(cluster: Cluster) -> bool:
 # With the seconds of the office day, which must outlast the faults.
 SCENARIOS: dict[str, tuple[Callable[[Run], None], int]] = {
     "address": (address, 110),
+    "unreachable": (unreachable, 170),
     "disk": (disk, 130),
     "one-clock": (one_clock, 170),
     "all-clocks": (all_clocks, 130),

@@ -117,8 +117,7 @@ pub fn wait_for_standbys(
     let standbys = own.standby.iter().map(|node| own.name_of(*node));
     let silent = standbys.filter(|name| info_of(answers, name).is_none());
     let silent: Vec<_> = silent.filter_map(|name| missing(answers, &name)).collect();
-    (waited < STANDBY_WAIT && !silent.is_empty())
-        .then_some(WaitReason::NoAnswer(silent))
+    (waited < STANDBY_WAIT && !silent.is_empty()).then_some(WaitReason::NoAnswer(silent))
 }
 
 /// Returns the name of a member that does not answer, and to whose promotion another member has agreed.

@@ -268,7 +268,9 @@ impl Startup {
             if new {
                 match waiting {
                     WaitReason::DataSetAside(_) => error!(reason = text, "No cluster is founded"),
-                    WaitReason::OtherSecret(_) | WaitReason::Promotion(_) => error!(reason = text, "Not taking part yet"),
+                    WaitReason::OtherSecret(_) | WaitReason::Promotion(_) => {
+                        error!(reason = text, "Not taking part yet")
+                    }
                     _ => info!(reason = text, "Not taking part yet"),
                 }
                 *shown = text;
