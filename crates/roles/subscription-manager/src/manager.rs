@@ -67,8 +67,10 @@ const BACKLOG: u32 = 1_024;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ManagerStartError {
-    #[error("cannot listen on {address}: {error}")]
-    Listen { address: SocketAddr, error: std::io::Error },
+    #[error(
+        "cannot listen on {address}: {error}; set `{setting}` to a free port at an address of this machine"
+    )]
+    Listen { setting: &'static str, address: SocketAddr, error: std::io::Error },
     #[error(transparent)]
     Start(#[from] cluster::StartError),
     #[error("{0:#}")]
@@ -77,9 +79,9 @@ pub enum ManagerStartError {
 
 impl Manager {
     pub async fn bind(config: ManagerConfig) -> Result<Manager, ManagerStartError> {
-        let listen = |address| move |error| ManagerStartError::Listen { address, error };
-        let sip = bind(config.sip).map_err(listen(config.sip))?;
-        let grpc = TcpListener::bind(config.grpc).await.map_err(listen(config.grpc))?;
+        let listen = |setting, address| move |error| ManagerStartError::Listen { setting, address, error };
+        let sip = bind(config.sip).map_err(listen("manager.sip", config.sip))?;
+        let grpc = TcpListener::bind(config.grpc).await.map_err(listen("manager.grpc", config.grpc))?;
         let auth = match &config.auth {
             Auth::Open => {
                 warn!("auth = \"open\": NO AUTHENTICATION, everything is allowed to everyone");

@@ -56,7 +56,7 @@ impl Servers {
             kinds: BTreeMap::new(),
             is_held: false,
         };
-        servers.apply_config();
+        servers.set_held(receiver.config.starts_held);
         for (position, destination) in receiver.config.peer_servers.iter().enumerate() {
             servers.start(follow_peer(position, destination.clone(), servers.dns.clone(), receiver.clone()));
         }
@@ -74,11 +74,7 @@ impl Servers {
                 Ok(()) = listed.changed() => {
                     let added = listed.borrow_and_update().clone().unwrap_or_default();
                     if self.is_held != added.is_held {
-                        self.is_held = added.is_held;
-                        if let Some(hep) = &self.receiver.hep {
-                            hep.set_held(added.is_held);
-                        }
-                        self.apply_config();
+                        self.set_held(added.is_held);
                     }
                     self.apply(&added);
                     waiting.cancel();
@@ -88,6 +84,14 @@ impl Servers {
                 else => return,
             }
         }
+    }
+
+    fn set_held(&mut self, is_held: bool) {
+        self.is_held = is_held;
+        if let Some(hep) = &self.receiver.hep {
+            hep.set_held(is_held);
+        }
+        self.apply_config();
     }
 
     /// Changes settings and upstreams under one lock, so that no request finds a new upstream without its link.

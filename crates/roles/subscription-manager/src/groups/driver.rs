@@ -142,7 +142,10 @@ impl Driver {
         let clock = Clock::start();
         let id = group.id();
         let mut agent = Agent::new(agent, clock.now(&group, 0));
-        agent.trace(config.traces.sampling());
+        // The collector in the settings of a drill belongs to production.
+        if !topology.borrow().cluster.is_drill() {
+            agent.trace(config.traces.sampling());
+        }
         let own = demux.driver(id)?;
         let mut routes = demux.routes();
         let inputs = own.take_queue()?;
