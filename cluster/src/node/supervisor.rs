@@ -188,10 +188,10 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers, members: Members)
                 let silent = groups.iter().filter(|group| !group.is_led()).flat_map(RaftGroup::silent_voters);
                 let silent: BTreeSet<_> = silent.map(|node| peers.name_of(node)).collect();
                 let silent: Vec<_> = silent.into_iter().collect();
-                if topology.members.len() > 1 && !peers.local.was_reached() {
+                if topology.members.len() > 1 && !peers.local.is_reachable() {
                     warn!(
                         address = peers.local.member().grpc,
-                        "No other manager has reached this manager since its start. If they run, check that this address leads to \
+                        "No other manager has reached this manager lately. If they run, check that this address leads to \
                          `manager.grpc`"
                     );
                 }
@@ -215,6 +215,12 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers, members: Members)
         }
         if majority.is_lost {
             peers.local.request_recheck();
+            // The report outlasts the agreement, because the founder may return with its new cluster at any time.
+            if let Some(founder) = members.agreed_founder() {
+                peers.local.set_agreed_founder(Some(founder));
+            }
+        } else {
+            peers.local.set_agreed_founder(None);
         }
     }
 }

@@ -85,7 +85,7 @@ impl Elections {
             let wake = self.step().await.min(self.watch_lease());
             tokio::select! {
                 changed = self.watch.changed() => if changed.is_err() { return },
-                Some((round, voter)) = self.agreed.recv() => if self.leader_state.pre_vote_granted(round, voter) {
+                Some((round, voter)) = self.agreed.recv() => if self.count_pre_vote(round, voter) {
                     self.elect().await;
                 },
                 _ = beat.tick(), if leading => self.group.send_heartbeat().await,
@@ -147,6 +147,12 @@ impl Elections {
                 let _ = sender.try_send((round, voter));
             });
         }
+    }
+
+    /// Returns whether this node starts an election. An unreachable node would lead without receiving proposals. It still asks for
+    /// pre-votes, because after a partition these requests show the other voters that they are reachable.
+    fn count_pre_vote(&self, round: u64, voter: NodeId) -> bool {
+        self.network.peers.local.is_reachable() && self.leader_state.pre_vote_granted(round, voter)
     }
 
     async fn elect(&self) {

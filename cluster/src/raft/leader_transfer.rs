@@ -21,6 +21,7 @@ use tokio::time::Instant;
 use tracing::info;
 
 use super::group::RaftGroup;
+use crate::clocks::TWO_CLOCKS_LEVEL;
 use crate::leadership::election_timer::SYNCS;
 use crate::leadership::leader_balancer::{GroupHealth, LeaderBalancer};
 use crate::leadership::transfer_order::{TransferOrder, preferred_leader};
@@ -97,7 +98,10 @@ impl RaftGroup {
             && self.leader_state().lease_until(u64::MAX).is_some();
         let mut live = self.live_voters();
         let is_well = leads && live.iter().all(|voter| members.has_caught_up(*voter));
-        live.insert(self.0.network.header.node);
+        // An unreachable leader keeps its lease, but receives no proposals. Below this level an idle member may send no requests.
+        if self.0.network.peers.local.is_reachable() || topology.level < TWO_CLOCKS_LEVEL {
+            live.insert(self.0.network.header.node);
+        }
         live.retain(|node| self.may_lead(*node));
         if let Some(planned) = topology
             .replicas_of(self.id())
