@@ -9,11 +9,12 @@ use crate::imports::Imports;
 /// Crate folder, and the crates of the workspace that it may depend on outside its tests.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("proto", &[]),
-    ("cluster", &["placement", "proto", "tls"]),
+    ("cluster", &["placement", "proto", "threads", "tls"]),
     ("crates/protocol/address", &[]),
     ("crates/core/placement", &["address"]),
     ("crates/protocol/sip", &["limits"]),
     ("crates/support/allocator", &[]),
+    ("crates/support/threads", &[]),
     ("crates/support/notation", &["address"]),
     ("crates/support/settings", &["notation"]),
     ("crates/support/tls", &["settings"]),
@@ -62,12 +63,13 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("crates/core/proxy", &["limits", "presence", "sip", "placement"]),
     (
         "crates/roles/dispatcher",
-        &["dns", "http-client", "proxy", "sip", "placement", "proto", "tls", "traces", "verdict"],
+        &["dns", "http-client", "proxy", "sip", "placement", "proto", "threads", "tls", "traces", "verdict"],
     ),
     (
         "crates/roles/subscription-manager",
         &[
             "allocator",
+            "threads",
             "presence-agent",
             "router",
             "calendar",
@@ -107,6 +109,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "sip",
             "placement",
             "proto",
+            "threads",
             "tls",
             "xcap",
             "http-api",

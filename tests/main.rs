@@ -7,3 +7,4 @@ mod layers;
 mod manual;
 mod mutations;
 mod suites;
+mod thread_placement;

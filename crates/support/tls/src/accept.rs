@@ -14,6 +14,7 @@ use std::time::Duration;
 use futures_util::Stream as AsyncStream;
 use metrics::counter;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Sleep, sleep, timeout};
 use tokio_rustls::TlsAcceptor;
@@ -32,6 +33,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Accepts connections and performs their handshakes. As a stream it never ends.
 pub struct Incoming {
     listener: TcpListener,
+    /// The connections from roles of this process.
+    pipes: Option<mpsc::Receiver<(Stream, SocketAddr)>>,
     internal_tls: InternalTls,
     protocol: Protocol,
     handshakes: JoinSet<Option<(Stream, SocketAddr)>>,
@@ -50,7 +53,11 @@ impl InternalTls {
 impl Incoming {
     fn new(listener: TcpListener, internal_tls: InternalTls, protocol: Protocol) -> Incoming {
         let (handshakes, started) = (JoinSet::new(), VecDeque::new());
-        Incoming { listener, internal_tls, protocol, handshakes, started, pause: None }
+        let pipes = match (&internal_tls.pipes, protocol, listener.local_addr()) {
+            (Some(pipes), Protocol::Sip, Ok(address)) => Some(pipes.listen(address)),
+            _ => None,
+        };
+        Incoming { listener, pipes, internal_tls, protocol, handshakes, started, pause: None }
     }
 
     /// Returns the next connection. Cancel-safe.
@@ -59,6 +66,11 @@ impl Incoming {
     }
 
     fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<(Stream, SocketAddr)> {
+        if let Some(pipes) = &mut self.pipes
+            && let Poll::Ready(Some(accepted)) = pipes.poll_recv(cx)
+        {
+            return Poll::Ready(accepted);
+        }
         loop {
             // Finished handshakes are returned before new connections are accepted.
             while let Poll::Ready(Some(done)) = self.handshakes.poll_join_next(cx) {

@@ -13,6 +13,7 @@ use tokio_rustls::TlsAcceptor;
 use crate::dial;
 use crate::dial::Failed;
 use crate::mutual::Mutual;
+use crate::pipes::Pipes;
 use crate::plain_peers::{OutboundConnection, PlainPeers};
 use crate::reason::report_fallback;
 use crate::watched::{BadFiles, Watched};
@@ -26,6 +27,8 @@ pub struct InternalTls {
     /// Set if peers without TLS are allowed too.
     plain: Option<Arc<PlainPeers>>,
     advertised: Advertised,
+    /// Set if several roles share the process.
+    pub(crate) pipes: Option<Arc<Pipes>>,
 }
 
 /// The configuration of mutual TLS. The files are PEM.
@@ -43,6 +46,11 @@ pub struct InternalTlsFiles {
 impl InternalTls {
     pub fn plain() -> InternalTls {
         InternalTls::default()
+    }
+
+    /// As [`Self::plain`], but SIP connections between the clones go through memory.
+    pub fn in_process() -> InternalTls {
+        InternalTls { pipes: Some(Arc::default()), ..InternalTls::default() }
     }
 
     pub fn mutual(files: InternalTlsFiles) -> Result<InternalTls, BadFiles> {
@@ -112,6 +120,9 @@ impl InternalTls {
 
     /// As [`Self::connect`], for an address of `host`: the certificate must be valid for `host`.
     pub async fn connect_as(&self, host: &str, address: SocketAddr) -> io::Result<Stream> {
+        if let Some(pipe) = self.pipes.as_ref().and_then(|pipes| pipes.connect(address)) {
+            return Ok(pipe);
+        }
         let socket = TcpStream::connect(address).await?;
         self.open(socket, host, Protocol::Sip, None).await
     }

@@ -27,6 +27,7 @@ mod pbx_verifier;
 mod peer;
 mod pem;
 mod phone;
+mod pipes;
 mod plain_peers;
 mod reason;
 mod stream;

@@ -10,7 +10,7 @@ use std::{fmt, io};
 
 use hyper_util::client::legacy::connect::Connection;
 use rustls::pki_types::CertificateDer;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio_rustls::TlsStream;
@@ -28,7 +28,7 @@ pub struct Stream {
 }
 
 pub struct ReadHalf {
-    wire: Either<OwnedReadHalf, tokio::io::ReadHalf<Box<TlsStream<TcpStream>>>>,
+    wire: Either<OwnedReadHalf, tokio::io::ReadHalf<TlsOrPipe>>,
     peer: Option<IpAddr>,
     /// A plain connection on which nothing was received yet. The first byte shows whether the peer uses TLS.
     is_unchecked: bool,
@@ -36,8 +36,9 @@ pub struct ReadHalf {
     dialled: Option<OutboundConnection>,
 }
 
-/// `Left` is a plain connection, `Right` one with TLS.
-pub type WriteHalf = Either<OwnedWriteHalf, tokio::io::WriteHalf<Box<TlsStream<TcpStream>>>>;
+/// `Left` is plain TCP.
+pub type WriteHalf = Either<OwnedWriteHalf, tokio::io::WriteHalf<TlsOrPipe>>;
+type TlsOrPipe = Either<Box<TlsStream<TcpStream>>, DuplexStream>;
 
 /// The types of the TLS records that begin or refuse a connection (RFC 8446 section 5.1).
 const ALERT: u8 = 0x15;
@@ -55,9 +56,16 @@ impl Stream {
         let (socket, session) = stream.get_ref();
         let peer = peer(socket);
         let certificate = session.peer_certificates().and_then(|shown| shown.first()).cloned();
-        let (reading, writing) = tokio::io::split(Box::new(stream));
+        let (reading, writing) = tokio::io::split(Either::Left(Box::new(stream)));
         let reading = ReadHalf { wire: Either::Right(reading), peer, is_unchecked: false, dialled: None };
         Stream { reading, writing: Either::Right(writing), certificate }
+    }
+
+    pub(crate) fn pipe(end: DuplexStream) -> Stream {
+        let (reading, writing) = tokio::io::split(Either::Right(end));
+        let reading =
+            ReadHalf { wire: Either::Right(reading), peer: None, is_unchecked: false, dialled: None };
+        Stream { reading, writing: Either::Right(writing), certificate: None }
     }
 
     pub(crate) fn dialled(mut self, dialled: OutboundConnection) -> Stream {
@@ -167,6 +175,7 @@ impl fmt::Debug for Stream {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match &self.writing {
             Either::Left(_) => "plain",
+            Either::Right(_) if self.reading.peer.is_none() => "pipe",
             Either::Right(_) => "TLS",
         })
     }

@@ -1,0 +1,202 @@
+//! Decides on which thread a task runs.
+//!
+//! A runtime with several workers wakes a second worker whenever two tasks are ready, and at a low load these wake-ups cost more than the
+//! tasks. So a process runs its tasks on the main thread, and has a pool of workers that sleep until they get work:
+//!
+//! | started with | runs | for |
+//! |---|---|---|
+//! | `tokio::spawn` | where its parent runs | short steps: heartbeats, timers |
+//! | [`movable`] | on the main thread, and in the pool while the process is busy | work that grows with the phones |
+//! | [`in_pool`], [`spawn_in_pool`] | in the pool | work that must not delay phones: pages, imports, searches |
+//!
+//! A task on the main thread must not block. Without a pool, and outside [`run`], all tasks run on the current runtime.
+
+use std::future::{pending, poll_fn};
+use std::pin::Pin;
+use std::sync::OnceLock;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::task::Poll;
+use std::thread::{self, ThreadId};
+use std::time::{Duration, Instant};
+use std::{io, panic};
+
+use tokio::runtime::{Builder, Handle};
+use tokio::task::{JoinHandle, block_in_place, yield_now};
+use tokio::time::{Sleep, sleep, sleep_until};
+use tokio_util::task::AbortOnDropHandle;
+
+struct Runtimes {
+    main_thread: ThreadId,
+    main: Handle,
+    pool: Handle,
+    load: Load,
+}
+
+/// The time that the movable tasks take, on whichever thread, so that a move does not change it. Times are microseconds since `started`.
+/// Threads may race at the end of a window, which only miscounts a poll.
+struct Load {
+    started: Instant,
+    /// The number of the window that `worked` belongs to.
+    window: AtomicU64,
+    worked: AtomicU64,
+    busy_until: AtomicU64,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Place {
+    MainThread,
+    Pool,
+}
+
+static STARTED: OnceLock<Instant> = OnceLock::new();
+/// Set only if there is a pool.
+static RUNTIMES: OnceLock<Runtimes> = OnceLock::new();
+
+const WINDOW_MICROS: u64 = 200_000;
+/// The process is busy when its movable tasks take this much of a window. The rest of the main thread is for the tasks that cannot move.
+const BUSY_MICROS: u64 = WINDOW_MICROS / 3;
+/// How long movable tasks stay in the pool after the process was busy.
+const STAY_MICROS: u64 = 1_000_000;
+/// Blocking work of the pool may wait for a task of the main thread, which does not run during the shutdown.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Runs `main` on this thread, beside a pool with this many workers; 0 means no pool. Each thread calls `on_idle` before it sleeps. Call it
+/// once in a process.
+pub fn run<T>(workers: usize, on_idle: fn(), main: impl Future<Output = T>) -> io::Result<T> {
+    let started = *STARTED.get_or_init(Instant::now);
+    let runtime = Builder::new_current_thread().enable_all().on_thread_park(on_idle).build()?;
+    if workers == 0 {
+        return Ok(runtime.block_on(main));
+    }
+    let pool = Builder::new_multi_thread()
+        .worker_threads(workers)
+        .thread_name("pool")
+        .enable_all()
+        .on_thread_park(on_idle)
+        .build()?;
+    RUNTIMES.get_or_init(|| Runtimes {
+        main_thread: thread::current().id(),
+        main: runtime.handle().clone(),
+        pool: pool.handle().clone(),
+        load: Load { started, window: 0.into(), worked: 0.into(), busy_until: 0.into() },
+    });
+    let output = runtime.block_on(main);
+    // The pool ends first, because its tasks use timers and sockets of the main thread.
+    pool.shutdown_timeout(SHUTDOWN_TIMEOUT);
+    Ok(output)
+}
+
+/// Starts a task in the pool. The tasks, sockets and timers that it creates belong to the pool too.
+pub fn spawn_in_pool<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+    match RUNTIMES.get() {
+        Some(runtimes) => runtimes.pool.spawn(task),
+        None => tokio::spawn(task),
+    }
+}
+
+/// Runs `work` in the pool and returns its output. Dropping the future ends the work.
+pub async fn in_pool<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> T {
+    match AbortOnDropHandle::new(spawn_in_pool(work)).await {
+        Ok(output) => output,
+        Err(error) if error.is_panic() => panic::resume_unwind(error.into_panic()),
+        // The runtime shuts down, and drops the caller too.
+        Err(_) => pending().await,
+    }
+}
+
+/// Runs `task` on the main thread, and in the pool while the process is busy. The tasks, sockets and timers that it creates belong to the main
+/// thread, so nothing stays in the pool after a burst.
+pub fn movable<F>(task: F) -> impl Future<Output = F::Output> + Send + 'static
+where
+    F: Future + Send + 'static,
+    F::Output: Send + 'static,
+{
+    move_with_load(Box::pin(task))
+}
+
+/// Does work of up to seconds in a [`movable`] task, and delays no other task if there is a pool.
+pub async fn long_step<T>(work: impl FnOnce() -> T) -> T {
+    let Some(runtimes) = RUNTIMES.get() else { return work() };
+    runtimes.load.set_busy(runtimes.load.now());
+    // The task moves before its next poll.
+    yield_now().await;
+    if !is_in_pool() {
+        return work();
+    }
+    let _pool = runtimes.pool.enter();
+    block_in_place(work)
+}
+
+/// Returns whether the calling task runs in the pool.
+pub fn is_in_pool() -> bool {
+    RUNTIMES.get().is_some_and(|runtimes| runtimes.main_thread != thread::current().id())
+}
+
+/// Sleeps until the next multiple of `period` since the start of the process, so that periodic tasks share a wake-up. Outside [`run`] it sleeps
+/// for `period`.
+pub fn tick(period: Duration) -> Sleep {
+    let Some(started) = STARTED.get() else { return sleep(period) };
+    let now = Instant::now();
+    let passed = now.duration_since(*started).as_nanos() % period.as_nanos().max(1);
+    sleep_until((now + (period - Duration::from_nanos(passed as u64))).into())
+}
+
+type BoxedTask<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+
+async fn move_with_load<T: Send + 'static>(mut task: BoxedTask<T>) -> T {
+    let Some(runtimes) = RUNTIMES.get() else { return task.await };
+    loop {
+        task = match runtimes.run_at(Place::MainThread, task).await {
+            Ok(output) => return output,
+            Err(task) => task,
+        };
+        task = match in_pool(runtimes.run_at(Place::Pool, task)).await {
+            Ok(output) => return output,
+            Err(task) => task,
+        };
+    }
+}
+
+impl Runtimes {
+    /// Polls a task while `place` is the right one. Returns its output, or the task when it has to move.
+    async fn run_at<T>(&self, place: Place, mut task: BoxedTask<T>) -> Result<T, BoxedTask<T>> {
+        let output = poll_fn(|cx| {
+            let began = self.load.now();
+            if self.load.place(began) != place {
+                return Poll::Ready(None);
+            }
+            let _main = (place == Place::Pool).then(|| self.main.enter());
+            let polled = task.as_mut().poll(cx);
+            self.load.record(began, self.load.now());
+            polled.map(Some)
+        })
+        .await;
+        output.ok_or(task)
+    }
+}
+
+impl Load {
+    fn now(&self) -> u64 {
+        self.started.elapsed().as_micros() as u64
+    }
+
+    fn place(&self, now: u64) -> Place {
+        if now < self.busy_until.load(Relaxed) { Place::Pool } else { Place::MainThread }
+    }
+
+    fn record(&self, began: u64, ended: u64) {
+        let window = ended / WINDOW_MICROS;
+        if self.window.fetch_max(window, Relaxed) < window {
+            self.worked.store(0, Relaxed);
+        }
+        let duration = ended.saturating_sub(began);
+        if self.worked.fetch_add(duration, Relaxed) + duration >= BUSY_MICROS {
+            self.set_busy(ended);
+        }
+    }
+
+    fn set_busy(&self, now: u64) {
+        self.busy_until.store(now + STAY_MICROS, Relaxed);
+    }
+}
