@@ -256,7 +256,7 @@ def survives_a_manager(cluster: Cluster) -> bool:
 
 # With the seconds of the office day, which must outlast the faults.
 SCENARIOS: dict[str, tuple[Callable[[Run], None], int]] = {
-    "address": (address, 110),
+    "address": (address, 130),
     "unreachable": (unreachable, 170),
     "disk": (disk, 130),
     "one-clock": (one_clock, 170),
@@ -272,6 +272,10 @@ def play(options: argparse.Namespace, cleanup: contextlib.ExitStack) -> list[str
     seconds = options.seconds or seconds
     cluster = prepare_cluster(options, cleanup)
     office = OfficeDay(cluster, options.load or cluster.binary.with_name("vedette-load"), options.users)
+    if scenario is address:
+        # The office's INVITEs have no credentials, so the next dispatcher lights no lamp for a caller until it has registered again
+        # (docs/known-limits.md). Those calls count as `missed_notifies`, and their lamps must be right in the end.
+        office.command += ["--register-every", "10"]
     cluster.start_all()
     until("the groups", partial(split_further, cluster))
     office.start(seconds)
