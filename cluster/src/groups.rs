@@ -1,11 +1,13 @@
 //! The handle of a replicated group, for its consumer.
 //!
 //! `open_groups` starts and removes the groups of this node on its `store`. `forwarder` sends commands to the leader: over gRPC, or
-//! directly into the `leader_queue` if this node leads. The leader makes log entries of its queue.
+//! directly into the `leader_queue` if this node leads. The leader makes log entries of its queue. One task does both; `reporter`
+//! has the time-outs.
 
 pub mod forwarder;
 pub mod leader_queue;
 pub mod open_groups;
+mod reporter;
 pub mod store;
 
 use std::collections::BTreeSet;

@@ -1,172 +1,90 @@
 //! Sends the commands of this node to the group's leader, one batch at a time, which keeps their order.
 //!
-//! It also reports to the consumer which node leads, and which commands ended without being committed.
+//! It runs within the task of the `Proposer`, so a command of the leader itself passes no other task.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, OptionFuture};
+use futures_util::future::BoxFuture;
 use placement::{GroupId, NodeId};
 use proto::v1::{Proposal, ProposeOutcome, ProposeReply, ProposeRequest};
-use tokio::sync::mpsc;
-use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Status, Streaming};
-use tracing::info;
 
 use crate::calls::{ANSWER_WAIT, Call, Calls};
 use crate::config::NodeLimits;
-use crate::events::GroupEvent;
 use crate::groups::leader_queue::LeaderQueue;
 use crate::membership::local_node::EnvelopeHeader;
 use crate::peers::{Peer, Peers};
 use crate::propose::Proposals;
-use crate::propose::pending_proposals::{SentCommand, Uncommitted};
-use crate::raft::group::{Leadership, LeadershipWatch};
+use crate::propose::pending_proposals::SentCommand;
+use crate::raft::group::Leadership;
 
-const TICK: Duration = Duration::from_millis(100);
 /// Pause after the leader refused a batch or did not answer.
 const PAUSE: Duration = Duration::from_millis(20);
 /// Limit of a batch's commands, in bytes.
 const BATCH_BYTES: usize = 256 * 1024;
 
+/// Call `send_waiting` when a command may be waiting, and after `ready` has returned.
 pub struct Forwarder {
     proposals: Arc<Proposals>,
     queue: LeaderQueue,
     client: ProposalClient,
-    events: mpsc::Sender<GroupEvent>,
-    watch: LeadershipWatch,
-    leadership: Leadership,
     batch_commands: usize,
-    tick: Interval,
-    not_before: Instant,
-    sent: Option<SentBatch>,
-}
-
-/// A batch that waits for the leader's answer.
-struct SentBatch {
-    batch: Vec<SentCommand>,
-    /// `None` if the leader did not answer.
-    answer: BoxFuture<'static, Option<ProposeOutcome>>,
+    /// Ends when the leader has accepted the last batch, or else after a pause.
+    sending: Option<BoxFuture<'static, ()>>,
 }
 
 impl Forwarder {
-    pub fn new(
-        proposals: Arc<Proposals>,
-        queue: LeaderQueue,
-        client: ProposalClient,
-        events: mpsc::Sender<GroupEvent>,
-        watch: LeadershipWatch,
-        limits: &NodeLimits,
-    ) -> Forwarder {
-        let mut tick = tokio::time::interval(TICK);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Forwarder {
-            proposals,
-            queue,
-            client,
-            events,
-            watch,
-            leadership: Leadership::default(),
-            batch_commands: limits.entry_commands.max(1),
-            tick,
-            not_before: Instant::now(),
-            sent: None,
-        }
+    pub fn new(proposals: Arc<Proposals>, queue: LeaderQueue, client: ProposalClient, limits: &NodeLimits) -> Forwarder {
+        Forwarder { proposals, queue, client, batch_commands: limits.entry_commands.max(1), sending: None }
     }
 
-    /// Ends when the group or its consumer does.
-    pub async fn run(mut self) {
-        loop {
-            self.send_next();
-            let sending = self.sent.is_some();
-            let pause = !sending && self.leadership.leader.is_some() && self.proposals.has_waiting();
-            let answer = OptionFuture::from(self.sent.as_mut().map(|sent| &mut sent.answer));
-            tokio::select! {
-                now = self.watch.changed() => match now {
-                    Some(now) => if !self.leader_changed(now).await { return },
-                    None => return,
-                },
-                Some(outcome) = answer => self.answered(outcome),
-                _ = self.tick.tick() => if !self.report_uncommitted().await { return },
-                _ = tokio::time::sleep_until(self.not_before), if pause => {}
-                () = self.proposals.wait(), if !sending => {}
+    /// Sends batches to the leader until no command is left, or a batch must wait for its answer.
+    pub fn send_waiting(&mut self, leadership: Leadership) {
+        let Some(leader) = leadership.leader else {
+            return;
+        };
+        while self.sending.is_none() && self.proposals.has_waiting() {
+            let batch = self.proposals.take(self.batch_commands, BATCH_BYTES);
+            let is_accepted = leadership.mine && self.queue.try_accept_own(&batch);
+            if !is_accepted {
+                self.sending = Some(self.send(leader, batch));
             }
         }
     }
 
-    /// Sends the next batch to the leader, unless there is none or one waits for its answer.
-    fn send_next(&mut self) {
-        let Some(leader) = self.leadership.leader else {
-            return;
-        };
-        if self.sent.is_some() || Instant::now() < self.not_before {
-            return;
+    /// Waits until the next batch may follow the batch that is being sent; for ever without such a batch. Cancel safe.
+    pub async fn ready(&mut self) {
+        match &mut self.sending {
+            Some(sending) => sending.await,
+            None => std::future::pending().await,
         }
-        let batch = self.proposals.take(self.batch_commands, BATCH_BYTES);
-        if batch.is_empty() {
-            return;
-        }
-        let proposals = proposals(&batch);
-        let incarnation = self.proposals.incarnation;
-        let answer = if self.leadership.mine {
-            let queue = self.queue.clone();
-            let me = self.proposals.node;
-            async move { Some(queue.accept(me, incarnation, proposals).await) }.boxed()
-        } else {
-            let client = self.client.clone();
-            let group = self.proposals.group;
-            async move { client.send(leader, group, incarnation, proposals).await }.boxed()
-        };
-        self.sent = Some(SentBatch { batch, answer });
+        self.sending = None;
     }
 
-    fn answered(&mut self, outcome: Option<ProposeOutcome>) {
-        let Some(SentBatch { batch, .. }) = self.sent.take() else {
-            return;
-        };
-        match outcome {
-            Some(ProposeOutcome::Accepted) => return,
-            Some(ProposeOutcome::NotLeader | ProposeOutcome::Full) => self.proposals.refused(&batch),
-            Some(ProposeOutcome::Unspecified) | None => self.proposals.unanswered(&batch),
-        }
-        self.not_before = Instant::now() + PAUSE;
-    }
-
-    async fn leader_changed(&mut self, now: Leadership) -> bool {
-        let before = std::mem::replace(&mut self.leadership, now);
-        if before == now {
-            return true;
-        }
-        self.sent = None;
-        self.not_before = Instant::now();
+    pub fn leader_changed(&mut self) {
+        self.sending = None;
         self.proposals.leader_changed();
-        if (before.leader, before.mine) == (now.leader, now.mine) {
-            return true;
-        }
-        let leader = now.leader.map_or_else(|| "none".to_owned(), |leader| self.client.name_of(leader));
-        info!(group = %self.proposals.group, leader, term = now.term, mine = now.mine, "Leadership changed");
-        self.events.send(GroupEvent::Leadership { leader: now.leader, mine: now.mine }).await.is_ok()
     }
 
-    async fn report_uncommitted(&mut self) -> bool {
-        for fate in self.proposals.tick() {
-            let event = match fate {
-                Uncommitted::Failed { ticket } => {
-                    self.proposals.metrics.proposals_failed.increment(1);
-                    GroupEvent::Failed { ticket }
-                }
-                Uncommitted::Lost { ticket } => {
-                    self.proposals.metrics.proposals_lost.increment(1);
-                    GroupEvent::Lost { ticket }
-                }
+    fn send(&self, leader: NodeId, batch: Vec<SentCommand>) -> BoxFuture<'static, ()> {
+        let own = self.proposals.clone();
+        let queue = self.queue.clone();
+        let client = self.client.clone();
+        Box::pin(async move {
+            let outcome = if leader == own.node {
+                Some(queue.accept(own.node, own.incarnation, proposals(&batch)).await)
+            } else {
+                client.send(leader, own.group, own.incarnation, proposals(&batch)).await
             };
-            if self.events.send(event).await.is_err() {
-                return false;
+            match outcome {
+                Some(ProposeOutcome::Accepted) => return,
+                Some(ProposeOutcome::NotLeader | ProposeOutcome::Full) => own.refused(&batch),
+                Some(ProposeOutcome::Unspecified) | None => own.unanswered(&batch),
             }
-        }
-        true
+            tokio::time::sleep(PAUSE).await;
+        })
     }
 }
 
@@ -178,13 +96,12 @@ fn proposals(batch: &[SentCommand]) -> Vec<Proposal> {
 #[derive(Clone)]
 pub struct ProposalClient {
     header: EnvelopeHeader,
-    peers: Peers,
     calls: Calls<ProposeRequest>,
 }
 
 impl ProposalClient {
     pub fn new(header: EnvelopeHeader, peers: Peers) -> ProposalClient {
-        ProposalClient { header, calls: Calls::new(peers.clone(), ANSWER_WAIT), peers }
+        ProposalClient { header, calls: Calls::new(peers, ANSWER_WAIT) }
     }
 
     /// Returns `None` without an answer: then it is unknown whether the leader accepted the batch.
@@ -198,10 +115,6 @@ impl ProposalClient {
         let to = Some(self.header.to(group, leader));
         let request = ProposeRequest { to, batch: 0, incarnation, proposals };
         Some(self.calls.call(leader, request).await.ok()?.outcome())
-    }
-
-    pub fn name_of(&self, node: NodeId) -> String {
-        self.peers.name_of(node)
     }
 }
 

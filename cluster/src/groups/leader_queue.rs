@@ -29,17 +29,22 @@ use tokio::time::Instant;
 use tokio::time::timeout;
 use tracing::debug;
 
-use crate::clocks::{SharedClock, Stamp};
+use crate::clocks::Stamp;
 use crate::config::{MAX_UNPACKED_BYTES, NodeLimits};
 use crate::entry::{self, ITEM_OVERHEAD};
+use crate::groups::forwarder::Forwarder;
 use crate::propose::Proposals;
-use crate::raft::group::{InFlight, Leadership, LeadershipWatch, RaftGroup};
+use crate::propose::pending_proposals::SentCommand;
+use crate::raft::group::{InFlight, Leadership, LeadershipWatch, RaftGroup, Stopped};
 use crate::topology::wire;
 
 const ROOM_WAIT: Duration = Duration::from_millis(300);
 
+/// Clones share the queue.
 #[derive(Clone)]
-pub struct LeaderQueue {
+pub struct LeaderQueue(Arc<Shared>);
+
+struct Shared {
     raft: RaftGroup,
     proposals: Arc<Proposals>,
     queue: mpsc::Sender<LogItem>,
@@ -47,58 +52,81 @@ pub struct LeaderQueue {
 
 impl LeaderQueue {
     /// `capacity` must not be below the commands of the largest batch.
-    pub fn new(
-        raft: RaftGroup,
-        proposals: Arc<Proposals>,
-        capacity: usize,
-    ) -> (LeaderQueue, mpsc::Receiver<LogItem>) {
+    pub fn new(raft: RaftGroup, proposals: Arc<Proposals>, capacity: usize) -> (LeaderQueue, mpsc::Receiver<LogItem>) {
         let (queue, items) = mpsc::channel(capacity.max(1));
-        (LeaderQueue { raft, proposals, queue }, items)
+        (LeaderQueue(Arc::new(Shared { raft, proposals, queue })), items)
     }
 
     /// Adds a split of the group to the log, if this node leads. Nothing reports the outcome.
     pub async fn split(&self, split: &Split) {
-        if self.raft.leader_state().leading().is_none() {
+        let leader_state = self.0.raft.leader_state();
+        if leader_state.leading().is_none() {
             return;
         }
-        self.raft.leader_state().split_proposed(split.child);
+        leader_state.split_proposed(split.child);
         let command = wire::split(split).encode_to_vec().into();
         self.accept(entry::SPLIT_ORIGIN, 0, vec![Proposal { ticket: 0, command }]).await;
     }
 
     /// Accepts the whole batch or nothing of it.
     pub async fn accept(&self, origin: NodeId, incarnation: u64, batch: Vec<Proposal>) -> ProposeOutcome {
-        // During a leadership transfer the log must not grow, or no other node would ever have all of it.
-        if !self.raft.is_leader() || self.raft.is_transferring() {
+        if !self.is_open() {
             return ProposeOutcome::NotLeader;
         }
-        let item = |Proposal { ticket, command }| LogItem { origin: origin.0, incarnation, ticket, command };
-        let batch: Vec<_> = batch.into_iter().map(item).collect();
+        let Shared { proposals, queue, .. } = &*self.0;
+        let length = length_of(batch.iter().map(|proposal| &proposal.command));
         let room = async {
-            let bytes = self.proposals.reserve_room(&batch).await.ok()?;
-            Some((bytes, self.queue.reserve_many(batch.len()).await.ok()?))
+            let bytes = proposals.queue_bytes.acquire_many(length).await.ok()?;
+            Some((bytes, queue.reserve_many(batch.len()).await.ok()?))
         };
-        let Ok(Some((bytes, room))) = timeout(ROOM_WAIT, room).await else {
+        let Ok(Some((bytes, places))) = timeout(ROOM_WAIT, room).await else {
             return ProposeOutcome::Full;
         };
         bytes.forget();
-        self.proposals.is_writing.fetch_or(!batch.is_empty(), Ordering::Relaxed);
-        for (room, item) in room.zip(batch) {
-            room.send(item);
+        proposals.is_writing.store(true, Ordering::Relaxed);
+        for (place, Proposal { ticket, command }) in places.zip(batch) {
+            place.send(LogItem { origin: origin.0, incarnation, ticket, command });
         }
-        let queued = self.queue.max_capacity() - self.queue.capacity();
-        self.proposals.metrics.proposals_queued.set(queued as f64);
+        proposals.wake_proposer();
         ProposeOutcome::Accepted
+    }
+
+    /// Accepts a batch of this node if that needs no wait. Does not wake the proposer, which is the caller.
+    pub(super) fn try_accept_own(&self, batch: &[SentCommand]) -> bool {
+        if !self.is_open() {
+            return false;
+        }
+        let Shared { proposals, queue, .. } = &*self.0;
+        let length = length_of(batch.iter().map(|sent| &sent.command));
+        let Ok(bytes) = proposals.queue_bytes.try_acquire_many(length) else { return false };
+        let Ok(places) = queue.try_reserve_many(batch.len()) else { return false };
+        bytes.forget();
+        proposals.is_writing.store(true, Ordering::Relaxed);
+        for (place, sent) in places.zip(batch) {
+            place.send(LogItem { origin: proposals.node.0, incarnation: proposals.incarnation, ticket: sent.ticket, command: sent.command.clone() });
+        }
+        true
+    }
+
+    /// During a leadership transfer the log must not grow, or no other node would ever have all of it.
+    fn is_open(&self) -> bool {
+        self.0.raft.is_leader() && !self.0.raft.is_transferring()
     }
 }
 
+/// The task between the commands of a group and openraft. [`Proposals::wake_proposer`] announces all new work for it.
 pub struct Proposer {
-    pub raft: RaftGroup,
-    pub proposals: Arc<Proposals>,
-    pub clock: SharedClock,
-    pub limits: NodeLimits,
-    pub items: mpsc::Receiver<LogItem>,
-    pub watch: LeadershipWatch,
+    raft: RaftGroup,
+    proposals: Arc<Proposals>,
+    limits: NodeLimits,
+    forwarder: Forwarder,
+    watch: LeadershipWatch,
+    leadership: Leadership,
+    items: mpsc::Receiver<LogItem>,
+    /// The commands of the next entry.
+    gathered: VecDeque<LogItem>,
+    batcher: Batcher,
+    in_flight: VecDeque<Flight>,
 }
 
 /// An entry that openraft has not applied yet.
@@ -112,82 +140,114 @@ struct Flight {
 const AWAIT_TIME: Duration = Duration::from_millis(50);
 
 impl Proposer {
+    pub fn new(queue: &LeaderQueue, items: mpsc::Receiver<LogItem>, forwarder: Forwarder, limits: &NodeLimits) -> Proposer {
+        Proposer {
+            raft: queue.0.raft.clone(),
+            proposals: queue.0.proposals.clone(),
+            limits: limits.clone(),
+            forwarder,
+            watch: queue.0.raft.leadership(),
+            leadership: Leadership::default(),
+            items,
+            gathered: VecDeque::new(),
+            batcher: Batcher::new(limits.gather),
+            in_flight: VecDeque::new(),
+        }
+    }
+
     /// Ends when the group does.
     pub async fn run(mut self) {
-        let mut gathered = VecDeque::new();
-        let mut in_flight: VecDeque<Flight> = VecDeque::new();
-        let mut gather = Batcher::new(self.limits.gather);
-        let mut leadership = Leadership::default();
-        let mut readings = self.clock.readings();
-        let mut records_time = false;
+        while self.turn().await.is_ok() {}
+    }
+
+    /// Does all present work, and waits for the next event.
+    async fn turn(&mut self) -> Result<(), Stopped> {
+        self.follow_leadership()?;
+        self.forwarder.send_waiting(self.leadership);
+        let retry_at = self.submit_entries().await?;
+        let queued = self.items.len();
+let is_idle = queued == 0 && self.gathered.is_empty() && self.in_flight.is_empty();
+        self.proposals.is_writing.store(!is_idle, Ordering::Relaxed);
+        self.proposals.metrics.proposals_queued.set(queued as f64);
+        let oldest = self.in_flight.front_mut();
+        tokio::select! {
+            biased;
+            Some(is_applied) = OptionFuture::from(oldest.map(|flight| flight.submitted.applied())) => self.end_flight(is_applied),
+            () = self.forwarder.ready() => {}
+            () = self.proposals.wait_for_work() => {}
+            () = sleep_until(retry_at) => {}
+        }
+        Ok(())
+    }
+
+    fn follow_leadership(&mut self) -> Result<(), Stopped> {
+        let Some(now) = self.watch.try_changed()? else {
+            return Ok(());
+        };
+        let before = std::mem::replace(&mut self.leadership, now);
+        if before != now {
+            self.forwarder.leader_changed();
+        }
+        if (before.term, before.mine) != (now.term, now.mine) {
+            self.in_flight.clear();
+        }
+        Ok(())
+    }
+
+    /// Gives openraft the entries that are due. Returns when to try again, if only time is missing for the next entry.
+    async fn submit_entries(&mut self) -> Result<Option<Instant>, Stopped> {
         loop {
-            let is_idle = gathered.is_empty() && in_flight.is_empty() && self.items.is_empty();
-            self.proposals.is_writing.store(!is_idle, Ordering::Relaxed);
-            let has_time = self.has_time();
-            let room = has_time && in_flight.len() < self.limits.entries_in_flight.max(1);
-            let full = gathered.len() >= self.limits.entry_commands;
-            let until = gather.until(gathered.len(), Instant::now()).filter(|_| !full);
-            let is_ready = !gathered.is_empty() && until.is_none();
-            if room && (std::mem::take(&mut records_time) || is_ready) {
-                let (entry, commands) = self.next_entry(&mut gathered);
-                let since = Instant::now();
-                match self.raft.submit(entry).await {
-                    Some(submitted) => in_flight.push_back(Flight { submitted, commands, since }),
-                    None => return,
-                }
-                // More commands may have arrived meanwhile; they belong into the next entry.
-                self.top_up(&mut gathered);
-                continue;
+            self.top_up();
+            let has_room = self.in_flight.len() < self.limits.entries_in_flight.max(1);
+            let has_content = !self.gathered.is_empty() || self.proposals.records_time.load(Ordering::Relaxed);
+            if !has_room || !has_content {
+                return Ok(None);
             }
-            tokio::select! {
-                now = self.watch.changed() => match now {
-                    Some(now) => {
-                        if (now.term, now.mine) != (leadership.term, leadership.mine) {
-                            in_flight.clear();
-                        }
-                        leadership = now;
-                    }
-                    None => return,
-                },
-                Some(applied) = OptionFuture::from(in_flight.front_mut().map(|flight| flight.submitted.applied())) => {
-                    if let Some(Flight { commands, since, .. }) = in_flight.pop_front() {
-                        self.top_up(&mut gathered);
-                        gather.applied(commands, gathered.len(), since.elapsed(), Instant::now());
-                    }
-                    if !applied {
-                        debug!(group = %self.proposals.group, "An entry was refused or overruled");
-                    }
-                }
-                more = receive(&mut self.items, &mut gathered), if gathered.is_empty() || room => if !more { return },
-                Ok(()) = readings.changed(), if leadership.mine => records_time = self.clock.needs_entry(),
-                () = async { tokio::time::sleep(AWAIT_TIME).await }, if !has_time && !gathered.is_empty() => {}
-                () = sleep_until(until), if room && !gathered.is_empty() => {}
+            let now = Instant::now();
+            if !self.has_time() {
+                return Ok(Some(now + AWAIT_TIME));
             }
-            self.top_up(&mut gathered);
+            let is_full = self.gathered.len() >= self.limits.entry_commands;
+            if !is_full && let Some(until) = self.batcher.until(self.gathered.len(), now) {
+                return Ok(Some(until));
+            }
+            let (entry, commands) = self.next_entry();
+            let submitted = self.raft.submit(entry).await.ok_or(Stopped)?;
+            self.in_flight.push_back(Flight { submitted, commands, since: now });
+        }
+    }
+
+    fn end_flight(&mut self, is_applied: bool) {
+        if !is_applied {
+            debug!(group = %self.proposals.group, "An entry was refused or overruled");
+        }
+        if let Some(Flight { commands, since, .. }) = self.in_flight.pop_front() {
+            let now = Instant::now();
+            self.batcher.applied(commands, self.gathered.len(), now - since, now);
         }
     }
 
     /// Returns whether an entry can get a stamp. A former leader starts as leader, perhaps alone, and its own clock must not decide how
     /// long the stop was. With a lease it has met the other nodes, so it has read all clocks that it can.
     fn has_time(&self) -> bool {
-        self.clock.has_shared_time() || self.raft.leader_state().lease_until(u64::MAX).is_some()
+        self.raft.clock().has_shared_time() || self.raft.leader_state().lease_until(u64::MAX).is_some()
     }
 
     /// Takes the commands that are there, up to the limit of one entry.
-    fn top_up(&mut self, gathered: &mut VecDeque<LogItem>) {
-        while gathered.len() < self.limits.entry_commands.max(1)
+    fn top_up(&mut self) {
+        while self.gathered.len() < self.limits.entry_commands.max(1)
             && let Ok(item) = self.items.try_recv()
         {
-            gathered.push_back(item);
+            self.gathered.push_back(item);
         }
-        self.proposals.metrics.proposals_queued.set(self.items.len() as f64);
     }
 
     /// Returns the entry and its number of commands.
-    fn next_entry(&self, gathered: &mut VecDeque<LogItem>) -> (Bytes, usize) {
-        let (entry, count) = fill(self.clock.stamp(), gathered, &self.limits);
-        self.proposals.release_room(gathered.range(..count));
-        gathered.drain(..count);
+    fn next_entry(&mut self) -> (Bytes, usize) {
+        self.proposals.records_time.store(false, Ordering::Relaxed);
+        let (entry, count) = fill(self.raft.clock().stamp(), &self.gathered, &self.limits);
+        let freed = self.gathered.drain(..count).map(|item| item.command.len());
+        self.proposals.queue_bytes.add_permits(freed.sum());
         self.proposals.metrics.entries_proposed.increment(1);
         self.proposals.metrics.commands_per_entry.record(count as f64);
         (entry, count)
@@ -212,20 +272,15 @@ fn fill(stamp: Stamp, gathered: &VecDeque<LogItem>, limits: &NodeLimits) -> (Byt
     }
 }
 
-/// Waits for a command. Returns false when the queue is closed.
-async fn receive(items: &mut mpsc::Receiver<LogItem>, gathered: &mut VecDeque<LogItem>) -> bool {
-    match items.recv().await {
-        Some(item) => {
-            gathered.push_back(item);
-            true
-        }
-        None => false,
-    }
+fn length_of<'a>(commands: impl Iterator<Item = &'a Bytes>) -> u32 {
+    commands.map(|command| command.len() as u32).sum()
 }
 
-async fn sleep_until(until: Option<Instant>) {
-    if let Some(until) = until {
-        tokio::time::sleep_until(until).await;
+/// Never returns without a time.
+pub(super) async fn sleep_until(until: Option<Instant>) {
+    match until {
+        Some(until) => tokio::time::sleep_until(until).await,
+        None => std::future::pending().await,
     }
 }
 

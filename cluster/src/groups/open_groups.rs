@@ -16,6 +16,7 @@ use crate::events::{self, GroupEvents, SnapshotChunks};
 use crate::groups::Group;
 use crate::groups::forwarder::{Forwarder, ProposalClient};
 use crate::groups::leader_queue::{LeaderQueue, Proposer};
+use crate::groups::reporter::GroupReporter;
 use crate::groups::store::Store;
 use crate::leadership::leader_state::LeaderState;
 use crate::membership::data_folder;
@@ -227,19 +228,10 @@ impl GroupStarter {
 
         let (queue, items) =
             LeaderQueue::new(raft.clone(), proposals.clone(), limits.proposals.max(limits.entry_commands));
-        let forward = self.forward.clone();
-        let watch = raft.leadership();
-        let forwarder = Forwarder::new(proposals.clone(), queue.clone(), forward, sender, watch, limits);
-        tasks.spawn(forwarder.run());
-        let proposer = Proposer {
-            raft: raft.clone(),
-            proposals: proposals.clone(),
-            clock: clock.clone(),
-            limits: limits.clone(),
-            items,
-            watch: raft.leadership(),
-        };
-        tasks.spawn(proposer.run());
+        let forwarder = Forwarder::new(proposals.clone(), queue.clone(), self.forward.clone(), limits);
+        tasks.spawn(Proposer::new(&queue, items, forwarder, limits).run());
+        let peers = self.peers.clone();
+        tasks.spawn(GroupReporter { raft: raft.clone(), proposals: proposals.clone(), peers, events: sender }.run());
         self.groups.0.write().insert(id, (raft.clone(), queue));
         self.bootstrap(&raft).await.map_err(not_started)?;
         Ok((Group::new(proposals, raft, clock), events))

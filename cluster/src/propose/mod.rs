@@ -4,22 +4,21 @@
 
 pub mod pending_proposals;
 
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use placement::{GroupId, NodeId};
-use proto::v1::LogItem;
-use tokio::sync::{AcquireError, Notify, Semaphore, SemaphorePermit};
+use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
 
 use crate::config::NodeLimits;
-use crate::events::CommittedEntry;
+use crate::events::{CommittedEntry, Submitted};
 use crate::metrics::GroupMetrics;
 use crate::propose::pending_proposals::QueueFull;
 use pending_proposals::{PendingProposals, ProposalTimeouts, SentCommand, Uncommitted};
 
-/// A group's commands of this node, shared by the consumer, the forwarder and the applier.
+/// A group's commands of this node, shared by the consumer, the proposer, the reporter and the applier.
 pub struct Proposals {
     pub group: GroupId,
     pub node: NodeId,
@@ -27,11 +26,16 @@ pub struct Proposals {
     pub metrics: GroupMetrics,
     /// This leader has accepted commands that are not applied yet, so its log may still grow.
     pub is_writing: AtomicBool,
+    /// The leader must write an entry even without a command, to record the time.
+    pub records_time: AtomicBool,
+    /// Free bytes in the leader's queue.
+    pub queue_bytes: Semaphore,
     entry_bytes: usize,
     pending: Mutex<PendingProposals>,
-    /// Free bytes in the leader's queue.
-    room: Semaphore,
-    waiting: Notify,
+    work: Notify,
+    /// The last result of [`Self::next_tick`] was a time.
+    has_timer: AtomicBool,
+    earlier_tick: Notify,
 }
 
 impl Proposals {
@@ -47,32 +51,37 @@ impl Proposals {
             incarnation,
             metrics: GroupMetrics::new(group),
             is_writing: AtomicBool::new(false),
-            entry_bytes: limits.entry_bytes,
+            records_time: AtomicBool::new(false), queue_bytes: Semaphore::new(limits.proposal_bytes), entry_bytes: limits.entry_bytes,
             pending: Mutex::new(PendingProposals::new(limits.proposals, limits.proposal_bytes, timeouts)),
-            waiting: Notify::new(),
-            room: Semaphore::new(limits.proposal_bytes),
+            work: Notify::new(), has_timer: AtomicBool::new(false), earlier_tick: Notify::new(),
         }
     }
 
     pub fn propose(&self, ticket: u64, command: Bytes) -> Result<(), QueueFull> {
-        let proposed = match command.len() {
-            len if len > self.entry_bytes => self.pending.lock().reject(ticket),
-            _ => self.pending.lock().propose(ticket, command, Instant::now()),
-        };
-        match proposed {
-            Ok(()) => self.waiting.notify_one(),
-            Err(QueueFull) => self.metrics.proposals_refused.increment(1),
+        let is_too_large = command.len() > self.entry_bytes;
+        let mut pending = self.pending.lock();
+        let proposed = if is_too_large { pending.reject(ticket) } else { pending.propose(ticket, command, Instant::now()) };
+        self.metrics.proposals_open.set(pending.len() as f64);
+        drop(pending);
+        proposed.inspect_err(|_| self.metrics.proposals_refused.increment(1))?;
+        // The timer of an earlier command also serves this command, so a busy group sets a timer only every few seconds.
+        if is_too_large || !self.has_timer.load(Ordering::Relaxed) {
+            self.earlier_tick.notify_one();
         }
-        proposed
+        self.wake_proposer();
+        Ok(())
     }
 
     /// Ends the commands of this node that the committed entry contains.
     pub fn committed(&self, entry: &CommittedEntry) {
+        let is_own = |command: &&Submitted| command.origin == self.node && command.incarnation == self.incarnation;
+        let mut own = entry.commands.iter().filter(is_own).peekable();
+        if own.peek().is_none() {
+            return;
+        }
         let mut pending = self.pending.lock();
-        for command in &entry.commands {
-            if command.origin == self.node && command.incarnation == self.incarnation {
-                pending.committed(command.ticket);
-            }
+        for command in own {
+            pending.committed(command.ticket);
         }
         self.metrics.proposals_open.set(pending.len() as f64);
     }
@@ -82,19 +91,27 @@ impl Proposals {
         self.pending.lock().oldest().is_some_and(|since| since <= time)
     }
 
-    /// Waits for this many free bytes in the leader's queue. The caller must `forget` the permit when it fills them.
-    pub async fn reserve_room(&self, batch: &[LogItem]) -> Result<SemaphorePermit<'_>, AcquireError> {
-        self.room.acquire_many(bytes(batch)).await
+    pub fn wake_proposer(&self) {
+        self.work.notify_one();
     }
 
-    /// Frees the bytes of commands that have left the leader's queue.
-    pub fn release_room<'a>(&self, items: impl IntoIterator<Item = &'a LogItem>) {
-        self.room.add_permits(bytes(items) as usize);
+    /// Returns after [`Self::wake_proposer`].
+    pub async fn wait_for_work(&self) {
+        self.work.notified().await;
     }
 
-    /// Returns once a command may be waiting.
-    pub async fn wait(&self) {
-        self.waiting.notified().await;
+    /// Returns when [`Self::tick`] is due; `None` while no command is pending.
+    pub fn next_tick(&self) -> Option<Instant> {
+        let pending = self.pending.lock();
+        let next = pending.next_tick(Instant::now());
+        // Stored within the lock, so that `propose` sees `false` if this result lacks its command.
+        self.has_timer.store(next.is_some(), Ordering::Relaxed);
+        next
+    }
+
+    /// Returns when the last result of [`Self::next_tick`] is too late.
+    pub async fn wait_for_earlier_tick(&self) {
+        self.earlier_tick.notified().await;
     }
 
     pub fn has_waiting(&self) -> bool {
@@ -121,10 +138,31 @@ impl Proposals {
         let mut pending = self.pending.lock();
         let ended = pending.tick(Instant::now());
         self.metrics.proposals_open.set(pending.len() as f64);
+        if pending.has_waiting() {
+ self.wake_proposer();
+}
         ended
     }
 }
 
-fn bytes<'a>(items: impl IntoIterator<Item = &'a LogItem>) -> u32 {
-    items.into_iter().map(|item| item.command.len() as u32).sum()
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn only_the_first_command_and_a_rejected_command_need_an_earlier_tick() {
+        let limits = NodeLimits::default();
+        let proposals = Proposals::new(GroupId(1), NodeId(1), 1, &limits);
+        let needs_earlier_tick = |ticket, length| {
+            proposals.next_tick();
+            proposals.propose(ticket, vec![0; length].into()).unwrap();
+            proposals.wait_for_earlier_tick().now_or_never().is_some()
+        };
+
+        assert!(needs_earlier_tick(1, 1));
+        assert!(!needs_earlier_tick(2, 1));
+        assert!(needs_earlier_tick(3, limits.entry_bytes + 1));
+    }
 }

@@ -15,9 +15,12 @@ use tokio::time::Instant;
 
 use crate::planted::Planted;
 
+/// The interval at which overdue commands are checked.
+const TICK: Duration = Duration::from_millis(100);
+
 /// `propose` adds a command, `take` returns the next batch for the leader. Unless the leader accepted it, pass the
 /// batch to `refused` or `unanswered`. Call `committed` for each own command in the log and `leader_changed` after
-/// an election. Call `tick` regularly: it returns the commands that ended without being committed.
+/// an election. Call `tick` at `next_tick`: it returns the commands that ended without being committed.
 #[derive(Debug)]
 pub struct PendingProposals {
     timeouts: ProposalTimeouts,
@@ -39,6 +42,12 @@ pub struct ProposalTimeouts {
     pub leaderless_wait: Duration,
     pub repropose_after: Duration,
     pub give_up: Duration,
+}
+
+impl ProposalTimeouts {
+    fn soonest(self) -> Duration {
+        self.leaderless_wait.min(self.repropose_after).min(self.give_up)
+    }
 }
 
 type Place = u64;
@@ -165,7 +174,7 @@ impl PendingProposals {
     /// Ends commands that have waited too long, and lets those be sent again that should have been committed.
     pub fn tick(&mut self, now: Instant) -> Vec<Uncommitted> {
         let timeouts = self.timeouts;
-        let soonest = timeouts.leaderless_wait.min(timeouts.repropose_after).min(timeouts.give_up);
+        let soonest = timeouts.soonest();
         let mut ended: Vec<Uncommitted> =
             self.rejected.drain(..).map(|ticket| Uncommitted::Failed { ticket }).collect();
         for (&place, open) in &self.open {
@@ -187,6 +196,15 @@ impl PendingProposals {
             self.committed(ticket);
         }
         ended
+    }
+
+    /// Returns when `tick` may have work; `None` without a command.
+    pub fn next_tick(&self, now: Instant) -> Option<Instant> {
+        if !self.rejected.is_empty() {
+            return Some(now);
+        }
+        let overdue_at = self.oldest()? + self.timeouts.soonest();
+        Some(overdue_at.max(now + TICK))
     }
 
     /// Returns when the oldest command was proposed.
@@ -321,6 +339,17 @@ mod tests {
         assert_eq!(pending.take(10, 1_000, now), []);
         assert_eq!(pending.tick(now), [Uncommitted::Failed { ticket: 1 }]);
         assert_eq!(pending.tick(now), []);
+    }
+
+    #[test]
+    fn ticks_are_needed_only_while_a_command_is_overdue() {
+        let (mut pending, now) = pending(&[1]);
+        let overdue_at = now + TIMEOUTS.repropose_after;
+
+        assert_eq!(pending.next_tick(now), Some(overdue_at));
+        assert_eq!(pending.next_tick(overdue_at), Some(overdue_at + TICK));
+        pending.committed(1);
+        assert_eq!(pending.next_tick(overdue_at), None);
     }
 
     #[test]

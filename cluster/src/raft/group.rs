@@ -369,12 +369,22 @@ impl LeadershipWatch {
     /// Returns the next state, at first the present one. `None` once the group has stopped.
     pub async fn changed(&mut self) -> Option<Leadership> {
         self.0.changed().await.ok()?;
+        Some(self.read())
+    }
+
+    /// Returns the next state without a wait, or `None` if there is no next state yet.
+    pub fn try_changed(&mut self) -> Result<Option<Leadership>, Stopped> {
+        let has_changed = self.0.has_changed().map_err(|_| Stopped)?;
+        Ok(has_changed.then(|| self.read()))
+    }
+
+    fn read(&mut self) -> Leadership {
         let metrics = self.0.borrow_and_update();
-        Some(Leadership {
+        Leadership {
             leader: metrics.current_leader.map(NodeId),
             term: metrics.vote.leader_id.term,
             mine: metrics.state == ServerState::Leader,
-        })
+        }
     }
 }
 
