@@ -4,6 +4,8 @@
 pub enum Planted {
     /// A record counts as committed on two of five voters.
     CommitsWithoutMajority,
+    /// A leader sends a record before it has synced it, and counts its own copy for the majority.
+    SentBeforeSync,
     /// A leader's own lease needs no answer of a follower.
     LeaseWithoutMajority,
     /// A follower counts its lease from the arrival of an append, however long that has waited in the socket.
@@ -43,5 +45,11 @@ impl Planted {
     #[cfg(test)]
     pub fn is_on(self) -> bool {
         crate::simulation::PLANTED.get() == Some(self)
+    }
+
+    /// Returns whether the fault is planted and this node runs the calling code.
+    #[cfg(test)]
+    pub fn is_on_at(self, node: placement::NodeId) -> bool {
+        self.is_on() && crate::simulation::Machine::current().is_some_and(|machine| machine.runs(node))
     }
 }

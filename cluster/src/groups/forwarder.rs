@@ -36,7 +36,12 @@ pub struct Forwarder {
 }
 
 impl Forwarder {
-    pub fn new(proposals: Arc<Proposals>, queue: LeaderQueue, client: ProposalClient, limits: &NodeLimits) -> Forwarder {
+    pub fn new(
+        proposals: Arc<Proposals>,
+        queue: LeaderQueue,
+        client: ProposalClient,
+        limits: &NodeLimits,
+    ) -> Forwarder {
         Forwarder { proposals, queue, client, batch_commands: limits.entry_commands.max(1), sending: None }
     }
 

@@ -52,7 +52,11 @@ struct Shared {
 
 impl LeaderQueue {
     /// `capacity` must not be below the commands of the largest batch.
-    pub fn new(raft: RaftGroup, proposals: Arc<Proposals>, capacity: usize) -> (LeaderQueue, mpsc::Receiver<LogItem>) {
+    pub fn new(
+        raft: RaftGroup,
+        proposals: Arc<Proposals>,
+        capacity: usize,
+    ) -> (LeaderQueue, mpsc::Receiver<LogItem>) {
         let (queue, items) = mpsc::channel(capacity.max(1));
         (LeaderQueue(Arc::new(Shared { raft, proposals, queue })), items)
     }
@@ -103,7 +107,12 @@ impl LeaderQueue {
         bytes.forget();
         proposals.is_writing.store(true, Ordering::Relaxed);
         for (place, sent) in places.zip(batch) {
-            place.send(LogItem { origin: proposals.node.0, incarnation: proposals.incarnation, ticket: sent.ticket, command: sent.command.clone() });
+            place.send(LogItem {
+                origin: proposals.node.0,
+                incarnation: proposals.incarnation,
+                ticket: sent.ticket,
+                command: sent.command.clone(),
+            });
         }
         true
     }
@@ -140,7 +149,12 @@ struct Flight {
 const AWAIT_TIME: Duration = Duration::from_millis(50);
 
 impl Proposer {
-    pub fn new(queue: &LeaderQueue, items: mpsc::Receiver<LogItem>, forwarder: Forwarder, limits: &NodeLimits) -> Proposer {
+    pub fn new(
+        queue: &LeaderQueue,
+        items: mpsc::Receiver<LogItem>,
+        forwarder: Forwarder,
+        limits: &NodeLimits,
+    ) -> Proposer {
         Proposer {
             raft: queue.0.raft.clone(),
             proposals: queue.0.proposals.clone(),
@@ -166,7 +180,7 @@ impl Proposer {
         self.forwarder.send_waiting(self.leadership);
         let retry_at = self.submit_entries().await?;
         let queued = self.items.len();
-let is_idle = queued == 0 && self.gathered.is_empty() && self.in_flight.is_empty();
+        let is_idle = queued == 0 && self.gathered.is_empty() && self.in_flight.is_empty();
         self.proposals.is_writing.store(!is_idle, Ordering::Relaxed);
         self.proposals.metrics.proposals_queued.set(queued as f64);
         let oldest = self.in_flight.front_mut();
@@ -199,7 +213,8 @@ let is_idle = queued == 0 && self.gathered.is_empty() && self.in_flight.is_empty
         loop {
             self.top_up();
             let has_room = self.in_flight.len() < self.limits.entries_in_flight.max(1);
-            let has_content = !self.gathered.is_empty() || self.proposals.records_time.load(Ordering::Relaxed);
+            let has_content =
+                !self.gathered.is_empty() || self.proposals.records_time.load(Ordering::Relaxed);
             if !has_room || !has_content {
                 return Ok(None);
             }

@@ -231,7 +231,9 @@ impl GroupStarter {
         let forwarder = Forwarder::new(proposals.clone(), queue.clone(), self.forward.clone(), limits);
         tasks.spawn(Proposer::new(&queue, items, forwarder, limits).run());
         let peers = self.peers.clone();
-        tasks.spawn(GroupReporter { raft: raft.clone(), proposals: proposals.clone(), peers, events: sender }.run());
+        tasks.spawn(
+            GroupReporter { raft: raft.clone(), proposals: proposals.clone(), peers, events: sender }.run(),
+        );
         self.groups.0.write().insert(id, (raft.clone(), queue));
         self.bootstrap(&raft).await.map_err(not_started)?;
         Ok((Group::new(proposals, raft, clock), events))

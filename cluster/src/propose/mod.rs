@@ -51,16 +51,24 @@ impl Proposals {
             incarnation,
             metrics: GroupMetrics::new(group),
             is_writing: AtomicBool::new(false),
-            records_time: AtomicBool::new(false), queue_bytes: Semaphore::new(limits.proposal_bytes), entry_bytes: limits.entry_bytes,
+            records_time: AtomicBool::new(false),
+            queue_bytes: Semaphore::new(limits.proposal_bytes),
+            entry_bytes: limits.entry_bytes,
             pending: Mutex::new(PendingProposals::new(limits.proposals, limits.proposal_bytes, timeouts)),
-            work: Notify::new(), has_timer: AtomicBool::new(false), earlier_tick: Notify::new(),
+            work: Notify::new(),
+            has_timer: AtomicBool::new(false),
+            earlier_tick: Notify::new(),
         }
     }
 
     pub fn propose(&self, ticket: u64, command: Bytes) -> Result<(), QueueFull> {
         let is_too_large = command.len() > self.entry_bytes;
         let mut pending = self.pending.lock();
-        let proposed = if is_too_large { pending.reject(ticket) } else { pending.propose(ticket, command, Instant::now()) };
+        let proposed = if is_too_large {
+            pending.reject(ticket)
+        } else {
+            pending.propose(ticket, command, Instant::now())
+        };
         self.metrics.proposals_open.set(pending.len() as f64);
         drop(pending);
         proposed.inspect_err(|_| self.metrics.proposals_refused.increment(1))?;
@@ -74,7 +82,8 @@ impl Proposals {
 
     /// Ends the commands of this node that the committed entry contains.
     pub fn committed(&self, entry: &CommittedEntry) {
-        let is_own = |command: &&Submitted| command.origin == self.node && command.incarnation == self.incarnation;
+        let is_own =
+            |command: &&Submitted| command.origin == self.node && command.incarnation == self.incarnation;
         let mut own = entry.commands.iter().filter(is_own).peekable();
         if own.peek().is_none() {
             return;
@@ -139,8 +148,8 @@ impl Proposals {
         let ended = pending.tick(Instant::now());
         self.metrics.proposals_open.set(pending.len() as f64);
         if pending.has_waiting() {
- self.wake_proposer();
-}
+            self.wake_proposer();
+        }
         ended
     }
 }

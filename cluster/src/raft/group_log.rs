@@ -286,6 +286,12 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
             }
             view.mark()
         };
+        #[cfg(test)]
+        if mark.vote.is_some_and(|vote| Planted::SentBeforeSync.is_on_at(NodeId(vote.leader_id.node_id))) {
+            flushed.log_io_completed(Ok(()));
+            let _ = self.0.writer.send(Job::Write { group, writes, mark, done: Box::new(drop) }).await;
+            return Ok(());
+        }
         let done = Box::new(|result| flushed.log_io_completed(result));
         let queued = self.0.writer.send(Job::Write { group, writes, mark, done }).await;
         queued.map_err(|error| StorageIOError::write_logs(&error).into())

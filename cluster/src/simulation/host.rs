@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use placement::Topology;
+use placement::{NodeId, Topology};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::sync::{oneshot, watch};
@@ -307,6 +307,11 @@ impl Machine {
 
     pub fn number(&self) -> usize {
         self.0.number
+    }
+
+    /// Returns whether this node takes part on this machine.
+    pub fn runs(&self, node: NodeId) -> bool {
+        self.0.state.lock().node.as_ref().is_some_and(|serving| serving.groups[0].node() == node)
     }
 
     pub fn history(&self) -> &History {

@@ -32,8 +32,9 @@ use self::world::{Return, World};
 use crate::planted::Planted;
 use crate::random::SeededRandom;
 
-const PLANTS: [Planted; 15] = [
+const PLANTS: &[Planted] = &[
     Planted::CommitsWithoutMajority,
+    Planted::SentBeforeSync,
     Planted::LeaseWithoutMajority,
     Planted::LeaseFromArrival,
     Planted::UnansweredFails,
@@ -164,6 +165,12 @@ fn a_commit_without_a_majority_is_found() {
 
 #[test]
 #[ignore = "long: .ci/full planted"]
+fn a_record_that_is_sent_before_the_leader_has_synced_it_is_found() {
+    assert_found_among(Planted::SentBeforeSync, Return::LeaderWithoutUnsynced.seeds(), "differs");
+}
+
+#[test]
+#[ignore = "long: .ci/full planted"]
 fn a_lease_without_a_majority_is_found() {
     assert_found(Planted::LeaseWithoutMajority, 5, "lease");
 }
@@ -233,7 +240,7 @@ fn one_run() {
     let Ok(seed) = std::env::var("SIM_RUN").map(|seed| seed.parse().expect("a seed")) else { return };
     SYSTEM_RANDOM.set(SeededRandom::new(seed));
     let planted = std::env::var("SIM_PLANTED").unwrap_or_default();
-    PLANTED.set(PLANTS.into_iter().find(|known| format!("{known:?}") == planted));
+    PLANTED.set(PLANTS.iter().copied().find(|known| format!("{known:?}") == planted));
     let filter = tracing_subscriber::EnvFilter::builder().from_env_lossy();
     tracing_subscriber::fmt().with_env_filter(filter).with_timer(host::LogTime).with_ansi(false).init();
     // tokio catches the panic of a task.

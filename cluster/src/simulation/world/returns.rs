@@ -29,6 +29,8 @@ pub enum Return {
     WithWrongClock,
     /// All hosts are lost. The first to return has a backup, the others have their old disks.
     FromBackup,
+    /// A leader with a slow disk loses power, and forms a majority with the hosts that lack its last records.
+    LeaderWithoutUnsynced,
 }
 
 /// The time in which clients swap between two events.
@@ -37,10 +39,12 @@ const SWAPS: u64 = 1_500;
 const LONG: u64 = NAMED_WITHIN + 2_000;
 /// The time in which a host stores or applies a record that is on its way.
 const MOMENT: u64 = 100;
+/// Longer than a round trip, and shorter than a lease.
+const SLOW_SYNC: u64 = 300;
 const TWO_HOURS: i64 = 7_200_000;
 
 impl Return {
-    pub const ALL: [Return; 9] = [
+    pub const ALL: [Return; 10] = [
         Return::None,
         Return::OnSnapshot,
         Return::LeaderOnSnapshot,
@@ -50,6 +54,7 @@ impl Return {
         Return::WithoutAddress,
         Return::WithWrongClock,
         Return::FromBackup,
+        Return::LeaderWithoutUnsynced,
     ];
 
     pub fn of(seed: u64) -> Option<Return> {
@@ -131,6 +136,7 @@ impl World {
                 self.swap_for(LONG)?;
             }
             Return::FromBackup => host = self.restore_backup()?,
+            Return::LeaderWithoutUnsynced => host = self.interrupt_leaders_sync()?,
         }
         Ok(Some(host))
     }
@@ -170,6 +176,26 @@ impl World {
         minority.iter().for_each(|host| self.hosts[*host].wakes_at = self.now);
         self.swap_for(LONG)?;
         Ok(host)
+    }
+
+    /// Returns the leader. Its disk has the only copy of the last acknowledged swaps that the next majority can read.
+    fn interrupt_leaders_sync(&mut self) -> Result<usize, String> {
+        let mut minority = self.voting_hosts();
+        let majority = minority.split_off(minority.len() / 2);
+        minority.iter().for_each(|host| self.hosts[*host].kill(u64::MAX));
+        self.until_serving(majority.clone())?;
+        let leader =
+            majority.iter().copied().find(|host| self.leads_first_group(*host)).unwrap_or(majority[0]);
+        self.hosts[leader].slow_disk(SLOW_SYNC, self.now + SWAPS);
+        self.swap_for(SWAPS)?;
+
+        self.kill_all(u64::MAX);
+        let mut next_majority = minority;
+        next_majority.push(leader);
+        next_majority.iter().for_each(|host| self.hosts[*host].wakes_at = self.now);
+        self.until_serving(next_majority)?;
+        self.hosts.iter_mut().for_each(|host| host.wakes_at = self.now);
+        Ok(leader)
     }
 
     /// Returns the founder of the restored cluster.
