@@ -17,6 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Status, Streaming};
 use tracing::{debug, info, warn};
 
+use crate::clocks::alarm::{next_tick, tick_before};
 use crate::config::FAR_WAIT;
 use crate::metrics::ANSWERS_LATE;
 use crate::peers::{Peer, Peers};
@@ -25,8 +26,6 @@ use crate::peers::{Peer, Peers};
 pub const ANSWER_WAIT: Duration = Duration::from_secs(1);
 /// After this time without a timely reply a warning is logged.
 const LASTING: Duration = Duration::from_secs(10);
-/// Interval at which a stream is checked.
-const LOOK: Duration = Duration::from_millis(250);
 /// Messages that wait to be sent: for each group one call, calls that were given up, and messages without a reply.
 const QUEUE: usize = 64;
 /// The number of a message that needs no reply. Calls are counted from 1.
@@ -97,11 +96,14 @@ impl<C: Call> Calls<C> {
 
     /// Keeps a stream to each standby open, so that a new leader does not spend some long round trips on it. Never returns.
     pub async fn stay_connected_to_standbys(self) {
+        let mut alarm = self.peers.local.alarm(FAR_WAIT);
         loop {
-            tokio::time::sleep(FAR_WAIT).await;
+            alarm.next().await;
             let me = self.peers.local.identity().id;
             let topology = self.peers.local.topology();
-            if !topology.standby.contains(&me) {
+            if topology.standby.is_empty() || topology.standby.contains(&me) {
+                alarm.rest();
+            } else {
                 topology.standby.iter().for_each(|standby| drop(self.stream(*standby)));
             }
         }
@@ -175,9 +177,9 @@ impl<T> OpenCalls<T> {
         answer.send(Ok(reply)).is_err().then_some(sent)
     }
 
-    /// Returns whether the oldest call is overdue.
-    fn is_late(&self, now: Instant, wait: Duration) -> bool {
-        self.calls.first_key_value().is_some_and(|(_, (sent, _))| now >= *sent + wait)
+    /// Returns when the oldest call was sent.
+    fn oldest(&self) -> Option<Instant> {
+        self.calls.first_key_value().map(|(_, (sent, _))| *sent)
     }
 }
 
@@ -193,7 +195,11 @@ impl<C: Call> StreamTask<C> {
     async fn run(self, messages: mpsc::Receiver<C>, caller_wait: Duration) {
         let status = match self.open(messages).await {
             Ok(replies) => {
-                let status = self.receive(replies, caller_wait).await;
+                let status = tokio::select! {
+                    biased;
+                    status = self.receive(replies, caller_wait) => status,
+                    status = self.watch_calls() => status,
+                };
                 // A manager that does not take part refuses a stream each time. One that was dropped here needs no message.
                 if self.stream.upgrade().is_some_and(|stream| stream.open_calls.lock().has_answered) {
                     let node = self.name();
@@ -227,19 +233,9 @@ impl<C: Call> StreamTask<C> {
 
     /// Delivers replies. Returns why the stream ended.
     async fn receive(&self, mut replies: Streaming<C::Reply>, caller_wait: Duration) -> Status {
-        let mut look = tokio::time::interval(LOOK);
         let mut lateness = Lateness::default();
         loop {
-            let reply = tokio::select! {
-                reply = replies.message() => reply,
-                _ = look.tick() => match self.stream.upgrade() {
-                    Some(stream) if stream.open_calls.lock().is_late(Instant::now(), self.answer_wait()) => return silent(),
-                    Some(_) if self.peers.get(self.target).is_none() => return no_member(),
-                    Some(_) => continue,
-                    None => return closed(),
-                },
-            };
-            match (reply, self.stream.upgrade()) {
+            match (replies.message().await, self.stream.upgrade()) {
                 (Ok(Some(reply)), Some(stream)) => {
                     let unheard = stream.open_calls.lock().answer(C::number(&reply), reply);
                     let is_late = unheard.is_some_and(|sent| sent.elapsed() >= caller_wait);
@@ -252,6 +248,22 @@ impl<C: Call> StreamTask<C> {
                 (Err(status), _) => return status,
             }
         }
+    }
+
+    /// Returns why the stream must be closed. No call is overdue sooner than `ANSWER_WAIT` after a check, so a call sets no timer.
+    async fn watch_calls(&self) -> Status {
+        while let Some(oldest) = self.stream.upgrade().map(|stream| stream.open_calls.lock().oldest()) {
+            if self.peers.get(self.target).is_none() {
+                return no_member();
+            }
+            let check = match oldest.map(|sent| sent + self.answer_wait()) {
+                Some(deadline) if deadline <= Instant::now() => return silent(),
+                Some(deadline) => tick_before(deadline, ANSWER_WAIT),
+                None => next_tick(ANSWER_WAIT),
+            };
+            tokio::time::sleep_until(check).await;
+        }
+        closed()
     }
 
     fn log_warning(&self, warning: Option<LateWarning>) {
@@ -327,15 +339,14 @@ mod tests {
     #[test]
     fn an_overdue_call_is_found_though_later_calls_were_sent() {
         let (mut open_calls, start) = (OpenCalls::default(), Instant::now());
-        assert!(!open_calls.is_late(start + 9 * ANSWER_WAIT, ANSWER_WAIT));
+        assert_eq!(open_calls.oldest(), None);
 
         open_calls.expect(oneshot::channel().0, start);
         open_calls.expect(oneshot::channel().0, start + ANSWER_WAIT / 2);
 
-        assert!(!open_calls.is_late(start + ANSWER_WAIT / 2, ANSWER_WAIT));
-        assert!(open_calls.is_late(start + ANSWER_WAIT, ANSWER_WAIT));
+        assert_eq!(open_calls.oldest(), Some(start));
         assert_eq!(open_calls.answer(1, ()), Some(start));
-        assert!(!open_calls.is_late(start + ANSWER_WAIT, ANSWER_WAIT));
+        assert_eq!(open_calls.oldest(), Some(start + ANSWER_WAIT / 2));
     }
 
     #[test]

@@ -43,7 +43,7 @@ use crate::node::opener::Opener;
 use crate::node::startup::Startup;
 use crate::raft::applier::NewChild;
 use crate::raft::group::RaftGroup;
-use crate::raft::leader_transfer;
+use crate::raft::{heartbeats, leader_transfer};
 use crate::start_error::StartError;
 
 pub struct Node {
@@ -115,9 +115,11 @@ impl Node {
             leave_grace: config.timings.leave_grace,
             lease: config.timings.lease,
         };
+        let led = groups.clone();
+        tasks.spawn(heartbeats::send_heartbeats(peers.clone(), move || led.all(), config.timings.heartbeat));
         let balanced = groups.clone();
         tasks.spawn(leader_transfer::balance_leaders(
-            local.identity().id,
+            local.clone(),
             move || balanced.all(),
             config.timings.settle,
         ));

@@ -4,10 +4,12 @@
 //! |---|---|
 //! | `wall_clocks` | what the wall clocks of a majority of the managers show |
 //! | `stamp` | log time and calendar time, and the rules by which they follow that majority |
+//! | `alarm` | when the loops of a node wake |
 //! | `log_clock` | the stamp of one group at this node, between the messages of its leaders |
 //!
 //! `membership::clock_comparison` asks the other managers for their clocks.
 
+pub mod alarm;
 mod log_clock;
 mod stamp;
 mod wall_clocks;

@@ -124,8 +124,7 @@ impl TopologyKeeper {
 
     /// Ends when the group does, or with the reason why the topology cannot be kept.
     pub async fn run(mut self) -> Option<String> {
-        let mut tick = tokio::time::interval(TICK);
-        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut alarm = self.local.alarm(TICK);
         loop {
             tokio::select! {
                 event = self.events.next() => match event {
@@ -139,7 +138,11 @@ impl TopologyKeeper {
                         self.waiting.insert(ticket, reply);
                     }
                 }
-                _ = tick.tick() => self.announce(),
+                () = alarm.next() => match self.announcement() {
+                    Some(change) if self.announcing.is_none() => self.announcing = self.propose(&change),
+                    None if self.has_replayed() => alarm.rest(),
+                    _ => {}
+                },
             }
             self.publish().await;
             self.read.0.store(self.applied, Ordering::Relaxed);
@@ -186,15 +189,17 @@ impl TopologyKeeper {
         }
     }
 
-    /// Proposes what the topology lacks: the bootstrap, if this node leads, or this node's present start.
-    fn announce(&mut self) {
-        if self.announcing.is_some() {
-            return;
-        }
+    /// Returns whether the log has reached the published topology, so that each further change is published.
+    fn has_replayed(&self) -> bool {
+        self.state.is_bootstrapped() && self.state.version >= self.local.topology().version
+    }
+
+    /// Returns what the topology lacks: the bootstrap, if this node leads, or this node's present start.
+    fn announcement(&self) -> Option<TopologyChange> {
         let published = self.local.topology();
         let change = if !self.state.is_bootstrapped() {
             if published.is_bootstrapped() || !self.group.is_leader() {
-                return;
+                return None;
             }
             let cluster = published.cluster;
             let slots = published.slots.clone();
@@ -209,10 +214,10 @@ impl TopologyKeeper {
                 Some(known) if *known != member && known.incarnation <= member.incarnation => {
                     TopologyChange::NodeUp { node, member }
                 }
-                _ => return,
+                _ => return None,
             }
         };
-        self.announcing = self.propose(&change);
+        Some(change)
     }
 
     fn propose(&mut self, change: &TopologyChange) -> Option<u64> {

@@ -13,7 +13,7 @@ use crate::membership::local_node::LocalNode;
 use crate::membership::reconfiguration::{LeaveDeadlines, MemberStep};
 use crate::raft::group::RaftGroup;
 
-/// Interval at which the members of a group are checked.
+/// Interval at which the members of a group are checked during a change.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// How long a withdrawn leader without a successor stays leader: the successor may have to become a voter first.
 const AWAY_AGAIN: Duration = Duration::from_secs(1);
@@ -39,8 +39,9 @@ pub async fn sync_members(
     let name = group.id().to_string();
     let mut leave_deadlines = LeaveDeadlines::default();
     let mut lead_until = Instant::now();
+    let mut alarm = local.alarm(LOOK_EVERY);
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        alarm.next().await;
         let topology = local.topology();
         let members = group.members();
         let leads = group.is_leader();
@@ -61,6 +62,12 @@ pub async fn sync_members(
             ),
             None => leave_deadlines.wanted_voters(&topology, &live, leave_grace, Instant::now()),
         };
+        let has_deadlines = !wanted.leaving.is_empty() || topology.is_moving(group.id());
+        let has_wanted = members.has_only(&wanted.voters, &topology) && members.learners == wanted.standby;
+        let is_settled = !leads || (has_wanted && group.may_lead(me));
+        if is_settled && !has_deadlines && !topology.is_switching_sites {
+            alarm.rest();
+        }
         // An outdated topology could add a removed voter again.
         if !leads || !topology.is_bootstrapped() || !read.is_current(&system) {
             continue;

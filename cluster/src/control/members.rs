@@ -238,9 +238,13 @@ impl Members {
     /// returns.
     pub(crate) async fn remove_departed(self, system: RaftGroup, read: AppliedPosition) {
         let mut pending_removals = PendingRemovals::default();
+        let mut alarm = self.local.alarm(LOOK_EVERY);
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            alarm.next().await;
             let topology = self.local.topology();
+            if topology.withdrawn.is_empty() {
+                alarm.rest();
+            }
             if topology.withdrawn.is_empty() || !system.is_leader() || !read.is_current(&system) {
                 pending_removals.forget();
                 continue;

@@ -15,7 +15,7 @@ use placement::plan::{Planner, Step};
 use placement::topology::{SPLIT_LEVEL, TopologyChange};
 use placement::{NodeId, Topology};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use crate::config::Spread;
@@ -49,8 +49,9 @@ impl Moves {
         let mut changed_at = Instant::now();
         let mut led_term = None;
         self.show(&known);
+        let mut alarm = self.splits.local.alarm(LOOK_EVERY);
         loop {
-            sleep(LOOK_EVERY).await;
+            alarm.next().await;
             let topology = self.splits.local.topology();
             if topology.version != known.version {
                 let pause = if topology.members_version == known.members_version { 1 } else { 3 };
@@ -81,6 +82,14 @@ impl Moves {
             });
             if counted.replace((topology.version, absent.clone())) != counted {
                 self.steps_left.send_replace(planner.as_ref().map_or(0, Planner::steps_left));
+            }
+            // No change reports a silence, so the leader of a cluster with placed groups keeps checking.
+            let may_plan = self.system.is_leader() && (topology.is_placed() || copies != topology.copies);
+            let is_alone =
+                topology.members.len() == 1 && copies == topology.copies && *self.steps_left.borrow() == 0;
+            let is_moving = topology.replicas.values().any(|replicas| replicas.is_moving());
+            if !is_moving && (!may_plan || is_alone) {
+                alarm.rest();
             }
             if copies == 0 || !self.read.is_current(self.system.raft()) {
                 continue;

@@ -14,9 +14,13 @@ use tokio::time::Instant;
 
 use crate::leadership::raft_role::RaftRole;
 
+/// A leader ignores the requests of a member that has not answered for longer.
+const MAX_UNANSWERED: Duration = Duration::from_secs(3);
+
 #[derive(Debug, Default)]
 pub struct LastHeard {
     at: BTreeMap<NodeId, Instant>,
+    answered: BTreeMap<NodeId, Instant>,
     /// When each member last ended a silence of at least `min_silence` under this node's leadership.
     returned: BTreeMap<NodeId, Instant>,
     min_silence: Duration,
@@ -27,19 +31,40 @@ impl LastHeard {
         LastHeard { min_silence, ..LastHeard::default() }
     }
 
+    /// A member that the leader cannot reach has no lease, but keeps asking for pre-votes. If those requests counted, the member would
+    /// keep its subscriptions without serving them.
+    pub fn record_request(&mut self, node: NodeId, role: &RaftRole, now: Instant) {
+        if let Some(since) = role.leading_since {
+            let answered = self.answered.get(&node).map_or(since, |at| since.max(*at));
+            if now.saturating_duration_since(answered) > MAX_UNANSWERED {
+                return;
+            }
+        }
+        self.record(node, role, now);
+    }
+
+    pub fn record_answer(&mut self, node: NodeId, role: &RaftRole, now: Instant) {
+        if role.members.contains(&node) {
+            self.answered.insert(node, now);
+        }
+        self.record(node, role, now);
+    }
+
     /// Records a message of a member. Others are ignored, so that unknown nodes cannot use memory.
-    pub fn record(&mut self, node: NodeId, role: &RaftRole, now: Instant) {
+    fn record(&mut self, node: NodeId, role: &RaftRole, now: Instant) {
         if role.members.contains(&node) {
             if self.silence(node, role, now).is_some_and(|silence| silence >= self.min_silence) {
                 self.returned.insert(node, now);
             }
-            self.at.insert(node, now);
+            let at = self.at.entry(node).or_insert(now);
+            *at = now.max(*at);
         }
     }
 
     /// Removes former members. The silence of a new member counts from now on.
     pub fn set_members(&mut self, role: &RaftRole, now: Instant) {
         self.at.retain(|node, _| role.members.contains(node));
+        self.answered.retain(|node, _| role.members.contains(node));
         self.returned.retain(|node, _| role.members.contains(node));
         for node in &role.members {
             self.at.entry(*node).or_insert(now);
@@ -108,6 +133,23 @@ mod tests {
         }
 
         assert_eq!(last_heard.returned(NodeId(2)), Some(start + ms(900)));
+    }
+
+    #[test]
+    fn a_member_that_sends_requests_but_no_answers_becomes_silent() {
+        let start = Instant::now();
+        let role = members(&[1, 2], Some(start));
+        let mut last_heard = LastHeard::default();
+        last_heard.record_answer(NodeId(2), &role, start + ms(1_000));
+
+        for at in [4_000, 4_400, 4_800] {
+            last_heard.record_request(NodeId(2), &role, start + ms(at));
+        }
+
+        assert_eq!(
+            last_heard.silences(NodeId(1), &role, start + ms(5_000)),
+            Some(vec![(NodeId(2), ms(1_000))])
+        );
     }
 
     #[test]

@@ -1,8 +1,9 @@
 //! What this node knows about its group's leader and members, with the machine's clock.
 //!
 //! `raft/network` and `raft/incoming` report messages here; elections, leases and silences are read from it. The rules
-//! are in `lease`, `election_timer` and `last_heard`.
+//! are in the other files of this folder.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -12,9 +13,11 @@ use tokio::time::Instant;
 use crate::clocks::millis;
 use crate::config::RaftTimings;
 use crate::leadership::election_timer::{ElectionStep, ElectionTimer};
+use crate::leadership::followers::{DueMessages, FollowerAnswer, Followers};
 use crate::leadership::last_heard::LastHeard;
 use crate::leadership::lease::Lease;
 use crate::leadership::raft_role::{LeaderId, RaftRole};
+use crate::leadership::vote_guard::VoteGuard;
 use crate::machine;
 use crate::planted::Planted;
 
@@ -33,6 +36,8 @@ struct Known {
     accepted: Option<LeaderId>,
     last_append: Option<Instant>,
     lease: Lease,
+    followers: Followers,
+    vote_guard: VoteGuard,
     last_heard: LastHeard,
     election_timer: ElectionTimer,
     /// The last split that this node has written as leader.
@@ -51,7 +56,7 @@ struct OwnSplit {
     lease_ends: Instant,
 }
 
-/// What a leader reports about itself in an append.
+/// What a leader reports about itself in an append or a heartbeat.
 #[derive(Clone, Copy, Debug)]
 pub struct LeaderReport {
     pub leader_id: LeaderId,
@@ -64,6 +69,11 @@ pub struct LeaderReport {
 }
 
 impl Known {
+    fn acknowledge(&mut self, leader_id: LeaderId, follower: NodeId, answer: FollowerAnswer) {
+        self.last_heard.record_answer(follower, &self.role, answer.received);
+        self.lease.acknowledge(leader_id, follower, answer.sent);
+    }
+
     fn lease_cap(&self) -> Option<Instant> {
         let split = self.split.as_ref().filter(|split| split.child > self.last_child)?;
         (split.leader_id == self.role.leader_id && !Planted::LeaseBeyondSplit.is_on())
@@ -79,6 +89,8 @@ impl LeaderState {
             accepted: None,
             last_append: None,
             lease: Lease::new(me, timings.lease),
+            followers: Followers::new(timings),
+            vote_guard: VoteGuard::default(),
             last_heard: LastHeard::new(timings.lease),
             election_timer: ElectionTimer::new(me, group, timings, started),
             split: None,
@@ -103,22 +115,35 @@ impl LeaderState {
         let leader = role.leader_id.map(|leader_id| leader_id.leader).filter(|leader| *leader != self.me);
         role.followed = leader.or(before.followed);
         // The leader of before this node's stop may still run, so it gets as much time as a new one.
-        if role.leader_id.is_some() && role.leader_id != before.leader_id {
+        let has_new_leader = role.leader_id.is_some() && role.leader_id != before.leader_id;
+        if has_new_leader || before.is_leading() {
             election_timer.leader_seen(now);
         }
         last_heard.set_members(&role, now);
         *before = role;
     }
 
+    /// Sets the members that get heartbeats while this node leads.
+    pub fn set_followers(&self, mut members: BTreeSet<NodeId>) {
+        members.remove(&self.me);
+        self.known.lock().followers.set_members(members);
+    }
+
     pub fn role(&self) -> RaftRole {
         self.known.lock().role.clone()
     }
 
-    /// Records a message or an answer of this node.
+    pub fn request_received(&self, node: NodeId) {
+        let mut known = self.known.lock();
+        let Known { role, last_heard, .. } = &mut *known;
+        last_heard.record_request(node, role, Instant::now());
+    }
+
+    /// Records an answer of this node.
     pub fn message_received(&self, node: NodeId) {
         let mut known = self.known.lock();
         let Known { role, last_heard, .. } = &mut *known;
-        last_heard.record(node, role, Instant::now());
+        last_heard.record_answer(node, role, Instant::now());
     }
 
     pub fn last_heard(&self, node: NodeId) -> Option<Instant> {
@@ -130,9 +155,10 @@ impl LeaderState {
         self.known.lock().last_heard.returned(node)
     }
 
-    /// Records an append before openraft handles it. One of an earlier leader is ignored.
+    /// Records an append or a snapshot before openraft handles it. One of an earlier leader is ignored.
     pub fn append_received(&self, leader_id: LeaderId) {
         let mut known = self.known.lock();
+        known.vote_guard.raise(leader_id);
         if known.role.leader_id.is_none_or(|present| leader_id >= present) {
             known.election_timer.leader_seen(Instant::now());
         }
@@ -145,22 +171,50 @@ impl LeaderState {
 
     /// Records an append that openraft accepted.
     pub fn append_accepted(&self, report: LeaderReport) {
-        let mut known = self.known.lock();
-        known.election_timer.leader_seen(Instant::now());
-        known.last_append = Some(Instant::now());
+        self.follow(&mut self.known.lock(), report, Instant::now());
+    }
+
+    /// Returns whether a heartbeat is accepted, and records it if so. Only an append can introduce a leader.
+    pub fn admit_heartbeat(&self, report: LeaderReport) -> bool {
+        let known = &mut *self.known.lock();
+        let now = Instant::now();
+        known.last_heard.record_request(report.leader_id.leader, &known.role, now);
+        let is_accepted = known.accepted == Some(report.leader_id)
+            && known.vote_guard.admit_heartbeat(report.leader_id, now + known.lease.length());
+        if is_accepted {
+            self.follow(known, report, now);
+        }
+        is_accepted
+    }
+
+    /// Returns whether openraft may get the vote request of this candidate.
+    pub fn admit_candidate(&self, candidate: LeaderId) -> bool {
+        self.known.lock().vote_guard.admit_candidate(candidate, Instant::now())
+    }
+
+    /// Refuses the heartbeats of this term and of earlier terms. Call it before this node votes for itself.
+    pub fn leave_term(&self, term: u64) {
+        // No node has this id, so it is below every leader of the next term.
+        let vote = LeaderId { term: term.saturating_add(1), leader: NodeId(0) };
+        self.known.lock().vote_guard.release(vote);
+    }
+
+    fn follow(&self, known: &mut Known, report: LeaderReport, now: Instant) {
+        known.election_timer.leader_seen(now);
+        known.last_append = Some(now);
         known.accepted = known.accepted.max(Some(report.leader_id));
         // The leader concludes from the answer that this node does not lead.
         if known.role.leader_id < known.accepted {
             known.role.leading_since = None;
         }
         if let (Some(age), Some(moment)) =
-            (report.quorum_age, report.our_clock.and_then(|at| self.moment(at)))
+            (report.quorum_age, report.our_clock.and_then(|at| self.moment(at, now)))
         {
             known.lease.grant(report.leader_id, age, moment, report.log_end);
         }
     }
 
-    /// Returns when this node last accepted an append.
+    /// Returns when this node last accepted an append or a heartbeat.
     pub fn last_append(&self) -> Option<Instant> {
         self.known.lock().last_append
     }
@@ -171,12 +225,12 @@ impl LeaderState {
     }
 
     /// Returns when the clock had this value; `None` if that was in an earlier run.
-    fn moment(&self, clock: u64) -> Option<Instant> {
+    fn moment(&self, clock: u64, now: Instant) -> Option<Instant> {
         if Planted::LeaseFromArrival.is_on() {
-            return Some(Instant::now());
+            return Some(now);
         }
         let since_start = Duration::from_millis(clock.checked_sub(self.set_to)?);
-        self.started.checked_add(since_start).filter(|moment| *moment <= Instant::now())
+        self.started.checked_add(since_start).filter(|moment| *moment <= now)
     }
 
     /// Returns how old the acknowledgement of a majority was at `sent`, if this node led.
@@ -186,9 +240,44 @@ impl LeaderState {
         Some(sent.saturating_duration_since(quorum_at))
     }
 
-    /// Records that a follower acknowledged the append that was sent at `sent`.
-    pub fn acknowledge(&self, leader_id: LeaderId, follower: NodeId, sent: Instant) {
-        self.known.lock().lease.acknowledge(leader_id, follower, sent);
+    /// Returns what to send at this tick; `None` unless this node leads other members.
+    pub fn due_messages(&self, now: Instant) -> Option<(LeaderId, DueMessages)> {
+        let mut known = self.known.lock();
+        let leader_id = known.role.leader_id.filter(|_| known.role.is_leading())?;
+        Some((leader_id, known.followers.tick(leader_id, now)?))
+    }
+
+    pub fn last_answer(&self, leader_id: LeaderId, follower: NodeId) -> Option<FollowerAnswer> {
+        self.known.lock().followers.last_answer(leader_id, follower)
+    }
+
+    /// Records that a follower has accepted this node as its leader in an append.
+    pub fn append_answered(
+        &self,
+        leader_id: LeaderId,
+        follower: NodeId,
+        answer: FollowerAnswer,
+        takes_heartbeats: bool,
+    ) {
+        let mut known = self.known.lock();
+        known.acknowledge(leader_id, follower, answer);
+        known.followers.append_answered(leader_id, follower, answer, takes_heartbeats);
+    }
+
+    pub fn heartbeat_accepted(
+        &self,
+        leader_id: LeaderId,
+        follower: NodeId,
+        answer: FollowerAnswer,
+        is_current: bool,
+    ) {
+        let mut known = self.known.lock();
+        known.acknowledge(leader_id, follower, answer);
+        known.followers.heartbeat_accepted(leader_id, follower, answer, is_current);
+    }
+
+    pub fn heartbeat_failed(&self, leader_id: LeaderId, follower: NodeId) {
+        self.known.lock().followers.heartbeat_failed(leader_id, follower);
     }
 
     /// Returns the end of the lease for a consumer that has applied all entries up to `applied`.

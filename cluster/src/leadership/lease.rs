@@ -5,6 +5,8 @@
 //! `raft/group.rs`), and every lease ends with that. It is measured from the sending, so it does not depend on the
 //! delay of an answer.
 //!
+//! An accepted heartbeat counts like an append throughout; `vote_guard` refuses the candidates after it.
+//!
 //! A follower receives the age of the majority's acknowledgement with each append. It cannot know the delay of that
 //! message: a call's time-out ends the leader's waiting, but the bytes stay in the socket, and a node that was paused
 //! for a minute finds a minute-old append with a recent age in it. So each answer of a follower carries its clock.
@@ -18,7 +20,7 @@
 //! it led.
 //!
 //! The leader's consumer replaces a silent member, so a grant is no newer than that member's last answer. A member that returns gets no
-//! grant until the commands that the leader has proposed meanwhile are committed (`GroupLink::granted_age`). That does not cover a
+//! grant until the commands that the leader has proposed meanwhile are committed (`Network::lease_offer`). That does not cover a
 //! member that returns between the decision of the consumer and its proposal.
 //!
 //! During a transfer of the leadership, voters may vote before the lease ends. So the former leader's lease is certainly over only

@@ -6,15 +6,18 @@
 //! | `election_timer` | when this node asks for pre-votes, and when it starts an election |
 //! | `lease` | until when a node may act on what it owns |
 //! | `last_heard` | when each member last sent something |
-//! | `leader_state` | the four above behind one lock, with the machine's clock |
+//! | `followers`, `vote_guard` | when a leader sends a heartbeat, and whether a follower accepts it |
+//! | `leader_state` | all of the above behind one lock, with the machine's clock |
 //! | `leader_balancer`, `transfer_order` | which voter should lead a group, and how it gets the leadership |
 //!
 //! All but `leader_state` are values that take the time as an argument.
 
 pub mod election_timer;
+pub mod followers;
 pub mod last_heard;
 pub mod leader_balancer;
 pub mod leader_state;
 pub mod lease;
 pub mod raft_role;
 pub mod transfer_order;
+pub mod vote_guard;

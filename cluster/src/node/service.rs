@@ -1,4 +1,4 @@
-//! The gRPC service `Raft`: appends, votes, snapshots, and proposals for the groups that this node leads.
+//! The gRPC service `Raft`: appends, heartbeats, votes, snapshots, and proposals for the groups that this node leads.
 //!
 //! Refuses messages that the `MessageFilter` rejects, and messages for unknown groups.
 //! After a split the other members may have a group a moment earlier, so an unknown group does not end a stream.
@@ -11,14 +11,13 @@ use futures_util::stream::BoxStream;
 use parking_lot::Mutex;
 use placement::{GroupId, NodeId};
 use proto::v1::raft_server::{Raft as RaftService, RaftServer};
-use proto::v1::{self, AppendOutcome, Envelope, ProposeOutcome, snapshot_piece};
+use proto::v1::{self, AppendOutcome, Envelope, HeartbeatOutcome, ProposeOutcome, snapshot_piece};
 use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status, Streaming};
 use tracing::{info, warn};
 
 use crate::backup::copies;
 use crate::calls::UNANSWERED;
-use crate::groups::leader_queue::LeaderQueue;
 use crate::groups::open_groups::OpenGroups;
 use crate::machine;
 use crate::membership::local_node::LocalNode;
@@ -85,32 +84,42 @@ impl Service {
         self.0.local.verify_proof(&peers::proof_in(request.metadata())?)
     }
 
-    fn group(
+    /// Checks the envelope of a message.
+    fn groups_for(
         &self,
         to: Option<Envelope>,
         proven: Option<NodeId>,
-    ) -> Result<(RaftGroup, LeaderQueue, Envelope), Status> {
+    ) -> Result<(&OpenGroups, Envelope), Status> {
         let to = to.ok_or_else(|| malformed(Malformed("envelope")))?;
         let serving = self.0.serving.get();
         let serving = serving.ok_or_else(|| Status::unavailable("this node does not take part yet"))?;
         self.admit(serving, &to, proven)?;
         self.0.local.set_reached();
-        let (group, queue) = serving
-            .groups
-            .with_queue(GroupId(to.group))
-            .ok_or_else(|| Status::not_found(format!("this node has no group {}", to.group)))?;
-        group.leader_state().message_received(NodeId(to.source));
-        Ok((group, queue, to))
+        Ok((&serving.groups, to))
     }
 
-    /// Returns the group for a message of a leader or a candidate. A standby sends such a message if its site has started on disks from
-    /// before a switchover, and would overwrite committed records.
+    fn group(&self, to: Option<Envelope>, proven: Option<NodeId>) -> Result<(RaftGroup, Envelope), Status> {
+        let (groups, to) = self.groups_for(to, proven)?;
+        let group = groups.get(GroupId(to.group));
+        let group = group.ok_or_else(|| Status::not_found(format!("this node has no group {}", to.group)))?;
+        group.leader_state().request_received(NodeId(to.source));
+        Ok((group, to))
+    }
+
+    /// Returns the group for a message of a leader or a candidate.
     fn group_for_voter(
         &self,
         to: Option<Envelope>,
         proven: Option<NodeId>,
     ) -> Result<(RaftGroup, Envelope), Status> {
-        let (group, _, to) = self.group(to, proven)?;
+        let (group, to) = self.group(to, proven)?;
+        self.refuse_standby(&to)?;
+        Ok((group, to))
+    }
+
+    /// A standby acts as a leader or a candidate if its site has started on disks from before a switchover, and would overwrite committed
+    /// records.
+    fn refuse_standby(&self, to: &Envelope) -> Result<(), Status> {
         let local = &self.0.local;
         if local.is_standby(NodeId(to.source)) && !local.topology().is_switching_sites {
             metrics::counter!(MESSAGES_REFUSED, "reason" => "standby").increment(1);
@@ -118,7 +127,7 @@ impl Service {
             local.request_recheck();
             return Err(Status::failed_precondition("its sender is a standby, which leads no group"));
         }
-        Ok((group, to))
+        Ok(())
     }
 
     fn admit(&self, serving: &Serving, to: &Envelope, proven: Option<NodeId>) -> Result<(), Status> {
@@ -170,6 +179,21 @@ impl Service {
         }
     }
 
+    fn answer_heartbeats(
+        &self,
+        request: v1::HeartbeatRequest,
+        proven: Option<NodeId>,
+    ) -> Result<v1::HeartbeatReply, Status> {
+        let (groups, to) = self.groups_for(request.to, proven)?;
+        self.refuse_standby(&to)?;
+        let refusal = v1::GroupHeartbeatReply { outcome: HeartbeatOutcome::Refused.into(), clock_ms: 0 };
+        let answer = |heartbeat: &v1::GroupHeartbeat| {
+            let group = groups.get(GroupId(heartbeat.group));
+            group.and_then(|group| group.accept_heartbeat(NodeId(to.source), heartbeat)).unwrap_or(refusal)
+        };
+        Ok(v1::HeartbeatReply { call: request.call, groups: request.groups.iter().map(answer).collect() })
+    }
+
     /// At a standby, keeps an append until its group has started. Returns the index of the last kept record.
     fn keep_early(&self, message: v1::AppendRequest) -> Option<u64> {
         let to = message.to.filter(|to| self.0.local.is_standby(NodeId(to.target)))?;
@@ -203,10 +227,13 @@ impl Service {
         // Members check this limit before sending; a larger value would be stored outside the synced file.
         let fits = |proposal: &v1::Proposal| proposal.command.len() <= crate::config::MAX_ENTRY_BYTES;
         let proposals = request.proposals.into_iter().filter(fits).collect();
-        let to = request.to.unwrap_or_default();
-        let outcome = match self.group(request.to, proven) {
-            Err(status) if status.code() == Code::NotFound => ProposeOutcome::NotLeader,
-            found => found?.1.accept(NodeId(to.source), request.incarnation, proposals).await,
+        let (groups, to) = self.groups_for(request.to, proven)?;
+        let outcome = match groups.with_queue(GroupId(to.group)) {
+            Some((group, queue)) => {
+                group.leader_state().request_received(NodeId(to.source));
+                queue.accept(NodeId(to.source), request.incarnation, proposals).await
+            }
+            None => ProposeOutcome::NotLeader,
         };
         let back = self.0.local.header().to(GroupId(to.group), NodeId(to.source));
         Ok(v1::ProposeReply { to: Some(back), batch: request.batch, outcome: outcome.into() })
@@ -216,6 +243,7 @@ impl Service {
 #[tonic::async_trait]
 impl RaftService for Service {
     type AppendStream = Answers<v1::AppendReply>;
+    type HeartbeatStream = Answers<v1::HeartbeatReply>;
     type ProposeStream = Answers<v1::ProposeReply>;
     type ReadCopyStream = Answers<v1::CopyPiece>;
 
@@ -233,6 +261,16 @@ impl RaftService for Service {
             std::future::ready(!matches!(reply, Ok(reply) if reply.call == UNANSWERED))
         };
         let answers = request.into_inner().map(answer).buffer_unordered(APPENDS_AT_ONCE).filter(asked);
+        Ok(Response::new(Box::pin(answers)))
+    }
+
+    async fn heartbeat(
+        &self,
+        request: Request<Streaming<v1::HeartbeatRequest>>,
+    ) -> Result<Response<Self::HeartbeatStream>, Status> {
+        let service = self.clone();
+        let proven = self.proven(&request);
+        let answers = request.into_inner().map(move |request| service.answer_heartbeats(request?, proven));
         Ok(Response::new(Box::pin(answers)))
     }
 
@@ -255,7 +293,7 @@ impl RaftService for Service {
         request: Request<v1::HandOverRequest>,
     ) -> Result<Response<v1::HandOverReply>, Status> {
         let proven = self.proven(&request);
-        let (group, _, to) = self.group(request.into_inner().to, proven)?;
+        let (group, to) = self.group(request.into_inner().to, proven)?;
         Ok(Response::new(v1::HandOverReply {
             stands: group.start_requested_election(NodeId(to.source)).await,
         }))
@@ -284,6 +322,7 @@ impl RaftService for Service {
         if !checked.describes(&meta.last_log_id.as_ref().map(wire::log_id)) {
             return Err(Status::data_loss("the snapshot is not the one that was offered"));
         }
+        group.leader_state().append_received(wire::leader_id(&vote));
         let vote = group.install(vote, meta, checked).await.map_err(stopped)?;
         Ok(Response::new(v1::SnapshotReply { vote: Some(wire::vote(&vote)) }))
     }

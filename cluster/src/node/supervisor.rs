@@ -32,8 +32,8 @@ use crate::raft::group::RaftGroup;
 const PAUSE: Duration = Duration::from_secs(1);
 /// The longest time between two checks, where no rejected message would cause one.
 const ASK_UNPROMPTED: Duration = Duration::from_secs(3);
-/// Interval at which the leases of all groups are checked.
-const LOOK: Duration = Duration::from_millis(250);
+/// Interval at which the leases of all groups are checked while one is missing.
+const LOOK: Duration = Duration::from_millis(200);
 
 pub async fn run_topology(keeper: TopologyKeeper, ended: watch::Sender<Option<String>>) {
     let reason = keeper.run().await.unwrap_or_else(|| "the log of the system group has failed".to_owned());
@@ -154,13 +154,13 @@ pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: wat
     }
 }
 
-/// Logs once that the majority is lost and once that it is reached again, and updates the leadership metrics. While
+/// Logs once that the majority is lost and once that it is reached again. While
 /// it is lost, the other members are asked whether this node was removed: a removed member receives no more messages.
 pub async fn report_majority(groups: OpenGroups, peers: Peers, members: Members) {
     let mut majority = Majority::new(Instant::now());
+    let mut alarm = peers.local.alarm(LOOK);
     loop {
-        tokio::time::sleep(LOOK).await;
-        groups.all().iter().for_each(RaftGroup::show);
+        alarm.next().await;
         let topology = peers.local.topology();
         let me = peers.local.identity().id;
         let has_handed_over = topology.is_leaving(me) && !topology.holds_placed(me);
@@ -212,6 +212,9 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers, members: Members)
                 info!(?after, "A majority of the managers is reachable again");
             }
             None => {}
+        }
+        if majority.missing.is_none() {
+            alarm.rest();
         }
         if majority.is_lost {
             peers.local.request_recheck();

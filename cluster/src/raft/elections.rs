@@ -1,7 +1,7 @@
-//! Runs the heartbeats and elections of a group; openraft's own are switched off.
+//! Runs the elections of a group, and reports the changes of its role and its lease to the node.
 //!
-//! openraft starts an election after its own silence alone, and checks only every one and a half intervals whether a
-//! heartbeat is due. Here `election_timer` decides when to start one, after pre-votes of the other voters.
+//! openraft's own elections are switched off, because it starts one after its own silence alone. Here `election_timer` decides when to
+//! start one, after pre-votes of the other voters.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,12 +14,12 @@ use placement::NodeId;
 use proto::v1::HearsReply;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
-use tokio::time::MissedTickBehavior;
 use tracing::{debug, info};
 
 use super::group::{CALLS_AT_ONCE, RaftGroup};
 use super::network::Network;
 use super::{LogId, wire};
+use crate::clocks::alarm::{next_tick, tick_before};
 use crate::config::RaftTimings;
 use crate::leadership::election_timer::ElectionStep;
 use crate::leadership::leader_state::LeaderState;
@@ -43,6 +43,9 @@ pub struct Elections {
     agreed: mpsc::Receiver<(u64, NodeId)>,
     sender: mpsc::Sender<(u64, NodeId)>,
     had_lease: bool,
+    was_led: bool,
+    /// The metrics show the present role and lease.
+    is_shown: bool,
 }
 
 impl Elections {
@@ -64,33 +67,60 @@ impl Elections {
             agreed,
             sender,
             had_lease: false,
+            was_led: false,
+            is_shown: false,
         }
     }
 
     /// Ends when the group does.
     pub async fn run(mut self) {
-        let mut beat = tokio::time::interval(self.heartbeat);
-        beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut topology = self.network.peers.local.watch_topology();
+        let mut leads_alone = self.follow_role();
         loop {
-            let log_end = self.group.last_log().map_or(0, |id| id.index);
-            let mut role = role(&self.watch.borrow_and_update(), log_end);
-            if let Some(leader_id) = role.leader_id.filter(|_| role.is_leading()) {
-                self.network.acknowledgements.lock().set_members(leader_id, &role.members, Instant::now());
-            }
-            // A standby owns nothing and gets no lease, so it is left out of the members, once a switchover has taken its vote.
-            role.members
-                .retain(|node| role.voters.contains(*node) || !self.network.peers.local.is_standby(*node));
-            let leading = role.is_leading();
-            self.leader_state.set_role(role);
+            // The lease of the only voter never ends.
+            let needs_timer = !leads_alone || !self.is_shown;
             let wake = self.step().await.min(self.watch_lease());
             tokio::select! {
-                changed = self.watch.changed() => if changed.is_err() { return },
+                changed = self.watch.changed() => match changed {
+                    Ok(()) => leads_alone = self.follow_role(),
+                    Err(_) => break,
+                },
+                // The topology says which members are standbys.
+                Ok(()) = topology.changed() => leads_alone = self.follow_role(),
                 Some((round, voter)) = self.agreed.recv() => if self.count_pre_vote(round, voter) {
                     self.elect().await;
                 },
-                _ = beat.tick(), if leading => self.group.send_heartbeat().await,
-                () = tokio::time::sleep_until(wake) => {}
+                () = tokio::time::sleep_until(wake), if needs_timer => self.show(),
             }
+        }
+        // A group that has stopped neither sends nor accepts heartbeats.
+        self.leader_state.set_followers(BTreeSet::new());
+        self.leader_state.leave_term(u64::MAX);
+    }
+
+    /// Takes over openraft's role and members. Returns whether this node leads as the only voter.
+    fn follow_role(&mut self) -> bool {
+        let local = &self.network.peers.local;
+        let log_end = self.group.last_log().map_or(0, |id| id.index);
+        let mut role = role(&self.watch.borrow_and_update(), log_end);
+        if let Some(leader_id) = role.leader_id.filter(|_| role.is_leading()) {
+            self.network.acknowledgements.lock().set_members(leader_id, &role.members, Instant::now());
+        }
+        self.leader_state.set_followers(role.members.clone());
+        // A standby owns nothing and gets no lease, so it is left out of the members, once a switchover has taken its vote.
+        role.members.retain(|node| role.voters.contains(*node) || !local.is_standby(*node));
+        let leads_alone = role.is_leading() && role.voters.have_majority(|voter| voter == self.group.node());
+        self.leader_state.set_role(role);
+        local.note_change();
+        self.is_shown = false;
+        leads_alone
+    }
+
+    fn show(&mut self) {
+        if !self.is_shown {
+            self.group.show();
+            // The lag of a standby changes all the time.
+            self.is_shown = !self.group.is_standby();
         }
     }
 
@@ -161,14 +191,27 @@ impl Elections {
         self.group.start_election().await;
     }
 
-    /// Counts a lease that has ended. Returns when the present one will end.
+    /// Reports the beginning and the end of a lease. Returns when to check again.
     fn watch_lease(&mut self) -> Instant {
         let until = self.leader_state.lease_until(u64::MAX);
         if self.had_lease && until.is_none() {
             self.metrics.leases_lost.increment(1);
         }
         self.had_lease = until.is_some();
-        until.unwrap_or_else(|| Instant::now() + self.answer_wait)
+        let is_led = self.had_lease || self.group.is_led();
+        if is_led || self.was_led {
+            *self.group.0.led_at.lock() = Instant::now();
+        }
+        if is_led != self.was_led {
+            self.was_led = is_led;
+            self.is_shown = false;
+            self.network.peers.local.note_change();
+        }
+        match until {
+            Some(until) if self.is_shown => tick_before(until, self.heartbeat),
+            Some(until) => until.min(next_tick(self.heartbeat)),
+            None => next_tick(self.answer_wait),
+        }
     }
 }
 
@@ -230,13 +273,10 @@ impl RaftGroup {
         if !self.0.log.covers_forgotten(self.last_log()) {
             return;
         }
-        // This and `send_heartbeat` fail only if openraft has ended, which is in the log.
+        let vote = self.0.log.vote().unwrap_or_default();
+        self.leader_state().leave_term(wire::leader_id(&vote).term);
+        // This fails only if openraft has ended, which is in the log.
         let _ = self.0.raft.trigger().elect().await;
-    }
-
-    /// Sends a heartbeat to all members if this node leads.
-    pub async fn send_heartbeat(&self) {
-        let _ = self.0.raft.trigger().heartbeat().await;
     }
 }
 

@@ -35,12 +35,20 @@ pub async fn append_to(group: &RaftGroup, message: v1::AppendRequest) -> Result<
         call,
         clock_ms: group.leader_state().clock(),
         resume_after,
+        takes_heartbeats: true,
         ..append_reply(response)
     })
 }
 
 pub async fn vote_in(group: &RaftGroup, message: v1::VoteRequest) -> Result<v1::VoteReply, Status> {
     let vote = wire::required_vote(message.vote).map_err(malformed)?;
+    if !group.leader_state().admit_candidate(wire::leader_id(&vote)) {
+        return Ok(v1::VoteReply {
+            vote: Some(wire::vote(&group.mark().vote.unwrap_or_default())),
+            granted: false,
+            last: group.last_log().as_ref().map(wire::log_id),
+        });
+    }
     let request = VoteRequest::new(vote, message.last.map(wire::read_log_id));
     let response = group.vote(request).await.map_err(stopped)?;
     Ok(v1::VoteReply {

@@ -1,6 +1,7 @@
 //! One run: founds a cluster, makes faults while clients swap, heals all faults, and checks that the cluster serves with all its data.
 
 mod absence;
+mod heartbeats;
 mod promotion;
 mod returns;
 mod switchover;
