@@ -95,7 +95,18 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ),
     (
         "crates/roles/auth-adapter",
-        &["http-client", "limits", "notation", "sip", "placement", "proto", "settings", "sheets", "tls"],
+        &[
+            "http-client",
+            "limits",
+            "notation",
+            "sip",
+            "placement",
+            "proto",
+            "settings",
+            "sheets",
+            "threads",
+            "tls",
+        ],
     ),
     (
         "crates/roles/web",

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use proxy::Unsent;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 pub struct Outbox {
     limit: usize,
@@ -29,6 +29,8 @@ struct State {
     is_urgent: bool,
     /// Of waiting messages and those being written.
     cost: usize,
+    /// See [`Outbox::hurry`].
+    hurried_at: Option<Instant>,
 }
 
 /// A common limit of several outboxes.
@@ -40,7 +42,12 @@ pub struct Budget {
 /// Added to the size of each message. Otherwise a queue of two-byte keep-alives would need many times its limit in memory.
 const OVERHEAD: usize = 64;
 /// The longest delay of a message of [`Outbox::push_later`].
-const DELAY: Duration = Duration::from_millis(5);
+const DELAY: Duration = Duration::from_millis(50);
+/// The same for `HURRY_TIME` after [`Outbox::hurry`].
+const SHORT_DELAY: Duration = Duration::from_millis(5);
+const HURRY_TIME: Duration = Duration::from_millis(200);
+/// This many messages are worth a write of their own.
+const MAX_DELAYED: usize = 64;
 
 impl Outbox {
     /// `limit` is in bytes; an empty outbox accepts one message of any size.
@@ -57,10 +64,15 @@ impl Outbox {
         self.add(message, true)
     }
 
-    /// Adds a message that may be delayed. It is written with the next urgent one, or after a few milliseconds: fewer and larger writes
+    /// Adds a message that may be delayed. It is written with the next urgent one, or after `DELAY`: fewer and larger writes
     /// cost both ends less.
     pub fn push_later(&self, message: Bytes) -> Result<(), Unsent> {
         self.add(message, false)
+    }
+
+    /// Shortens the delay of the next messages, because the peer waits for some of them.
+    pub fn hurry(&self) {
+        self.state.lock().hurried_at = Some(Instant::now());
     }
 
     fn add(&self, message: Bytes, is_urgent: bool) -> Result<(), Unsent> {
@@ -72,6 +84,7 @@ impl Outbox {
         }
         state.cost += cost;
         self.budget.spend(cost);
+        let is_urgent = is_urgent || state.waiting.len() >= MAX_DELAYED;
         // The writer takes all waiting messages, so only the first must wake it, and the first urgent one.
         let wakes = state.waiting.is_empty() || (is_urgent && !state.is_urgent);
         state.is_urgent |= is_urgent;
@@ -108,13 +121,21 @@ impl Outbox {
                 }
                 state.waiting.is_empty()
             };
-            match is_empty {
-                true => self.filled.notified().await,
-                false => is_due = timeout(DELAY, self.filled.notified()).await.is_err(),
+            if is_empty {
+                self.filled.notified().await;
+            } else {
+                is_due = timeout(self.delay(), self.filled.notified()).await.is_err();
             }
-            // Other tasks run first, and what they add is written together with this.
-            tokio::task::yield_now().await;
+            // A worker of the pool runs a woken task first. The other ready tasks may add messages for the same write.
+            if threads::is_in_pool() {
+                tokio::task::yield_now().await;
+            }
         }
+    }
+
+    fn delay(&self) -> Duration {
+        let is_hurried = self.state.lock().hurried_at.is_some_and(|at| at.elapsed() < HURRY_TIME);
+        if is_hurried { SHORT_DELAY } else { DELAY }
     }
 
     /// Returns the messages that wait, for a connection that could not be opened.
@@ -201,6 +222,26 @@ mod tests {
         outbox.push_later("alone".into()).unwrap();
         assert_eq!(concatenated(&outbox.take().await.0), "alone");
         assert!(started.elapsed() >= DELAY);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_delay_is_short_while_the_peer_waits_and_many_messages_have_none() {
+        let outbox = Outbox::new(100_000);
+        let delay_of = async |messages: usize| {
+            let started = Instant::now();
+            for _ in 0..messages {
+                outbox.push_later("later".into()).unwrap();
+            }
+            outbox.take().await;
+            started.elapsed()
+        };
+
+        outbox.hurry();
+        assert!(delay_of(1).await < 2 * SHORT_DELAY);
+
+        tokio::time::advance(HURRY_TIME).await;
+        assert!(delay_of(1).await >= DELAY);
+        assert_eq!(delay_of(MAX_DELAYED + 1).await, Duration::ZERO);
     }
 
     #[tokio::test]

@@ -67,7 +67,7 @@ pub struct Receiver {
 }
 
 /// Flows that became silent at the same time are handled in at least this many rounds.
-const ROUNDS: usize = 25;
+const ROUNDS: usize = 20;
 /// Flows that are always handled in one round.
 const FEW: usize = 16;
 
@@ -139,6 +139,8 @@ impl Receiver {
                 .inspect_err(|_| self.metrics.dropped(DropReason::NotSip))
                 .is_ok(),
             Frame::KeepAlive => {
+                // A manager sends it when a NOTIFY waits for the response to the previous NOTIFY.
+                outbox.hurry();
                 let _ = outbox.push(stream::PONG);
                 true
             }
@@ -253,8 +255,8 @@ impl Receiver {
         }
     }
 
-    /// Runs the timers of the proxy; returns when to call again at the latest.
-    pub fn tick(&self) -> Instant {
+    /// Runs the timers of the proxy; returns when the next timer is due.
+    pub fn tick(&self) -> Option<Instant> {
         let (due, at_managers) = self.with_proxy(|proxy, now, sender| {
             proxy.handle_timeout(now, sender);
             (proxy.poll_timeout(), proxy.pending_at_managers())
@@ -263,9 +265,7 @@ impl Receiver {
         self.update_health();
         self.metrics.in_flight.set(at_managers as f64);
         self.metrics.queued.set(self.connections.queued() as f64);
-        let latest =
-            self.now() + self.config.proxy.timings.manager_timeout.min(self.config.proxy.timings.pause);
-        due.map_or(latest, |due| due.min(latest))
+        due
     }
 
     /// Sends one round of empty datagrams to silent phones. Phones that became silent at the same time are all handled within a

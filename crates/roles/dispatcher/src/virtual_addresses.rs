@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use proxy::local_addresses::LocalAddresses;
 use sip::Transport;
-use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
 use crate::receiver::Receiver;
@@ -17,7 +16,7 @@ use crate::receiver::Receiver;
 /// Checks the addresses once for each ping. `bound` has the addresses of all public listeners, in their order.
 pub async fn watch(bound: Vec<SocketAddr>, receiver: Arc<Receiver>) {
     while bound.iter().any(can_move) {
-        sleep(receiver.config.timings.ping).await;
+        threads::tick(receiver.config.timings.ping).await;
         check(&bound, &receiver);
     }
 }

@@ -239,12 +239,14 @@ impl ActiveManager {
         connections: &CancellationToken,
         shutdown: &CancellationToken,
     ) -> anyhow::Result<()> {
-        let recorder = self.open_history().await;
         let internal_tls = self.config.node.internal_tls.clone();
         let flow_key = self.config.secret.derive("flow");
         let egress = Egress::new(self.node.topology());
         let links =
             Links::new(self.config.limits, internal_tls, flow_key, self.demux.clone(), egress.clone());
+        // Nothing is awaited before this, or a dispatcher of this process could connect over TCP.
+        let accepting = links.clone().serve(sip, connections.clone());
+        let recorder = self.open_history().await;
         let integrations =
             Integrations::new(self.config.connectors.clone(), self.config.pbxs.clone(), egress.clone());
         tokio::spawn(connections.clone().run_until_cancelled_owned(integrations.clone().start_after_hold()));
@@ -290,7 +292,7 @@ impl ActiveManager {
         ));
         let copying = tokio::spawn(crate::compat::domain_copies::keep_equal(self.api.clone()));
         let adopting = history_reader.map(|history_reader| {
-            tokio::spawn(crate::tasks::adoption::run(self.api.clone(), history_reader, adopted))
+            threads::spawn_in_pool(crate::tasks::adoption::run(self.api.clone(), history_reader, adopted))
         });
         let sharing =
             tokio::spawn(backup_health.share(self.node.members(), self.node.topology(), self.node.id()));
@@ -298,7 +300,7 @@ impl ActiveManager {
             let members = self.node.members();
             let topology = self.node.topology();
             let filler = GapFiller { recorder, members, topology, me: self.node.system().node() };
-            tokio::spawn(filler.run())
+            threads::spawn_in_pool(filler.run())
         });
         let following = self.auth.clone().map(|auth| tokio::spawn(auth.follow(self.demux.clone())));
         let fresh = tokio::spawn(self.config.connectors.clone().keep_fresh());
@@ -372,7 +374,7 @@ impl ActiveManager {
         let mut drivers = JoinSet::new();
         let mut waiting = groups;
         self.start_drivers(&mut waiting, &mut drivers, &neighbours, shutdown);
-        let links = tokio::spawn(links.serve(sip, connections.clone()));
+        let links = tokio::spawn(accepting);
         let outcome = self.until_drivers_end(drivers, waiting, &neighbours, shutdown).await;
         fresh.abort();
         [
@@ -412,7 +414,7 @@ impl ActiveManager {
             let agent = self.agent_config(&group);
             let driver = || Driver::new(&self.config, agent, (group, events), neighbours.clone());
             if let Some(driver) = self.services.admin.vitals.tally.counting(driver) {
-                drivers.spawn(driver.run(shutdown.clone()));
+                drivers.spawn(threads::movable(driver.run(shutdown.clone())));
             }
         }
     }

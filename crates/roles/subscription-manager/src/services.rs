@@ -8,6 +8,7 @@ mod history;
 mod logins;
 mod pbxs;
 mod people;
+mod pooled;
 mod presence;
 mod readers;
 mod support;
@@ -41,6 +42,7 @@ use self::history::HistoryService;
 use self::logins::LoginsService;
 use self::pbxs::PbxsService;
 use self::people::PeopleService;
+use self::pooled::Pooled;
 use self::presence::PresenceService;
 use self::readers::ReadersService;
 use self::support::SupportService;
@@ -111,17 +113,18 @@ impl ManagerServices {
 
     pub fn add_to(&self, routes: Routes) -> Routes {
         routes
-            .add_service(PresenceServer::new(self.presence.clone()))
-            .add_service(CallPolicyServer::new(self.presence.clone()))
-            .add_service(ReadersServer::new(self.readers.clone()))
-            .add_service(
+            .add_service(Pooled(PresenceServer::new(self.presence.clone())))
+            .add_service(Pooled(CallPolicyServer::new(self.presence.clone())))
+            .add_service(Pooled(ReadersServer::new(self.readers.clone())))
+            .add_service(Pooled(
                 PeopleServer::new(self.people.clone()).max_decoding_message_size(people::MAX_REQUEST),
-            )
-            .add_service(LoginsServer::new(self.logins.clone()))
-            .add_service(RecordServer::new(self.history.clone()))
-            .add_service(ConnectorsServer::new(ConnectorsService { link: self.link.clone() }))
-            .add_service(PbxsServer::new(PbxsService::new(self.link.clone())))
-            .add_service(SupportServer::new(self.support.clone()))
+            ))
+            .add_service(Pooled(LoginsServer::new(self.logins.clone())))
+            .add_service(Pooled(RecordServer::new(self.history.clone())))
+            .add_service(Pooled(ConnectorsServer::new(ConnectorsService { link: self.link.clone() })))
+            .add_service(Pooled(PbxsServer::new(PbxsService::new(self.link.clone()))))
+            .add_service(Pooled(SupportServer::new(self.support.clone())))
+            // These calls are short, and the status is asked every second.
             .add_service(SupportLinksServer::new(self.support.clone()))
             .add_service(AdminServer::new(self.admin.clone()))
             .add_service(BackupHealthServer::new(self.admin.clone()))

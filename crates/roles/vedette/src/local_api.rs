@@ -38,9 +38,9 @@ async fn start(config: Option<&PathBuf>) -> anyhow::Result<Option<LocalApi>> {
         domains: settings.domains,
         ..web::ApiConfig::default()
     });
-    let api = api.await?;
+    let api = threads::in_pool(api).await?;
     let address = api.address();
-    tokio::spawn(api.serve(CancellationToken::new()));
+    threads::spawn_in_pool(api.serve(CancellationToken::new()));
     Ok(Some(LocalApi { address, token }))
 }
 

@@ -28,7 +28,6 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::{CommandFactory, Parser, Subcommand};
-use tokio::runtime::{self, Runtime};
 
 #[global_allocator]
 static ALLOCATOR: allocator::Allocator = allocator::Allocator;
@@ -97,8 +96,8 @@ const USAGE: u8 = 2;
 fn main() -> ExitCode {
     allocator::spare_huge_pages();
     descriptors::raise_limit();
-    match runtime() {
-        Ok(runtime) => runtime.block_on(run()),
+    match threads::run(pool_workers(), allocator::return_free_pages, run()) {
+        Ok(status) => status,
         Err(error) => {
             eprintln!("vedette: cannot start: {error}; check the limits of open files and threads");
             ExitCode::from(USAGE)
@@ -135,16 +134,16 @@ async fn run() -> ExitCode {
     }
 }
 
-/// Returns a runtime with a worker for each core. With a single core, by affinity or by the CPU limit of a container, tasks run on
-/// the main thread instead: that scheduler needs less CPU time than the one for several workers. Tokio's own variable
-/// for the number of workers has priority.
-fn runtime() -> io::Result<Runtime> {
-    let has_one_core = std::thread::available_parallelism().is_ok_and(|cores| cores.get() == 1);
-    let mut builder = match has_one_core && std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
-        true => runtime::Builder::new_current_thread(),
-        false => runtime::Builder::new_multi_thread(),
-    };
-    builder.enable_all().on_thread_park(allocator::return_free_pages).build()
+/// Returns one worker for each core. A single core, by affinity or by the CPU limit of a container, gains nothing from a pool. Tokio's own
+/// variable for the number of workers has priority.
+fn pool_workers() -> usize {
+    if let Some(workers) = std::env::var("TOKIO_WORKER_THREADS").ok().and_then(|text| text.parse().ok()) {
+        return workers;
+    }
+    match std::thread::available_parallelism().map(usize::from) {
+        Ok(1) | Err(_) => 0,
+        Ok(cores) => cores,
+    }
 }
 
 /// Writes to standard output. A closed pipe is no error: `vedette manual | head`.

@@ -76,7 +76,8 @@ impl Process {
             reporter: Some(self.report.reporter()),
             ..config
         };
-        let web = Web::bind(config).await?;
+        // Its sockets and its channels to the managers belong to the pool, where it serves.
+        let web = threads::in_pool(Web::bind(config)).await?;
         self.roles.api = Some(web.reloader());
         self.report.add_role(ReportedRoleKind::ApiServer, web.name());
         Ok(web)

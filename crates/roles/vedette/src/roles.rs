@@ -141,7 +141,7 @@ pub async fn http(args: RoleArgs) -> anyhow::Result<()> {
     process.attach_to(web.manager_addresses(), &settings);
     process.follow_settings(&settings, move || load_again(&args, api_address));
     info!(listen = %web.address(), "The HTTP and gRPC API is serving");
-    web.serve(shutdown::after_drain(&shutdown, settings.http.drain_time())).await;
+    threads::in_pool(web.serve(shutdown::after_drain(&shutdown, settings.http.drain_time()))).await;
     Ok(())
 }
 
@@ -206,12 +206,12 @@ async fn serve_http(
     if settings.http.managers.is_empty() {
         let server = web::server::HttpServer::bind(listen).await?;
         let router = web::health::router(ready, process.metrics(), &[], stop.clone());
-        return Ok(tokio::spawn(async move { server.serve(router, stop).await }));
+        return Ok(threads::spawn_in_pool(async move { server.serve(router, stop).await }));
     }
     let needs_manager = api == Api::Needed;
     let config = web::ApiConfig { ready, needs_manager, ..settings.web_config(listen)? };
     let web = process.bind_api(config).await?;
-    Ok(tokio::spawn(web.serve(stop)))
+    Ok(threads::spawn_in_pool(web.serve(stop)))
 }
 
 /// Returns the result of the HTTP server, and a token that is cancelled when the drain and the server have ended. A download may keep the

@@ -142,6 +142,11 @@ pub fn tick(period: Duration) -> Sleep {
     sleep_until((now + (period - Duration::from_nanos(passed as u64))).into())
 }
 
+/// Returns the time from which [`tick`] counts; outside [`run`] the present time.
+pub fn started() -> Instant {
+    STARTED.get().copied().unwrap_or_else(Instant::now)
+}
+
 type BoxedTask<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 async fn move_with_load<T: Send + 'static>(mut task: BoxedTask<T>) -> T {

@@ -61,7 +61,12 @@ impl Network for Sender<'_> {
     fn respond_to_manager(&mut self, to: SocketAddr, response: Bytes) {
         let ours = self.0.members.load().at(to).and_then(|link| link.connected());
         let connection = ours.or_else(|| self.0.inbound_links.outbox_for(to));
-        match connection.map_or(Err(Unsent::Gone), |connection| connection.push_later(response)) {
+        let sent = match connection {
+            None => Err(Unsent::Gone),
+            Some(connection) if accepts_notify(&response) => connection.push_later(response),
+            Some(connection) => connection.push(response),
+        };
+        match sent {
             Ok(()) => self.0.metrics.to_managers.increment(1),
             Err(Unsent::Gone) => self.0.metrics.dropped(DropReason::UnknownManager),
             Err(full) => self.0.metrics.unsent(full, Queue::Link),
@@ -235,4 +240,11 @@ impl Sender<'_> {
         }
         sent
     }
+}
+
+/// Returns whether a response is a 200 to a NOTIFY, for which a manager seldom waits. An unusual spelling is only sent sooner.
+fn accepts_notify(response: &[u8]) -> bool {
+    let mut lines = response.split(|byte| *byte == b'\n');
+    response.starts_with(b"SIP/2.0 200 ")
+        && lines.any(|line| line.starts_with(b"CSeq:") && line.ends_with(b" NOTIFY\r"))
 }

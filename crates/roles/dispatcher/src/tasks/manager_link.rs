@@ -11,8 +11,9 @@ use proxy::branch;
 use proxy::managers::Pong;
 use sip::control::{FOUNDED_AT_4, RequestOrigin};
 use sip::{Edit, Message, MessageLimits, Method};
-use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, info};
 use verdict::ProcessContact;
 
@@ -56,7 +57,7 @@ pub async fn announce_stop(receiver: &Receiver) {
     let _ = timeout(LAST_PINGS, written).await;
 }
 
-async fn keep(link: &Link, receiver: &Receiver) {
+async fn keep(link: &Arc<Link>, receiver: &Arc<Receiver>) {
     let mut address = link.address.subscribe();
     loop {
         let here = *address.borrow_and_update();
@@ -70,7 +71,7 @@ async fn keep(link: &Link, receiver: &Receiver) {
     }
 }
 
-async fn keep_at(link: &Link, address: SocketAddr, receiver: &Receiver) {
+async fn keep_at(link: &Arc<Link>, address: SocketAddr, receiver: &Arc<Receiver>) {
     let (shortest, longest) = receiver.config.timings.reconnect;
     let mut wait = shortest;
     loop {
@@ -111,20 +112,31 @@ fn not_reached(link: &Link, why: impl ToString, receiver: &Receiver) {
     receiver.config.cluster.look_up_again(&link.name);
 }
 
-async fn serve(link: &Link, stream: tls::Stream, address: SocketAddr, receiver: &Receiver) {
+async fn serve(link: &Arc<Link>, stream: tls::Stream, address: SocketAddr, receiver: &Arc<Receiver>) {
     let outbox = Arc::new(Outbox::new(link.queue));
     receiver.proxy.lock().manager_connected(link.id);
     *link.outbox.lock() = Some(outbox.clone());
 
-    let take = |message| match is_pong(&message) {
-        true => handle_pong(link, &message, receiver),
-        false => receiver.receive_from_manager(&message, Some(link.id), link.address().ip(), &outbox),
-    };
+    // In a task of its own a message polls none of the events that end the connection.
+    let exchanging = exchange(link.clone(), stream, receiver.clone(), outbox.clone());
+    let exchanging = AbortOnDropHandle::new(tokio::spawn(threads::movable(exchanging)));
     let failure = tokio::select! {
-        () = receiver.exchange_with_manager(stream, &outbox, take) => "the connection broke",
+        _ = exchanging => "the connection broke",
         () = ping(link, address, receiver, &outbox) => "no answer to pings",
     };
     link.record_failure(failure);
+}
+
+async fn exchange(link: Arc<Link>, stream: tls::Stream, receiver: Arc<Receiver>, outbox: Arc<Outbox>) {
+    let source = link.address().ip();
+    let take = |message: Message| {
+        if is_pong(&message) {
+            handle_pong(&link, &message, &receiver);
+        } else {
+            receiver.receive_from_manager(&message, Some(link.id), source, &outbox);
+        }
+    };
+    receiver.exchange_with_manager(stream, &outbox, take).await;
 }
 
 /// Moves the requests on the connection, if there was one, to other managers.
@@ -146,11 +158,8 @@ fn handle_pong(link: &Link, answer: &Message, receiver: &Receiver) {
 
 /// Sends pings; returns when the manager has not answered for too long.
 async fn ping(link: &Link, address: SocketAddr, receiver: &Receiver, outbox: &Outbox) {
-    let mut ticks = interval(receiver.config.timings.ping);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let connected = receiver.now();
     loop {
-        ticks.tick().await;
         let last_answer = receiver.proxy.lock().last_answer(link.id).unwrap_or(connected);
         if receiver.now() - last_answer >= receiver.config.timings.link_timeout {
             return;
@@ -158,6 +167,7 @@ async fn ping(link: &Link, address: SocketAddr, receiver: &Receiver, outbox: &Ou
         // If the queue is full no ping is sent, and the missing answer has the same effect.
         let _ = outbox.push(ping_request(link, address, receiver));
         receiver.update_health();
+        threads::tick(receiver.config.timings.ping).await;
     }
 }
 

@@ -68,12 +68,12 @@ impl PhoneListener {
             let flow = Flow { transport, listener: self.position, remote, connection: connection.number };
             let phone = Phone::new(flow, connection, receiver.clone(), closing.clone());
             if !receiver.is_proxy(remote.ip()) {
-                tasks.spawn(phone.serve(socket));
+                tasks.spawn(threads::movable(phone.serve(socket)));
                 continue;
             }
             tasks.spawn(async move {
                 if let Some((socket, phone)) = phone.behind_proxy(socket).await {
-                    phone.serve(socket).await;
+                    threads::movable(phone.serve(socket)).await;
                 }
             });
         }

@@ -36,8 +36,11 @@ pub async fn read<B>(
     mut take: impl FnMut(Frame) -> bool,
 ) -> ReadEnd {
     let mut framer = StreamFramer::new(*limits);
+    let mut since_yield = 0;
     loop {
-        let pump = std::future::poll_fn(|cx| pump(Pin::new(&mut stream), cx, &mut framer, &begin, &mut take));
+        let pump = std::future::poll_fn(|cx| {
+            pump(Pin::new(&mut stream), cx, &mut framer, &mut since_yield, &begin, &mut take)
+        });
         let pumped = match &read_timeouts {
             Some(read_timeouts) => {
                 read_timeouts.read(pump).await.unwrap_or_else(|reason| Err(ReadEnd::Refused(reason)))
@@ -53,7 +56,11 @@ pub async fn read<B>(
         if let Err(end) = recorded {
             return end;
         }
-        tokio::task::yield_now().await;
+        // A peer that sends without a pause must not keep the thread. A yield after each read would cost a system call for each message.
+        if since_yield >= READ {
+            since_yield = 0;
+            tokio::task::yield_now().await;
+        }
     }
 }
 
@@ -62,6 +69,7 @@ fn pump<B>(
     stream: Pin<&mut impl AsyncRead>,
     cx: &mut Context<'_>,
     framer: &mut StreamFramer,
+    bytes_read: &mut usize,
     begin: &impl Fn() -> B,
     take: &mut impl FnMut(Frame) -> bool,
 ) -> Poll<Result<bool, ReadEnd>> {
@@ -72,6 +80,7 @@ fn pump<B>(
         Ok(()) => return Poll::Ready(Err(ReadEnd::Finished)),
         Err(_) => return Poll::Ready(Err(ReadEnd::Closed)),
     }
+    *bytes_read += buffer.filled().len();
     let _batch = begin();
     let mut any = false;
     while let Some(frame) = framer.next() {

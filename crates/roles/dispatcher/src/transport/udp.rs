@@ -107,17 +107,20 @@ impl UdpPort {
     ) {
         let mut buffers = Buffers::new(batch);
         loop {
-            if self.socket.readable().await.is_err() {
+            if std::future::poll_fn(|cx| self.socket.poll_recv_ready(cx)).await.is_err() {
                 continue;
             }
             let mut guard = None;
             // The socket is empty, or reports the ICMP error of an earlier datagram and remains usable.
-            let _again = datagrams::receive(&self.socket, &mut buffers, |bytes, from| {
+            let received = datagrams::receive(&self.socket, &mut buffers, |bytes, from| {
                 guard.get_or_insert_with(&begin);
                 take(Bytes::copy_from_slice(bytes), from);
             });
             drop(guard);
-            tokio::task::yield_now().await;
+            // An empty socket makes this task wait anyway, and a yield costs a system call.
+            if !received.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
+                tokio::task::yield_now().await;
+            }
         }
     }
 }

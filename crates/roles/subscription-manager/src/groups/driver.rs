@@ -21,9 +21,8 @@ use presence_agent::exchange::{FromRouter, RoutedCall};
 use presence_agent::shard::Shard;
 use presence_agent::{Agent, Bound, LeaderView, LinkId, LogEntry, Now, Silence, Ticket};
 use router::AgentStatus;
-use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{mpsc, watch};
-use tokio::time::MissedTickBehavior;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::shell::{Clock, ManagerShell};
@@ -83,6 +82,7 @@ enum Signal {
     AddressReturned,
     Shortage,
     Limits,
+    Integrations,
     ShowCounts,
 }
 
@@ -107,6 +107,8 @@ pub struct Neighbours {
 const HISTORY_SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a shutdown waits for pending requests, and for deleted histories to leave the files.
 const DRAIN: Duration = Duration::from_secs(3);
+/// The time between two checks of that.
+const DRAIN_CHECK: Duration = Duration::from_millis(50);
 /// The number of inputs that are handled before the outputs are performed, so that log events are not delayed.
 const BATCH: usize = 64;
 /// The NOTIFYs between two looks at the queues of the dispatchers.
@@ -203,39 +205,42 @@ impl Driver {
         let mut stop_at = None;
         let mut signals = self.signals(shutdown);
         let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
-        let mut timer_at = None;
         self.follow_topology();
         self.follow_routes();
         let mut lag_check = self.allow_notifies();
-        let mut woken_at = tokio::time::Instant::now();
+        let mut woken_at = Instant::now();
         let mut worked = Duration::ZERO;
         loop {
             if self.agent.allowed_notifies() == 0 || lag_check.is_some_and(|at| at <= self.now().monotonic) {
                 lag_check = self.allow_notifies();
             }
             self.perform();
-            for input in self.shell.jobs.inputs().into_iter().chain(self.shell.pbxs.inputs()) {
-                self.agent.handle(driver::Input::Job(input), self.now());
-            }
+            self.take_job_inputs();
             if self.agent.is_stopped() {
                 self.report_status(AgentStatus::default());
                 bail!("group {group} stopped at this manager; the log has the reason");
             }
             let is_done = || self.agent.is_idle() && self.shell.group.is_erased();
-            if stop_at.is_some_and(|at| is_done() || tokio::time::Instant::now() >= at) {
+            let done_at = Instant::now();
+            if stop_at.is_some_and(|at| is_done() || done_at >= at) {
                 return Ok(self.events);
             }
-            worked += woken_at.elapsed();
+            worked += done_at - woken_at;
             if worked >= TURN {
                 worked = Duration::ZERO;
                 tokio::task::yield_now().await;
             }
-            let timeout = match self.agent.allowed_notifies() {
-                0 => self.now().monotonic,
-                _ => lag_check.into_iter().fold(self.agent.poll_timeout(), Ord::min),
+            let mut due = match self.agent.allowed_notifies() {
+                0 => done_at,
+                _ => self.shell.clock.at(lag_check.into_iter().fold(self.agent.poll_timeout(), Ord::min)),
             };
-            if timer_at.replace(timeout) != Some(timeout) || timer.is_elapsed() {
-                timer.as_mut().reset(tokio::time::Instant::now() + self.shell.clock.until(timeout));
+            if stop_at.is_some() {
+                due = due.min(done_at + DRAIN_CHECK);
+            }
+            // A timer that is too early costs one idle turn, which is less than a reset in each turn.
+            let due = due.max(done_at);
+            if due < timer.deadline() || timer.is_elapsed() {
+                timer.as_mut().reset(due);
             }
             let wakeup = tokio::select! {
                 event = self.events.next() => Wakeup::Log(event),
@@ -243,9 +248,9 @@ impl Driver {
                 Some(event) = signals.next() => Wakeup::Signal(event),
                 () = &mut timer => Wakeup::Timer,
             };
-            woken_at = tokio::time::Instant::now();
+            woken_at = Instant::now();
             match wakeup {
-                Wakeup::Log(Some(event)) => self.take_events(event).await,
+                Wakeup::Log(Some(event)) => self.take_events(event, woken_at).await,
                 Wakeup::Log(None) if self.shell.group.has_left() => return Ok(self.leave()),
                 Wakeup::Log(None) => {
                     bail!("the log of group {group} failed; the messages before this one have the reason")
@@ -260,11 +265,23 @@ impl Driver {
                 }
                 Wakeup::Timer => {}
             }
-            let now = self.now();
-            if now.monotonic >= self.agent.poll_timeout() {
-                self.handle_timeout(now);
+            if Instant::now() >= self.shell.clock.at(self.agent.poll_timeout()) {
+                self.handle_timeout(self.now());
             }
         }
+    }
+
+    /// Passes to the agent what has changed at connectors and PBXs.
+    fn take_job_inputs(&mut self) {
+        let mut inputs = self.shell.jobs.inputs();
+        inputs.extend(self.shell.pbxs.inputs());
+        if inputs.is_empty() {
+            return;
+        }
+        for input in inputs {
+            self.agent.handle(driver::Input::Job(input), self.now());
+        }
+        self.perform();
     }
 
     /// Allows further NOTIFYs through the dispatchers that keep up. Returns when to look at the others again.
@@ -287,8 +304,7 @@ impl Driver {
             };
             stream::unfold(of.clone(), next).boxed()
         }
-        let mut ticks = tokio::time::interval(Gauges::EVERY);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let ticks = stream::repeat(Gauges::EVERY).then(threads::tick);
         let wakeups = stream::unfold(self.shell.own.clone(), |own| async {
             own.woken.notified().await;
             Some((Signal::Router, own))
@@ -302,7 +318,8 @@ impl Driver {
             changes(&self.shell.links.regained(), Signal::AddressReturned),
             changes(&self.shortage, Signal::Shortage),
             changes(&self.limits, Signal::Limits),
-            stream::poll_fn(move |cx| ticks.poll_tick(cx).map(|_| Some(Signal::ShowCounts))).boxed(),
+            changes(&self.shell.integrations.changes(), Signal::Integrations),
+            stream::iter([()]).chain(ticks).map(|()| Signal::ShowCounts).boxed(),
         ])
     }
 
@@ -330,6 +347,7 @@ impl Driver {
                 let limits = *self.limits.borrow();
                 self.agent.set_limits(&limits.agent, limits.links.people);
             }
+            Signal::Integrations => self.take_job_inputs(),
             Signal::ShowCounts => self.show_counts(),
         }
     }
@@ -374,7 +392,7 @@ impl Driver {
         self.agent.handle_timeout(now, Some(leading));
     }
 
-    async fn take_events(&mut self, first: GroupEvent) {
+    async fn take_events(&mut self, first: GroupEvent, woken_at: Instant) {
         let mut first = Some(first);
         for _ in 0..=BATCH {
             let next = first.take().or_else(|| self.events.try_next());
@@ -382,6 +400,10 @@ impl Driver {
             // apply.
             let Some(event) = next.filter(|_| !self.agent.is_stopped()) else { return };
             self.take_event(event).await;
+            // The entries of an import or of a catch-up are large.
+            if woken_at.elapsed() >= TURN {
+                return;
+            }
         }
     }
 
@@ -399,7 +421,8 @@ impl Driver {
             GroupEvent::Split { entry, split, reply } => {
                 self.apply(entry, now);
                 self.shell.demux.with_router(|router, now| router.split(&split, now));
-                reply.send(Box::new(in_place(|| self.agent.split(&split, now)).chunks()));
+                let child = threads::long_step(|| self.agent.split(&split, now)).await;
+                reply.send(Box::new(child.chunks()));
                 self.perform();
             }
             // The leaders of several groups are different managers.
@@ -557,6 +580,9 @@ impl Driver {
 
     fn perform(&mut self) {
         self.agent.drive(&mut self.shell);
+        if self.agent.take_waits_for_response() {
+            self.shell.links.ask_for_responses();
+        }
         self.shell.history.flush(self.agent.applied());
         self.shell.flush_routed();
         let status = AgentStatus::of(&mut self.agent, &self.shell.routes);
@@ -577,13 +603,5 @@ impl Driver {
         let Driver { agent, events, .. } = self;
         allocator::spawn_large(move || drop(agent));
         events
-    }
-}
-
-/// Does work of up to seconds while another thread takes over the tasks and sockets of this one, if the runtime has several.
-fn in_place<T>(work: impl FnOnce() -> T) -> T {
-    match Handle::current().runtime_flavor() {
-        RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
-        _ => work(),
     }
 }

@@ -117,7 +117,8 @@ pub async fn monitor(
             reserve_due = now + RESERVE_RETRY;
         }
         if measures_disk {
-            disk_due = Instant::now() + EVERY;
+            // A little less, so that the next tick is not too early.
+            disk_due = now + EVERY - SOONEST;
         }
         show(memory, disk, &limits);
         let next = shortage.after(memory, disk, &limits);
@@ -127,7 +128,7 @@ pub async fn monitor(
             sender.send_replace(next.bound());
         }
         tokio::select! {
-            () = tokio::time::sleep(shortage.next_measurement(memory, &limits)) => {}
+            () = threads::tick(shortage.next_measurement(memory, &limits)) => {}
             () = sender.closed() => return,
         }
     }

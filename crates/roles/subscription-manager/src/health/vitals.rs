@@ -110,15 +110,18 @@ pub async fn record(link: ApiLink, vitals: Vitals, data: PathBuf, dispatchers: D
     recent.lock().add_event(now(), format!("Manager {} started with version {VERSION}", api.name), false);
     let locally = async {
         let mut known = Conditions::new();
+        // The first comparison waits too, so that an election at the start is no event.
+        sleep(COMPARE_EVERY).await;
         loop {
-            // The first comparison waits too, so that an election at the start is no event.
-            sleep(COMPARE_EVERY).await;
             let connected: Vec<_> = dispatchers.borrow().keys().map(ToString::to_string).collect();
             let present = local_conditions(api, &connected);
-            let mut recent = recent.lock();
-            recent.add_counts(now() / 1_000, tally);
-            recent.compare(now(), &mut known, present);
-            recent.dispatchers = connected;
+            {
+                let mut recent = recent.lock();
+                recent.add_counts(now() / 1_000, tally);
+                recent.compare(now(), &mut known, present);
+                recent.dispatchers = connected;
+            }
+            threads::tick(COMPARE_EVERY).await;
         }
     };
     let of_disk = async {
@@ -126,7 +129,7 @@ pub async fn record(link: ApiLink, vitals: Vitals, data: PathBuf, dispatchers: D
             let data = data.clone();
             let disk = tokio::task::spawn_blocking(move || DiskSpace::of(&data).ok()).await;
             recent.lock().disk = disk.ok().flatten();
-            sleep(MEASURE_DISK_EVERY).await;
+            threads::tick(MEASURE_DISK_EVERY).await;
         }
     };
     tokio::join!(locally, of_disk);

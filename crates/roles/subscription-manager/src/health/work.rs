@@ -61,7 +61,7 @@ pub async fn collect(
         let all = Work::merged(all);
         gauges.show(&all, time);
         collected.send_replace(all);
-        tokio::time::sleep(INTERVAL).await;
+        threads::tick(INTERVAL).await;
     }
 }
 

@@ -245,7 +245,7 @@ impl AuthLink {
                 }
             }
             while streams.try_join_next().is_some() {}
-            tokio::time::sleep(LOOK_UP_EVERY).await;
+            threads::tick(LOOK_UP_EVERY).await;
         }
     }
 

@@ -18,13 +18,14 @@ use presence_agent::{LinkId, driver};
 use router::UnexpectedInput;
 use sip::control::UdpListeners;
 use sip::{Frame, Framed, Message, MessageLimits, Secret, StreamFramer, Uri, Via};
-use tls::{InternalTls, Protocol, ReadHalf, Stream, WriteHalf};
+use tls::{Incoming, InternalTls, Protocol, ReadHalf, Stream, WriteHalf};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, info, warn};
 
 use crate::config::LinkLimits;
@@ -67,6 +68,8 @@ struct Table {
     stand_ins: HashMap<SocketAddr, LinkId>,
     /// The listeners and next hops of datagrams that were lost, because no dispatcher had the address of the listener.
     stranded: BTreeSet<(SocketAddr, SocketAddr)>,
+    /// When the dispatchers were last asked for their responses.
+    asked_at: Option<Instant>,
 }
 
 /// The writing side of an open connection.
@@ -172,6 +175,8 @@ struct Outgoing {
 const LINK_TIMEOUT: Duration = Duration::from_secs(2);
 /// NOTIFYs wait while the queue of a dispatcher has more than this part of its limit. The rest is for responses.
 const NOTIFY_PART: usize = 16;
+/// The least time between two keep-alives. A dispatcher delays responses only briefly for twice as long after each.
+const ASK_PAUSE: Duration = Duration::from_millis(100);
 
 impl Links {
     pub fn new(
@@ -242,9 +247,13 @@ impl Links {
         });
     }
 
-    /// Accepts connections until `shutdown`.
-    pub async fn serve(self, listener: TcpListener, shutdown: CancellationToken) {
-        let mut incoming = self.0.internal_tls.accept(listener, Protocol::Sip);
+    /// Accepts connections until `shutdown`. Pipes of this process can be opened from this call on.
+    pub fn serve(self, listener: TcpListener, shutdown: CancellationToken) -> impl Future<Output = ()> {
+        let incoming = self.0.internal_tls.accept(listener, Protocol::Sip);
+        self.accept(incoming, shutdown)
+    }
+
+    async fn accept(self, mut incoming: Incoming, shutdown: CancellationToken) {
         loop {
             let (stream, peer) = tokio::select! {
                 () = shutdown.cancelled() => return,
@@ -300,6 +309,20 @@ impl Links {
                 drop(table);
                 self.connect(next_hop, bytes);
             }
+        }
+    }
+
+    /// Sends a keep-alive to the dispatchers. They collect the 200s to NOTIFYs, and send them before their answer to it.
+    pub fn ask_for_responses(&self) {
+        let mut table = self.0.table.lock();
+        if table.asked_at.is_some_and(|at| at.elapsed() < ASK_PAUSE) {
+            return;
+        }
+        table.asked_at = Some(Instant::now());
+        let dispatchers = table.queues.iter().filter(|(_, open)| open.listeners.is_some());
+        let links: Vec<_> = dispatchers.map(|(link, _)| *link).collect();
+        for link in links {
+            self.enqueue(&mut table, link, Bytes::from_static(b"\r\n\r\n"));
         }
     }
 
@@ -385,11 +408,9 @@ impl Links {
         closed: CancellationToken,
     ) {
         let (reader, writer) = stream.into_split();
-        let mut writing = tokio::spawn(write(writer, outgoing));
-        tokio::select! {
-            () = closed.cancelled() => {}
-            () = self.read(link, reader) => {}
-        }
+        let mut writing = tokio::spawn(threads::movable(write(writer, outgoing)));
+        let reading = tokio::spawn(threads::movable(self.clone().read(link, reader)));
+        closed.run_until_cancelled(AbortOnDropHandle::new(reading)).await;
         self.close(link);
         // The queue has no sender any more, so the writer ends after the last message, unless the dispatcher does
         // not read.
@@ -398,7 +419,7 @@ impl Links {
         }
     }
 
-    async fn read(&self, link: LinkId, mut reader: ReadHalf) {
+    async fn read(self, link: LinkId, mut reader: ReadHalf) {
         let mut framer = StreamFramer::new(LIMITS);
         let mut buffer = vec![0; 64 * 1024];
         let mut last = LastSender::default();
@@ -471,6 +492,10 @@ impl Links {
             self.0.processes.record_ping(address, request, listeners);
         }
         let mut table = self.0.table.lock();
+        // The reader of a closed connection must not replace the dispatcher's new connection.
+        if !table.queues.contains_key(&link) {
+            return;
+        }
         let is_moved = table.by_dispatcher.get(&address) != Some(&link);
         if is_moved {
             table.by_dispatcher.insert(address, link);
@@ -635,6 +660,20 @@ mod tests {
         assert_eq!(links.lagging(), [own, lost].into());
         lagging.read_exact(&mut vec![0; sent * request.len()]).await.unwrap();
         assert!(links.lagging().is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_dispatcher_is_asked_for_its_responses_by_a_keep_alive() {
+        let links =
+            links(LinkLimits { silence: Duration::MAX, ..LinkLimits::default() }, &Secret::new("lab"));
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let manager = listener.local_addr().unwrap();
+        tokio::spawn(links.clone().serve(listener, CancellationToken::new()));
+        let mut dispatcher = dispatcher(manager, "10.0.0.2:7000", "192.0.2.1:5060").await;
+
+        links.ask_for_responses();
+
+        assert_eq!(&dispatcher.read_u32().await.unwrap().to_be_bytes(), b"\r\n\r\n");
     }
 
     #[tokio::test]

@@ -14,7 +14,7 @@ use placement::NodeId;
 use proto::v1::admin_client::AdminClient;
 use proto::v1::admin_server::Admin;
 use proto::v1::{NodeStatus, StatusRequest};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 use verdict::{ClusterVerdict, FailureTolerance, FindingKind, PhonesServed};
@@ -35,10 +35,10 @@ impl AdminService {
     /// Never returns while the manager is a member.
     pub async fn publish_verdicts(self) {
         let Ok(api) = self.link.api() else { return };
-        let mut next = Instant::now() + INTERVAL;
+        let mut next = sleep(INTERVAL);
         loop {
-            sleep_until(next).await;
-            next = Instant::now() + INTERVAL;
+            next.await;
+            next = threads::tick(INTERVAL);
             let verdict = self.verdict(api).await;
             show(&verdict);
             self.vitals.record_findings(&verdict.findings);

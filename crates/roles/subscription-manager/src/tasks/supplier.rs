@@ -12,7 +12,7 @@ use presence_agent::api::{Actor, Write};
 use presence_agent::shard::{Capability, Level};
 use proto::v1::{ConnectorRights, Health, ListedAccount};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tonic::Status;
 
 use crate::groups::api_link::{Api, ApiLink};
@@ -20,7 +20,7 @@ use crate::groups::catalogue_link::new_id;
 use crate::links::billing::AuthLink;
 use crate::wall_clock::now;
 
-const STEP: Duration = Duration::from_millis(250);
+const STEP: Duration = Duration::from_millis(200);
 const EVERY: Duration = Duration::from_secs(600);
 const AFTER_FAILURE: Duration = Duration::from_secs(10);
 /// The pause after a list is this many times its duration, so that frequent reports do not keep billing busy.
@@ -34,7 +34,7 @@ pub async fn run(link: ApiLink, auth: AuthLink, health: watch::Sender<Option<Hea
     let mut not_before = Instant::now();
     let mut had_erasures = false;
     while let Ok(api) = link.api() {
-        sleep(STEP).await;
+        threads::tick(STEP).await;
         let named_accounts = auth.take_accounts();
         let Some(state) = api.catalogue().ok().filter(|state| state.is_supplied && has_level(api)) else {
             continue;
@@ -59,7 +59,7 @@ pub async fn run(link: ApiLink, auth: AuthLink, health: watch::Sender<Option<Hea
         if began < due.max(not_before) {
             continue;
         }
-        let result = compare(&link, &auth).await;
+        let result = threads::in_pool(compare(link.clone(), auth.clone())).await;
         had_erasures |= api.catalogue().is_ok_and(|after| after.served.catalogue.leaving().next().is_some());
         (due, not_before) = (
             began + if result.is_ok() { EVERY } else { AFTER_FAILURE },
@@ -76,9 +76,9 @@ pub async fn run(link: ApiLink, auth: AuthLink, health: watch::Sender<Option<Hea
 }
 
 /// Returns why accounts were passed over; `None` if billing has no list.
-async fn compare(link: &ApiLink, auth: &AuthLink) -> Result<Option<Vec<String>>, Status> {
+async fn compare(link: ApiLink, auth: AuthLink) -> Result<Option<Vec<String>>, Status> {
     match auth.accounts(link.api()?.limits().people).await? {
-        Some(accounts) => supply(link, accounts, true).await.map(Some),
+        Some(accounts) => supply(&link, accounts, true).await.map(Some),
         None => Ok(None),
     }
 }

@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use placement::ClusterId;
 use proto::v1::{Member, NodeStatus, StatusRequest};
 use proto::{Operation, RefusalCause, op};
-use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{sleep, timeout};
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 use tracing::{info, warn};
@@ -114,11 +114,11 @@ impl Managers {
     /// Probes all managers periodically. Never returns. `name`: that of this API server.
     pub async fn probe(&self, name: Option<&str>) {
         let metadata = name.map(|name| announcement::metadata(name, false)).unwrap_or_default();
-        let mut ticks = interval(PROBE_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            ticks.tick().await;
+            // A slow probe does not delay the next one.
+            let next = threads::tick(PROBE_INTERVAL);
             self.probe_all_with(&metadata).await;
+            next.await;
         }
     }
 

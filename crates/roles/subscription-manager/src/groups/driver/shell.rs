@@ -190,7 +190,8 @@ impl ManagerShell {
 
 impl Clock {
     pub fn start() -> Clock {
-        Clock { started: std::time::Instant::now() }
+        // All agents count from the same time, so their periodic work shares a wake-up.
+        Clock { started: threads::started() }
     }
 
     /// Returns the time for an agent that has applied the entries of `group` up to `applied`.
@@ -205,9 +206,9 @@ impl Clock {
         }
     }
 
-    pub fn until(&self, instant: Instant) -> Duration {
-        // One millisecond more, because `now` rounds down.
-        Duration::from_millis(instant.0 + 1).saturating_sub(self.started.elapsed())
+    /// Converts to the clock of the runtime.
+    pub fn at(&self, instant: Instant) -> tokio::time::Instant {
+        (self.started + Duration::from_millis(instant.0)).into()
     }
 }
 

@@ -117,7 +117,7 @@ impl GroupsService {
         let mut replica =
             Replica { links: links.clone(), codec, begin, unsent: VecDeque::new(), settings: None };
         first_messages.into_iter().try_for_each(|message| replica.encode(message))?;
-        tokio::spawn(async move {
+        tokio::spawn(threads::movable(async move {
             if let Err(status) =
                 links.while_open(&stream, replica.exchange(&stream, &outgoing, incoming)).await
             {
@@ -129,7 +129,7 @@ impl GroupsService {
                 // Without room the other manager sees only the end.
                 let _ = outgoing.try_send(Err(status));
             }
-        });
+        }));
         Ok(ReceiverStream::new(responses))
     }
 }

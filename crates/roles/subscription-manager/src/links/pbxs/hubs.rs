@@ -12,7 +12,7 @@ use proto::v1;
 use proto::v1::pbx_links_server::{PbxLinks, PbxLinksServer};
 use proto::v1::to_pbx_hub::Kind;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
@@ -97,7 +97,7 @@ impl PbxHubs {
             if let Some(place) = place.filter(|_| place != known) {
                 return place;
             }
-            sleep(LOOK_EVERY).await;
+            threads::tick(LOOK_EVERY).await;
         }
     }
 }
