@@ -13,6 +13,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use crate::clocks::SharedWallClocks;
+use crate::clocks::alarm::Alarm;
 use crate::config::{DeclaredMember, NodeConfig};
 use crate::machine;
 use crate::membership::data_folder::Identity;
@@ -55,6 +56,8 @@ struct Shared {
     distrusted: Mutex<BTreeSet<(NodeId, u64)>>,
     wall_clocks: SharedWallClocks,
     recheck: Notify,
+    /// Ends the rest of each [`Alarm`].
+    changes: watch::Sender<()>,
     /// This node leaves the cluster on its own request.
     leaving: AtomicBool,
     /// A successor of this node's cluster has answered.
@@ -109,6 +112,7 @@ impl LocalNode {
             distrusted: Mutex::default(),
             wall_clocks: SharedWallClocks::default(),
             recheck: Notify::new(),
+            changes: watch::Sender::new(()),
             leaving: AtomicBool::new(false),
             replaced: AtomicBool::new(false),
             reached_at: Mutex::default(),
@@ -193,6 +197,16 @@ impl LocalNode {
         self.0.topology.subscribe()
     }
 
+    /// Returns the timer for a loop that checks something at this interval.
+    pub fn alarm(&self, period: Duration) -> Alarm {
+        Alarm::new(period, self.0.changes.subscribe())
+    }
+
+    /// Reports a change of the topology, or of the role or the lease of a group.
+    pub fn note_change(&self) {
+        self.0.changes.send_replace(());
+    }
+
     /// Stores a newer topology of the same cluster; an older one changes nothing.
     pub fn set_topology(&self, topology: Topology) {
         self.0.topology.send_if_modified(|known| {
@@ -202,6 +216,7 @@ impl LocalNode {
             }
             newer
         });
+        self.note_change();
         self.follow_topology();
     }
 
