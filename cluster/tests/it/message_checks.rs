@@ -1,16 +1,21 @@
 //! Messages of other nodes are checked before they are used.
 
+use std::time::Instant;
+
 use placement::NodeId;
 use proto::v1::membership_client::MembershipClient;
 use proto::v1::raft_client::RaftClient;
-use proto::v1::{AppendReply, AppendRequest, Ballot, Envelope, HelloRequest, LogId, LogRecord, VoteRequest};
+use proto::v1::{
+    AppendReply, AppendRequest, Ballot, Envelope, GroupHeartbeat, HeartbeatOutcome, HeartbeatRequest,
+    HelloRequest, LogId, LogRecord, VoteRequest,
+};
 use tonic::metadata::BinaryMetadataValue;
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
-use crate::harness::{Cluster, GROUP, patient};
+use crate::harness::{Cluster, GROUP, patient, until};
 
 #[test]
 fn a_message_for_another_cluster_node_or_group_is_refused() {
@@ -136,6 +141,31 @@ fn an_append_without_a_number_is_applied_and_not_answered() {
     assert_eq!(asked.vote.map(|vote| vote.term), Some(9));
 }
 
+#[test]
+fn a_heartbeat_is_accepted_only_in_its_term_and_excludes_votes_for_a_lease() {
+    let (cluster, mut client, right) = one_node();
+    let lease = cluster.config(0).timings.lease;
+    assert!(!accepts_heartbeat(&mut client, right, 900), "only an append introduces a leader");
+    let vote = Some(Ballot { term: 900, node: 2, committed: true });
+    block_on(append(&mut client, AppendRequest { to: Some(right), vote, ..Default::default() })).unwrap();
+    let appended = Instant::now();
+    until("the end of the append's lease", || appended.elapsed() > lease);
+    assert!(!accepts_heartbeat(&mut client, right, 899));
+    assert!(!accepts_heartbeat(&mut client, Envelope { group: 77, ..right }, 900));
+
+    let sent = Instant::now();
+    assert!(accepts_heartbeat(&mut client, right, 900));
+    let candidacy = VoteRequest {
+        to: Some(right),
+        vote: Some(Ballot { term: 901, node: 2, committed: false }),
+        last: Some(LogId { term: 900, node: 2, index: 1_000 }),
+    };
+    until("the vote", || block_on(client.clone().vote(candidacy)).unwrap().get_ref().granted);
+
+    assert!(sent.elapsed() >= lease);
+    assert!(!accepts_heartbeat(&mut client, right, 900));
+}
+
 /// One running member of three, and a sender that addresses it correctly.
 fn one_node() -> (Cluster, Client, Envelope) {
     let mut cluster = Cluster::prepare(1, patient());
@@ -183,6 +213,14 @@ async fn append(client: &mut Client, request: AppendRequest) -> Result<AppendRep
     let request = AppendRequest { call: 1, ..request };
     let mut answers = client.append(tokio_stream::once(request)).await?.into_inner();
     answers.message().await.map(|answer| answer.expect("an append with a number is answered"))
+}
+
+fn accepts_heartbeat(client: &mut Client, to: Envelope, term: u64) -> bool {
+    let groups = vec![GroupHeartbeat { group: to.group, term, ..Default::default() }];
+    let request = HeartbeatRequest { to: Some(to), call: 1, groups };
+    let mut answers = block_on(client.heartbeat(tokio_stream::once(request))).unwrap().into_inner();
+    let reply = block_on(answers.message()).unwrap().unwrap();
+    reply.groups[0].outcome() != HeartbeatOutcome::Refused
 }
 
 fn block_on<F: Future>(future: F) -> F::Output {
