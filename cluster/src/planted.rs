@@ -10,6 +10,8 @@ pub enum Planted {
     LeaseWithoutMajority,
     /// A follower counts its lease from the arrival of an append, however long that has waited in the socket.
     LeaseFromArrival,
+    /// An answer to the heartbeats counts for all groups, even for a group that has refused its heartbeat.
+    RefusedHeartbeatCounts,
     /// A command counts as never proposed if the leader did not answer.
     UnansweredFails,
     /// A leader keeps its lease although its consumer has not performed a split.

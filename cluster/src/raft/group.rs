@@ -232,11 +232,8 @@ impl RaftGroup {
         }
     }
 
-    /// Updates the metrics of the group, and notes whether it has a leader. Call it several times a second.
+    /// Updates the metrics of the group.
     pub fn show(&self) {
-        if self.is_led() {
-            *self.0.led_at.lock() = Instant::now();
-        }
         let status = self.status();
         let members = self.members();
         let voters: BTreeSet<_> = members.voters.iter().flatten().collect();
@@ -421,7 +418,7 @@ fn config(group: GroupId, timings: &RaftTimings) -> openraft::Config {
     openraft::Config {
         cluster_name: format!("group-{group}"),
         heartbeat_interval: millis(timings.heartbeat),
-        // `elections` runs the elections and heartbeats instead.
+        // `elections` and `heartbeats` do this instead.
         enable_elect: false,
         enable_heartbeat: false,
         // Without openraft's own elections, two effects are left. For the larger time after a leader's last append a

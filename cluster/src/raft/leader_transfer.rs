@@ -25,6 +25,7 @@ use crate::clocks::TWO_CLOCKS_LEVEL;
 use crate::leadership::election_timer::SYNCS;
 use crate::leadership::leader_balancer::{GroupHealth, LeaderBalancer};
 use crate::leadership::transfer_order::{TransferOrder, preferred_leader};
+use crate::membership::local_node::LocalNode;
 
 /// Time limit of a transfer, beyond two elections. Afterwards the others elect a leader as after a crash.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(750);
@@ -228,11 +229,17 @@ const LOOKS: u32 = 10;
 
 /// Transfers each group to its preferred leader when `leadership/leader_balancer` allows it. A group must have been
 /// healthy for `settle`. Ends with the node.
-pub async fn balance_leaders(me: NodeId, open_groups: impl Fn() -> Vec<RaftGroup>, settle: Duration) {
-    let mut balancer = LeaderBalancer::new(me, settle);
+pub async fn balance_leaders(local: LocalNode, open_groups: impl Fn() -> Vec<RaftGroup>, settle: Duration) {
+    let mut balancer = LeaderBalancer::new(local.identity().id, settle);
+    let mut alarm = local.alarm(settle / LOOKS);
     loop {
-        tokio::time::sleep(settle / LOOKS).await;
-        for group in open_groups() {
+        alarm.next().await;
+        let mut groups = open_groups();
+        groups.retain(RaftGroup::is_leader);
+        if groups.is_empty() || local.topology().members.len() == 1 {
+            alarm.rest();
+        }
+        for group in groups {
             let network = &group.0.network;
             let Some(successor) = balancer.next_transfer(network.group, group.health(), Instant::now())
             else {

@@ -12,6 +12,7 @@
 //! | `applier` | the state machine: forwards committed entries to the group's consumer |
 //! | `network`, `incoming`, `wire` | openraft's calls to other nodes, and their answers |
 //! | `append_size`, `commit_notification` | what the next append to a follower carries, and how it learns of commits |
+//! | `heartbeats` | one message to each node for all groups |
 //! | `standby_feed` | how a far standby keeps up after a change of the leader |
 //! | `replication` | which replicas are current |
 //! | `older_disk` | how a member catches up that has lost acknowledged records |
@@ -26,6 +27,7 @@ pub mod elections;
 mod erasure;
 pub mod group;
 pub mod group_log;
+pub mod heartbeats;
 pub mod incoming;
 pub mod leader_transfer;
 pub mod log_files;

@@ -25,6 +25,7 @@ use super::append_size::AppendSize;
 use super::applier::Progress;
 use super::commit_notification::{CommitNotifications, Sending, committed_when_stored};
 use super::group_log::GroupLog;
+use super::heartbeats::LeaseOffer;
 use super::older_disk::without_forgotten_candidacy;
 use super::replication::Acknowledgements;
 use super::standby_feed::StandbyFeed;
@@ -33,6 +34,7 @@ use super::{LogId, TypeConfig, Vote};
 use crate::calls::{Call, Calls};
 use crate::clocks::SharedClock;
 use crate::config::FAR_WAIT;
+use crate::leadership::followers::FollowerAnswer;
 use crate::leadership::leader_state::LeaderState;
 use crate::leadership::raft_role::LeaderId;
 use crate::machine;
@@ -72,8 +74,6 @@ pub struct Network {
 pub struct GroupLink {
     to: Envelope,
     network: Network,
-    /// The other node's clock in its last answer, and when that arrived.
-    their_clock: Option<(u64, Instant)>,
     notifications: CommitNotifications,
     size: AppendSize,
     feed: StandbyFeed,
@@ -86,7 +86,6 @@ impl Network {
         GroupLink {
             to: self.header.to(self.group, target),
             network: self.clone(),
-            their_clock: None,
             notifications: CommitNotifications::default(),
             size: if self.peers.local.is_standby(target) { AppendSize::FULL } else { AppendSize::default() },
             feed: StandbyFeed::default(),
@@ -155,7 +154,7 @@ impl RaftNetwork<TypeConfig> for GroupLink {
         let reply = client.vote(within(message, option.hard_ttl())).await;
         let reply = reply.map_err(|status| self.failed(status))?;
         let reply = reply.into_inner();
-        self.answer_received(None);
+        self.answer_received();
         let vote = wire::required_vote(reply.vote).map_err(invalid_reply)?;
         let vote = without_forgotten_candidacy(rpc.vote, vote);
         Ok(VoteResponse { vote, vote_granted: reply.granted, last_log_id: reply.last.map(wire::read_log_id) })
@@ -192,7 +191,7 @@ impl RaftNetwork<TypeConfig> for GroupLink {
             unreachable(Unreachable::new(&status))
         })?;
         let reply = reply.into_inner();
-        self.answer_received(None);
+        self.answer_received();
         let their_vote = wire::required_vote(reply.vote);
         let their_vote = their_vote.map_err(|error| StreamError::Network(NetworkError::new(&error)))?;
         if their_vote == vote {
@@ -223,7 +222,7 @@ impl GroupLink {
         let mut client = self.peer().ok()?.log();
         match tokio::time::timeout(wait, client.hears(within(message, wait))).await.ok()? {
             Ok(reply) => {
-                self.answer_received(None);
+                self.answer_received();
                 Some(reply.into_inner())
             }
             Err(status) => {
@@ -261,6 +260,7 @@ impl GroupLink {
         let committed = self.commit_index(&rpc);
         let now = self.network.clock.synced().unwrap_or_default();
         let acknowledged = self.network.acknowledgements.lock().stored(leader_id, target);
+        let LeaseOffer { quorum_age_ms, your_clock_ms } = self.network.lease_offer(leader_id, target, sent);
         let message = v1::AppendRequest {
             to: Some(self.to),
             vote: Some(wire::vote(&rpc.vote)),
@@ -269,8 +269,8 @@ impl GroupLink {
             committed: committed.as_ref().map(wire::log_id),
             log_now_ms: now.log,
             calendar: now.calendar.recorded(),
-            quorum_age_ms: self.granted_age(leader_id, sent).map(wire::millis_up),
-            your_clock_ms: self.their_clock.map(|(clock, came)| wire::clock_at(clock, came, sent)),
+            quorum_age_ms,
+            your_clock_ms,
             log_end: self.network.log.last().map_or(0, |id| id.index),
             call: 0,
             placed_in: self.placed_in,
@@ -294,7 +294,6 @@ impl GroupLink {
             self.size.answered(reply.resume_after >= last_of(&rpc).map(|id| id.index));
             return Err(RPCError::Unreachable(Unreachable::new(&NotTaken::NoGroup)));
         }
-        self.their_clock = Some((reply.clock_ms, Instant::now()));
         if now.log == 0 {
             self.network.clock.note_follower(reply.clock_ms);
         }
@@ -311,8 +310,12 @@ impl GroupLink {
         if matches!(response, AppendEntriesResponse::Success) {
             self.notifications.confirm(last, committed, sent);
         }
-        let followed = !matches!(response, AppendEntriesResponse::HigherVote(_));
-        self.answer_received(followed.then_some((leader_id, sent)));
+        if matches!(response, AppendEntriesResponse::HigherVote(_)) {
+            self.answer_received();
+        } else {
+            let answer = FollowerAnswer { sent, received: Instant::now(), clock: reply.clock_ms };
+            self.network.leader_state.append_answered(leader_id, target, answer, reply.takes_heartbeats);
+        }
         let stored = match response {
             AppendEntriesResponse::Success => last,
             AppendEntriesResponse::PartialSuccess(stored) => stored,
@@ -352,19 +355,6 @@ impl GroupLink {
         self.network.peers.local.is_standby(NodeId(self.to.target))
     }
 
-    /// Returns the age of the lease that an append grants; `None` if it grants none. See `leadership/lease`.
-    fn granted_age(&self, leader_id: LeaderId, sent: Instant) -> Option<Duration> {
-        let (Network { leader_state, proposals, .. }, (_, answered)) = (&self.network, self.their_clock?);
-        if self.is_to_standby()
-            || leader_state
-                .returned(NodeId(self.to.target))
-                .is_some_and(|returned| proposals.has_pending_from(returned))
-        {
-            return None;
-        }
-        Some(leader_state.quorum_age(leader_id, sent)?.max(sent - answered))
-    }
-
     /// Returns up to which record the other node may apply the log when it has stored this append.
     fn commit_index(&self, rpc: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
         let Network { log, progress, .. } = &self.network;
@@ -375,13 +365,8 @@ impl GroupLink {
         rpc.leader_commit.max(stored)
     }
 
-    /// Records an answer, and the append that it acknowledges.
-    fn answer_received(&self, acknowledged: Option<(LeaderId, Instant)>) {
-        let target = NodeId(self.to.target);
-        self.network.leader_state.message_received(target);
-        if let Some((leader_id, sent)) = acknowledged {
-            self.network.leader_state.acknowledge(leader_id, target, sent);
-        }
+    fn answer_received(&self) {
+        self.network.leader_state.message_received(NodeId(self.to.target));
     }
 
     fn peer(&self) -> Result<Peer, Unreachable> {

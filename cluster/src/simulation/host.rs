@@ -75,6 +75,8 @@ struct MachineState {
     disk: Arc<CrashDisk>,
     /// The longest sync in milliseconds, and until when the disk is so slow.
     slow_disk: (u64, u64),
+    /// No sync ends before this time.
+    stalled_until: u64,
     /// When the process began, by its own clock and by that of the world.
     began: (Instant, u64),
     node: Option<Serving>,
@@ -121,6 +123,7 @@ impl Host {
             random: SeededRandom::new(random.below(u64::MAX)),
             disk: CrashDisk::new(Fault::None),
             slow_disk: (0, 0),
+            stalled_until: 0,
             began: (Instant::now(), 0),
             node: None,
         };
@@ -261,6 +264,10 @@ impl Host {
         self.machine.0.state.lock().slow_disk = (sync, until);
     }
 
+    pub fn stall_disk(&self, until: u64) {
+        self.machine.0.state.lock().stalled_until = until;
+    }
+
     pub fn has_quarantine(&self) -> bool {
         self.folder.path().join("quarantine-1").exists()
     }
@@ -372,7 +379,7 @@ impl Machine {
     fn sync_time(&self) -> Duration {
         let (now, mut state) = (self.now(), self.0.state.lock());
         let longest = if now < state.slow_disk.1 { state.slow_disk.0 } else { 4 };
-        Duration::from_millis(state.random.below(longest))
+        Duration::from_millis(state.stalled_until.saturating_sub(now) + state.random.below(longest))
     }
 
     async fn run(

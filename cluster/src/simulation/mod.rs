@@ -37,6 +37,7 @@ const PLANTS: &[Planted] = &[
     Planted::SentBeforeSync,
     Planted::LeaseWithoutMajority,
     Planted::LeaseFromArrival,
+    Planted::RefusedHeartbeatCounts,
     Planted::UnansweredFails,
     Planted::LeaseBeyondSplit,
     Planted::ElectionBeforeSplit,
@@ -62,6 +63,8 @@ const PROMOTIONS_FROM: u64 = 3_000;
 const LAGS_FROM: u64 = 4_000;
 /// These play one [`Return`] each, and have no other faults.
 const RETURNS: Range<u64> = 5_000..6_000;
+/// These stall disks and depose a leader while heartbeats flow.
+const HEARTBEATS: Range<u64> = 8_000..9_000;
 /// These only switch to the second site and back.
 const SWITCHOVERS_FROM: u64 = 9_000;
 /// Begins the line of a run that has the result.
@@ -143,6 +146,13 @@ fn a_host_that_returns_in_another_state_does_no_harm_when_a_second_host_fails() 
 }
 
 #[test]
+fn heartbeats_keep_a_leader_through_a_stall_but_not_without_a_disk_or_after_its_term() {
+    let (result, report) = play(HEARTBEATS.start, None);
+
+    assert!(result.starts_with("ok"), "{report}");
+}
+
+#[test]
 fn seeds_that_found_overlapping_leases_keep_the_promises() {
     for seed in [38, 53, 3_003, 3_005] {
         let (result, report) = play(seed, None);
@@ -179,6 +189,12 @@ fn a_lease_without_a_majority_is_found() {
 #[ignore = "long: .ci/full planted"]
 fn a_lease_that_an_old_append_renews_is_found() {
     assert_found(Planted::LeaseFromArrival, 4, "lease");
+}
+
+#[test]
+#[ignore = "long: .ci/full planted"]
+fn a_lease_from_a_refused_heartbeat_is_found() {
+    assert_found(Planted::RefusedHeartbeatCounts, HEARTBEATS.start, "both have the lease");
 }
 
 #[test]
@@ -249,7 +265,7 @@ fn one_run() {
         std::process::exit(1);
     }));
 
-    let result = if seed >= SWITCHOVERS_FROM { World::run_switchovers(seed) } else { World::new(seed).run() };
+    let result = if seed >= SWITCHOVERS_FROM { World::run_switchovers(seed) } else if HEARTBEATS.contains(&seed) { World::run_heartbeats(seed) } else { World::new(seed).run() };
     match result {
         Ok(summary) => println!("{RESULT}ok, {summary}"),
         Err(violation) => println!("{RESULT}{violation}"),
