@@ -20,6 +20,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::applier::{Applier, Progress};
+use super::detached::DetachedOnDrop;
 use super::elections::Elections;
 use super::erasure::Erasure;
 use super::group_log::GroupLog;
@@ -55,6 +56,7 @@ pub struct RaftGroup(pub(super) Arc<Inner>);
 
 pub(super) struct Inner {
     pub(super) raft: Raft,
+    server: watch::Receiver<RaftServerMetrics<u64, EmptyNode>>,
     pub(super) log: GroupLog,
     snapshots: Arc<Snapshots>,
     clock: SharedClock,
@@ -127,6 +129,7 @@ impl RaftGroup {
             [CALLS_AT_ONCE, CALLS_AT_ONCE, 1].map(|n| Arc::new(Semaphore::new(n)));
         let elections = Arc::new(ElectionMetrics::new(network.group, network.peers.local.is_standby(node)));
         let inner = Inner {
+            server: raft.server_metrics(),
             raft,
             log,
             snapshots,
@@ -205,7 +208,7 @@ impl RaftGroup {
     }
 
     pub fn is_leader(&self) -> bool {
-        self.server_metrics().borrow().state == ServerState::Leader
+        self.0.server.borrow().state == ServerState::Leader
     }
 
     pub fn server_metrics(&self) -> watch::Receiver<RaftServerMetrics<u64, EmptyNode>> {
@@ -257,8 +260,7 @@ impl RaftGroup {
         self.leader_state().append_received(report.leader_id);
         let permit = self.0.appends.clone().acquire_owned().await.map_err(|_| Stopped)?;
         let group = self.clone();
-        // openraft continues a call that its caller gave up, so the permit must last as long.
-        let call = tokio::spawn(async move {
+        let call = DetachedOnDrop::new(async move {
             let _permit = permit;
             let previous = request.prev_log_id;
             let turned_away = !request.entries.is_empty() && !group.has_room().await;
@@ -286,15 +288,16 @@ impl RaftGroup {
                 response => response,
             })
         });
-        call.await.map_err(|_| Stopped)?
+        call.await
     }
 
     /// Returns whether the consumer keeps up with the committed entries; waits up to `ROOM_WAIT` for that.
     async fn has_room(&self) -> bool {
         let Network { log, progress, .. } = &self.0.network;
         let most = if self.is_standby() { UNAPPLIED_AT_STANDBY } else { UNAPPLIED };
-        let room = progress.reaches(|applied| log.committed().saturating_sub(applied) <= most);
-        tokio::time::timeout(ROOM_WAIT, room).await.is_ok()
+        let keeps_up = |applied| log.committed().saturating_sub(applied) <= most;
+        keeps_up(progress.applied())
+            || tokio::time::timeout(ROOM_WAIT, progress.reaches(keeps_up)).await.is_ok()
     }
 
     pub async fn vote(&self, request: VoteRequest<u64>) -> Result<VoteResponse<u64>, Stopped> {
@@ -307,11 +310,11 @@ impl RaftGroup {
         self.leader_state().candidate_seen();
         let permit = self.0.votes.clone().acquire_owned().await.map_err(|_| Stopped)?;
         let raft = self.0.raft.clone();
-        let call = tokio::spawn(async move {
+        let call = DetachedOnDrop::new(async move {
             let _permit = permit;
             raft.vote(request).await.map_err(|_| Stopped)
         });
-        call.await.map_err(|_| Stopped)?
+        call.await
     }
 
     pub fn leader_state(&self) -> &LeaderState {

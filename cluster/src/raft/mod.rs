@@ -11,6 +11,7 @@
 //! | `erasure` | how deleted data leaves the snapshot and the log |
 //! | `applier` | the state machine: forwards committed entries to the group's consumer |
 //! | `network`, `incoming`, `wire` | openraft's calls to other nodes, and their answers |
+//! | `detached` | how a call of another node ends although that node gave up |
 //! | `append_size`, `commit_notification` | what the next append to a follower carries, and how it learns of commits |
 //! | `heartbeats` | one message to each node for all groups |
 //! | `standby_feed` | how a far standby keeps up after a change of the leader |
@@ -22,6 +23,7 @@ pub mod append_size;
 pub mod applier;
 mod batch;
 pub mod commit_notification;
+mod detached;
 pub mod disk;
 pub mod elections;
 mod erasure;

@@ -265,7 +265,13 @@ fn one_run() {
         std::process::exit(1);
     }));
 
-    let result = if seed >= SWITCHOVERS_FROM { World::run_switchovers(seed) } else if HEARTBEATS.contains(&seed) { World::run_heartbeats(seed) } else { World::new(seed).run() };
+    let result = if seed >= SWITCHOVERS_FROM {
+        World::run_switchovers(seed)
+    } else if HEARTBEATS.contains(&seed) {
+        World::run_heartbeats(seed)
+    } else {
+        World::new(seed).run()
+    };
     match result {
         Ok(summary) => println!("{RESULT}ok, {summary}"),
         Err(violation) => println!("{RESULT}{violation}"),
