@@ -24,11 +24,14 @@ use crate::reload::ManagerLimits;
 
 /// Interval of disk measurements, and of memory measurements while memory cannot become short within it.
 const EVERY: Duration = Duration::from_secs(1);
+/// Interval of both measurements while neither resource can become short within it. A measurement reads some dozen files, which an
+/// idle manager should not do each second.
+const RAREST: Duration = Duration::from_secs(5);
 /// Interval of memory measurements while memory is nearly short.
 const SOONEST: Duration = Duration::from_millis(50);
 /// Pause after the reserve could not be created. Some file systems do not support it.
 const RESERVE_RETRY: Duration = Duration::from_secs(600);
-/// The fastest growth of memory in bytes per second. Measured: 20 MiB/s with documents of 20 KB on two cores.
+/// The fastest growth of memory or of the data folder in bytes per second. Measured: 20 MiB/s of memory with documents of 20 KB on two cores.
 const FASTEST_GROWTH: u64 = 256 << 20;
 /// Bytes of memory reserved for the growth after the refusal; at most half of the limit.
 const MEMORY_RESERVE: u64 = 96 << 20;
@@ -72,6 +75,16 @@ impl Shortage {
     }
 }
 
+/// Returns whether both resources were measured, and neither can become short within [`RAREST`].
+fn is_ample(memory: Option<Memory>, disk: Option<DiskSpace>, limits: &RoomLimits) -> bool {
+    let Some(memory) = memory else { return false };
+    let Some(disk) = disk else { return false };
+    let growth = FASTEST_GROWTH * RAREST.as_secs();
+    let memory = Memory { used: memory.used.saturating_add(growth), ..memory };
+    let disk = DiskSpace { free: disk.free.saturating_sub(growth), ..disk };
+    Shortage::default().after(Some(memory), Some(disk), limits).bound().is_none()
+}
+
 /// Returns the bytes of memory that must be free. 100 percent disables the limit and the reserve.
 fn memory_needed(limit: u64, limits: &RoomLimits, is_short: bool) -> u64 {
     let part = percent(limit, 100_u8.saturating_sub(limits.memory_percent));
@@ -91,7 +104,7 @@ fn percent(whole: u64, percent: u8) -> u64 {
 /// Measures until all receivers are dropped.
 pub async fn monitor(
     data: PathBuf,
-    in_force: watch::Receiver<ManagerLimits>,
+    mut in_force: watch::Receiver<ManagerLimits>,
     sender: watch::Sender<Option<Bound>>,
 ) {
     let files = SystemFiles::default();
@@ -99,7 +112,7 @@ pub async fn monitor(
     let mut disk_due = Instant::now();
     let mut reserve_due = Instant::now();
     loop {
-        let limits = in_force.borrow().room;
+        let limits = in_force.borrow_and_update().room;
         let own_limit = (limits.memory > 0).then_some(limits.memory);
         let files = files.clone();
         let folder = data.clone();
@@ -127,8 +140,11 @@ pub async fn monitor(
             shortage = next;
             sender.send_replace(next.bound());
         }
+        let pause =
+            if is_ample(memory, disk, &limits) { RAREST } else { shortage.next_measurement(memory, &limits) };
         tokio::select! {
-            () = threads::tick(shortage.next_measurement(memory, &limits)) => {}
+            () = threads::tick(pause) => {}
+            Ok(()) = in_force.changed() => {}
             () = sender.closed() => return,
         }
     }
@@ -176,6 +192,18 @@ mod tests {
 
     fn disk(free: u64, size: u64) -> Option<DiskSpace> {
         Some(DiskSpace { size, free, promised: 0 })
+    }
+
+    #[test]
+    fn measurements_are_rare_only_while_both_resources_are_far_from_short() {
+        let limits = RoomLimits::default();
+        let much_memory = Some(Memory { used: 100 * MIB, limit: 2_000 * MIB });
+        let much_disk = disk(2_300 * MIB, 10_000 * MIB);
+
+        assert!(is_ample(much_memory, much_disk, &limits));
+        assert!(!is_ample(memory(100), much_disk, &limits));
+        assert!(!is_ample(much_memory, disk(2_200 * MIB, 10_000 * MIB), &limits));
+        assert!(!is_ample(much_memory, None, &limits));
     }
 
     #[test]
