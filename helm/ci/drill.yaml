@@ -1,5 +1,6 @@
 # The first step of a drill with a backup from S3.
 managers: {replicas: 0}
+config: {dispatcher: {upstream: "sip:pbx.example.com", hep: {collector: "homer.example.com:9060"}}}
 backup:
   enabled: true
   recipients: [age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p]

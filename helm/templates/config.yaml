@@ -44,7 +44,12 @@ A table gives no line of its own, so the first reloadable setting in a new table
 {{- if .Values.dispatchers.phoneTls }}
 {{- $_ := set $settings "dispatcher" (dict "cert" "/etc/vedette/phones/tls.crt" "key" "/etc/vedette/phones/tls.key") }}
 {{- end }}
-{{- toYaml (mergeOverwrite $settings (deepCopy .Values.config)) }}
+{{- $settings = mergeOverwrite $settings (deepCopy .Values.config) }}
+{{- /* The dispatchers of a drill start before its managers, and would contact production's servers until a manager answers. */}}
+{{- if and .Values.backup.drill $settings.dispatcher }}
+{{- $_ := set $settings "dispatcher" (omit $settings.dispatcher "upstream" "upstreams" "hep") }}
+{{- end }}
+{{- toYaml $settings }}
 {{- end }}
 
 {{- if eq (int .Values.managers.replicas) 2 }}{{ fail "managers.replicas is 2, but two managers stop when either fails: use 1, or 3 and more" }}{{ end }}

@@ -291,6 +291,8 @@ class Trial:
         settings = json.loads(kubectl("get", "configmap", "vedette-config", "-o", "json"))["data"]["vedette.yaml"]
         for text, refused in [(settings + "limitz: 1\n", 1), (settings, 0)]:
             kubectl("patch", "configmap", "vedette-config", "--field-manager=helm", "-p", json.dumps({"data": {"vedette.yaml": text}}))
+            # The kubelet updates the files of a changed pod at once, and those of other pods within 90 s.
+            kubectl("annotate", "--overwrite", "pods", "-l", ROLES, f"vedette/trial={refused}")
             until(lambda: set(samples("vedette_settings_refused")) == {refused}, f"vedette_settings_refused {refused} in each pod")
         self.upgrade(config__log__level="info")
         restarted = len(before - containers())

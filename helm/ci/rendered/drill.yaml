@@ -1,6 +1,8 @@
 
 +  annotations: {vedette/drill: "true"}
 
++    dispatcher: {}
+
 +---
 +# Source: vedette/templates/restore.yaml
 +# The disk of the first manager, which creates the new cluster. The StatefulSet uses this claim because of its name.
