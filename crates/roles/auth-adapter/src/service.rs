@@ -123,7 +123,10 @@ impl AuthAdapter {
                 shutdown.clone().cancelled_owned(),
             );
         let following = async {
-            tokio::join!(self.authoriser.reach(&self.waiting), self.authoriser.follow());
+            // Comparing two versions of a large accounts file would delay the answers.
+            let authoriser = self.authoriser.clone();
+            let changes = threads::in_pool(async move { authoriser.follow().await });
+            tokio::join!(self.authoriser.reach(&self.waiting), changes);
         };
         let overdue = async {
             shutdown.cancelled().await;

@@ -15,7 +15,7 @@ use proxy::{Proxy, Queue};
 use sip::{Message, Transport};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::info;
@@ -225,7 +225,7 @@ impl Dispatcher {
         }
         for phone_listener in self.phone_listeners {
             let datagrams = receive_datagrams(phone_listener.position, receiver.clone());
-            tasks.spawn(closing.clone().run_until_cancelled_owned(datagrams));
+            tasks.spawn(threads::movable(closing.clone().run_until_cancelled_owned(datagrams)));
             let phones = phone_listener.serve(receiver.clone(), tasks.clone(), closing.clone());
             tasks.spawn(ending.clone().run_until_cancelled_owned(phones));
         }
@@ -400,15 +400,19 @@ async fn open_hops(
 /// Runs the timers of the proxy. A new deadline is at least `SocketTimings::pause` ahead, so it is rarely before the time that `tick`
 /// returned; only the last deadline of a request that no manager accepts may be handled late.
 async fn keep_time(receiver: Arc<Receiver>) {
+    let timings = &receiver.config.proxy.timings;
+    let period = timings.manager_timeout.min(timings.pause);
     loop {
-        let next = receiver.tick();
-        sleep_until(receiver.at(next)).await;
+        match receiver.tick() {
+            Some(due) => _ = timeout_at(receiver.at(due), threads::tick(period)).await,
+            None => threads::tick(period).await,
+        }
     }
 }
 
 async fn keep_flows(receiver: Arc<Receiver>) {
     loop {
-        sleep(receiver.keep_alive_pause()).await;
+        threads::tick(receiver.keep_alive_pause()).await;
         receiver.keep_flows_open();
     }
 }

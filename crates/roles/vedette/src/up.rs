@@ -130,6 +130,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let (mut process, mut settings) = Process::start(args.config.as_deref(), LOG, || args.load())?;
     let shutdown = process.shutdown.clone();
     refuse_tls(&settings)?;
+    settings.internal_tls = tls::InternalTls::in_process();
     let folder = Folder::of(args.data.as_deref())?;
     let _lock = ports::lock(folder.path())?;
     let (inner, _reserved) = Inner::of(folder.path(), usize::from(args.managers))?;
@@ -193,7 +194,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     process.follow_settings(&settings, move || flags.load_again(&domains));
     let mut serving = tokio::spawn(dispatcher.serve_until(CancellationToken::new(), edge.clone()));
     let api = CancellationToken::new();
-    let web = tokio::spawn(web.serve(api.clone()));
+    let web = threads::spawn_in_pool(web.serve(api.clone()));
 
     let _token_file = token_file(http, &token);
     tokio::select! {
