@@ -12,7 +12,6 @@ impl Agent {
     pub fn poll_timeout(&self) -> Instant {
         let timers = [
             self.outbox.is_tick_due().then_some(Instant(0)),
-            self.responder.transactions.poll_timeout(),
             self.notifier.poll_timeout(),
             self.calls.poll_timeout(),
             self.decisions.poll_timeout(),
@@ -24,7 +23,6 @@ impl Agent {
     /// Runs the timers that are due. `leading` is given if this node leads the group: it then expires records and
     /// reassigns the subscriptions of silent managers.
     pub fn handle_timeout(&mut self, now: Now, leading: Option<LeaderView<'_>>) {
-        self.responder.transactions.handle_timeout(now.monotonic);
         let cx = &mut context!(self, now);
         self.notifier.handle_timeout(cx);
         dial::handle_timeout(cx, &mut self.calls);
@@ -41,6 +39,7 @@ impl Agent {
     /// Does the periodic work of all parts, ten times a second.
     fn tick(&mut self, now: Now, leading: Option<LeaderView<'_>>) {
         self.status.is_cut_off = self.maintenance.note_lease(now);
+        self.responder.transactions.forget_old(now.monotonic);
         if self.gate.forget_old(now.monotonic) {
             self.outbox.note_full(Bound::Documents);
         }

@@ -341,6 +341,7 @@ impl Notifier {
             Content::List => {
                 let body =
                     self.lists.compose(cx, id, notify.version, matches!(target, NotifyTarget::Fetch { .. }));
+                self.deliveries.waits_for_response |= self.lists.has_unsent(id);
                 (body.as_ref().map_or(0, |body| body.document.hash), body)
             }
         };

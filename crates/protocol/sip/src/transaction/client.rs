@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::timers::Timers;
 use super::{NotStarted, T1, T2, TRANSACTION_LIFETIME};
 use crate::message::Message;
 use crate::time::Instant;
@@ -25,7 +24,10 @@ pub struct ClientTransactions<T> {
     /// Those that were not answered within [`SLOW`].
     slow: usize,
     live: BTreeMap<Arc<str>, Transaction<T>>,
-    timers: Timers<Arc<str>>,
+    /// One entry for each live transaction, so an answered request wakes the caller no more.
+    timers: BTreeMap<Timer, Arc<str>>,
+    /// The number of the last transaction.
+    started: u64,
     outputs: VecDeque<Due<T>>,
 }
 
@@ -35,9 +37,16 @@ struct Transaction<T> {
     is_slow: bool,
     /// The next interval of Timer E; `None` on a reliable transport.
     pause: Option<Duration>,
-    /// The time of Timer E or F, whichever is first: its entry in `timers`.
-    wakes_at: Instant,
+    /// Timer E or F, whichever is first.
+    timer: Timer,
     gives_up_at: Instant,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Timer {
+    at: Instant,
+    /// The number of the transaction, which orders the timers of one millisecond.
+    number: u64,
 }
 
 enum Due<T> {
@@ -69,7 +78,8 @@ impl<T> ClientTransactions<T> {
             capacity,
             slow: 0,
             live: BTreeMap::new(),
-            timers: Timers::new(),
+            timers: BTreeMap::new(),
+            started: 0,
             outputs: VecDeque::new(),
         }
     }
@@ -88,10 +98,11 @@ impl<T> ClientTransactions<T> {
         }
         let Entry::Vacant(place) = self.live.entry(branch.clone()) else { return Err(NotStarted) };
         let gives_up_at = now + TRANSACTION_LIFETIME;
-        let wakes_at = now + if reliable { SLOW } else { T1 };
-        self.timers.set(wakes_at, branch);
+        self.started += 1;
+        let timer = Timer { at: now + if reliable { SLOW } else { T1 }, number: self.started };
+        self.timers.insert(timer, branch);
         let pause = (!reliable).then_some(T1 * 2);
-        place.insert(Transaction { request, tag, is_slow: false, pause, wakes_at, gives_up_at });
+        place.insert(Transaction { request, tag, is_slow: false, pause, timer, gives_up_at });
         Ok(())
     }
 
@@ -120,22 +131,21 @@ impl<T> ClientTransactions<T> {
 
     /// Ends a transaction without a response, for example because the connection was closed.
     pub fn abandon(&mut self, branch: &str) -> Option<T> {
-        let transaction = self.remove(branch)?;
-        let live = &self.live;
-        self.timers.sweep(live.len(), |wakes_at, branch| {
-            live.get(branch).is_some_and(|transaction| transaction.wakes_at == *wakes_at)
-        });
+        let transaction = self.live.remove(branch)?;
+        self.timers.remove(&transaction.timer);
+        self.slow -= usize::from(transaction.is_slow);
         Some(transaction.tag)
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.timers.next()
+        self.timers.first_key_value().map(|(timer, _)| timer.at)
     }
 
     /// Fires the due timers. Call `poll_output` afterwards until it returns `None`.
     pub fn handle_timeout(&mut self, now: Instant) {
-        while let Some((at, branches)) = self.timers.fired(now) {
-            branches.into_iter().for_each(|branch| self.fire(branch, at, now));
+        while let Some(first) = self.timers.first_entry().filter(|first| first.key().at <= now) {
+            let branch = first.remove();
+            self.fire(branch, now);
         }
     }
 
@@ -167,31 +177,23 @@ impl<T> ClientTransactions<T> {
         self.live.is_empty()
     }
 
-    fn remove(&mut self, branch: &str) -> Option<Transaction<T>> {
-        let removed = self.live.remove(branch)?;
-        self.slow -= usize::from(removed.is_slow);
-        Some(removed)
-    }
-
-    fn fire(&mut self, branch: Arc<str>, at: Instant, now: Instant) {
-        let transaction = self.live.get_mut(&branch);
-        let Some(transaction) = transaction.filter(|transaction| transaction.wakes_at == at) else { return };
+    fn fire(&mut self, branch: Arc<str>, now: Instant) {
+        let Some(transaction) = self.live.get_mut(&branch) else { return };
         if now >= transaction.gives_up_at {
-            let given_up = self.remove(&branch);
-            return self.outputs.extend(given_up.map(|transaction| Due::TimedOut(transaction.tag)));
+            let tag = self.abandon(&branch);
+            return self.outputs.extend(tag.map(Due::TimedOut));
         }
         if !transaction.is_slow && now + (TRANSACTION_LIFETIME - SLOW) >= transaction.gives_up_at {
             transaction.is_slow = true;
             self.slow += 1;
         }
-        let Some(pause) = transaction.pause else {
-            transaction.wakes_at = transaction.gives_up_at;
-            return self.timers.set(transaction.wakes_at, branch);
-        };
-        transaction.pause = Some((pause * 2).min(T2));
-        transaction.wakes_at = (now + pause).min(transaction.gives_up_at);
-        self.timers.set(transaction.wakes_at, branch.clone());
-        self.outputs.push_back(Due::Retransmit(branch));
+        transaction.timer.at = transaction.gives_up_at;
+        if let Some(pause) = transaction.pause {
+            transaction.pause = Some((pause * 2).min(T2));
+            transaction.timer.at = (now + pause).min(transaction.gives_up_at);
+            self.outputs.push_back(Due::Retransmit(branch.clone()));
+        }
+        self.timers.insert(transaction.timer, branch);
     }
 }
 
@@ -336,6 +338,16 @@ mod tests {
         assert!(matches!(transactions.poll_output(), Some(ClientOutput::Retransmit(..))));
         assert_eq!(transactions.poll_output(), None);
         assert_eq!(transactions.poll_timeout(), Some(Instant(START.0 + 21_000)));
+    }
+
+    #[test]
+    fn an_answered_request_leaves_no_timer() {
+        let mut transactions = started(false);
+        transactions.handle_timeout(START + T1);
+
+        transactions.receive(&response(200, "z9hG4bK1", "NOTIFY"), START + T1);
+
+        assert_eq!(transactions.poll_timeout(), None);
     }
 
     #[test]

@@ -7,7 +7,6 @@ mod client;
 mod key;
 mod server;
 mod stored_responses;
-mod timers;
 
 use std::time::Duration;
 

@@ -4,13 +4,12 @@
 //! J. No provisional response is ever sent (RFC 4320 §4.1), so Trying and Proceeding are one state. A request without a
 //! response is dropped after 64*T1, when its sender has timed out as well.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
 
 use super::stored_responses::StoredResponses;
-use super::timers::Timers;
 use super::{TRANSACTION_LIFETIME, TransactionKey};
 use crate::header::Via;
 use crate::message::Message;
@@ -21,13 +20,14 @@ use crate::time::Instant;
 /// The server transactions of one element.
 ///
 /// The caller passes every request except ACK to [`Self::receive`], and ends each new transaction with [`Self::respond`] or
-/// [`Self::abandon`].
+/// [`Self::abandon`]. The end of a transaction sends nothing, so it needs no timer.
 pub struct ServerTransactions {
     capacity: usize,
     /// Keys the fingerprints of transactions.
     secret: Secret,
     live: BTreeMap<TransactionKey, Transaction>,
-    ends: Timers<TransactionKey>,
+    /// The earliest first, because all lifetimes are equal. An end is stale if its transaction has ended or has another end.
+    ends: VecDeque<(Instant, TransactionKey)>,
     answers: StoredResponses,
 }
 
@@ -47,19 +47,23 @@ pub enum Received {
     Full,
 }
 
+/// Stale ends that are kept beyond one for each transaction.
+const MAX_STALE_ENDS: usize = 1 << 16;
+
 impl ServerTransactions {
     pub fn new(capacity: usize, secret: Secret) -> ServerTransactions {
         ServerTransactions {
             capacity,
             secret,
             live: BTreeMap::new(),
-            ends: Timers::new(),
+            ends: VecDeque::new(),
             answers: StoredResponses::default(),
         }
     }
 
     /// `via`: the topmost Via of the request.
     pub fn receive(&mut self, request: &Message, via: &Via<'_>, now: Instant) -> Received {
+        self.forget_old(now);
         let key = TransactionKey::of(request, via, &self.secret);
         let is_full = self.live.len() >= self.capacity;
         match self.live.entry(key) {
@@ -67,11 +71,11 @@ impl ServerTransactions {
             Entry::Vacant(_) if is_full => return Received::Full,
             Entry::Vacant(free) => {
                 let ends_at = now + TRANSACTION_LIFETIME;
-                self.ends.set(ends_at, key);
+                self.ends.push_back((ends_at, key));
                 free.insert(Transaction { answer: None, ends_at });
             }
         }
-        self.sweep();
+        self.remove_stale_ends();
         Received::New(key)
     }
 
@@ -84,7 +88,7 @@ impl ServerTransactions {
         if let Some(transaction) = self.live.get_mut(key) {
             transaction.answer = Some(self.answers.keep(response));
             transaction.ends_at = now + TRANSACTION_LIFETIME;
-            self.ends.set(transaction.ends_at, *key);
+            self.ends.push_back((transaction.ends_at, *key));
         }
     }
 
@@ -100,26 +104,22 @@ impl ServerTransactions {
         Method::CANCELLABLE.into_iter().any(|method| self.live.contains_key(&key(method)))
     }
 
-    pub fn poll_timeout(&self) -> Option<Instant> {
-        self.ends.next()
-    }
-
-    pub fn handle_timeout(&mut self, now: Instant) {
-        while let Some((ends_at, keys)) = self.ends.fired(now) {
-            for key in keys {
-                if self.live.get(&key).is_some_and(|transaction| transaction.ends_at == ends_at) {
-                    self.live.remove(&key);
-                }
+    /// Removes the transactions that have ended. Call it now and then, to free their memory while no request arrives.
+    pub fn forget_old(&mut self, now: Instant) {
+        while let Some((ends_at, key)) = self.ends.pop_front_if(|(ends_at, _)| *ends_at <= now) {
+            if let Entry::Occupied(transaction) = self.live.entry(key)
+                && transaction.get().ends_at == ends_at
+            {
+                transaction.remove();
             }
         }
     }
 
-    fn sweep(&mut self) {
-        let live = &self.live;
-        let runs = |ends_at: &Instant, key: &TransactionKey| {
-            live.get(key).is_some_and(|transaction| transaction.ends_at == *ends_at)
-        };
-        self.ends.sweep(live.len(), runs);
+    fn remove_stale_ends(&mut self) {
+        if self.ends.len() > 2 * self.live.len() + MAX_STALE_ENDS {
+            self.ends = self.live.iter().map(|(key, transaction)| (transaction.ends_at, *key)).collect();
+            self.ends.make_contiguous().sort_unstable();
+        }
     }
 }
 
@@ -175,11 +175,25 @@ mod tests {
 
         transactions.respond(&key, &ok(), false, answered);
 
-        transactions.handle_timeout(Instant(42_999));
-        assert_eq!((transactions.live.len(), transactions.poll_timeout()), (1, Some(Instant(43_000))));
-        transactions.handle_timeout(Instant(43_000));
+        let before = receive(&mut transactions, request("PUBLISH", 1), Instant(42_999));
+        let after = receive(&mut transactions, request("PUBLISH", 1), Instant(43_000));
+        assert_eq!(before, Received::Repeat(Some(ok())));
+        assert_eq!(after, Received::New(key));
+    }
+
+    #[test]
+    fn the_ends_of_abandoned_transactions_are_limited_and_a_live_transaction_keeps_its_end() {
+        let mut transactions = transactions(8);
+        begin(&mut transactions, 1);
+
+        for _ in 0..MAX_STALE_ENDS + 10 {
+            let key = begin(&mut transactions, 2);
+            transactions.abandon(&key);
+        }
+
+        assert!(transactions.ends.len() < 20);
+        transactions.forget_old(START + TRANSACTION_LIFETIME);
         assert!(transactions.live.is_empty());
-        assert_eq!(transactions.poll_timeout(), None);
     }
 
     #[test]
@@ -207,7 +221,7 @@ mod tests {
         let mut transactions = transactions(8);
         let key = begin(&mut transactions, 1);
 
-        transactions.handle_timeout(START + TRANSACTION_LIFETIME);
+        transactions.forget_old(START + TRANSACTION_LIFETIME);
         transactions.respond(&key, &ok(), false, START + TRANSACTION_LIFETIME);
 
         assert!(transactions.live.is_empty());

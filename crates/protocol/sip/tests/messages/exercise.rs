@@ -93,7 +93,7 @@ fn transact(message: &Message) {
     if let Ok(via) = message.via() {
         let _ = (servers.receive(message, &via, Instant(0)), servers.is_cancelled_by(message, &via));
     }
-    servers.handle_timeout(Instant(u64::MAX));
+    servers.forget_old(Instant(u64::MAX));
     let mut clients = ClientTransactions::new(1);
     clients.start("z9hG4bK1".into(), message.bytes().clone(), false, (), Instant(0)).unwrap();
     let _ = clients.receive(message, Instant(1));
