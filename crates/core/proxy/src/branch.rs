@@ -18,6 +18,7 @@ use bytes::Bytes;
 use sip::digits::push_hex;
 use sip::header::via::BRANCH_COOKIE as COOKIE;
 use sip::{CheckedHeaders, Message, Method, Name, Secret, SigningKey};
+use smallvec::SmallVec;
 
 use crate::local_addresses::Flow;
 
@@ -89,6 +90,10 @@ pub struct ManagerVia {
 const SEAL: usize = OUTER_DIGITS / 2;
 /// In bytes. The branches of managers are shorter; a longer one stays in its Via.
 const LONGEST_BRANCH: usize = 64;
+/// More bytes than the seal, an IPv6 address with its port, and the longest branch need.
+const MAX_SEALED: usize = 128;
+
+type SealedVia = SmallVec<[u8; MAX_SEALED]>;
 
 impl OuterBranches {
     pub fn new(secret: &Secret) -> OuterBranches {
@@ -97,43 +102,37 @@ impl OuterBranches {
 
     /// Returns a branch that contains the manager's Via, encrypted and signed, so that the phone does not see it. The same for each
     /// retransmission. `None` if the manager's branch is longer than `LONGEST_BRANCH`.
-    pub fn seal(&self, via: &ManagerVia) -> Option<String> {
-        if via.branch.len() > LONGEST_BRANCH {
+    pub fn seal(&self, address: SocketAddr, manager_branch: &str) -> Option<String> {
+        if manager_branch.len() > LONGEST_BRANCH {
             return None;
         }
-        let mut text = Vec::with_capacity(19 + via.branch.len());
-        match via.address.ip() {
-            IpAddr::V4(ip) => text.extend_from_slice(&ip.octets()),
-            IpAddr::V6(ip) => text.extend_from_slice(&ip.octets()),
+        let mut sealed = SealedVia::from_slice(&[0; SEAL]);
+        match address.ip() {
+            IpAddr::V4(ip) => sealed.extend_from_slice(&ip.octets()),
+            IpAddr::V6(ip) => sealed.extend_from_slice(&ip.octets()),
         }
-        text.extend_from_slice(&via.address.port().to_be_bytes());
-        text.extend_from_slice(via.branch.as_bytes());
-        text.push(u8::from(via.address.is_ipv6()));
+        sealed.extend_from_slice(&address.port().to_be_bytes());
+        sealed.extend_from_slice(manager_branch.as_bytes());
+        sealed.push(u8::from(address.is_ipv6()));
         let key = self.via_key.keys().next()?;
-        let seal = seal_of(key, &text);
-        encrypt(key, &mut text, &seal);
-        let sealed = [&seal[..], &text].concat();
-        let mut branch = String::with_capacity(COOKIE.len() + 2 * sealed.len());
-        branch.push_str(COOKIE);
-        URL_SAFE_NO_PAD.encode_string(sealed, &mut branch);
-        Some(branch)
+        let (seal, text) = sealed.split_at_mut(SEAL);
+        seal.copy_from_slice(&seal_of(key, text));
+        encrypt(key, text, seal);
+        let mut encoded = [0; 2 * MAX_SEALED];
+        let length = URL_SAFE_NO_PAD.encode_slice(sealed, &mut encoded).ok()?;
+        Some([COOKIE, str::from_utf8(&encoded[..length]).ok()?].concat())
     }
 
     /// Returns the manager's Via from a branch that [`OuterBranches::seal`] made.
     pub fn open(&self, branch: &str) -> Option<ManagerVia> {
-        let mut sealed = URL_SAFE_NO_PAD.decode(branch.strip_prefix(COOKIE)?).ok()?;
-        let mut text = sealed.split_off(SEAL.min(sealed.len()));
-        let mut tried = None;
-        let is_sealed_by = |key| {
-            if let Some(tried) = tried.replace(key) {
-                encrypt(tried, &mut text, &sealed);
-            }
-            encrypt(key, &mut text, &sealed);
-            seal_of(key, &text)[..] == sealed
-        };
-        if !self.via_key.keys().any(is_sealed_by) {
-            return None;
-        }
+        let mut sealed = [0; MAX_SEALED];
+        let length = URL_SAFE_NO_PAD.decode_slice(branch.strip_prefix(COOKIE)?, &mut sealed).ok()?;
+        let (seal, encrypted) = sealed[..length].split_first_chunk::<SEAL>()?;
+        let text = self.via_key.keys().find_map(|key| {
+            let mut text = SealedVia::from_slice(encrypted);
+            encrypt(key, &mut text, seal);
+            (seal_of(key, &text) == *seal).then_some(text)
+        })?;
         let (kind, text) = text.split_last()?;
         let (ip, rest) = match kind {
             0 => text.split_first_chunk::<4>().map(|(ip, rest)| (IpAddr::from(*ip), rest))?,
@@ -332,10 +331,10 @@ mod tests {
             for branch in ["z9hG4bK0-1", "z9hG4bK12345678-12345678901234567890", ""] {
                 let via = ManagerVia { address: address.parse().unwrap(), branch: branch.into() };
 
-                let sealed = ours.seal(&via).unwrap();
+                let sealed = ours.seal(via.address, &via.branch).unwrap();
 
                 assert_eq!(ours.open(&sealed), Some(via.clone()));
-                assert_eq!(ours.seal(&via), Some(sealed.clone()), "a repeat has the same one");
+                assert_eq!(ours.seal(via.address, &via.branch), Some(sealed.clone()), "a repeat has the same one");
                 assert_eq!((other.open(&sealed), ours.open(&sealed[..sealed.len() - 1])), (None, None));
                 assert!(
                     sealed.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)),
@@ -345,7 +344,7 @@ mod tests {
         }
         let long = ManagerVia { address: "10.0.0.11:7101".parse().unwrap(), branch: "x".repeat(65) };
         assert_eq!(
-            (ours.seal(&long), ours.open("z9hG4bK"), ours.open(&ours.of("z9hG4bK1"))),
+            (ours.seal(long.address, &long.branch), ours.open("z9hG4bK"), ours.open(&ours.of("z9hG4bK1"))),
             (None, None, None)
         );
     }
@@ -356,9 +355,9 @@ mod tests {
         let new = OuterBranches::new(&Secret::new("new").accepting(["older", "old"]));
         let via = ManagerVia { address: "10.0.0.11:7101".parse().unwrap(), branch: "z9hG4bK0-1".into() };
 
-        assert_eq!(new.open(&old.seal(&via).unwrap()), Some(via.clone()));
+        assert_eq!(new.open(&old.seal(via.address, &via.branch).unwrap()), Some(via.clone()));
         assert!(new.is_ours(&old.of("z9hG4bKmanager"), "z9hG4bKmanager"));
-        assert_eq!(old.open(&new.seal(&via).unwrap()), None);
+        assert_eq!(old.open(&new.seal(via.address, &via.branch).unwrap()), None);
     }
 
     #[test]

@@ -64,7 +64,7 @@ impl Deliverer {
         let to = flow_of(&token, local)?;
         let of = manager_branch(request)?;
         let sealed =
-            manager.and_then(|address| self.branches.seal(&ManagerVia { address, branch: of.to_owned() }));
+            manager.and_then(|address| self.branches.seal(address, of));
         let edit = Edit::new(request).max_forwards(hops).pop_routes(own);
         let edit = if sealed.is_some() { edit.pop_via() } else { edit };
         let branch = sealed.unwrap_or_else(|| self.branches.of(of));
@@ -88,7 +88,7 @@ impl Deliverer {
     ) -> Result<(RemoteServer, String), ProxyRefusal> {
         let server = RemoteServer::of(request, &self.remote_key).ok_or(ProxyRefusal::NoFlow)?;
         let address = local_addresses::address_at(&request.via()?, source);
-        let branch = self.branches.seal(&ManagerVia { address, branch: manager_branch(request)?.to_owned() });
+        let branch = self.branches.seal(address, manager_branch(request)?);
         Ok((server, branch.ok_or(ProxyRefusal::NoFlow)?))
     }
 

@@ -113,16 +113,17 @@ impl Forwarder {
         edit: Edit<'a>,
     ) -> Edit<'a> {
         let routes: Vec<_> = request.values(Name::Route).collect();
+        let Some((last, before)) = routes.split_last() else { return edit };
         // Outside a dialog the first Route names the element that the request was sent to (RFC 3261 8.1.2), as the phone knows it.
         let is_first = request.to().is_ok_and(|to| to.tag().is_none());
         let is_own = |(place, route): &(usize, &&[u8])| {
             self.is_own_route(route, local) || is_first && *place == 0 && is_host_name(route)
         };
-        let own = routes.iter().enumerate().take_while(is_own).count();
+        let mut own = routes.iter().enumerate().take_while(is_own).count();
         // The route of each phone ends with its token, or begins with it.
-        let of_sender = routes[..own].iter().position(|route| self.has_token(route)).map(|token| token + 1);
-        let own = of_sender.filter(|_| only_of_sender).unwrap_or(own);
-        let Some((last, before)) = routes.split_last() else { return edit };
+        if only_of_sender && let Some(token) = routes[..own].iter().position(|route| self.has_token(route)) {
+            own = token + 1;
+        }
         if !is_strictly_routed(request, local) {
             return edit.pop_routes(own);
         }

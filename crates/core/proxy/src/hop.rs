@@ -110,7 +110,7 @@ impl Hops {
 }
 
 fn parameter(names: &OuterBranches, address: SocketAddr) -> String {
-    let sealed = names.seal(&ManagerVia { address, branch: String::new() }).unwrap_or_default();
+    let sealed = names.seal(address, "").unwrap_or_default();
     format!(";{PARAMETER}={}", sealed.strip_prefix(BRANCH_COOKIE).unwrap_or_default())
 }
 

@@ -205,6 +205,9 @@ impl Ranking {
     }
 
     fn order(&self, request: &Message) -> Order {
+        if let [(_, only)] = self.nodes[..] {
+            return Order::from_slice(&[only]);
+        }
         let presentity = match request.method() {
             Method::Publish => PresentityKey::of(request.request_uri()),
             Method::Register => request.to().ok().and_then(|to| PresentityKey::of(to.uri)),

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 /// Hexadecimal digits of the largest number.
-const MAX_DIGITS: usize = 32;
+pub const MAX_DIGITS: usize = 32;
 
 pub fn push_decimal(text: &mut Vec<u8>, number: u64) {
     let (mut digits, mut begins, mut rest) = ([b'0'; MAX_DIGITS], MAX_DIGITS, number);
@@ -31,14 +31,21 @@ pub fn address_text(address: SocketAddr) -> String {
 
 /// Appends lower-case hexadecimal with at least `width` digits, at most 32.
 pub fn push_hex(text: &mut String, number: u128, width: usize) {
-    let (mut digits, mut begins, mut rest) = ([b'0'; MAX_DIGITS], MAX_DIGITS, number);
+    text.push_str(hex_text(number, width, &mut [0; MAX_DIGITS]));
+}
+
+/// Returns the same digits, written into `digits`.
+pub fn hex_text(number: u128, width: usize, digits: &mut [u8; MAX_DIGITS]) -> &str {
+    digits.fill(b'0');
+    let mut begins = MAX_DIGITS;
+    let mut rest = number;
     while rest > 0 {
         begins -= 1;
         digits[begins] = b"0123456789abcdef"[(rest & 0xf) as usize];
         rest >>= 4;
     }
     let digits = &digits[begins.min(MAX_DIGITS.saturating_sub(width))..];
-    text.push_str(std::str::from_utf8(digits).expect("digits are ASCII"));
+    std::str::from_utf8(digits).expect("digits are ASCII")
 }
 
 #[cfg(test)]

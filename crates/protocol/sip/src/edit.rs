@@ -340,7 +340,7 @@ fn push_with_source(new: &mut Vec<u8>, list: &[u8], source: SocketAddr) {
             new.extend_from_slice(piece.as_bytes());
         }
     }
-    let via = Via::parse(first);
+    let via = Via::parse(sent_by);
     let host = via.and_then(|via| host::literal(via.host)).map(|host| host.to_canonical());
     // A phone behind NAT gets responses only at the port that the NAT has opened.
     let is_behind_nat = via.is_some_and(|via| via.transport.eq_ignore_ascii_case("UDP"))

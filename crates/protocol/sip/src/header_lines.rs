@@ -30,6 +30,7 @@ impl Lines {
         Lines { all: Vec::with_capacity(TYPICAL), present: Names::default(), repeated: Names::default() }
     }
 
+    #[inline]
     pub fn push(&mut self, line: Line) {
         if self.present.holds(line.name) {
             self.repeated.insert(line.name);

@@ -19,13 +19,13 @@ impl RequestKeys {
     pub fn key(&self, request: &Message, checked: Option<&CheckedHeaders<'_>>) -> RequestKey {
         let number = checked.map_or(0, |checked| checked.cseq.number).to_be_bytes();
         let from_tag = checked.and_then(|checked| checked.from.tag()).unwrap_or_default();
-        let body = request.body();
+        let body = &request.bytes()[request.scanned().head.body_at..];
         let header = |name| request.header(name).unwrap_or_default();
         let mut parts = Vec::with_capacity(13);
         parts.extend([request.method_text().as_bytes(), request.request_uri().as_bytes()]);
         let from = checked.map_or("", |checked| checked.from.uri).as_bytes();
         parts.extend([header(Name::CallId), from_tag.as_bytes(), &number, header(Name::SipIfMatch), from]);
-        parts.extend([header(Name::Event), header(Name::Expires), &body]);
+        parts.extend([header(Name::Event), header(Name::Expires), body]);
         parts.extend(request.headers(Name::Contact));
         self.0.fingerprint(&parts)
     }

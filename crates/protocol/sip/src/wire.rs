@@ -8,7 +8,7 @@
 //! because the response is built from the valid rest; the first error is stored for `Message::check`. The values of headers
 //! are not checked here.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use memchr::memchr2;
 
 use crate::fault::{Fault, NotSip};
@@ -63,12 +63,12 @@ pub(crate) enum StartLine {
 /// The largest message for offsets of 32 bits, with room for the growth by unfolding.
 pub(crate) const LONGEST: usize = 1 << 30;
 
-pub(crate) fn scan(bytes: Bytes, limits: &MessageLimits) -> Result<Scanned, NotSip> {
+pub(crate) fn scan(mut bytes: Bytes, limits: &MessageLimits) -> Result<Scanned, NotSip> {
     let line_ends = bytes.iter().take_while(|byte| matches!(byte, b'\r' | b'\n')).count();
     if line_ends == bytes.len() {
         return Err(NotSip::Empty);
     }
-    let mut bytes = bytes.slice(line_ends..);
+    bytes.advance(line_ends);
     let longest = limits.message.min(LONGEST);
     let is_cut = bytes.len() > longest;
     bytes.truncate(longest);
@@ -230,25 +230,31 @@ impl<'a> Reader<'a> {
 }
 
 /// The header in a line that ends before `next`.
-#[inline]
+#[inline(always)]
 fn header(line: &RawLine, next: usize) -> Option<Line> {
     let RawLine { text, start, .. } = *line;
-    let colon = lex::find_any(text, [b':'])?;
-    let mut name = &text[..colon];
-    while let [before @ .., b' ' | b'\t'] = name {
-        name = before;
-    }
-    let known = Name::parse(name);
-    if known == Name::Other && !lex::is_token(name) {
-        return None;
-    }
+    let (name, name_end, colon) = match Name::canonical_before_colon(text) {
+        Some((name, colon)) => (name, colon, colon),
+        None => any_name(text)?,
+    };
     let value = trimmed(text, colon + 1, text.len());
     Some(Line {
-        name: known,
+        name,
         whole: Span::new(start, next),
-        name_end: (start + name.len()) as u32,
+        name_end: (start + name_end) as u32,
         value: Span::new(start + value.start as usize, start + value.end as usize),
     })
+}
+
+/// Returns the name of a header in any spelling, the end of the name, and the position of the colon.
+fn any_name(line: &[u8]) -> Option<(Name, usize, usize)> {
+    let colon = lex::find_any(line, [b':'])?;
+    let mut text = &line[..colon];
+    while let [before @ .., b' ' | b'\t'] = text {
+        text = before;
+    }
+    let name = Name::parse(text);
+    (name != Name::Other || lex::is_token(text)).then_some((name, text.len(), colon))
 }
 
 /// Returns whether a line is a header whose name is not a token, for example with a space in it. It is ignored (RFC

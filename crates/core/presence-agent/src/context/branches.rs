@@ -9,7 +9,9 @@ use crate::config::AgentConfig;
 
 #[derive(Debug)]
 pub(crate) struct Branches {
-    before: String,
+    /// The last branch. Its beginning stays.
+    text: String,
+    count_at: usize,
     /// Counts from the start of the agent.
     count: u64,
     behind: String,
@@ -17,8 +19,10 @@ pub(crate) struct Branches {
 
 impl Branches {
     pub fn new(config: &AgentConfig) -> Branches {
+        let text = format!("z9hG4bK{}-", config.group);
         Branches {
-            before: format!("z9hG4bK{}-", config.group),
+            count_at: text.len(),
+            text,
             count: 0,
             behind: format!("-{:x}-{:x}", config.node.0, config.incarnation),
         }
@@ -26,10 +30,9 @@ impl Branches {
 
     pub fn next(&mut self) -> Arc<str> {
         self.count += 1;
-        let mut branch = String::with_capacity(self.before.len() + 16 + self.behind.len());
-        branch.push_str(&self.before);
-        push_hex(&mut branch, self.count.into(), 1);
-        branch.push_str(&self.behind);
-        branch.into()
+        self.text.truncate(self.count_at);
+        push_hex(&mut self.text, self.count.into(), 1);
+        self.text.push_str(&self.behind);
+        self.text.as_str().into()
     }
 }

@@ -150,13 +150,14 @@ impl Documents {
         let is_wanted = |cached: &&Cached| {
             (cached.package, cached.view, cached.part.as_ref()) == (package.name, view, part)
         };
-        let known = self.cache.get(key).and_then(|cached| cached.iter().find(is_wanted));
+        let mut first_documents = Vec::new();
+        let documents = self.cache.get(key).unwrap_or(&mut first_documents);
+        let known = documents.iter().find(is_wanted);
         if let Some(cached) = known.filter(|cached| cached.position == position) {
             return cached.composed.clone();
         }
         let key = PresentityKey::restored(key);
         let composed = Arc::new(compose(view, &key, package, part, Some(presentity), &self.options));
-        let mut documents = self.cache.remove(&key).unwrap_or_default();
         documents.retain(|known| !is_wanted(&known) && (known.part.is_none() || known.position == position));
         if documents.len() >= MAX_VIEWS {
             documents.remove(0);
@@ -168,7 +169,9 @@ impl Documents {
             position,
             composed: composed.clone(),
         });
-        self.cache.insert(key, documents);
+        if !first_documents.is_empty() {
+            self.cache.insert(key, first_documents);
+        }
         composed
     }
 

@@ -28,6 +28,10 @@ impl EntryTimes {
 
     /// Returns the timestamp of the entry at `position`; `None` if this node did not apply it, as after a snapshot.
     pub fn of(&self, position: Position) -> Option<Timestamp> {
+        // Most NOTIFYs follow their entry at once.
+        if let Some((_, stamp)) = self.0.back().filter(|(index, _)| *index == position.entry()) {
+            return Some(*stamp);
+        }
         let place = match self.0.binary_search_by_key(&position.entry(), |(index, _)| *index) {
             Ok(place) => place,
             Err(0) if self.0.len() >= EntryTimes::KEPT => 0,

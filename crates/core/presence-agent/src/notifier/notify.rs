@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use presence::compositor::Composed;
 use presence::time::Timestamp;
-use sip::digits::push_decimal;
+use sip::digits::{MAX_DIGITS, hex_text, push_decimal};
 use sip::{FlowToken, Secret};
 
 use crate::shard::{Dialog, Subscription, route_uri, route_user};
@@ -45,13 +45,10 @@ impl Notify<'_> {
         let branch = self.branch;
         let body = body.filter(|_| !dialog.accept().is_empty());
         let document = body.map_or(&[][..], |body| &body.document.document);
-        let mut version = Vec::new();
         let version_at = body.and_then(|body| body.document.version_at);
-        if version_at.is_some() {
-            push_decimal(&mut version, self.version.into());
-        }
+        let version_digits = version_at.map_or(0, |_| self.version.max(1).ilog10() as usize + 1);
         let (before, behind) = document.split_at(version_at.unwrap_or(0));
-        let body_length = document.len() + version.len();
+        let body_length = document.len() + version_digits;
         let length = dialog.header_size() + sent_by.len() + branch.len() + body_length + Self::OWN_LINES;
         let mut bytes = Vec::with_capacity(length);
         push(&mut bytes, &["NOTIFY ", dialog.remote_target(), " SIP/2.0\r\nVia: SIP/2.0/TCP ", sent_by]);
@@ -62,9 +59,7 @@ impl Notify<'_> {
         push(&mut bytes, &[dialog.shared_lines(), if id.is_empty() { "" } else { ";id=" }, id, "\r\n"]);
         self.state(&mut bytes, rates);
         if tag != 0 {
-            let mut digits = String::with_capacity(16);
-            sip::digits::push_hex(&mut digits, tag.into(), 1);
-            push(&mut bytes, &["SIP-ETag: ", &digits, "\r\n"]);
+            push(&mut bytes, &["SIP-ETag: ", hex_text(tag.into(), 1, &mut [0; MAX_DIGITS]), "\r\n"]);
         }
         if dialog.is_list() {
             // RFC 4662 section 4.1.
@@ -83,7 +78,11 @@ impl Notify<'_> {
             );
         }
         number(&mut bytes, "Content-Length: ", body_length as u64, "\r\n\r\n");
-        [before, &version, behind].iter().for_each(|part| bytes.extend_from_slice(part));
+        bytes.extend_from_slice(before);
+        if version_at.is_some() {
+            push_decimal(&mut bytes, self.version.into());
+        }
+        bytes.extend_from_slice(behind);
         Bytes::from(bytes)
     }
 

@@ -128,9 +128,10 @@ impl Proxy {
         }
         debug_assert!(status < 200 || !self.pending.holds(back.key), "a request gets one final response");
         self.restart.record_response(response, now);
-        self.throttle.record_response(ThrottledSource::of(&back.to), status, response.method(), now);
+        let method = response.method();
+        self.throttle.record_response(ThrottledSource::of(&back.to), status, method, now);
         network.note(ProxyEvent::Responded { key: back.key, status });
-        match response.method() {
+        match method {
             Method::Register => self.registered(back.key, response, &back.to, None, now, network),
             _ => self.respond(&back.to, forward::response_for_phone(response, &self.local), network),
         }

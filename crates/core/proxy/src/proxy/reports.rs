@@ -114,8 +114,8 @@ impl Proxy {
     /// Returns the key of a report: only reports have a single Via.
     fn report_of(&self, message: &Message) -> Option<Key> {
         let mut vias = message.values(Name::Via);
-        let branch = vias.next().and_then(|via| self.local.inner_branch(via)).and_then(InnerBranch::parse)?;
-        vias.next().is_none().then_some(branch.key)
+        let only = vias.next().filter(|_| vias.next().is_none())?;
+        Some(InnerBranch::parse(self.local.inner_branch(only)?)?.key)
     }
 
     fn send_report(

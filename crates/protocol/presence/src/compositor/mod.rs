@@ -184,7 +184,7 @@ pub fn compose_view(view: View, entity: &str, contributions: &[Contribution], re
         let composed = compose_view(view, entity, &[choice], false);
         return Composed { status_for_calls: Status::Unreachable, ..composed };
     }
-    let mut page = Page::default();
+    let mut page = Page::with_room();
     page.locations = match view {
         View::Watcher | View::Colleague { .. } => None,
         View::Presentity(now) => Some(now),

@@ -52,6 +52,9 @@ fn marked(bytes: &[u8]) -> Result<Option<&'static Encoding>, BadDocument> {
 
 /// Returns the declared encoding, unless the bytes are valid UTF-8.
 fn named(label: &str, bytes: &[u8]) -> Result<&'static Encoding, BadDocument> {
+    if label.eq_ignore_ascii_case("UTF-8") {
+        return Ok(UTF_8);
+    }
     // Python and Java write `utf_8`, `latin-1` and `ISO8859_1`.
     let spellings = [label.to_owned(), label.replace('_', "-"), label.replace(['_', '-'], "")];
     let found = spellings.iter().find_map(|name| Encoding::for_label_no_replacement(name.as_bytes()));

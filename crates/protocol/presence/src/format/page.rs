@@ -46,9 +46,14 @@ pub struct Mark {
 }
 
 impl Page {
+    /// Returns an empty page with room for the document of a phone.
+    pub fn with_room() -> Page {
+        Page { body: String::with_capacity(512), ..Page::default() }
+    }
+
     /// Begins a document other than PIDF. The tag of its root is left open for attributes.
     pub fn root(name: &str, namespace: &str) -> Page {
-        let mut page = Page::default();
+        let mut page = Page::with_room();
         page.markup("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<");
         page.markup(name);
         page.declare("", namespace);
@@ -113,6 +118,11 @@ impl Page {
     pub fn attribute(&mut self, name: &str, value: &str) {
         self.body.push(' ');
         self.body.push_str(name);
+        self.value(value);
+    }
+
+    /// Writes `="value"`.
+    fn value(&mut self, value: &str) {
         self.body.push_str("=\"");
         lexis::escape_attribute(value, &mut self.body);
         self.body.push('"');
@@ -208,10 +218,9 @@ impl Page {
     }
 
     fn declare(&mut self, prefix: &str, uri: &str) {
-        match prefix {
-            "" => self.attribute("xmlns", uri),
-            _ => self.attribute(&format!("xmlns:{prefix}"), uri),
-        }
+        self.markup(if prefix.is_empty() { " xmlns" } else { " xmlns:" });
+        self.markup(prefix);
+        self.value(uri);
     }
 
     /// Returns the document.

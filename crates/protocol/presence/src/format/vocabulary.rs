@@ -46,7 +46,12 @@ pub fn named<'k>(names: &[Named<'k>], local: &str) -> Option<Named<'k>> {
 
 /// Compares names without case, spaces, `-` and `_`.
 pub fn is_same_name(one: &str, other: &str) -> bool {
-    letters(one).eq(letters(other))
+    // Each note is compared with all names, and nearly all differ in the first letter.
+    let first = |name: &str| name.bytes().next().filter(u8::is_ascii_alphanumeric);
+    match (first(one), first(other)) {
+        (Some(one), Some(other)) if !one.eq_ignore_ascii_case(&other) => false,
+        _ => letters(one).eq(letters(other)),
+    }
 }
 
 fn letters(name: &str) -> impl Iterator<Item = u8> {

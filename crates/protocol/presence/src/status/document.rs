@@ -21,7 +21,7 @@ impl Status {
         comment: Option<&str>,
         contacts: &[AltContact],
     ) -> Vec<u8> {
-        let mut page = Page::default();
+        let mut page = Page::with_room();
         let note = match status {
             Some(status) => status.note(comment),
             None => own(comment).map(str::to_owned),
@@ -52,7 +52,7 @@ impl Status {
     /// Returns the document of the choice `Available` without a service. It cancels an earlier choice and does not make the
     /// person reachable.
     pub fn lifted(entity: &str) -> Vec<u8> {
-        let mut page = Page::default();
+        let mut page = Page::with_room();
         page.open_with_id(Namespace::DataModel, "person", "person");
         Status::Available.write_name(&mut page);
         page.close(Namespace::DataModel, "person");

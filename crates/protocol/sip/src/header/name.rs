@@ -17,26 +17,23 @@ macro_rules! names {
             /// Parses a name, in any case, full or compact.
             pub fn parse(text: &[u8]) -> Name {
                 match text {
-                    [] => Name::Other,
                     [letter] => match letter.to_ascii_lowercase() {
                         $($($compact => Name::$variant,)?)*
                         _ => Name::Other,
                     },
-                    [first, ..] => Name::find(shape(*first, text.len()), text),
+                    $(_ if text.eq_ignore_ascii_case($canonical.as_bytes()) => Name::$variant,)*
+                    _ => Name::Other,
                 }
             }
 
-            /// Compares the few names with the same length and first letter.
-            fn find(shape: usize, text: &[u8]) -> Name {
-                let mut at = usize::from(SHAPES.first[shape]);
-                while let Some((name, canonical)) = FULL.get(at) {
-                    // Most elements write the canonical name.
-                    if text == canonical.as_bytes() || text.eq_ignore_ascii_case(canonical.as_bytes()) {
-                        return *name;
-                    }
-                    at = usize::from(SHAPES.next[at]);
-                }
-                Name::Other
+            /// Returns the name of a header line and the position of its colon, if the line has the canonical spelling. Nearly all
+            /// lines have, and a comparison with a constant takes a few instructions.
+            #[inline]
+            pub(crate) fn canonical_before_colon(line: &[u8]) -> Option<(Name, usize)> {
+                $(if line.starts_with(concat!($canonical, ":").as_bytes()) {
+                    return Some((Name::$variant, $canonical.len()));
+                })*
+                None
             }
 
             /// Returns the canonical name; empty for `Other`.
@@ -51,8 +48,6 @@ macro_rules! names {
             const ALL: &[(Name, Option<u8>)] =
                 &[$((Name::$variant, names!(@compact $($compact)?))),*];
         }
-
-        const FULL: &[(Name, &str)] = &[$((Name::$variant, $canonical)),*];
     };
     (@compact) => { None };
     (@compact $compact:literal) => { Some($compact) };
@@ -99,36 +94,6 @@ names! {
     Date = "Date";
     Subject = "Subject", b's';
     SessionExpires = "Session-Expires", b'x';
-}
-
-/// Finds full names by length and first letter, because every header line is looked up.
-struct Shapes {
-    /// The index in `FULL` of the first name of each shape, or `NONE`.
-    first: [u8; 256],
-    /// For each name the index of the next one with the same shape.
-    next: [u8; FULL.len()],
-}
-
-const NONE: u8 = u8::MAX;
-static SHAPES: Shapes = Shapes::of_all();
-
-impl Shapes {
-    const fn of_all() -> Shapes {
-        let mut shapes = Shapes { first: [NONE; 256], next: [NONE; FULL.len()] };
-        let mut at = FULL.len();
-        while at > 0 {
-            at -= 1;
-            let name = FULL[at].1.as_bytes();
-            let shape = shape(name[0], name.len());
-            shapes.next[at] = shapes.first[shape];
-            shapes.first[shape] = at as u8;
-        }
-        shapes
-    }
-}
-
-const fn shape(first: u8, length: usize) -> usize {
-    ((first.to_ascii_lowercase() as usize) & 0x1f) << 3 | length & 7
 }
 
 impl AsRef<str> for Name {

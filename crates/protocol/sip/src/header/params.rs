@@ -21,7 +21,7 @@ impl<'a> Params<'a> {
 
     /// Iterates over the parameters in order, with their values as written (quotes included).
     pub fn iter(&self) -> impl Iterator<Item = (&'a str, Option<&'a str>)> + use<'a> {
-        let mut rest = self.text;
+        let mut rest = self.text.strip_prefix(';').unwrap_or(self.text);
         std::iter::from_fn(move || {
             while !rest.is_empty() {
                 let (equals, end) = first(rest);

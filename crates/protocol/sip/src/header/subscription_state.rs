@@ -35,10 +35,10 @@ impl SubscriptionState {
 
 impl Substate {
     fn parse(text: &str) -> Substate {
-        match text.to_ascii_lowercase().as_str() {
-            "active" => Substate::Active,
-            "pending" => Substate::Pending,
-            "terminated" => Substate::Terminated,
+        match text {
+            _ if text.eq_ignore_ascii_case("active") => Substate::Active,
+            _ if text.eq_ignore_ascii_case("pending") => Substate::Pending,
+            _ if text.eq_ignore_ascii_case("terminated") => Substate::Terminated,
             _ => Substate::Other,
         }
     }
