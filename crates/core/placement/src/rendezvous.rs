@@ -13,6 +13,12 @@ pub fn order(key: &[u8], nodes: impl IntoIterator<Item = NodeId>) -> Vec<NodeId>
     ranked.into_iter().map(|(_, node)| node).collect()
 }
 
+/// Returns the first node of [`order`].
+pub fn first(key: &[u8], nodes: impl IntoIterator<Item = NodeId>) -> Option<NodeId> {
+    let key = hash::hash(key);
+    nodes.into_iter().max_by_key(|node| (score(key, *node), *node))
+}
+
 /// Returns the id by which dispatchers rank a manager. It is the FNV-1a hash of the name, which stays when the node id is
 /// replaced. It must be the same in every release.
 pub fn rank_of(name: &str) -> NodeId {

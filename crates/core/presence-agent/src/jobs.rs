@@ -38,7 +38,7 @@ use crate::context::{AgentOutput, Context};
 use crate::features::messages::Mailboxes;
 use crate::features::name_migration::NameMigration;
 use crate::notifier::ListWatchers;
-use crate::shard::{Capability, Effect, Outcome, Presentity};
+use crate::shard::{Capability, Effect, Outcome, Presentity, Shard};
 use crate::values::LinkId;
 
 pub use crate::values::jobs::{
@@ -184,6 +184,14 @@ impl Jobs {
             None => {}
         }
         self.reports.show_waiting(cx);
+    }
+
+    /// Returns whether the leader has work that only [`Self::tick`] finds.
+    pub fn needs_ticks(&self, shard: &Shard) -> bool {
+        self.pbx.has_any()
+            || self.reports.has_waiting()
+            || !self.name_migration.is_complete()
+            || shard.users_with_messages().next().is_some()
     }
 
     /// Handles a snapshot that replaced the state.

@@ -20,7 +20,6 @@ use crate::values::{LeaderView, Now};
 /// When each task is due next. A command is proposed again only after the previous one ended.
 #[derive(Debug)]
 pub(crate) struct Maintenance {
-    next: Instant,
     next_delivered: Instant,
     boot_failed: bool,
     expiring: bool,
@@ -44,8 +43,6 @@ struct Takeover {
     seen: usize,
 }
 
-/// Interval of expiry and takeover checks at the leader.
-const EVERY: Duration = Duration::from_millis(100);
 /// Time without a majority, or before a start, after which phones probably could not refresh their state.
 const OUTAGE: Duration = Duration::from_secs(5);
 /// How long they get to send it again: the Retry-After of a 503, and a transaction.
@@ -68,7 +65,6 @@ const CUT_OFF: Duration = Duration::from_secs(2);
 impl Maintenance {
     pub fn new(now: Instant) -> Maintenance {
         Maintenance {
-            next: now,
             next_delivered: now + DELIVERED_EVERY,
             boot_failed: false,
             expiring: false,
@@ -79,10 +75,6 @@ impl Maintenance {
 
             leaseless: None,
         }
-    }
-
-    pub fn next(&self) -> Instant {
-        self.next
     }
 
     /// Handles the time between two log entries during the start: all managers may have been down. If they only had nothing to do,
@@ -106,9 +98,8 @@ impl Maintenance {
         false
     }
 
-    /// Schedules the next tick, and repeats a Boot that has failed.
+    /// Repeats a Boot that has failed.
     pub fn tick(&mut self, cx: &mut Context<'_>) {
-        self.next = cx.now.monotonic + EVERY;
         if std::mem::take(&mut self.boot_failed) {
             propose_boot(cx.outbox, cx.env, 0);
         }
@@ -250,6 +241,13 @@ impl Maintenance {
         }
         present
     }
+}
+
+/// Returns whether the leader may have to expire a record or to begin a takeover within `time`.
+pub(crate) fn may_be_due_within(time: Duration, shard: &Shard, now: Now, leading: LeaderView<'_>) -> bool {
+    let then = Timestamp(now.log.0.saturating_add(time.as_millis() as u64));
+    let expires = shard.next_deadline().is_some_and(|at| !shard.is_live(at, then));
+    expires || leading.silences.iter().any(|silence| silence.lasted.saturating_add(time) >= SILENT)
 }
 
 /// Returns the term that a decision of this leader carries. A later leader's log refuses it, because the later

@@ -334,7 +334,11 @@ mod tests {
                 let sealed = ours.seal(via.address, &via.branch).unwrap();
 
                 assert_eq!(ours.open(&sealed), Some(via.clone()));
-                assert_eq!(ours.seal(via.address, &via.branch), Some(sealed.clone()), "a repeat has the same one");
+                assert_eq!(
+                    ours.seal(via.address, &via.branch),
+                    Some(sealed.clone()),
+                    "a repeat has the same one"
+                );
                 assert_eq!((other.open(&sealed), ours.open(&sealed[..sealed.len() - 1])), (None, None));
                 assert!(
                     sealed.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)),

@@ -63,8 +63,7 @@ impl Deliverer {
         let Routes { token, own, next } = self.routes(request, local)?;
         let to = flow_of(&token, local)?;
         let of = manager_branch(request)?;
-        let sealed =
-            manager.and_then(|address| self.branches.seal(address, of));
+        let sealed = manager.and_then(|address| self.branches.seal(address, of));
         let edit = Edit::new(request).max_forwards(hops).pop_routes(own);
         let edit = if sealed.is_some() { edit.pop_via() } else { edit };
         let branch = sealed.unwrap_or_else(|| self.branches.of(of));

@@ -43,8 +43,8 @@ const MAX_STREAMS: usize = 2 * MAX_MEMBERS * MAX_GROUPS;
 /// 2. **Inputs:** of the manager [`request`](Self::request), [`respond`](Self::respond), [`call`](Self::call) and
 ///    [`send_history`](Self::send_history); of an agent [`handle_agent`](Self::handle_agent); of a stream [`accept`](Self::accept),
 ///    [`handle_to_replica`](Self::handle_to_replica), [`handle_from_replica`](Self::handle_from_replica) and
-///    [`handle_closed`](Self::handle_closed); and [`handle_tick`](Self::handle_tick) every [`TICK`], or less often while
-///    [`GroupRoutes::has_only_one_group`].
+///    [`handle_closed`](Self::handle_closed); and [`handle_tick`](Self::handle_tick) every [`TICK`], or less often unless
+///    [`GroupRoutes::needs_ticks`].
 /// 3. **Outputs:** after any other method that takes `&mut self`, drain [`poll_wakeup`](Self::poll_wakeup), and perform all of
 ///    [`poll_output`](Self::poll_output) in order.
 /// 4. **Polls:** after its wake-up, an agent takes [`poll_agent`](Self::poll_agent), and a stream

@@ -94,8 +94,14 @@ impl GroupRoutes {
         Some(if self.is_here(group) { SipRoute::Agent(group) } else { SipRoute::Router(group) })
     }
 
+    /// Returns whether the router may have streams, or has an agent that waits for lists.
+    pub fn needs_ticks(&self) -> bool {
+        let is_settled = |location: &GroupLocation| matches!(location, GroupLocation::Here(agent) if agent.is_ready || !agent.serves);
+        self.is_placed || !self.locations.values().all(is_settled)
+    }
+
     /// Returns whether the cluster has one group, of which every manager has a replica.
-    pub fn has_only_one_group(&self) -> bool {
+    fn has_only_one_group(&self) -> bool {
         self.locations.len() == 1 && !self.is_placed
     }
 

@@ -10,6 +10,13 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant(pub u64);
 
+impl Instant {
+    /// Returns the first multiple of `period` that is not earlier. Timers that are rounded alike share a wake-up.
+    pub fn rounded_up(self, period: Duration) -> Instant {
+        Instant(self.0.checked_next_multiple_of(period.as_millis() as u64).unwrap_or(self.0))
+    }
+}
+
 impl Add<Duration> for Instant {
     type Output = Instant;
 

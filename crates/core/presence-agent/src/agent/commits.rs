@@ -70,6 +70,7 @@ impl Agent {
         if self.shard.level() > level && !is_new {
             self.status.raised_at = Some(now.monotonic);
         }
+        self.ticks.end_rest();
         self.status.applied = entry.index;
         self.notifier.note_entry(entry.index, entry.stamp);
         if let Some(checksum) = self.shard.checksum(self.env.config.node, entry.index) {

@@ -9,7 +9,7 @@ use placement::{GroupId, PresentityKey};
 use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
-use sip::Message;
+use sip::{Message, Method};
 
 use super::context;
 use super::other_groups::call_of;
@@ -80,8 +80,22 @@ pub trait Shell {
     }
 }
 
+impl Input {
+    /// Returns whether an idle group gets such inputs too. They leave no periodic work.
+    fn is_probe(&self) -> bool {
+        match self {
+            Input::Request { message, .. } => message.method() == Method::Options,
+            Input::Api(_, ApiRequest::Counts) => true,
+            _ => false,
+        }
+    }
+}
+
 impl Agent {
     pub fn handle(&mut self, input: Input, now: Now) {
+        if !input.is_probe() {
+            self.ticks.end_rest();
+        }
         let Some(input) = self.keep_while_opening(input) else { return };
         let Some(input) = self.keep_for_catalogue(input, now) else { return };
         self.dispatch(input, now);

@@ -70,6 +70,7 @@ pub struct Agent {
     billing: Billing,
     notifier: Notifier,
     maintenance: Maintenance,
+    ticks: timers::Ticks,
     /// The requests that wait while this group is new.
     opening: Option<splits::Opening>,
     delayed: catalogue::DelayedRequests,
@@ -136,6 +137,7 @@ impl Agent {
             billing: Billing::new(config),
             notifier: Notifier::new(&env),
             maintenance: Maintenance::new(now.monotonic),
+            ticks: timers::Ticks::new(now.monotonic),
             opening: None,
             delayed: Vec::new(),
             catalogue: CatalogueDuties::default(),
@@ -187,6 +189,7 @@ impl Agent {
 
     /// Takes the internal addresses of the connected dispatchers and their connections.
     pub fn handle_dispatchers(&mut self, reached: BTreeMap<SocketAddr, LinkId>, now: Now) {
+        self.ticks.end_rest();
         self.jobs.set_dispatchers(&reached, now.monotonic);
         self.notifier.peers_mut().set_dispatchers(&reached, now.monotonic);
         for next_hop in self.ownership.set_reached(reached, now.monotonic) {
@@ -255,6 +258,7 @@ impl Agent {
 
     /// Sets whether this manager leads all groups. Dispatchers then send it all requests that change the state of a presentity.
     pub fn set_leads(&mut self, leads: bool) {
+        self.ticks.end_rest();
         self.status.leads = leads;
     }
 
@@ -322,6 +326,7 @@ impl Agent {
             }
         };
         self.account_counts = AccountCounts::default();
+        self.ticks.end_rest();
         self.status.applied = index;
         self.outbox.pending.note_snapshot();
         self.status.raised_at = Some(now.monotonic);

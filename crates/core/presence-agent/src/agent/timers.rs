@@ -1,12 +1,51 @@
 //! Runs the timers and the periodic work of all parts.
+//!
+//! The periodic work runs at multiples of its interval, so the agents of a manager share one wake-up. An agent *rests* when it has had no
+//! input and no work for some seconds, and then has a longer interval.
+
+use std::time::Duration;
 
 use sip::Instant;
 
 use super::{Agent, context, server};
 use crate::context::AgentOutput;
 use crate::features::calls::dial;
+use crate::maintenance;
 use crate::shard::Bound;
 use crate::values::{LeaderView, Now};
+
+/// When the periodic work is due.
+#[derive(Debug)]
+pub(super) struct Ticks {
+    next: Instant,
+    /// The ticks since the last input or work.
+    quiet: u32,
+}
+
+const TICK: Duration = Duration::from_millis(100);
+/// A multiple of [`TICK`]. It is hardly longer than a lease, so the loss of the majority is noticed as soon as without a rest.
+const RESTING_TICK: Duration = Duration::from_millis(500);
+/// The quiet ticks before a rest. They outlast the short time-outs that an input begins.
+const TICKS_BEFORE_REST: u32 = 50;
+
+impl Ticks {
+    pub fn new(now: Instant) -> Ticks {
+        Ticks { next: now, quiet: 0 }
+    }
+
+    pub fn end_rest(&mut self) {
+        self.quiet = 0;
+    }
+
+    fn poll_timeout(&self) -> Instant {
+        if self.quiet < TICKS_BEFORE_REST { self.next } else { self.next.rounded_up(RESTING_TICK) }
+    }
+
+    fn advance(&mut self, now: Instant) {
+        self.next = (now + Duration::from_millis(1)).rounded_up(TICK);
+        self.quiet = self.quiet.saturating_add(1);
+    }
+}
 
 impl Agent {
     pub fn poll_timeout(&self) -> Instant {
@@ -17,7 +56,7 @@ impl Agent {
             self.decisions.poll_timeout(),
             self.jobs.poll_timeout(),
         ];
-        timers.into_iter().flatten().fold(self.maintenance.next(), Instant::min)
+        timers.into_iter().flatten().fold(self.ticks.poll_timeout(), Instant::min)
     }
 
     /// Runs the timers that are due. `leading` is given if this node leads the group: it then expires records and
@@ -28,15 +67,30 @@ impl Agent {
         dial::handle_timeout(cx, &mut self.calls);
         self.decisions.handle_timeout(cx);
         self.jobs.handle_timeout(cx);
-        if self.outbox.take_tick() || self.maintenance.next() <= now.monotonic {
+        if self.outbox.take_tick() || self.ticks.next <= now.monotonic {
             self.tick(now, leading);
+            self.ticks.advance(now.monotonic);
+            if self.needs_ticks(now, leading) {
+                self.ticks.end_rest();
+            }
         }
         self.finish_input(now);
         self.end_opening(now);
         self.resume_delayed(now);
     }
 
-    /// Does the periodic work of all parts, ten times a second.
+    /// Returns whether a part has work that goes on without inputs, and that a rest would delay.
+    fn needs_ticks(&self, now: Now, leading: Option<LeaderView<'_>>) -> bool {
+        let is_settled = self.is_serving() && now.has_lease() && self.is_idle() && !self.lacks_catalogue();
+        let leader_needs_ticks = |leading| {
+            maintenance::may_be_due_within(RESTING_TICK, &self.shard, now, leading)
+                || self.ownership.is_in_pass()
+                || self.jobs.needs_ticks(&self.shard)
+        };
+        !is_settled || self.notifier.needs_ticks() || leading.is_some_and(leader_needs_ticks)
+    }
+
+    /// Does the periodic work of all parts.
     fn tick(&mut self, now: Now, leading: Option<LeaderView<'_>>) {
         self.status.is_cut_off = self.maintenance.note_lease(now);
         self.responder.transactions.forget_old(now.monotonic);

@@ -26,6 +26,10 @@ const SLOTS: usize = 16;
 const RECORDS: usize = 3_000;
 
 impl NameMigration {
+    pub fn is_complete(&self) -> bool {
+        Slot::new(self.next).is_none()
+    }
+
     /// Restarts the scan, because another node has led or state was stored under an old name.
     pub fn restart(&mut self) {
         self.next = 0;

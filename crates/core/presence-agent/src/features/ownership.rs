@@ -74,6 +74,11 @@ impl Ownership {
         new.map(|(address, _)| *address).collect()
     }
 
+    /// Returns whether a pass over the subscriptions has further steps.
+    pub fn is_in_pass(&self) -> bool {
+        self.after.is_some()
+    }
+
     pub fn reported(&mut self) {
         self.is_proposed = false;
     }
@@ -91,8 +96,8 @@ impl Ownership {
     /// Returns the manager to which a subscription belongs; `None` if no manager is live.
     fn assigned_manager(&self, subscription: &Subscription) -> Option<NodeId> {
         let best = |ranks: &mut dyn Iterator<Item = NodeId>| {
-            let ranked = rendezvous::order(subscription.dialog.call_id().as_bytes(), ranks);
-            ranked.first().map(|rank| self.present[rank].node)
+            rendezvous::first(subscription.dialog.call_id().as_bytes(), ranks)
+                .map(|rank| self.present[&rank].node)
         };
         let mut managers = self.present.values();
         let first = managers.next()?;

@@ -142,6 +142,11 @@ impl Reports {
         }
     }
 
+    /// Returns whether states waited for room at a connector at the last tick.
+    pub fn has_waiting(&self) -> bool {
+        self.connectors.values().any(|connector| connector.shown_waiting > 0)
+    }
+
     pub fn show_waiting(&mut self, cx: &mut Context<'_>) {
         for (name, connector) in &mut self.connectors {
             let states = connector.changes.len() + connector.repeats.len();

@@ -250,7 +250,15 @@ impl Notifier {
         self.run_pacing(cx);
     }
 
-    /// Does the periodic work; call it ten times per second once this node has booted.
+    /// Returns whether [`Self::tick`] must be called ten times per second.
+    pub fn needs_ticks(&self) -> bool {
+        self.rules_walk.is_some()
+            || self.lists.needs_ticks()
+            || self.peers.has_watches()
+            || !self.rechecks.is_empty()
+    }
+
+    /// Does the periodic work, once this node has booted.
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         self.run_rules(cx);
         self.lists.tick(cx);

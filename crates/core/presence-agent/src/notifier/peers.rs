@@ -119,6 +119,10 @@ impl PeerWatches {
         self.changed.pop_front()
     }
 
+    pub fn has_watches(&self) -> bool {
+        !self.watches.is_empty()
+    }
+
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         self.subscriber.tick(cx);
         self.take_events(cx);

@@ -111,6 +111,10 @@ impl RecheckQueue {
         }
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.due.is_empty() && self.walk.is_none()
+    }
+
     pub fn add(&mut self, id: SubscriptionId) {
         self.due.insert(id);
     }

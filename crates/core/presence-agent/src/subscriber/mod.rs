@@ -41,7 +41,7 @@ pub(crate) use crate::values::jobs::{RemoteHealth, RemoteService};
 
 /// Keeps one subscription for each key that its user has added, and repeats it after every failure.
 ///
-/// Call [`Self::tick`] ten times per second, and read [`Self::poll_event`] after each call. If a link has an account, also read
+/// Call [`Self::tick`] ten times per second while it has subscriptions, and read [`Self::poll_event`] after each call. If a link has an account, also read
 /// [`Self::poll_login`], and answer with [`Self::set_permit`].
 pub(crate) struct Subscriber<K> {
     links: BTreeMap<Arc<str>, Link>,

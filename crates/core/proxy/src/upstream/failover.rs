@@ -302,7 +302,9 @@ impl<R: Clone> Failover<R> {
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
-        [self.timers.first(), self.endings.first()].into_iter().flatten().map(|(due, _)| *due).min()
+        // An ending only frees memory, so the endings of a second share a wake-up.
+        let ending = self.endings.first().map(|(due, _)| due.rounded_up(Duration::from_secs(1)));
+        self.timers.first().map(|(due, _)| *due).into_iter().chain(ending).min()
     }
 
     pub fn poll_output(&mut self) -> Option<FailoverOutput<R>> {

@@ -4,8 +4,8 @@
 //! J. No provisional response is ever sent (RFC 4320 §4.1), so Trying and Proceeding are one state. A request without a
 //! response is dropped after 64*T1, when its sender has timed out as well.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 

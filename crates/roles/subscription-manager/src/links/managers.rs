@@ -26,7 +26,6 @@ use presence_agent::exchange::CallFailure;
 use router::{FromReplica, GroupRoutes, RouterBound, RouterEvent, RouterOutput, UnexpectedInput};
 use tls::LogLimit;
 use tokio::sync::watch;
-use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tracing::{debug, info, warn};
@@ -42,7 +41,7 @@ use crate::wire::WireError;
 
 /// Encoded messages that wait for gRPC.
 const QUEUE: usize = 16;
-/// The interval of ticks while all managers have the only group. The router then has no stream that needs heartbeats.
+/// The interval of ticks while all managers have all groups. The router then has no stream that needs heartbeats.
 const IDLE_TICK: Duration = Duration::from_secs(1);
 /// From this level on every manager has the service `Routing`.
 const ROUTING_LEVEL: u32 = 4;
@@ -71,8 +70,7 @@ impl ManagerLinks {
         topology.mark_changed();
         let mut routes = self.demux.routes();
         routes.mark_changed();
-        let mut ticks = tokio::time::interval(router::TICK);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut tick = std::pin::pin!(threads::tick(router::TICK));
         let mut gauges = BTreeMap::new();
         let mut is_idle = false;
         let has_lease =
@@ -81,14 +79,12 @@ impl ManagerLinks {
             tokio::select! {
                 () = self.stop.cancelled() => return self.demux.abandon_calls(),
                 () = self.demux.has_output() => self.perform(|_, _| {}),
-                _ = ticks.tick() => {
+                () = &mut tick => {
                     self.perform(|router, now| {
                         router.handle_tick(now, has_lease);
-                        is_idle = router.routes().has_only_one_group();
+                        is_idle = !router.routes().needs_ticks();
                     });
-                    if is_idle {
-                        ticks.reset_after(IDLE_TICK);
-                    }
+                    tick.set(threads::tick(if is_idle { IDLE_TICK } else { router::TICK }));
                 }
                 Ok(()) = topology.changed() => {
                     let topology = topology.borrow_and_update().clone();
@@ -96,8 +92,8 @@ impl ManagerLinks {
                 }
                 Ok(()) = routes.changed() => {
                     show_reached(&routes.borrow_and_update().groups, &mut gauges);
-                    if is_idle {
-                        ticks.reset_immediately();
+                    if std::mem::take(&mut is_idle) {
+                        tick.set(threads::tick(router::TICK));
                     }
                 }
             }
@@ -114,13 +110,9 @@ impl ManagerLinks {
         for output in outputs {
             match output {
                 RouterOutput::Connect { stream, node, group, level } => {
-                    tokio::spawn(caller::run(
-                        self.clone(),
-                        self.demux.open_stream(stream),
-                        node,
-                        group,
-                        level,
-                    ));
+                    let caller =
+                        caller::run(self.clone(), self.demux.open_stream(stream), node, group, level);
+                    tokio::spawn(threads::movable(caller));
                 }
                 RouterOutput::Close(stream, reason) => {
                     debug!(stream = stream.0, %reason, "Closed a stream between managers");

@@ -7,4 +7,5 @@ mod maintenance;
 mod reads;
 mod requests;
 mod subscription_log;
+mod timers;
 mod writes;

@@ -256,6 +256,10 @@ impl Lists {
         }
     }
 
+    pub fn needs_ticks(&self) -> bool {
+        !self.outdated.is_empty() || !self.timers.is_empty()
+    }
+
     /// Runs the timers of the lists.
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         self.tick_questions(cx);
