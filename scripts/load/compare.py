@@ -1,229 +1,254 @@
-"""Measures Vedette and another server of the same shape in turns, and prints their CPU time per operation. Run it by compare.sh."""
+"""Measures Vedette and another server of the same shape in turns, and prints their cost per operation. Run it by compare.sh."""
 
 import json
 import os
 import platform
-import random
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
 import time
 from collections import Counter, defaultdict
-from collections.abc import Callable
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass, field
-from http.client import HTTPConnection
 from pathlib import Path
 from statistics import median
 
-HERE = Path(__file__).resolve().parent
-DOMAIN = "vedette.test"
-SERVER_CORE, GENERATOR_CORE = 0, 1
-START_SECONDS = 60
-AT_ONCE = os.environ.get("AT_ONCE") == "1"
-# All load comes from one address.
-UNLIMITED = {"VEDETTE_LIMITS__REQUESTS_PER_SECOND": "0", "VEDETTE_LIMITS__SUBSCRIPTIONS_PER_SOURCE": "0"}
+import kernel_counters
+from compared_servers import GENERATOR_CORE, SERVER_CORE, Failure, Lab, Server
 
-# The arguments of the generator, and the figure for each row that they measure.
-LOADS = {
-    "fanout -p 20 -F 100 -c 4 -d {seconds} --sockets 64": {"NOTIFY, 100 watchers each": "cpu_s_per_1000_notify"},
-    "fanout -p 100 -F 10 -c 8 -d {seconds} --sockets 64": {"NOTIFY, 10 watchers each": "cpu_s_per_1000_notify"},
-    "subscribe -s 4000 -p 1000 -n 32 --sockets 64 --refresh": {
-        "SUBSCRIBE and first NOTIFY": "cpu_s_per_1000_subscribe",
-        "refresh and NOTIFY": "refresh.cpu_s_per_1000_refresh",
-    },
-    "publish -p 1000 -c 64 -d {seconds}": {"PUBLISH, 64 outstanding": "cpu_s_per_1000_publish"},
-    "publish -p 1000 -c 16 -d {seconds}": {"PUBLISH, 16 outstanding": "cpu_s_per_1000_publish"},
-    "fanout -p 1000 -F 1 -c 16 -d {seconds} --sockets 64": {"PUBLISH and its one NOTIFY": "cpu_s_per_1000_publish"},
+AT_ONCE = os.environ.get("AT_ONCE") == "1"
+# The time after a start in which an idle cluster still elects and moves leaders.
+SETTLE_SECONDS = 10
+TITLES = {
+    "one": "One manager beside one Kamailio",
+    "cluster": "The cluster beside a Kamailio dispatcher with three DMQ nodes",
+    "old": "The cluster beside that of OLD",
+    "unpinned": "The cluster beside that of OLD, on all cores",
+    "idle": "A manager of an idle cluster beside that of OLD, on all cores",
+    "office": "The office day beside that of OLD, on all cores",
+}
+BESIDE_KAMAILIO = {"one", "cluster"}
+# The name of each figure in the JSON file, and its heading.
+FIGURES = {
+    "microseconds": "CPU us per operation",
+    "wakeups": "wake-ups per operation",
+    "system_calls": "system calls per operation",
+    "core_percent": "CPU, % of a core",
+    "wakeups_per_s": "wake-ups per second",
+    "system_calls_per_s": "system calls per second",
+    "lamp_p99_ms": "lamp p99, ms",
 }
 
 
-class Failure(Exception):
-    """A server did not start, or a measurement has no figures."""
+@dataclass(frozen=True)
+class Row:
+    """A load. The generator's figures are named after `operation`, and those of its last phase begin with `phase`."""
 
-
-@dataclass
-class Server:
     name: str
-    port: int
-    pids: list[int]
+    title: str
+    operation: str
+    arguments: str
+    phase: str = ""
+
+
+ROWS = {
+    # The pace of 10,000 office users: one request at a time, so no two share a wake-up, a log entry or a sync.
+    "paced": [
+        Row("lamps", "paced NOTIFY, 50 changes/s to 20 lamps", "notify", "fanout -p 200 -F 20 --rate 50 -d {seconds} --sockets 64"),
+        Row("lamp", "paced change, 200/s to one lamp", "publish", "fanout -p 1000 -F 1 --rate 200 -d {seconds} --sockets 64"),
+    ],
+    "saturated": [
+        Row("notify100", "NOTIFY, 100 watchers each", "notify", "fanout -p 20 -F 100 -c 4 -d {seconds} --sockets 64"),
+        Row("notify10", "NOTIFY, 10 watchers each", "notify", "fanout -p 100 -F 10 -c 8 -d {seconds} --sockets 64"),
+        Row("subscribe", "SUBSCRIBE and first NOTIFY", "subscribe", "subscribe -s 4000 -p 1000 -n 32 --sockets 64"),
+        Row("refresh", "refresh and NOTIFY", "refresh", "subscribe -s 4000 -p 1000 -n 32 --sockets 64 --refresh", "refresh."),
+        Row("publish64", "PUBLISH, 64 outstanding", "publish", "publish -p 1000 -c 64 -d {seconds}"),
+        Row("publish16", "PUBLISH, 16 outstanding", "publish", "publish -p 1000 -c 16 -d {seconds}"),
+        Row("change", "PUBLISH and its one NOTIFY", "publish", "fanout -p 1000 -F 1 -c 16 -d {seconds} --sockets 64"),
+    ],
+}
+
+
+@dataclass(frozen=True)
+class Plan:
+    """What the environment asks for. `rows` has a list for each pace."""
+
+    rows: list[list[Row]]
+    rounds: int
+    seconds: float
+    counts: bool
+    office_seconds: float
+    users: int
 
 
 @dataclass
 class Side:
-    """A server in one comparison, with its results."""
+    """The results of one server in one table: the value of each round by figure and row, and the losses by row."""
 
-    server: Server
-    microseconds: defaultdict[str, list[float]] = field(default_factory=lambda: defaultdict(list))
+    name: str
+    figures: dict[str, dict[str, list[float]]] = field(default_factory=dict)
     losses: defaultdict[str, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
 
-    def measure(self, arguments: str, rows: dict[str, str]) -> None:
-        title = next(iter(rows))
-        result = generate(self.server, arguments)
+    def measure(self, lab: Lab, server: Server, row: Row, seconds: float) -> None:
+        cost = f"{row.phase}cpu_s_per_1000_{row.operation}"
+        figures = self.generate(lab.generator(server, row.arguments.format(seconds=seconds)), row.title, cost)
+        self.add("microseconds", row.title, figures[cost] * 1000)
+
+    def count(self, lab: Lab, server: Server, row: Row, seconds: float) -> None:
+        file = lab.folder / "counts"
+        command = kernel_counters.counting(lab.generator(server, row.arguments.format(seconds=seconds)), server.pids, file)
+        operations = f"{row.phase}{row.operation}_per_s"
+        figures = self.generate(command, row.title, operations)
+        for event, rate in kernel_counters.rates(file, figures[f"{row.phase}seconds"]).items():
+            self.add(event, row.title, rate / figures[operations])
+
+    def generate(self, command: list[str], title: str, needed: str) -> dict[str, float]:
+        """Runs the generator, adds its losses, and returns its figures, which include `needed`."""
+        result = subprocess.run(command, capture_output=True, text=True, check=False)
         # Status 1: there are figures, and they include losses.
-        if result.returncode not in (0, 1):
-            raise Failure(f"{self.server.name}, {title}: {result.stderr.strip()}")
+        if result.returncode not in (0, 1) or not result.stdout:
+            raise Failure(f"{self.name}, {title}: {result.stderr.strip()}")
         report = json.loads(result.stdout)
         self.losses[title].update(report["losses"])
-        for row, figure in rows.items():
-            if figure not in report["figures"]:
-                raise Failure(f"{self.server.name}, {row}: no operation was completed: {report['losses']}")
-            self.microseconds[row].append(report["figures"][figure] * 1000)
+        figures: dict[str, float] = report["figures"]
+        if not figures.get(needed):
+            raise Failure(f"{self.name}, {title}: no operation was completed: {report['losses']}")
+        return figures
+
+    def add(self, figure: str, title: str, value: float) -> None:
+        self.figures.setdefault(figure, {}).setdefault(title, []).append(value)
 
 
-class Lab:
-    """Starts servers on their core and on free ports. `cleanup` stops them."""
-
-    def __init__(self, cleanup: ExitStack) -> None:
-        self.cleanup = cleanup
-        self.folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="vedette-compare.")))
-        self.ports: set[int] = set()
-        self.logs: dict[subprocess.Popen[bytes], Path] = {}
-
-    def one_vedette(self, binary: str) -> Server:
-        sip, http = self.free_port(), self.free_port()
-        flags = f"up --managers 1 --auth open --domain {DOMAIN} --sip 127.0.0.1:{sip} --http 127.0.0.1:{http}"
-        pid = self.start([binary, *flags.split(), "--data", str(self.folder / str(sip))])
-        self.wait_until("Vedette is ready", lambda: is_ready(http))
-        return Server("Vedette", sip, [pid])
-
-    def vedette_cluster(self, name: str, binary: str) -> Server:
-        sip, http = self.free_port(), self.free_port()
-        folder, script = self.folder / str(sip), str(HERE.parent / "cluster/local.sh")
-        settings = {"BIN": binary, "SIP": f"127.0.0.1:{sip}", "HTTP": f"127.0.0.1:{http}", "DIR": str(folder)}
-        environment = {**os.environ, **UNLIMITED, **settings, "DOMAIN": DOMAIN, "AUTH": "open"}
-        self.cleanup.callback(subprocess.run, [script, "stop"], env=environment, capture_output=True)
-        if subprocess.run(pinned([script, "start", "3"]), env=environment, stdout=subprocess.DEVNULL, check=False).returncode:
-            raise Failure(f"the cluster of {binary} did not start")
-        return Server(name, sip, [int(file.read_text().split()[0]) for file in folder.glob("*.pid")])
-
-    def kamailio(self, port: int, *definitions: str) -> Server:
-        folder = self.folder / str(port)
-        folder.mkdir()
-        defined = [word for definition in (f"LISTEN=udp:127.0.0.1:{port}", *definitions) for word in ("-A", definition)]
-        flags = ["-f", str(HERE / "kamailio.cfg"), "-m", "2048", "-M", "16", "-E", "-DD", "-Y", str(folder)]
-        server = Server("Kamailio", port, [self.start(["kamailio", *flags, *defined])])
-        self.wait_until("Kamailio answers", lambda: generate(server, "subscribe -s 1 -p 1").returncode == 0)
-        return server
-
-    def kamailio_cluster(self) -> Server:
-        ports = [self.free_port() for _ in range(3)]
-        peers = [ports[1], ports[0], ports[0]]
-        nodes = [
-            self.kamailio(port, f'SELF="sip:127.0.0.1:{port}"', f'PEER="sip:127.0.0.1:{peer}"')
-            for port, peer in zip(ports, peers, strict=True)
-        ]
-        file = self.folder / "nodes"
-        file.write_text("".join(f"1 sip:127.0.0.1:{port}\n" for port in ports))
-        front = self.kamailio(self.free_port(), f'NODES="{file}"')
-        front.pids += [pid for node in nodes for pid in node.pids]
-        # The watchers are spread over the nodes, so all of them get a change only if each node replicates to the others.
-        probe = "fanout -p 12 -F 12 --rate 10 -d 0.1 --patience 1"
-        self.wait_until("the nodes of Kamailio replicate", lambda: generate(front, probe).returncode == 0)
-        return front
-
-    def start(self, command: list[str]) -> int:
-        log = self.folder / f"{len(self.logs)}.log"
-        with log.open("w") as output:
-            process = subprocess.Popen(
-                pinned(command), env={**os.environ, **UNLIMITED}, stdout=output, stderr=output, start_new_session=True
-            )
-        self.cleanup.callback(stop, process)
-        self.logs[process] = log
-        return process.pid
-
-    def wait_until(self, event: str, has_happened: Callable[[], bool]) -> None:
-        deadline = time.monotonic() + START_SECONDS
-        while not has_happened():
-            for process, log in self.logs.items():
-                if process.poll() is not None:
-                    raise Failure("\n".join(["a server has exited; the end of its log:", *log.read_text().splitlines()[-5:]]))
-            if time.monotonic() > deadline:
-                raise Failure(f"waited {START_SECONDS} s in vain until {event}")
-            time.sleep(0.1)
-
-    def free_port(self) -> int:
-        """Returns a port below those of outgoing connections, and below those that local.sh chooses."""
-        while True:
-            port = random.randrange(10_000, 20_000)
-            if port not in self.ports and is_free(port):
-                self.ports.add(port)
-                return port
-
-
-def main() -> None:
-    rounds, seconds = setting("REPEAT", "3"), setting("SECONDS_EACH", "3")
+def main(tables: list[str]) -> None:
+    plan = read_plan()
     if not {SERVER_CORE, GENERATOR_CORE} <= os.sched_getaffinity(0):
         raise Failure(f"the cores {SERVER_CORE} and {GENERATOR_CORE} are not both available; run it on a machine with two cores")
-    binary, old = os.environ["BIN"], os.environ.get("OLD")
+    heading = describe(tables)
+    print(*heading, f"medians of {plan.rounds} rounds of {plan.seconds:g} s", sep="\n")
+    results = {}
+    for table in tables:
+        sides = [Side("Vedette"), Side("Kamailio" if table in BESIDE_KAMAILIO else "OLD")]
+        if table == "office":
+            measure_office(sides, plan)
+        elif table == "idle":
+            for groups in (1, 32):
+                measure_idle(sides, groups, plan)
+        else:
+            # New servers for each pace: a paced row would pay for the timers of all that a saturated row has left.
+            for rows in plan.rows:
+                measure_rows(sides, table, rows, plan)
+        print_table(TITLES[table], *sides)
+        results[TITLES[table]] = {side.name: {**side.figures, "losses": side.losses} for side in sides}
+        if file := os.environ.get("JSON"):
+            Path(file).write_text(json.dumps({"setup": heading, "tables": results}, indent=2) + "\n")
+
+
+def measure_rows(sides: list[Side], table: str, rows: list[Row], plan: Plan) -> None:
     with ExitStack() as cleanup:
-        progress("starting the servers")
-        lab = Lab(cleanup)
-        pairs = {}
-        if not AT_ONCE:
-            cluster = lab.vedette_cluster("Vedette", binary)
-            pairs["One manager beside one Kamailio"] = (lab.one_vedette(binary), lab.kamailio(lab.free_port()))
-            pairs["The cluster beside a Kamailio dispatcher with three DMQ nodes"] = (cluster, lab.kamailio_cluster())
-        if old:
-            # Not the first cluster, which would have twice the state of the old one.
-            pairs["The cluster beside that of OLD"] = (lab.vedette_cluster("Vedette", binary), lab.vedette_cluster("OLD", old))
-        tables = {title: (Side(ours), Side(theirs)) for title, (ours, theirs) in pairs.items()}
-        measure(tables, max(1, int(rounds)), seconds)
-        heading = describe(lab.folder)
-    print(*heading, f"medians of {rounds:g} rounds of {seconds:g} s", sep="\n")
-    for title, sides in tables.items():
-        print_table(title, *sides)
-    if file := os.environ.get("JSON"):
-        results = {
-            title: {side.server.name: {"microseconds": side.microseconds, "losses": side.losses} for side in sides}
-            for title, sides in tables.items()
-        }
-        Path(file).write_text(json.dumps({"setup": heading, "tables": results}, indent=2) + "\n")
-
-
-def measure(tables: dict[str, tuple[Side, Side]], rounds: int, seconds: float) -> None:
-    for number in range(rounds):
-        for arguments, rows in LOADS.items():
-            progress(f"round {number + 1} of {rounds}: {next(iter(rows))}")
-            for sides in tables.values():
-                # The second side may pay for work that the first has left, so the order alternates.
-                order = sides[::-1] if number % 2 else sides
+        lab = Lab(cleanup, is_pinned=table != "unpinned")
+        servers = {side.name: start(lab, table, side) for side in sides}
+        for order in turns(sides, table, plan):
+            for row in rows:
                 with ThreadPoolExecutor(len(sides) if AT_ONCE else 1) as pool:
-                    for run in [pool.submit(side.measure, arguments.format(seconds=seconds), rows) for side in order]:
+                    for run in [pool.submit(side.measure, lab, servers[side.name], row, plan.seconds) for side in order]:
                         run.result()
+        # Counting slows each system call, so it has a round of its own.
+        if plan.counts:
+            progress(f"{table}: counting")
+            for row in rows:
+                for side in sides:
+                    side.count(lab, servers[side.name], row, plan.seconds)
+
+
+def start(lab: Lab, table: str, side: Side) -> Server:
+    if side.name == "Kamailio":
+        return lab.kamailio(lab.free_port()) if table == "one" else lab.kamailio_cluster()
+    return lab.one_vedette(binary(side)) if table == "one" else lab.vedette_cluster(binary(side))
+
+
+def measure_idle(sides: list[Side], groups: int, plan: Plan) -> None:
+    """Adds the mean cost of the three managers."""
+    title = f"idle, manager.groups = {groups}"
+    with ExitStack() as cleanup:
+        lab = Lab(cleanup, is_pinned=False)
+        variables = {"VEDETTE_MANAGER__GROUPS": str(groups)}
+        managers = {side.name: lab.vedette_cluster(binary(side), variables, "manager-*").pids for side in sides}
+        time.sleep(SETTLE_SECONDS)
+        for order in turns(sides, title, plan):
+            for side in order:
+                pids = managers[side.name]
+                before = kernel_counters.cpu_seconds(pids)
+                time.sleep(plan.seconds)
+                spent = kernel_counters.cpu_seconds(pids) - before
+                side.add("core_percent", title, 100 * spent / plan.seconds / len(pids))
+        if plan.counts:
+            file = lab.folder / "counts"
+            for side in sides:
+                pids = managers[side.name]
+                subprocess.run(kernel_counters.counting(["sleep", str(plan.seconds)], pids, file), check=True)
+                for event, rate in kernel_counters.rates(file, plan.seconds).items():
+                    side.add(f"{event}_per_s", title, rate / len(pids))
+
+
+def measure_office(sides: list[Side], plan: Plan) -> None:
+    """Starts a cluster for each measurement, because a second day would find the subscriptions of the first."""
+    title = f"{plan.users} users, {plan.office_seconds:g} s"
+    for order in turns(sides, "office", plan):
+        for side in order:
+            with ExitStack() as cleanup:
+                lab = Lab(cleanup, is_pinned=False)
+                office = f"office --users {plan.users} --upstream 127.0.0.1:{lab.free_port()} --prefix o --password %u-pw"
+                server = lab.office_cluster(binary(side), office)
+                figures = side.generate(lab.generator(server, f"{office} -d {plan.office_seconds}"), title, "lamp_p99_ms")
+            side.add("core_percent", title, 100 * figures["server_cores"])
+            side.add("lamp_p99_ms", title, figures["lamp_p99_ms"])
+
+
+def turns(sides: list[Side], title: str, plan: Plan) -> Iterator[list[Side]]:
+    """Yields the sides for each round. The second side may pay for work that the first has left, so the order alternates."""
+    for number in range(plan.rounds):
+        progress(f"{title}: round {number + 1} of {plan.rounds}")
+        yield sides[::-1] if number % 2 else sides
+
+
+def binary(side: Side) -> str:
+    return os.environ["OLD" if side.name == "OLD" else "BIN"]
 
 
 def print_table(title: str, ours: Side, theirs: Side) -> None:
-    print(f"\n{title}\n{'CPU us per operation':28}{ours.server.name:>10}{theirs.server.name:>10}{'ratio':>8}{'single rounds':>16}")
-    for row, costs in ours.microseconds.items():
-        others = theirs.microseconds[row]
-        ratios = [cost / other for cost, other in zip(costs, others, strict=True)]
-        spread = f"{min(ratios):.2f} - {max(ratios):.2f}"
-        print(f"{row:28}{median(costs):10.0f}{median(others):10.0f}{median(ratios):8.2f}{spread:>16}")
+    print(f"\n{title}")
+    for figure, rows in ours.figures.items():
+        print(f"{FIGURES[figure]:42}{ours.name:>10}{theirs.name:>10}{'ratio':>8}{'single rounds':>16}")
+        decimals = 0 if figure == "microseconds" else 2
+        for row, costs in rows.items():
+            others = theirs.figures[figure][row]
+            ratios = [cost / other if other else float("inf") for cost, other in zip(costs, others, strict=True)]
+            spread = f"{min(ratios):.2f} - {max(ratios):.2f}" if len(ratios) > 1 else "-"
+            print(f"  {row:40}{median(costs):10.{decimals}f}{median(others):10.{decimals}f}{median(ratios):8.2f}{spread:>16}")
     for side in (ours, theirs):
         losses = {row: ", ".join(f"{name} {count}" for name, count in counts.items()) for row, counts in side.losses.items() if counts}
         lines = "".join(f"\n  {row}: {text}" for row, text in losses.items())
-        print(f"lost or refused by {side.server.name}:{lines or ' nothing'}")
+        print(f"lost or refused by {side.name}:{lines or ' nothing'}", flush=True)
 
 
-def describe(folder: Path) -> list[str]:
+def describe(tables: list[str]) -> list[str]:
     """Returns lines that name the builds and the machine."""
     programs = {name: os.environ[name] for name in ("BIN", "OLD", "PRESLOAD") if os.environ.get(name)}
     lines = [f"{name}: {first_line([file, '--version'])} ({file})" for name, file in programs.items()]
     cpuinfo = Path("/proc/cpuinfo").read_text().splitlines()
     processor = next((line.split(":")[1].strip() for line in cpuinfo if line.startswith("model name")), platform.machine())
-    machine = f"machine: {processor}, {os.cpu_count()} cores, Linux {platform.release()}, one fdatasync {sync_time(folder) * 1000:.2f} ms"
-    kamailio = [] if AT_ONCE else [first_line(["kamailio", "-v"]).removeprefix("version: ")]
+    machine = f"machine: {processor}, {os.cpu_count()} cores, Linux {platform.release()}, one fdatasync {sync_time() * 1000:.2f} ms"
+    kamailio = [] if BESIDE_KAMAILIO.isdisjoint(tables) else [first_line(["kamailio", "-v"]).removeprefix("version: ")]
     return [*lines, *kamailio, machine]
 
 
-def sync_time(folder: Path) -> float:
+def sync_time() -> float:
     """Returns the median time in seconds to sync a small write."""
     times = []
-    with (folder / "probe").open("wb", buffering=0) as file:
+    with tempfile.NamedTemporaryFile(buffering=0) as file:
         for _ in range(200):
             file.write(bytes(4096))
             begun = time.perf_counter()
@@ -232,49 +257,28 @@ def sync_time(folder: Path) -> float:
     return median(times)
 
 
-def generate(server: Server, arguments: str) -> subprocess.CompletedProcess[str]:
-    """Runs the generator with users that no earlier run had."""
-    pids, prefix = ",".join(map(str, server.pids)), f"r{random.randrange(10**8, 10**9)}"
-    flags = f"--target 127.0.0.1:{server.port} --domain {DOMAIN} --pids {pids} --cpu {GENERATOR_CORE} --prefix {prefix} --leave --json"
-    return subprocess.run([os.environ["PRESLOAD"], *flags.split(), *arguments.split()], capture_output=True, text=True, check=False)
-
-
-def pinned(command: list[str]) -> list[str]:
-    return ["taskset", "-c", str(SERVER_CORE), *command]
-
-
-def stop(process: subprocess.Popen[bytes]) -> None:
-    process.terminate()
-    try:
-        process.wait(timeout=10)
-    except subprocess.TimeoutExpired:
-        os.killpg(process.pid, signal.SIGKILL)
-        process.wait()
-
-
-def is_ready(port: int) -> bool:
-    connection = HTTPConnection("127.0.0.1", port, timeout=2)
-    try:
-        connection.request("GET", "/readyz")
-        return connection.getresponse().status == 200
-    except OSError:
-        return False
-    finally:
-        connection.close()
-
-
-def is_free(port: int) -> bool:
-    try:
-        for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
-            with socket.socket(type=kind) as probe:
-                probe.bind(("127.0.0.1", port))
-    except OSError:
-        return False
-    return True
-
-
 def first_line(command: list[str]) -> str:
     return subprocess.run(command, capture_output=True, text=True, check=False).stdout.partition("\n")[0].strip()
+
+
+def read_plan() -> Plan:
+    names = set((os.environ.get("ROWS") or "paced,saturated").split(","))
+    if unknown := names - set(ROWS) - {row.name for rows in ROWS.values() for row in rows}:
+        print(f"compare.sh: {min(unknown)!r} in ROWS is not a row; see --help", file=sys.stderr)
+        sys.exit(2)
+    chosen = [[row for row in rows if names & {pace, row.name}] for pace, rows in ROWS.items()]
+    counts = os.environ.get("COUNT") != "0"
+    if counts and not kernel_counters.can_count():
+        progress("wake-ups and system calls are not counted: perf is missing or may not read tracepoints; see --help")
+        counts = False
+    return Plan(
+        rows=[rows for rows in chosen if rows],
+        rounds=max(1, int(setting("REPEAT", "3"))),
+        seconds=setting("SECONDS_EACH", "3"),
+        counts=counts,
+        office_seconds=setting("SECONDS_EACH", "60"),
+        users=int(setting("USERS", "10000")),
+    )
 
 
 def setting(name: str, default: str) -> float:
@@ -294,6 +298,6 @@ if __name__ == "__main__":
     for ending in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(ending, lambda number, _: sys.exit(128 + number))
     try:
-        main()
+        main(sys.argv[1:])
     except Failure as failure:
         sys.exit(f"compare.sh: {failure}")

@@ -30,6 +30,8 @@ const FULL: u64 = 8 * 1024 * 1024;
 const FULL: u64 = 4 * 1024;
 /// A segment grows by this size.
 const STEP: u64 = FULL / 16;
+/// The zeros of a step are written in parts of this size.
+const PAGE: u64 = 4096;
 /// Segments beyond twice the size of the present entries; above, the oldest entries are appended again.
 const SPARE: usize = 4;
 
@@ -243,7 +245,7 @@ impl End {
         let ends = self.at + self.record.len() as u64;
         let allocated = ends.next_multiple_of(STEP);
         if allocated > at.next_multiple_of(STEP) {
-            self.file.write_all_at(&vec![0; (allocated - ends) as usize], ends)?;
+            write_zeros(&self.file, ends, allocated)?;
         }
         self.file.write_all_at(&self.record, at)?;
         self.file.sync_data()?;
@@ -253,6 +255,18 @@ impl End {
         self.record.shrink_to(STEP as usize);
         Ok(at)
     }
+}
+
+/// Writes one page at a time. Linux caches a larger write as one unit (a folio), and each later write and sync of a small batch would
+/// visit all blocks of that unit.
+fn write_zeros(file: &File, mut at: u64, end: u64) -> io::Result<()> {
+    let zeros = [0; PAGE as usize];
+    while at < end {
+        let next = (at + 1).next_multiple_of(PAGE).min(end);
+        file.write_all_at(&zeros[..(next - at) as usize], at)?;
+        at = next;
+    }
+    Ok(())
 }
 
 /// Stores the last batch of a segment, which counts as stored from now on. The process may have ended before its sync, or
@@ -315,6 +329,16 @@ mod tests {
 
         assert!(fs::metadata(&path).unwrap().modified().unwrap() > std::time::UNIX_EPOCH);
         assert_eq!(fs::read(&path).unwrap(), before);
+    }
+
+    #[test]
+    fn zeros_fill_exactly_their_range_over_several_pages() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(file.path(), [1; 10_000]).unwrap();
+
+        write_zeros(file.as_file(), 100, 9_000).unwrap();
+
+        assert_eq!(fs::read(file.path()).unwrap(), [vec![1; 100], vec![0; 8_900], vec![1; 1_000]].concat());
     }
 
     #[test]

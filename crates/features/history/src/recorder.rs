@@ -31,6 +31,8 @@ pub struct Recorder {
     queued: Arc<AtomicUsize>,
     store: Arc<Mutex<Store>>,
     gaps: Arc<watch::Sender<Vec<Gap>>>,
+    /// The last reported time in seconds, and the day of its deletion time.
+    reported: Arc<Mutex<Option<(u64, u32)>>>,
 }
 
 enum Message {
@@ -49,7 +51,7 @@ impl Recorder {
         let queued = Arc::new(AtomicUsize::new(0));
         let writer = Writer { store: store.clone(), queued: queued.clone(), gaps: gaps.clone() };
         std::thread::Builder::new().name("record".to_owned()).spawn(move || writer.run(&receiver))?;
-        Ok(Recorder { messages, queued, store, gaps })
+        Ok(Recorder { messages, queued, store, gaps, reported: Arc::default() })
     }
 
     /// Hands over a part of a log. Returns its deletions if there was no room, to be sent with the next part.
@@ -71,6 +73,11 @@ impl Recorder {
 
     /// Reports the time of the logs, by which days end and are deleted; see [`Store::maintain`].
     pub fn set_time(&self, now: u64, deletion_time: u64) {
+        // Each group reports each second, and each message wakes the thread.
+        let time = (now / 1_000, day_of(deletion_time));
+        if self.reported.lock().replace(time) == Some(time) {
+            return;
+        }
         // It is reported again soon.
         let _ = self.messages.try_send(Message::Time { now, deletion_time });
     }

@@ -69,6 +69,7 @@ impl SystemFiles {
     /// Returns the control group of this process, or its ancestor, with the smallest free part.
     fn of_group(&self) -> Option<Memory> {
         let groups = fs::read_to_string(self.proc.join("self/cgroup")).ok()?;
+        let machine = self.of_machine("MemTotal:")?;
         let found = groups.lines().flat_map(|line| {
             let mut parts = line.splitn(3, ':').skip(1);
             let controllers = parts.next().unwrap_or_default();
@@ -84,10 +85,9 @@ impl SystemFiles {
             let path = Path::new(path.trim_start_matches('/'));
             let folders =
                 roots.into_iter().flat_map(|root| path.ancestors().map(move |path| root.join(path)));
-            folders.filter_map(|folder| version.memory(&folder)).collect::<Vec<_>>()
+            folders.filter_map(|folder| version.memory(&folder, machine)).collect::<Vec<_>>()
         });
-        let machine = self.of_machine("MemTotal:")?;
-        found.filter(|memory| memory.limit < machine).min_by(|one, other| one.left().total_cmp(&other.left()))
+        found.min_by(|one, other| one.left().total_cmp(&other.left()))
     }
 
     fn of_machine(&self, name: &str) -> Option<u64> {
@@ -101,10 +101,10 @@ impl SystemFiles {
 }
 
 impl Version {
-    /// Returns `None` if the group has no limit.
-    fn memory(&self, folder: &Path) -> Option<Memory> {
+    /// Returns `None` if the group has no limit below the bytes of the `machine`.
+    fn memory(&self, folder: &Path, machine: u64) -> Option<Memory> {
         let number = |name| fs::read_to_string(folder.join(name)).ok()?.trim().parse::<u64>().ok();
-        let limit = number(self.limit)?;
+        let limit = number(self.limit).filter(|limit| *limit < machine)?;
         let usage = number(self.usage)?;
         let stat = fs::read_to_string(folder.join("memory.stat")).unwrap_or_default();
         let reclaimable = stat.lines().filter_map(|line| line.split_once(' '));

@@ -17,6 +17,8 @@ use crate::routing::demux::Demux;
 const MANY: usize = 1_024;
 /// Parts that are kept for managers that connect again. With an earlier end their record has a gap.
 const RECENT: usize = 64;
+/// Seconds between two empty parts of a group without new entries.
+const QUIET_SECONDS: u32 = 10;
 
 /// The changes of one group that are not handed over yet.
 pub struct HistoryWriter {
@@ -29,6 +31,8 @@ pub struct HistoryWriter {
     /// Of the managers that get each new part.
     streams: Vec<StreamId>,
     demux: Demux,
+    /// Calls of [`Self::report_each_second`] that still hand over no empty part.
+    quiet_for: u32,
 }
 
 impl HistoryWriter {
@@ -39,6 +43,7 @@ impl HistoryWriter {
             recent: None,
             streams: Vec::new(),
             demux,
+            quiet_for: 0,
         }
     }
 
@@ -105,6 +110,20 @@ impl HistoryWriter {
         }
     }
 
+    /// Like [`Self::report`], but rarely wakes the thread of the history for an empty part. Some empty parts are needed: by the next
+    /// part the history finds that a part was dropped or could not be written.
+    pub fn report_each_second(&mut self, applied: u64) {
+        let is_empty = self.next.after == Position::last_of(applied).0 && self.next.deleted.is_empty();
+        if !is_empty {
+            self.report(applied);
+        } else if self.quiet_for == 0 {
+            self.report(applied);
+            self.quiet_for = QUIET_SECONDS - 1;
+        } else {
+            self.quiet_for -= 1;
+        }
+    }
+
     /// Hands over all changes up to an entry, and that there were no others.
     pub fn report(&mut self, applied: u64) {
         let Some(recorder) = self.recorder.clone() else { return };
@@ -112,6 +131,7 @@ impl HistoryWriter {
         let upto = Position::last_of(applied).0;
         let next = AppliedRange { group, after: upto, ..AppliedRange::default() };
         let part = AppliedRange { upto, ..std::mem::replace(&mut self.next, next) };
+        self.quiet_for = 0;
         self.share(&part);
         self.next.deleted = recorder.apply(part);
     }
