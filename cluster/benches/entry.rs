@@ -161,7 +161,10 @@ async fn follow(at: usize, group: Group, mut events: GroupEvents, committed: mps
             }
             GroupEvent::Capture(reply) => reply.send(Box::new(std::iter::empty())),
             GroupEvent::Failed { .. } | GroupEvent::Lost { .. } => panic!("a command did not reach the log"),
-            GroupEvent::Restore { .. } | GroupEvent::Leadership { .. } | GroupEvent::Split { .. } => {}
+            GroupEvent::Restore { .. }
+            | GroupEvent::Leadership { .. }
+            | GroupEvent::Split { .. }
+            | GroupEvent::Inherit { .. } => {}
         }
     }
 }

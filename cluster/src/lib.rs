@@ -65,7 +65,10 @@ pub use control::splits::{NotSplit, Splits};
 pub use control::switchover::NotSwitched;
 pub use control::upgrade::{MemberSupport, NotRaised, Upgrade, UpgradeStatus};
 pub use disk_space::{DiskSpace, keep_reserve};
-pub use events::{CaptureReply, CommittedEntry, GroupEvent, GroupEvents, SnapshotChunks, Submitted};
+pub use events::{
+    CaptureReply, CommittedEntry, GroupEvent, GroupEvents, InheritedState, SnapshotChunks, SplitReply,
+    Submitted,
+};
 pub use groups::Group;
 pub use leadership::leader_state::Leading;
 pub use membership::bootstrap::StartRefusal;

@@ -42,7 +42,7 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
 pub fn in_background(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     #[cfg(test)]
     if let Some(machine) = Machine::current() {
-        tokio::spawn(machine.blocking(work));
+        machine.in_background(name, work);
         return Ok(());
     }
     let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {

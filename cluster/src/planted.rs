@@ -18,6 +18,20 @@ pub enum Planted {
     LeaseBeyondSplit,
     /// A new group elects its leader at once, although a member has not performed the split.
     ElectionBeforeSplit,
+    /// A parent writes a snapshot from after a split before the child has a snapshot.
+    PinnedParentSnapshots,
+    /// It installs such a snapshot of its leader.
+    PinnedParentInstalls,
+    /// Its copy is removed in that time, because the group has moved away.
+    PinnedParentLeaves,
+    /// A start leaves it to the leader of the parent to repeat the split of a child without a snapshot.
+    SplitNotReplayed,
+    /// A start removes the log of such a child.
+    ChildStartsEmpty,
+    /// A backup without a majority leaves such a child out.
+    BackupSkipsChild,
+    /// The restore of a data folder leaves such a child out.
+    RestoreSkipsChild,
     /// A standby keeps no appends of a group that it has not started.
     EarlyAppendsDropped,
     /// A new leader sends a standby the records that openraft chooses, few enough at a time for the short logs of a run.

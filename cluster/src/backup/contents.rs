@@ -29,7 +29,8 @@ pub struct HistoryFile {
 
 pub struct GroupContents {
     pub id: GroupId,
-    /// `None` before the group's first snapshot.
+    /// `None` before the group's first snapshot. In a data folder, a child without a snapshot begins with the snapshot and the
+    /// entries of its parent.
     pub snapshot: Option<Snapshot>,
     /// The log after the snapshot.
     pub entries: Vec<BackupEntry>,
@@ -78,7 +79,7 @@ impl GroupContents {
         };
         std::iter::once(Ok(BackupPart::Group(group)))
             .chain(history.into_iter().flat_map(HistoryFile::parts))
-            .chain(self.snapshot.into_iter().flat_map(move |snapshot| chunks(self.id, snapshot)))
+            .chain(self.snapshot.into_iter().flat_map(chunks))
             .chain(self.entries.into_iter().map(|entry| Ok(BackupPart::Entry(entry))))
     }
 }
@@ -94,7 +95,8 @@ impl HistoryFile {
     }
 }
 
-fn chunks(group: GroupId, snapshot: Snapshot) -> Parts {
+fn chunks(snapshot: Snapshot) -> Parts {
+    let group = GroupId(snapshot.header.group);
     match SnapshotReader::open(snapshot.file, &PathBuf::from(format!("of group {group}")), group) {
         Ok(mut reader) => {
             let chunks = std::iter::from_fn(move || reader.next_chunk().transpose());

@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use tonic::{Code, Status, Streaming};
 
 use super::contents::GroupContents;
+use crate::groups::open_groups::OpenGroups;
 use crate::machine;
 use crate::peers::Peers;
 use crate::raft::group::RaftGroup;
@@ -31,6 +32,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub async fn of_own(group: &RaftGroup, reached: Option<u64>) -> Result<GroupContents, String> {
     let Some(reached) = reached else {
+        first_snapshot_of(group).await?;
         let group = group.clone();
         return machine::blocking(move || snapshot_and_log(&group))
             .await
@@ -49,6 +51,27 @@ pub async fn of_own(group: &RaftGroup, reached: Option<u64>) -> Result<GroupCont
         group.write_snapshot().await.map_err(|stopped| stopped.to_string())?;
         tokio::time::sleep(LOOK_EVERY).await;
     }
+}
+
+/// Waits until every group that this node has split off has a snapshot. The log of such a group is of no use without it.
+pub async fn first_snapshots(groups: &OpenGroups) -> Result<(), String> {
+    while groups.all().iter().any(|group| group.snapshots().is_pinned()) {
+        tokio::time::sleep(LOOK_EVERY).await;
+        for group in groups.all() {
+            first_snapshot_of(&group).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn first_snapshot_of(group: &RaftGroup) -> Result<(), String> {
+    while group.snapshots().lacks_first() {
+        if let Some(reason) = group.snapshots().failure() {
+            return Err(reason);
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+    Ok(())
 }
 
 /// Returns the own copy for another node.

@@ -30,6 +30,9 @@ pub struct LostGroup {
     pub entries: Vec<(CommittedEntry, Option<Split>)>,
     /// The slots that splits have moved, with their groups. The snapshot may be from before a split, and then has their state.
     pub moved: Vec<(Slot, GroupId)>,
+    /// This group and the groups from which it descends. The snapshot may be that of an ancestor: at a split that makes one of these
+    /// groups, continue with the state of the child.
+    pub lineage: Vec<GroupId>,
 }
 
 /// Reads a whole backup, and writes nothing. `visit` gets each group, and `watch` each part.
@@ -145,11 +148,14 @@ impl GroupCollector {
 
 impl ReadGroup {
     fn begin(group: &BackupGroup, topology: &Topology) -> ReadGroup {
+        let parent_of =
+            |child: &GroupId| topology.parents.get(child).copied().filter(|parent| parent < child);
         let lost = LostGroup {
             id: GroupId(group.group),
             index: group.index,
             chunks: Vec::new(),
             entries: Vec::new(),
+            lineage: std::iter::successors(Some(GroupId(group.group)), parent_of).collect(),
             moved: topology.moved_from(GroupId(group.group)).collect(),
         };
         ReadGroup { lost, stamp: Stamp::new(group.stamp_ms, group.calendar) }

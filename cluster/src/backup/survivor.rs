@@ -10,12 +10,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use placement::{GroupId, Topology};
+use proto::v1::LogId;
 
 use super::contents::{Contents, GroupContents, HistoryFile};
 use super::format::{BackupBegin, is_file_name};
 use super::restore::NotRestored;
 use crate::atomic_file::existing;
 use crate::membership::data_folder::{self, HISTORY_FOLDER, Identity};
+use crate::planted::Planted;
 use crate::raft::disk::Disk;
 use crate::raft::log_files::LogFiles;
 use crate::raft::tail;
@@ -46,17 +48,19 @@ pub fn lock(folder: &Path) -> Result<Option<File>, NotRestored> {
 /// Opening a log writes to it, so a copy is opened in `scratch`, which must be an empty folder.
 pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
     let known = copy::read(folder)?.ok_or(NotRestored::NoCluster)?;
-    let topology = known.clone().with_states(|group| path_of(&folder.join("snapshots"), group).exists());
     let Identity { id, name, .. } = data_folder::identity(folder)?.ok_or(NotRestored::NoCluster)?;
+    let log = open_log(folder, scratch).map_err(NotRestored::Unread)?;
+    let births = unwritten_children(&known, folder, &*log).map_err(NotRestored::Unread)?;
+    let has_state = |group: GroupId| has_snapshot(folder, group) || births.contains_key(&group);
+    let topology = known.clone().with_states(has_state);
     if let Some(group) = known
         .replicas
         .keys()
         .copied()
-        .find(|group| !known.holds(id, *group) || is_arriving(&known, folder, *group))
+        .find(|group| !known.holds(id, *group) || known.is_moving(*group) && !has_state(*group))
     {
         return Err(NotRestored::NotHeld { group, name });
     }
-    let log = open_log(folder, scratch).map_err(NotRestored::Unread)?;
 
     let mut lacks = Vec::from_iter((topology.members.len() > 1).then(|| super::lack_of_majority(&name)));
     let marks = Watermark::read_marks(folder).unwrap_or_else(|error| {
@@ -65,11 +69,16 @@ pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
     });
     let mut groups = Vec::new();
     for id in topology.slots.groups() {
-        let snapshot = open_snapshot(folder, id)?;
-        let tail = tail::read(&*log, id, snapshot.as_ref()).map_err(NotRestored::Unread)?;
+        let birth = births.get(&id).copied();
+        let mut group = match birth {
+            Some(birth) => from_parent(id, birth.index, &topology, &groups)?,
+            None => GroupContents { id, snapshot: open_snapshot(folder, id)?, entries: Vec::new() },
+        };
+        let after = birth.or_else(|| group.snapshot.as_ref()?.header.last);
+        let tail = tail::read_after(&*log, id, after).map_err(NotRestored::Unread)?;
         let written = marks.get(&id).and_then(|mark| mark.last).map_or(0, |last| last.index);
         if written > tail.last {
-            if snapshot.is_none() && tail.last == 0 {
+            if group.snapshot.is_none() && tail.last == 0 {
                 let reason = "it has neither a snapshot nor the beginning of its log".to_owned();
                 return Err(NotRestored::State { group: id, reason });
             }
@@ -78,7 +87,8 @@ pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
                 "the log of group {id} is damaged: its entries {first} to {written} are missing"
             ));
         }
-        groups.push(GroupContents { id, snapshot, entries: tail.entries });
+        group.entries.extend(tail.entries);
+        groups.push(group);
     }
     let history = open_history(&folder.join(HISTORY_FOLDER)).map_err(NotRestored::Unread)?;
     let taken_at = groups.iter().map(GroupContents::last_time).max().filter(|stamp| *stamp > 0);
@@ -111,8 +121,47 @@ fn open_log(folder: &Path, scratch: &Path) -> io::Result<Arc<dyn Disk>> {
     Ok(Arc::new(LogFiles::open_copy(&folder.join("log"), &scratch.join("log"))?))
 }
 
-fn is_arriving(topology: &Topology, folder: &Path, group: GroupId) -> bool {
-    topology.is_moving(group) && !path_of(&folder.join("snapshots"), group).exists()
+/// Returns the children of splits that have a log and no snapshot, each with the record after which its log begins.
+fn unwritten_children(
+    topology: &Topology,
+    folder: &Path,
+    log: &dyn Disk,
+) -> io::Result<BTreeMap<GroupId, LogId>> {
+    let mut births = BTreeMap::new();
+    for (child, _) in topology.children() {
+        if !has_snapshot(folder, child)
+            && !Planted::RestoreSkipsChild.is_on()
+            && let Some(birth) = tail::birth(log, child)?
+        {
+            births.insert(child, birth);
+        }
+    }
+    Ok(births)
+}
+
+/// Returns the first state of a child as the snapshot of its parent, and the parent's log up to the split at entry `index`.
+fn from_parent(
+    id: GroupId,
+    index: u64,
+    topology: &Topology,
+    earlier: &[GroupContents],
+) -> Result<GroupContents, NotRestored> {
+    let parent = earlier.iter().find(|group| topology.parents.get(&id) == Some(&group.id));
+    let contents = parent.and_then(|parent| {
+        let split = parent.entries.iter().position(|entry| entry.index == index)?;
+        Some(GroupContents {
+            id,
+            snapshot: parent.snapshot.clone(),
+            entries: parent.entries[..=split].to_vec(),
+        })
+    });
+    let reason =
+        "it has no snapshot, and the log of its parent lacks the split; use another manager or a backup";
+    contents.ok_or_else(|| NotRestored::State { group: id, reason: reason.to_owned() })
+}
+
+fn has_snapshot(folder: &Path, group: GroupId) -> bool {
+    path_of(&folder.join("snapshots"), group).exists()
 }
 
 fn open_snapshot(folder: &Path, group: GroupId) -> Result<Option<Snapshot>, SnapshotError> {

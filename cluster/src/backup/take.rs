@@ -24,6 +24,7 @@ use crate::groups::open_groups::OpenGroups;
 use crate::machine;
 use crate::metrics::BACKUPS;
 use crate::peers::Peers;
+use crate::planted::Planted;
 
 /// Pieces that wait for the reader, each about 256 KiB.
 const PIECES: usize = 4;
@@ -117,6 +118,9 @@ impl Backups {
     async fn write(&self, order: BackupOrder, output: &mut Output) -> Result<Vec<String>, Ended> {
         let BackupOrder { reached, release, mut lacks, open_history } = order;
         let without_majority = reached.is_none();
+        if without_majority && !Planted::BackupSkipsChild.is_on() {
+            output.while_waiting(copies::first_snapshots(&self.groups)).await?.map_err(Ended::Failed)?;
+        }
         let known = self.peers.local.topology();
         if without_majority {
             let source = if known.is_placed() {

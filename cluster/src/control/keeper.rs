@@ -160,7 +160,7 @@ impl TopologyKeeper {
                 self.applied = index;
             }
             GroupEvent::Capture(reply) => self.capture(reply),
-            GroupEvent::Leadership { .. } | GroupEvent::Split { .. } => {}
+            GroupEvent::Leadership { .. } | GroupEvent::Split { .. } | GroupEvent::Inherit { .. } => {}
         }
         Ok(())
     }

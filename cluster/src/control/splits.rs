@@ -1,10 +1,11 @@
 //! Splits a group while it serves.
 //!
 //! 1. The topology announces the split.
-//! 2. The leader of the parent writes it into the parent's log. Each member makes the first snapshot of the child from its own state at that
+//! 2. The leader of the parent writes it into the parent's log. Each member makes the first state of the child from its own state at that
 //!    entry, and starts the child with the members of the parent. So no state travels, and the child's positions continue those of the parent.
 //!    The child's first election waits for all members or for one lease, so no node still acts on these slots for the parent.
-//! 3. When the child has committed an entry, a majority has its state, and the topology ends the split.
+//! 3. When the child has committed an entry, a majority can make its state from their disks (`first_snapshot`), and the topology ends
+//!    the split.
 //!
 //! Each step follows from the logs, so any node continues after a failure. A member that gets a snapshot of the parent instead of the entry
 //! starts the child with an empty log. That is safe: it has never voted or acknowledged anything there.
@@ -14,7 +15,7 @@ use std::time::Duration;
 use placement::topology::{ChangeRefused, TopologyChange};
 use placement::{Split, Topology};
 use tokio::sync::mpsc;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tracing::info;
 
 use crate::control::keeper::{self, ChangeOutcome, ChangeRequest};
@@ -74,11 +75,15 @@ impl Splits {
 
     /// Takes the next step of a split in the groups that this node leads. Never returns.
     pub(crate) async fn perform(self) {
+        let mut alarm = self.local.alarm(LOOK_EVERY);
         loop {
-            sleep(LOOK_EVERY).await;
+            alarm.next().await;
             let topology = self.local.topology();
             self.erase_moved_state(&topology);
-            let Some(split) = &topology.splitting else { continue };
+            let Some(split) = &topology.splitting else {
+                alarm.rest();
+                continue;
+            };
             let parent = self.groups.with_queue(split.parent);
             if let Some((_, queue)) =
                 parent.filter(|(parent, _)| !parent.progress().has_split_off(split.child))

@@ -1,5 +1,7 @@
 //! The groups that run on this node, and how one is started and removed.
 
+pub mod first_snapshot;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -9,10 +11,11 @@ use proto::v1::{AppendRequest, SnapshotHeader};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
+use self::first_snapshot::ChildStart;
 use crate::calls::Calls;
 use crate::clocks::SharedClock;
 use crate::config::NodeConfig;
-use crate::events::{self, GroupEvents, SnapshotChunks};
+use crate::events::{self, GroupEvents};
 use crate::groups::Group;
 use crate::groups::forwarder::{Forwarder, ProposalClient};
 use crate::groups::leader_queue::{LeaderQueue, Proposer};
@@ -23,6 +26,7 @@ use crate::membership::data_folder;
 use crate::membership::local_node::LocalNode;
 use crate::membership::reconfiguration::GroupMembers;
 use crate::peers::Peers;
+use crate::planted::Planted;
 use crate::propose::Proposals;
 use crate::raft::applier::{Applier, NewChild, SplitLink};
 use crate::raft::group::RaftGroup;
@@ -47,6 +51,8 @@ pub struct GroupStarter {
     store: Store,
     forward: ProposalClient,
     splits: SplitLink,
+    /// The children that the start of the node has found with a log and no snapshot, with the entries of their splits, until they run.
+    unwritten: BTreeMap<GroupId, u64>,
     /// The groups that this start of the node has removed.
     removed: BTreeSet<GroupId>,
     /// The last result of [`Self::count_start`]. No later group gets a lower number: a half of a group has that group's number in its state.
@@ -99,6 +105,7 @@ impl GroupStarter {
             tasks: BTreeMap::new(),
             removed: BTreeSet::new(),
             counted_start: 0,
+            unwritten: BTreeMap::new(),
             forward: ProposalClient::new(local.header(), peers.clone()),
             appends: Calls::new(peers.clone(), config.timings.append_wait()),
             splits: SplitLink { children, topology: local.watch_topology() },
@@ -110,12 +117,12 @@ impl GroupStarter {
         Ok((starter, made))
     }
 
-    /// Returns the groups to start with the node. A group that a split has made waits for its parent if the disk has nothing of it.
+    /// Returns the groups to start with the node. A group that a split has made waits for its parent if the disk has no snapshot of it.
     pub fn stored_groups(&self) -> Vec<GroupId> {
         let topology = self.local.topology();
         let is_child = |id: &GroupId| topology.children().any(|(child, _)| child == *id);
-        let own_groups =
-            presence_groups(&topology).into_iter().filter(|id| topology.holds(self.local.identity().id, *id));
+        let is_own = |id: &GroupId| topology.holds(self.local.identity().id, *id) || self.has_files(*id);
+        let own_groups = presence_groups(&topology).into_iter().filter(is_own);
         own_groups.filter(|id| !is_child(id) || self.has_snapshot(*id)).collect()
     }
 
@@ -123,14 +130,30 @@ impl GroupStarter {
     pub async fn remove_leftovers(&mut self) -> Result<(), StartError> {
         let topology = self.local.topology();
         for id in presence_groups(&topology) {
-            let mark = self.store.marks.get(&id).copied().unwrap_or_default();
-            let is_left = !topology.holds(self.local.identity().id, id)
-                && (mark.last.is_some() || self.has_snapshot(id));
-            if is_left || self.store.is_being_removed(id)? {
+            let starts_empty = Planted::ChildStartsEmpty.is_on()
+                && topology.parents.contains_key(&id)
+                && !self.has_snapshot(id);
+            if self.store.is_being_removed(id)? || starts_empty {
+                self.store.remove(id).await?;
+            }
+        }
+        self.unwritten = self.find_unwritten().await?;
+        // These children may need a group that has moved away. So all groups start, and the opener removes them in time.
+        if !self.unwritten.is_empty() {
+            return Ok(());
+        }
+        for id in presence_groups(&topology) {
+            if !topology.holds(self.local.identity().id, id) && self.has_files(id) {
                 self.store.remove(id).await?;
             }
         }
         Ok(())
+    }
+
+    /// Returns whether a group that a split has made is to be started. After a start or a move the parent may apply the split again.
+    pub fn needs_child(&self, id: GroupId) -> bool {
+        let is_held = self.local.topology().holds(self.local.identity().id, id);
+        self.groups.get(id).is_none() && (is_held || self.unwritten.contains_key(&id))
     }
 
     /// Stops a group that has moved away, and removes its files.
@@ -151,15 +174,11 @@ impl GroupStarter {
         &self.store.snapshots
     }
 
-    pub fn has_snapshot(&self, group: GroupId) -> bool {
-        snapshots::path_of(&self.store.snapshots, group).exists()
-    }
-
-    /// Starts a group from what the disk has. `parent`: the group whose consumer has just split it off.
+    /// Starts a group from what the disk has, or as the `child` of a split.
     pub async fn start(
         &mut self,
         id: GroupId,
-        parent: Option<RaftGroup>,
+        child: Option<ChildStart>,
     ) -> Result<(Group, GroupEvents), StartError> {
         debug_assert_eq!(
             self.local.identity().cluster,
@@ -169,6 +188,7 @@ impl GroupStarter {
         let NodeConfig { limits, timings, .. } = &self.config;
         let header = self.local.header();
         let clock = SharedClock::new(self.local.wall_clocks().clone());
+        let parent = child.as_ref().map(|child| child.parent.clone());
         if let Some(now) = parent.as_ref().and_then(|parent| parent.clock().synced()) {
             clock.follow_leader(now);
         }
@@ -177,9 +197,10 @@ impl GroupStarter {
         }
         let incarnation = header.incarnation.max(self.counted_start);
         let proposals = Arc::new(Proposals::new(id, header.node, incarnation, limits));
-        let (sender, events) = events::channel(limits.events);
+        let (sender, mut events) = events::channel(limits.events);
 
-        let (log, snapshots, chunks) = self.recover(id, &clock).await?;
+        let first = child.as_ref().map(|child| child.header.clone());
+        let (log, snapshots, chunks) = self.recover(id, &clock, first).await?;
         let applier = Applier::new(
             proposals.clone(),
             snapshots.clone(),
@@ -190,9 +211,21 @@ impl GroupStarter {
             limits,
         );
         let not_started = |reason| StartError::Group { group: id, reason };
-        let applier = applier.await.map_err(|error| not_started(error.to_string()))?;
+        let mut applier = applier.await.map_err(|error| not_started(error.to_string()))?;
+        let level = self.local.topology().level;
+        let first_snapshot = match child {
+            Some(child) => child.begin(&mut applier, snapshots.clone(), level).await?,
+            None => None,
+        };
+        let attached = log.attach(snapshots.clone()).await;
+        attached.map_err(|error| StartError::Storage { path: self.store.folder.clone(), error })?;
+        self.unwritten.remove(&id);
+        let replayed = events.buffer_during(applier.replay_splits(log.clone(), &self.unwritten)).await;
+        replayed.map_err(|error| not_started(error.to_string()))?;
+
+        let has_voted = log.vote().is_some();
         let leader_state = Arc::new(LeaderState::new(header.node, id, timings));
-        if log.vote().is_none() && log.purged().is_some() {
+        if !has_voted && log.purged().is_some() {
             leader_state.await_parent();
         }
         // See `raft/older_disk`. Without other members no other log exists, and an election would only delay the start.
@@ -219,9 +252,12 @@ impl GroupStarter {
         let tasks = self.tasks.entry(id).or_default();
         let raft = RaftGroup::start(network, applier, snapshots, timings, limits, tasks);
         let raft = raft.await.map_err(not_started)?;
+        if let Some(first_snapshot) = first_snapshot {
+            tasks.spawn(first_snapshot.write(raft.clone()));
+        }
         if let Some(parent) = parent {
             raft.leader_state().split_off();
-            if parent.is_leader() {
+            if parent.is_leader() && !has_voted {
                 tokio::spawn(raft.clone().elect_after_split(timings.lease));
             }
         }
@@ -239,19 +275,6 @@ impl GroupStarter {
         Ok((Group::new(proposals, raft, clock), events))
     }
 
-    /// Writes the first snapshot of a group that has not been started.
-    pub async fn write_first_snapshot(
-        &self,
-        header: SnapshotHeader,
-        chunks: SnapshotChunks,
-    ) -> Result<(), StartError> {
-        let folder = self.store.snapshots.clone();
-        blocking(move || {
-            Ok(Snapshots::open(&folder, GroupId(header.group))?.0.write(header, chunks).map(drop)?)
-        })
-        .await
-    }
-
     /// Stops the groups and the tasks, and closes the storage.
     pub async fn stop(mut self) {
         for group in self.groups.all() {
@@ -261,6 +284,26 @@ impl GroupStarter {
             tasks.shutdown().await;
         }
         self.store.close().await;
+    }
+
+    fn has_snapshot(&self, group: GroupId) -> bool {
+        snapshots::path_of(&self.store.snapshots, group).exists()
+    }
+
+    fn has_files(&self, group: GroupId) -> bool {
+        self.store.marks.get(&group).is_some_and(|mark| mark.last.is_some()) || self.has_snapshot(group)
+    }
+
+    async fn find_unwritten(&self) -> Result<BTreeMap<GroupId, u64>, StartError> {
+        let disk = self.store.disk.clone();
+        let snapshots = self.store.snapshots.clone();
+        let path = self.store.folder.clone();
+        let topology = self.local.topology();
+        blocking(move || {
+            let found = first_snapshot::find_unwritten(&*disk, &snapshots, &topology);
+            found.map_err(|error| StartError::Storage { path, error })
+        })
+        .await
     }
 
     /// Returns a number that no start of this node has had or will have. A group that returns needs one, because its log has the tickets of the
@@ -277,11 +320,13 @@ impl GroupStarter {
         .await
     }
 
-    /// Reads the group's log and snapshot from the disk. The log must not begin after the end of the snapshot.
+    /// Reads the group's log and snapshot from the disk. The log must not begin after the end of the snapshot, or else of the
+    /// expected `first` snapshot.
     async fn recover(
         &self,
         group: GroupId,
         clock: &SharedClock,
+        first: Option<SnapshotHeader>,
     ) -> Result<(GroupLog, Arc<Snapshots>, Vec<bytes::Bytes>), StartError> {
         let disk = self.store.disk.clone();
         let writer = self.store.writer.clone();
@@ -292,18 +337,18 @@ impl GroupStarter {
         let recover = move || {
             let log = GroupLog::open(group, disk, writer, clock, mark)
                 .map_err(|error| StartError::Log { path: logs.clone(), error })?;
-            let (snapshots, chunks) = Snapshots::open(&folder, group)?;
+            let (mut snapshots, chunks) = Snapshots::open(&folder, group)?;
+            if let Some(first) = first {
+                snapshots.expect_first(first);
+            }
             let purged = log.purged().map_or(0, |id| id.index);
-            let snapshot = snapshots.current().map_or(0, |snapshot| snapshot.index());
+            let snapshot = snapshots.header().and_then(|header| header.last).map_or(0, |last| last.index);
             match purged > snapshot {
                 true => Err(StartError::Apart { group, purged, snapshot, path: folder }),
                 false => Ok((log, Arc::new(snapshots), chunks)),
             }
         };
-        let (log, snapshots, chunks) = blocking(recover).await?;
-        let attached = log.attach(snapshots.clone()).await;
-        attached.map_err(|error| StartError::Storage { path: self.store.folder.clone(), error })?;
-        Ok((log, snapshots, chunks))
+        blocking(recover).await
     }
 
     /// Gives a new group its first voters. Every founder does this with the same voters, which Raft allows.

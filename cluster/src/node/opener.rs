@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use placement::{GroupId, Topology};
 use tokio::sync::mpsc;
-use tokio::time::timeout;
 use tracing::info;
 
 use crate::control::member_sync::{self, MemberSync};
 use crate::events::GroupEvents;
 use crate::groups::Group;
+use crate::groups::open_groups::first_snapshot::ChildStart;
 use crate::groups::open_groups::{GroupStarter, presence_groups};
+use crate::planted::Planted;
 use crate::raft::applier::NewChild;
+use crate::raft::group::RaftGroup;
 use crate::start_error::StartError;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
@@ -34,18 +36,30 @@ pub enum Change {
 impl Opener {
     /// Waits for a group that is to be started or removed. Can be cancelled.
     pub async fn next(&mut self) -> Change {
+        let mut alarm = self.guide.local.alarm(LOOK_EVERY);
         loop {
+            let topology = self.guide.local.topology();
             // A parent sends its child before it reports the split, so the channel is read second.
-            let due = self.due(&self.guide.local.topology());
+            let due = self.due(&topology);
             match (self.made.try_recv(), due) {
                 (Ok(made), _) => return Change::Made(Box::new(made)),
                 (_, Some(change)) => return change,
                 (_, None) => {}
             }
-            if let Ok(Some(made)) = timeout(LOOK_EVERY, self.made.recv()).await {
-                return Change::Made(Box::new(made));
+            if self.has_planned_groups(&topology) {
+                alarm.rest();
+            }
+            tokio::select! {
+                Some(made) = self.made.recv() => return Change::Made(Box::new(made)),
+                () = alarm.next() => {}
             }
         }
+    }
+
+    fn has_planned_groups(&self, topology: &Topology) -> bool {
+        let me = self.guide.local.identity().id;
+        let is_as_planned = |group| self.guide.groups.get(group).is_some() == topology.holds(me, group);
+        presence_groups(topology).into_iter().all(is_as_planned)
     }
 
     fn due(&self, topology: &Topology) -> Option<Change> {
@@ -63,7 +77,7 @@ impl Opener {
         };
         presence_groups(topology).into_iter().find_map(|group| {
             match (groups.get(group), topology.holds(me, group)) {
-                (Some(_), false) => Some(Change::Left(group)),
+                (Some(open), false) if may_leave(&open) => Some(Change::Left(group)),
                 (None, true) if topology.is_moving(group) || !awaits_parent(group) => {
                     Some(Change::Missing(group))
                 }
@@ -73,7 +87,7 @@ impl Opener {
     }
 
     pub async fn perform(&mut self, change: Change, starter: &mut GroupStarter) -> Result<(), StartError> {
-        let (id, parent) = match change {
+        let (id, child) = match change {
             Change::Left(id) => {
                 starter.remove(id).await?;
                 info!(group = %id, "Removed the copy of a group that has moved to other managers");
@@ -81,31 +95,33 @@ impl Opener {
             }
             Change::Missing(id) => (id, None),
             Change::Made(made) => {
-                let NewChild { id, parent, header, chunks } = *made;
-                let chunks = chunks.await;
+                let NewChild { id, parent, index, is_parent_pinned, header, first_state } = *made;
+                let first_state = first_state.await;
                 let parent = starter.groups.get(parent);
                 // The parent has moved away meanwhile.
                 let Some(parent) = parent else { return Ok(()) };
                 let reason = "this node was stopping".to_owned();
-                let chunks = chunks.map_err(|_| StartError::Group { group: id, reason })?;
+                let first_state = first_state.map_err(|_| StartError::Group { group: id, reason })?;
                 parent.leader_state().split_performed(id);
-                // After a start or a move the parent may apply the split again.
-                let local = &self.guide.local;
-                if starter.groups.get(id).is_some() || !local.topology().holds(local.identity().id, id) {
+                let child = ChildStart { parent, index, is_parent_pinned, header, first_state };
+                if !starter.needs_child(id) {
+                    child.discard();
                     return Ok(());
                 }
-                // The copy of the topology may be older than the snapshot.
-                if !starter.has_snapshot(id) {
-                    starter.write_first_snapshot(header, chunks).await?;
-                }
-                (id, Some(parent))
+                (id, Some(child))
             }
         };
-        let (group, events) = starter.start(id, parent).await?;
+        let (group, events) = starter.start(id, child).await?;
         starter.tasks_of(id).spawn(member_sync::sync_members(group.raft().clone(), self.guide.clone()));
         info!(group = %id, "Started a group that is new at this manager");
         // Without a receiver the node is stopping.
         let _ = self.opened.send((group, events));
         Ok(())
     }
+}
+
+/// Both groups of a split stay until the child has a snapshot: the child needs the files of the parent, and unpins them only then.
+fn may_leave(group: &RaftGroup) -> bool {
+    let is_needed = group.snapshots().is_pinned() && !Planted::PinnedParentLeaves.is_on();
+    !is_needed && !group.snapshots().lacks_first()
 }

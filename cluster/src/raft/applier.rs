@@ -4,9 +4,10 @@
 //! The consumer holds the state. Here are only the position up to which it was informed, and the members at that
 //! position. If a snapshot cannot be written, the group continues with a longer log and tries again.
 //!
-//! After a split no snapshot is written until the split has ended. So the log keeps the entry from which each member makes the new
-//! group, until a majority has that group.
+//! After a split no snapshot is written until the split has ended, and until this node has a snapshot of the new group. So the log keeps
+//! the entry from which each member makes that group.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -14,7 +15,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::storage::{RaftStateMachine, Snapshot as RaftSnapshot};
-use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder, StorageIOError};
+use openraft::{EntryPayload, OptionalSend, RaftLogReader, RaftSnapshotBuilder, StorageIOError};
 use parking_lot::Mutex;
 use placement::{GroupId, Split, Topology};
 use proto::v1::SnapshotHeader;
@@ -23,6 +24,8 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tracing::{error, info};
 
+use super::group_log::GroupLog;
+use super::log_view::next;
 use super::wire::{self, Malformed};
 use super::{
     LogId, Membership, Payload, RaftEntry, SnapshotMeta, StorageError, StoredMembership, TypeConfig,
@@ -30,8 +33,9 @@ use super::{
 use crate::clocks::{SharedClock, Stamp};
 use crate::config::NodeLimits;
 use crate::entry;
-use crate::events::{self, CommittedEntry, GroupEvent, SnapshotChunks};
+use crate::events::{self, CommittedEntry, FirstState, GroupEvent, InheritedState, SnapshotChunks};
 use crate::machine;
+use crate::planted::Planted;
 use crate::propose::Proposals;
 use crate::snapshots::format::{Snapshot, SnapshotError};
 use crate::snapshots::{SnapshotData, Snapshots};
@@ -62,12 +66,17 @@ pub struct SplitLink {
     pub topology: watch::Receiver<Arc<Topology>>,
 }
 
-/// A group that a split has made, as its first snapshot.
+/// A group that a split has made.
 pub struct NewChild {
     pub id: GroupId,
     pub parent: GroupId,
+    /// The entry of the split.
+    pub index: u64,
+    /// The result of [`Snapshots::pin`] at the parent.
+    pub is_parent_pinned: bool,
+    /// Of the first snapshot.
     pub header: SnapshotHeader,
-    pub chunks: oneshot::Receiver<SnapshotChunks>,
+    pub first_state: oneshot::Receiver<FirstState>,
 }
 
 /// The log since the last snapshot, which a start applies again.
@@ -221,16 +230,53 @@ impl Applier {
         self.progress.clone()
     }
 
+    /// Begins with the state that the parent has split off. Call it before openraft starts.
+    pub async fn inherit(&mut self, header: &SnapshotHeader, state: InheritedState) -> Result<(), Malformed> {
+        let index = self.jump_to(Position::of(header)?);
+        // If the consumer has ended already, the first entry fails.
+        let _ = self.send(GroupEvent::Inherit { index, state }).await;
+        Ok(())
+    }
+
+    /// Applies the log up to the last of its splits that has made one of these groups, which are given with their entries. Call it before
+    /// openraft starts.
+    ///
+    /// These entries are committed, because this node has applied them before. A leader might never report that: it may have purged them,
+    /// or the group may have moved away.
+    pub async fn replay_splits(
+        &mut self,
+        mut log: GroupLog,
+        children: &BTreeMap<GroupId, u64>,
+    ) -> Result<(), StorageError> {
+        for (&child, &index) in children {
+            let entry = log.limited_get_log_entries(index, index + 1).await?.pop();
+            if entry.and_then(child_of) != Some(child) || Planted::SplitNotReplayed.is_on() {
+                continue;
+            }
+            info!(group = %self.proposals.group, %child, "Repeating a split whose snapshot was not written");
+            while next(self.position.last) <= index {
+                let entries = log.limited_get_log_entries(next(self.position.last), index + 1).await?;
+                self.apply(entries).await?;
+            }
+        }
+        Ok(())
+    }
+
     async fn restore(&mut self, position: Position, chunks: Vec<Bytes>) -> Result<(), StorageError> {
+        let index = self.jump_to(position);
+        self.send(GroupEvent::Restore { index, chunks }).await
+    }
+
+    /// Returns the index of the position.
+    fn jump_to(&mut self, position: Position) -> u64 {
         let index = position.last.map_or(0, |id| id.index);
         self.clock.note_applied(position.stamp);
         self.progress.set_members(&position.members);
         self.progress.set_last_split(&position);
         self.progress.advance(index);
         self.since_snapshot = Tail::default();
-        let restore = GroupEvent::Restore { index, chunks };
         self.position = position;
-        self.send(restore).await
+        index
     }
 
     async fn forward_entry(&mut self, log_id: LogId, bytes: Bytes) -> Result<(), StorageError> {
@@ -258,12 +304,15 @@ impl Applier {
         let members = StoredMembership::new(last, self.position.members.membership().clone());
         let header =
             Position { last, members, stamp: self.position.stamp, ..Position::default() }.header(id.0);
-        let (reply, chunks) = events::capture();
+        let (reply, first_state) = events::first_state();
+        let is_parent_pinned = self.snapshots.pin(index);
         (self.position.last_child, self.position.split_index) = (id.0, index);
         self.progress.announced_child.store(id.0, Ordering::Relaxed);
         self.send(GroupEvent::Split { entry, split, reply }).await?;
+        let parent = self.proposals.group;
         // Without a receiver the node is stopping.
-        let _ = self.splits.children.send(NewChild { id, parent: self.proposals.group, header, chunks });
+        let _ =
+            self.splits.children.send(NewChild { id, parent, index, is_parent_pinned, header, first_state });
         self.progress.set_last_split(&self.position);
         Ok(())
     }
@@ -372,11 +421,13 @@ impl RaftStateMachine<TypeConfig> for Applier {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<RaftSnapshot<TypeConfig>>, StorageError> {
-        let Some(snapshot) = self.snapshots.current() else {
-            return Ok(None);
+        let snapshot = match (self.snapshots.header(), self.snapshots.current()) {
+            (_, Some(snapshot)) => as_raft(&snapshot),
+            // openraft requires a snapshot for a purged log. A leader that sends this one tries again after the refusal.
+            (Some(first), None) => with_data(&first, SnapshotData::empty()),
+            (None, None) => return Ok(None),
         };
-        let snapshot = as_raft(&snapshot).map_err(|error| StorageIOError::read_snapshot(None, &error))?;
-        Ok(Some(snapshot))
+        Ok(Some(snapshot.map_err(|error| StorageIOError::read_snapshot(None, &error))?))
     }
 }
 
@@ -420,6 +471,9 @@ impl SnapshotBuilder {
         let has_ended = |topology: &Arc<Topology>| topology.parents.contains_key(&child);
         if child.0 > 0 {
             self.topology.wait_for(has_ended).await.map_err(|_| NotBuilt::NoSnapshot)?;
+        }
+        if !Planted::PinnedParentSnapshots.is_on() {
+            self.snapshots.unpinned_upto(self.position.split_index).await;
         }
         let snapshots = self.snapshots.clone();
         let header = self.position.header(self.proposals.group.0);
@@ -466,13 +520,24 @@ impl SplitLink {
 
 /// Returns a snapshot file as openraft's type.
 pub fn as_raft(snapshot: &Snapshot) -> Result<RaftSnapshot<TypeConfig>, Malformed> {
-    let position = Position::of(&snapshot.header)?;
+    with_data(&snapshot.header, SnapshotData::of(snapshot))
+}
+
+fn with_data(header: &SnapshotHeader, data: SnapshotData) -> Result<RaftSnapshot<TypeConfig>, Malformed> {
+    let position = Position::of(header)?;
     let meta = SnapshotMeta {
         last_log_id: position.last,
         last_membership: position.members,
-        snapshot_id: snapshot.header.snapshot_id.clone(),
+        snapshot_id: header.snapshot_id.clone(),
     };
-    Ok(RaftSnapshot { meta, snapshot: Box::new(SnapshotData::of(snapshot)) })
+    Ok(RaftSnapshot { meta, snapshot: Box::new(data) })
+}
+
+/// Returns the group that an entry splits off.
+fn child_of(entry: RaftEntry) -> Option<GroupId> {
+    let EntryPayload::Normal(Payload(bytes)) = entry.payload else { return None };
+    let (_, split) = entry::decode(entry.log_id.leader_id.term, entry.log_id.index, bytes).ok()?;
+    Some(split?.child)
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -67,7 +67,7 @@ impl GroupLog {
     /// Limits purges to the snapshot on the disk. Completes a purge that the last stop of the node interrupted, or
     /// that was due after a received snapshot.
     pub async fn attach(&self, snapshots: Arc<Snapshots>) -> io::Result<()> {
-        let last = snapshots.current().and_then(|snapshot| snapshot.header.last).map(wire::read_log_id);
+        let last = snapshots.header().and_then(|header| header.last).map(wire::read_log_id);
         // Set once, at the start of the group.
         let _ = self.0.snapshots.set(snapshots);
         match last.filter(|last| last.index >= next(self.last())) {

@@ -4,7 +4,7 @@ use std::io;
 
 use openraft::EntryPayload;
 use placement::GroupId;
-use proto::v1::BackupEntry;
+use proto::v1::{BackupEntry, LogId};
 
 use super::disk::{Disk, Key};
 use super::log_view::next;
@@ -20,7 +20,21 @@ pub struct LogTail {
 
 /// Reads until an entry is missing or damaged, or does not follow the one before it. Blocks.
 pub fn read(disk: &dyn Disk, group: GroupId, snapshot: Option<&Snapshot>) -> io::Result<LogTail> {
-    let mut last = snapshot.and_then(|snapshot| snapshot.header.last).map(wire::read_log_id);
+    read_after(disk, group, snapshot.and_then(|snapshot| snapshot.header.last))
+}
+
+/// Returns the record after which the log of a group begins, unless a leader wrote that record. For the child of a split it has the index
+/// of the split. Blocks.
+pub fn birth(disk: &dyn Disk, group: GroupId) -> io::Result<Option<LogId>> {
+    let key = Key::purged(group);
+    // The start of the group reports a damaged mark.
+    let purged = disk.first(key..=key)?.and_then(|(key, value)| record::decode::<LogId>(key, value).ok());
+    Ok(purged.filter(|purged| purged.term == 0 && purged.index > 0))
+}
+
+/// Does the same as [`read`] for the entries after a record.
+pub fn read_after(disk: &dyn Disk, group: GroupId, after: Option<LogId>) -> io::Result<LogTail> {
+    let mut last = after.map(wire::read_log_id);
     let mut entries = Vec::new();
     loop {
         let key = Key::entry(group, next(last));

@@ -27,6 +27,7 @@ use super::history::History;
 use super::network::{Dialer, Network};
 use super::replica::{self, Replica};
 use crate::clocks::millis;
+use crate::groups::open_groups::first_snapshot;
 use crate::raft::crash_test::crash_disk::{CrashDisk, Fault};
 use crate::raft::disk::Disk;
 use crate::raft::log_writer::LogWriter;
@@ -75,6 +76,8 @@ struct MachineState {
     disk: Arc<CrashDisk>,
     /// The longest sync in milliseconds, and until when the disk is so slow.
     slow_disk: (u64, u64),
+    /// No first snapshot of a new group is written before this time.
+    first_snapshots_from: u64,
     /// No sync ends before this time.
     stalled_until: u64,
     /// When the process began, by its own clock and by that of the world.
@@ -123,6 +126,7 @@ impl Host {
             random: SeededRandom::new(random.below(u64::MAX)),
             disk: CrashDisk::new(Fault::None),
             slow_disk: (0, 0),
+            first_snapshots_from: 0,
             stalled_until: 0,
             began: (Instant::now(), 0),
             node: None,
@@ -268,6 +272,10 @@ impl Host {
         self.machine.0.state.lock().stalled_until = until;
     }
 
+    pub fn stall_first_snapshots(&self, until: u64) {
+        self.machine.0.state.lock().first_snapshots_from = until;
+    }
+
     pub fn has_quarantine(&self) -> bool {
         self.folder.path().join("quarantine-1").exists()
     }
@@ -352,6 +360,25 @@ impl Machine {
     pub async fn blocking<T>(self, work: impl FnOnce() -> T) -> T {
         sleep(self.sync_time()).await;
         work()
+    }
+
+    /// The first snapshot of a new group sometimes takes seconds, so that faults fall into that time.
+    pub fn in_background(self, name: &str, work: impl FnOnce() + Send + 'static) {
+        let is_first_snapshot = name == first_snapshot::THREAD;
+        tokio::spawn(async move {
+            if is_first_snapshot {
+                sleep(self.split_time()).await;
+                while self.stalls_first_snapshots() {
+                    sleep(Duration::from_millis(100)).await;
+                }
+            }
+            self.blocking(work).await;
+        });
+    }
+
+    fn stalls_first_snapshots(&self) -> bool {
+        let now = self.now();
+        now < self.0.state.lock().first_snapshots_from
     }
 
     pub fn disk(&self) -> Arc<dyn Disk> {

@@ -12,6 +12,7 @@
 //! `SIM_FROM=0 SIM_SEEDS=1000 cargo test --release -p cluster --lib every_seed -- --nocapture` plays more seeds; those from 1000 on split groups,
 //! those from 2000 on also move them between the hosts, those from 3000 on end with the promotion of a second site, and those from 4000
 //! on play only that. In those from 5000 on a host returns in another state, and then a second host fails.
+//! Those from 6000 on interrupt a split before the new group has a snapshot.
 //! `RUST_LOG=cluster=info` adds the log of the nodes to the report of a failure.
 //!
 //! tokio draws the order of `select!` and of wake-ups from the system's random numbers and from a counter of the process. So each run has
@@ -41,6 +42,13 @@ const PLANTS: &[Planted] = &[
     Planted::UnansweredFails,
     Planted::LeaseBeyondSplit,
     Planted::ElectionBeforeSplit,
+    Planted::PinnedParentSnapshots,
+    Planted::PinnedParentInstalls,
+    Planted::PinnedParentLeaves,
+    Planted::SplitNotReplayed,
+    Planted::ChildStartsEmpty,
+    Planted::BackupSkipsChild,
+    Planted::RestoreSkipsChild,
     Planted::EarlyAppendsDropped,
     Planted::StandbyGetsOldRecords,
     Planted::OwnClockDecides,

@@ -121,6 +121,9 @@ impl Replica {
                 GroupEvent::Committed(entry) => self.apply(&mut state, &entry),
                 GroupEvent::Failed { ticket } if ticket < OWN_TICKETS => self.machine.history().fail(ticket),
                 GroupEvent::Restore { index, chunks, .. } => *state = State::of(index, &chunks),
+                GroupEvent::Inherit { state: inherited, .. } => {
+                    *state = *inherited.downcast::<State>().expect("the parent has sent this type");
+                }
                 GroupEvent::Capture(reply) => reply.send(state.chunks(state.last_child)),
                 GroupEvent::Split { entry, split, reply } => {
                     self.apply(&mut state, &entry);
@@ -131,7 +134,8 @@ impl Replica {
                         &state.swapped,
                         self.machine.number(),
                     );
-                    reply.send(state.chunks(0));
+                    let child = State { last_child: 0, swapped: state.swapped.clone(), ..*state };
+                    reply.send(Box::new(child), state.chunks(0));
                 }
                 GroupEvent::Failed { .. } | GroupEvent::Lost { .. } | GroupEvent::Leadership { .. } => {}
             }

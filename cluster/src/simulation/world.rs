@@ -1,6 +1,7 @@
 //! One run: founds a cluster, makes faults while clients swap, heals all faults, and checks that the cluster serves with all its data.
 
 mod absence;
+mod first_snapshots;
 mod heartbeats;
 mod promotion;
 mod returns;
@@ -12,6 +13,7 @@ use std::time::Duration;
 
 use placement::Slot;
 
+use self::first_snapshots::Interruption;
 pub use self::returns::Return;
 use self::verdicts::Verdicts;
 use super::history::History;
@@ -64,6 +66,9 @@ impl World {
         let is_usual_return = Return::of(seed).is_some_and(|kind| kind.seeds().next() == Some(seed));
         let founders = if is_usual_return { 3 } else { founders };
         let loses_site = seed >= super::PROMOTIONS_FROM && Return::of(seed).is_none();
+        let interruption = Interruption::of(seed);
+        let founders = interruption.map_or(founders, Interruption::founders);
+        let loses_site = interruption.map_or(loses_site, |kind| kind == Interruption::Promotion);
         let first = founders + usize::from(seed % 4 == 3 || loses_site);
         let site = |host| if host < founders { String::new() } else { SECOND_SITE.to_owned() };
         let member =
@@ -82,7 +87,8 @@ impl World {
             outdated: BTreeSet::new(),
             verdicts: Verdicts::default(),
             splits_groups: seed >= super::SPLITS_FROM,
-            moves_groups: (super::MOVES_FROM..super::LAGS_FROM).contains(&seed),
+            moves_groups: (super::MOVES_FROM..super::LAGS_FROM).contains(&seed)
+                || interruption == Some(Interruption::Move),
             loses_site,
             is_promoted: false,
             is_switching: false,
@@ -93,9 +99,10 @@ impl World {
 
     /// Returns a summary, or the first violation. Prints each fault.
     pub fn run(mut self) -> Result<String, String> {
-        let result = match Return::of(self.seed) {
-            Some(kind) => self.play_return(kind),
-            None => self.play(),
+        let result = match (Return::of(self.seed), Interruption::of(self.seed)) {
+            (Some(kind), _) => self.play_return(kind),
+            (_, Some(kind)) => self.play_interruption(kind),
+            _ => self.play(),
         };
         result.map_err(|violation| format!("at {} ms {violation}", self.now))
     }
@@ -449,6 +456,7 @@ impl World {
                 log_kept: match self.seed {
                     // A host on an older disk catches up by a snapshot, or with an odd seed by the log.
                     seed if Return::of(seed).is_some() && seed.is_multiple_of(2) => 10,
+                    seed if Interruption::of(seed) == Some(Interruption::Absence) => 10,
                     // A new leader has many records to search.
                     super::LAGS_FROM.. => 1_000,
                     // As with the default, a standby without faults needs no snapshot.

@@ -6,14 +6,18 @@
 //! machine may still handle earlier entries; so the purge installs the received snapshot first if that has not
 //! happened yet.
 //!
-//! All functions block; call them from a thread that may.
+//! The child of a split may run before its first snapshot is written. Until then the files of the parent stand in for that snapshot, and
+//! are *pinned*: no snapshot from after the split replaces them (`pin`).
+//!
+//! The functions that read or write a file block; call them from a thread that may.
 
 pub mod format;
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
@@ -21,8 +25,10 @@ use parking_lot::Mutex;
 use placement::GroupId;
 use proto::v1::{LogId, SnapshotHeader};
 use tempfile::TempPath;
+use tokio::sync::watch;
 
 use crate::atomic_file::existing;
+use crate::planted::Planted;
 use format::{Snapshot, SnapshotError, create, io_error};
 
 /// The snapshots of one group.
@@ -35,8 +41,12 @@ pub struct Snapshots {
     received: Mutex<Vec<Weak<Received>>>,
     /// Why the latest attempt to write one failed.
     failure: Mutex<Option<String>>,
-    /// No further snapshot replaces the file.
-    is_closed: AtomicBool,
+    /// No further snapshot replaces the file. Locked while the file is replaced, so that readers of `current` wait for no disk.
+    is_closed: Mutex<bool>,
+    /// The header of the first snapshot, if the group has started without that file.
+    first: Option<SnapshotHeader>,
+    /// The entries of the splits whose children have no snapshot at this node yet.
+    pins: watch::Sender<BTreeSet<u64>>,
 }
 
 /// A checked and synced snapshot of another node.
@@ -64,7 +74,9 @@ impl Snapshots {
             temporaries: AtomicU64::new(0),
             received: Mutex::default(),
             failure: Mutex::default(),
-            is_closed: AtomicBool::new(false),
+            is_closed: Mutex::new(false),
+            first: None,
+            pins: watch::Sender::default(),
         };
         snapshots.remove_unfinished().map_err(io_error(folder))?;
         let path = snapshots.path();
@@ -80,10 +92,51 @@ impl Snapshots {
         self.current.lock().clone()
     }
 
+    /// Lets the log begin after a first snapshot that is still to be written.
+    pub fn expect_first(&mut self, header: SnapshotHeader) {
+        self.first = Some(header);
+    }
+
+    /// Returns the header of the current snapshot, or else of the expected first snapshot.
+    pub fn header(&self) -> Option<SnapshotHeader> {
+        self.current().map(|snapshot| snapshot.header).or_else(|| self.first.clone())
+    }
+
+    /// Returns whether the group depends on the files of its parent.
+    pub fn lacks_first(&self) -> bool {
+        self.first.is_some() && self.current.lock().is_none()
+    }
+
+    /// Keeps the files from which the split at entry `index` can be applied again. Returns false if it is too late for that, because a
+    /// snapshot of the leader has arrived.
+    pub fn pin(&self, index: u64) -> bool {
+        // `check` takes the same lock. A received snapshot is dropped only after it has become current, so `current` is read second.
+        let received = self.received.lock();
+        let is_replaced = received.iter().any(|received| received.strong_count() > 0)
+            || self.current().is_some_and(|current| current.index() >= index);
+        if !is_replaced {
+            self.pins.send_if_modified(|pins| pins.insert(index));
+        }
+        !is_replaced
+    }
+
+    pub fn unpin(&self, index: u64) {
+        self.pins.send_if_modified(|pins| pins.remove(&index));
+    }
+
+    pub fn is_pinned(&self) -> bool {
+        !self.pins.borrow().is_empty()
+    }
+
+    /// Waits until a snapshot may include the entry `index`.
+    pub async fn unpinned_upto(&self, index: u64) {
+        // The sender exists, so there is no error.
+        let _ = self.pins.subscribe().wait_for(|pins| pins.first().is_none_or(|pin| *pin > index)).await;
+    }
+
     /// Discards the snapshots that are still being written or received.
     pub fn close(&self) {
-        let _no_publication = self.current.lock();
-        self.is_closed.store(true, Ordering::Relaxed);
+        *self.is_closed.lock() = true;
     }
 
     /// Returns why the latest attempt to write a snapshot failed, if it did since `forget_failure`.
@@ -112,6 +165,7 @@ impl Snapshots {
 
     /// Creates an empty file for a snapshot of another node.
     pub fn receive(&self) -> Result<SnapshotData, SnapshotError> {
+        self.refuse_if_pinned()?;
         let temporary = self.temporary()?;
         let file = create(&temporary).map_err(io_error(&temporary))?;
         Ok(SnapshotData { file: Some(Arc::new(file)), bytes: 0, temporary: Some(temporary), checked: None })
@@ -131,6 +185,7 @@ impl Snapshots {
         let bytes = snapshot.bytes;
         let received = Arc::new(Received { snapshot, unplaced: Mutex::new(Some(temporary)) });
         let mut known = self.received.lock();
+        self.refuse_if_pinned()?;
         known.retain(|received| received.strong_count() > 0);
         known.push(Arc::downgrade(&received));
         Ok(SnapshotData { file, bytes, temporary: None, checked: Some((received, chunks)) })
@@ -154,16 +209,24 @@ impl Snapshots {
     pub fn cover(&self, last: LogId) -> io::Result<()> {
         let ends_there = |received: &Arc<Received>| received.snapshot.header.last == Some(last);
         let received = self.received.lock().iter().filter_map(Weak::upgrade).find(ends_there);
-        let current = match received {
-            Some(received) => Some(self.make_current(&received).map_err(io::Error::other)?),
-            None => self.current(),
-        };
-        match current.map_or(0, |current| current.index()) {
+        if let Some(received) = received {
+            self.make_current(&received).map_err(io::Error::other)?;
+        }
+        match self.header().and_then(|header| header.last).map_or(0, |last| last.index) {
             index if index >= last.index => Ok(()),
             index => {
                 Err(io::Error::other(format!("the snapshot ends at {index}, before record {}", last.index)))
             }
         }
+    }
+
+    /// The leader offers its snapshot again after a refusal.
+    fn refuse_if_pinned(&self) -> Result<(), SnapshotError> {
+        if self.is_pinned() && !Planted::PinnedParentInstalls.is_on() {
+            let reason = "it is kept until the new group of a split has a snapshot";
+            return Err(io_error(&self.path())(io::Error::new(io::ErrorKind::ResourceBusy, reason)));
+        }
+        Ok(())
     }
 
     /// Returns the current snapshot: this one or a newer one.
@@ -185,20 +248,22 @@ impl Snapshots {
     }
 
     fn publish(&self, temporary: TempPath, snapshot: Snapshot) -> Result<Snapshot, SnapshotError> {
-        let mut current = self.current.lock();
-        if let Some(newer) = &*current
+        let is_closed = self.is_closed.lock();
+        // Closing the replaced file takes long, so this clone outlives the lock of `current`.
+        let previous = self.current();
+        if let Some(newer) = &previous
             && newer.index() > snapshot.index()
         {
             return Ok(newer.clone());
         }
-        if self.is_closed.load(Ordering::Relaxed) {
+        if *is_closed {
             return Ok(snapshot);
         }
         let path = self.path();
         temporary.persist(&path).map_err(|failed| io_error(&path)(failed.error))?;
         // The new name must survive a power cut before it is relied on.
         File::open(&self.folder).and_then(|folder| folder.sync_all()).map_err(io_error(&self.folder))?;
-        *current = Some(snapshot.clone());
+        *self.current.lock() = Some(snapshot.clone());
         Ok(snapshot)
     }
 
@@ -251,7 +316,7 @@ impl SnapshotData {
         }
     }
 
-    /// Stands for a snapshot that could not be written.
+    /// Stands for a snapshot that is not written. A receiver refuses it.
     pub fn empty() -> SnapshotData {
         SnapshotData { file: None, bytes: 0, temporary: None, checked: None }
     }

@@ -169,6 +169,27 @@ fn an_incomplete_received_snapshot_leaves_no_file() {
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
 }
 
+#[test]
+fn a_snapshot_of_the_leader_and_a_pin_exclude_each_other() {
+    let ours = tempfile::tempdir().unwrap();
+    let theirs = tempfile::tempdir().unwrap();
+    let (sender, _) = Snapshots::open(theirs.path(), GROUP).unwrap();
+    let sent = sender.write(header(9), chunks()).unwrap();
+    let (parent, _) = Snapshots::open(ours.path(), GROUP).unwrap();
+
+    assert!(parent.pin(5));
+    assert!(parent.receive().is_err());
+    assert!(parent.check(SnapshotData::of(&sent)).is_err());
+
+    parent.unpin(5);
+    let checked = parent.check(SnapshotData::of(&sent)).unwrap();
+    assert!(!parent.pin(6), "the snapshot is about to be installed");
+
+    parent.adopt(checked).unwrap();
+    assert!(!parent.pin(6), "the snapshot is from after that split");
+    assert!(parent.pin(10));
+}
+
 fn header(index: u64) -> SnapshotHeader {
     let last = Some(LogId { term: 1, node: 1, index });
     SnapshotHeader { group: GROUP.0, last, stamp_ms: 77, ..Default::default() }

@@ -119,7 +119,9 @@ pub async fn record_events(group: Group, mut events: GroupEvents, ledger: Arc<Le
                 let state = page.state.clone();
                 reply.send(Box::new(state.into_iter().filter(|text| text != DELETED).map(Bytes::from)));
             }
-            GroupEvent::Split { .. } => unreachable!("the simulation splits groups, and these tests do not"),
+            GroupEvent::Split { .. } | GroupEvent::Inherit { .. } => {
+                unreachable!("the simulation splits groups, and these tests do not")
+            }
             GroupEvent::Leadership { leader, .. } => page.leader = leader,
         }
         drop(page);

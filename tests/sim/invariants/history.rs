@@ -139,7 +139,7 @@ impl History {
 
     /// Splits the state after an entry. Returns the history of the new group, which continues this history, and its first state.
     pub fn split(&mut self, split: &Split, index: u64) -> (History, Vec<Bytes>) {
-        let chunks: Vec<_> = self.shard.split(split, index).chunks().collect();
+        let chunks: Vec<_> = self.shard.split(split, index).snapshot().chunks().collect();
         let mut child = History {
             shard: Shard::restore(chunks.clone(), index).expect("a shard has written the state"),
             last: index,

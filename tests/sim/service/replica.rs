@@ -81,7 +81,10 @@ impl World {
         let waiting = manager.unopened.remove(&place.group).unwrap_or_default();
         if let Some(snapshot) = snapshot {
             self.seen.count(Seen::Replayed);
-            self.restore(place, &snapshot);
+            match self.take_inheritance(place, &snapshot) {
+                Some(inheritance) => self.call(place, |agent, now| agent.inherit(inheritance, now)),
+                None => self.restore(place, &snapshot),
+            }
         }
         self.handle_timeout(place);
         if self.shape.workload == Workload::Lamps {

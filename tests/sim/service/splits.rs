@@ -1,9 +1,11 @@
 //! Groups that are split during a run. The parent's log decides the entry. Each manager opens the new group some time after its agent
 //! of the parent has passed that entry, and routes by what its own agents have applied.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use placement::{Slot, Split};
+use presence_agent::Inheritance;
 
 use super::group::Group;
 use super::log::{Chunks, Entry, LEASE, Snapshot};
@@ -17,6 +19,8 @@ use crate::world::World;
 #[derive(Default)]
 pub struct Splits {
     done: Vec<Done>,
+    /// By the manager, its incarnation and the new group.
+    inheritances: BTreeMap<(usize, u64, usize), Inheritance>,
 }
 
 #[derive(Clone)]
@@ -75,7 +79,10 @@ impl World {
         self.with_router(place.node, |router, now| router.split(&split, now));
         let now = self.clocks(place);
         let replica = self.replica(place).expect("the replica has just applied the entry");
-        let chunks: Vec<_> = replica.agent.split(&split, now).chunks().collect();
+        let inheritance = replica.agent.split(&split, now);
+        let chunks: Vec<_> = inheritance.snapshot().chunks().collect();
+        let key = (place.node, self.managers[place.node].incarnation, group_number(split.child));
+        self.splits.inheritances.insert(key, inheritance);
         self.drive(place, now);
         if chunks != **first_state.chunks {
             self.violated(
@@ -83,6 +90,15 @@ impl World {
                 format!("{place:?} makes another state of group {}", split.child),
             );
         }
+    }
+
+    /// Returns the state that this start of a manager has split off for a group, unless the replica has a later snapshot.
+    pub fn take_inheritance(&mut self, place: Place, snapshot: &Snapshot) -> Option<Inheritance> {
+        let key = (place.node, self.managers[place.node].incarnation, place.group);
+        let is_first = |done: &Done| {
+            done.split.child == group_id(place.group) && done.first_state.index == snapshot.index
+        };
+        self.splits.inheritances.remove(&key).filter(|_| self.splits.done.iter().any(is_first))
     }
 
     /// Returns when the lease of an agent ends at the latest, because the agent has not performed a split of its group.

@@ -33,6 +33,12 @@ pub enum Return {
     LeaderWithoutUnsynced,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum BackupKind {
+    WithMajority,
+    WithoutMajority,
+}
+
 /// The time in which clients swap between two events.
 const SWAPS: u64 = 1_500;
 /// Long enough that the verdict must name a fault.
@@ -203,12 +209,18 @@ impl World {
         self.swap_for(SWAPS)?;
         let founder = self.follower(self.voting_hosts())?;
         let taken_at = self.now;
-        let backup = self.take_backup(founder)?;
+        let backup = self.take_backup(founder, BackupKind::WithMajority)?;
         self.swap_for(SWAPS)?;
+        self.restore_at(founder, &backup, taken_at)?;
+        Ok(founder)
+    }
+
+    /// Ends all hosts, founds a cluster from the backup, and lets the other hosts return.
+    pub(super) fn restore_at(&mut self, founder: usize, backup: &[u8], taken_at: u64) -> Result<(), String> {
         self.kill_all(u64::MAX);
         self.history.allow_loss_since(taken_at - MOMENT);
         self.hosts[founder]
-            .restore(self.now, Some(&backup))
+            .restore(self.now, Some(backup))
             .map_err(|reason| format!("the restore fails: {reason}"))?;
         self.outdated.extend(0..self.hosts.len());
         self.until_serving(vec![founder])?;
@@ -216,14 +228,15 @@ impl World {
         for host in (0..self.hosts.len()).filter(|host| *host != founder) {
             self.hosts[host].wakes_at = self.now + self.random.below(SWAPS);
         }
-        Ok(founder)
+        Ok(())
     }
 
-    fn take_backup(&mut self, host: usize) -> Result<Vec<u8>, String> {
+    pub(super) fn take_backup(&mut self, host: usize, kind: BackupKind) -> Result<Vec<u8>, String> {
         let Serving { backups, groups, .. } =
             self.hosts[host].serving(self.now).ok_or("the host does not serve")?;
         let order = BackupOrder {
-            reached: Some(groups.iter().map(|group| (group.id(), group.status().applied)).collect()),
+            reached: (kind == BackupKind::WithMajority)
+                .then(|| groups.iter().map(|group| (group.id(), group.status().applied)).collect()),
             release: String::new(),
             lacks: Vec::new(),
             open_history: Box::new(|| Ok(Vec::new())),
@@ -263,7 +276,7 @@ impl World {
         self.until_well()
     }
 
-    fn step_until(&mut self, what: &str, is_done: impl Fn(&World) -> bool) -> Result<(), String> {
+    pub(super) fn step_until(&mut self, what: &str, is_done: impl Fn(&World) -> bool) -> Result<(), String> {
         let deadline = self.now + RECOVERY;
         while !is_done(self) {
             if self.now > deadline {
@@ -274,15 +287,15 @@ impl World {
         Ok(())
     }
 
-    fn swap_for(&mut self, time: u64) -> Result<(), String> {
+    pub(super) fn swap_for(&mut self, time: u64) -> Result<(), String> {
         self.run_until(self.now + time, World::step_with_clients)
     }
 
-    fn kill_all(&mut self, restart_at: u64) {
+    pub(super) fn kill_all(&mut self, restart_at: u64) {
         self.hosts.iter_mut().for_each(|host| host.kill(restart_at));
     }
 
-    fn voting_hosts(&self) -> Vec<usize> {
+    pub(super) fn voting_hosts(&self) -> Vec<usize> {
         self.staying().filter(|host| !self.is_standby(*host)).collect()
     }
 

@@ -2,6 +2,8 @@
 //!
 //! An agent knows neither where another group is nor who listens to its own feed. The crate `router` decides both.
 
+mod quota_counts;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -12,6 +14,7 @@ use presence::compositor::Composed;
 use proto::v1;
 use sip::Message;
 
+pub use self::quota_counts::{QuotaCounts, QuotaPage};
 use crate::api::{ApiReply, ApiRequest};
 use crate::shard::{Ended, FrozenDocuments, Subscription, SubscriptionId, WatcherStatus};
 use crate::values::LinkId;
@@ -143,6 +146,8 @@ pub enum FeedUpdate {
     VouchEnded(PresentityKey),
     /// Groups with the same scope count their subscriptions together.
     QuotaScope(GroupId),
+    /// The quotas of many accounts, in a feed that begins again. Other managers get a [`Self::Quota`] for each account.
+    QuotaPage(QuotaPage),
     /// The live subscriptions of an account in the group, by the hash of the account.
     Quota {
         account: u64,

@@ -43,7 +43,7 @@ mod subscriber;
 mod subscription_log;
 mod values;
 
-pub use agent::{Agent, driver};
+pub use agent::{Agent, Inheritance, driver};
 pub use config::AgentConfig;
 pub use context::{AgentOutput, MetricEvent, TraceStep, Traced};
 pub use gate::OwnStatus;

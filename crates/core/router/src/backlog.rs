@@ -41,6 +41,8 @@ enum Key {
     MovedPhones(PresentityKey),
     VouchEnded(PresentityKey),
     QuotaScope,
+    /// Before the single accounts, which are newer.
+    QuotaPage(u16),
     Quota(u64),
     Erased,
     Complete,
@@ -86,7 +88,15 @@ impl Backlog {
             && let Some((_, update)) = self.sending.pop_first()
         {
             bytes += ITEM_BYTES + value_bytes(&update);
-            piece.push(update);
+            match update {
+                FeedUpdate::QuotaPage(page) => {
+                    let counts = page.counts().iter();
+                    piece.extend(
+                        counts.map(|&(account, subscriptions)| FeedUpdate::Quota { account, subscriptions }),
+                    );
+                }
+                update => piece.push(update),
+            }
         }
         (!piece.is_empty()).then_some(piece)
     }
@@ -107,6 +117,7 @@ impl Key {
             FeedUpdate::MovedPhones(user, _) => Key::MovedPhones(user.clone()),
             FeedUpdate::VouchEnded(user) => Key::VouchEnded(user.clone()),
             FeedUpdate::QuotaScope(_) => Key::QuotaScope,
+            FeedUpdate::QuotaPage(page) => Key::QuotaPage(page.number()),
             FeedUpdate::Quota { account, .. } => Key::Quota(*account),
             FeedUpdate::Erased(_) => Key::Erased,
             FeedUpdate::Complete { .. } => Key::Complete,
@@ -144,6 +155,7 @@ fn value_bytes(update: &FeedUpdate) -> usize {
             .flat_map(|moved| moved.old_routes.iter().chain([&moved.route]))
             .map(String::len)
             .sum(),
+        FeedUpdate::QuotaPage(page) => ITEM_BYTES * page.counts().len(),
         _ => 0,
     }
 }

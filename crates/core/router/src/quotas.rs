@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use placement::GroupId;
-use presence_agent::exchange::FeedUpdate;
+use presence_agent::exchange::{FeedUpdate, QuotaCounts};
 
 #[derive(Debug, Default)]
 pub(crate) struct Quotas(BTreeMap<GroupId, Tally>);
@@ -14,27 +14,22 @@ pub(crate) struct Quotas(BTreeMap<GroupId, Tally>);
 #[derive(Debug, Default)]
 struct Tally {
     scope: Option<GroupId>,
-    counts: Counts,
+    counts: QuotaCounts,
+    /// The new group of a split has no feed until it has started. Meanwhile it has the `counts` of its parent from before the split, less
+    /// these, which the parent has kept.
+    kept_by_parent: Option<QuotaCounts>,
     /// The counts between `Begin` and `Complete`.
-    arriving: Option<Counts>,
+    arriving: Option<QuotaCounts>,
 }
-
-/// By the hash of the account; without zeros.
-type Counts = BTreeMap<u64, u32>;
 
 impl Quotas {
     pub fn follow(&mut self, group: GroupId, update: &FeedUpdate) {
         match *update {
-            FeedUpdate::Begin => self.tally(group).arriving = Some(Counts::new()),
+            FeedUpdate::Begin => self.tally(group).arriving = Some(QuotaCounts::default()),
             FeedUpdate::QuotaScope(scope) => self.tally(group).scope = Some(scope),
+            FeedUpdate::QuotaPage(ref page) => self.tally(group).newest().set_page(page.clone()),
             FeedUpdate::Quota { account, subscriptions } => {
-                let tally = self.tally(group);
-                let counts = tally.arriving.as_mut().unwrap_or(&mut tally.counts);
-                if subscriptions == 0 {
-                    counts.remove(&account);
-                } else {
-                    counts.insert(account, subscriptions);
-                }
+                self.tally(group).newest().set(account, subscriptions)
             }
             FeedUpdate::Complete { child, .. } => self.complete(group, child),
             _ => {}
@@ -44,24 +39,33 @@ impl Quotas {
     /// Returns the subscriptions of an account in the other groups of a scope.
     pub fn elsewhere(&self, own: GroupId, scope: GroupId, account: u64) -> u32 {
         let others = self.0.iter().filter(|(group, tally)| **group != own && tally.scope == Some(scope));
-        others.filter_map(|(_, tally)| tally.counts.get(&account).copied()).fold(0, u32::saturating_add)
+        others.map(|(_, tally)| tally.get(account)).fold(0, u32::saturating_add)
     }
 
     fn complete(&mut self, group: GroupId, child: Option<GroupId>) {
         let tally = self.tally(group);
         let Some(arrived) = tally.arriving.take() else { return };
-        let mut lost = std::mem::replace(&mut tally.counts, arrived);
-        // The new group of a split has no feed until it has started. Meanwhile it counts with what its parent has lost.
-        let Some(child) = child else { return };
-        lost.retain(|account, count| {
-            *count = count.saturating_sub(tally.counts.get(account).copied().unwrap_or(0));
-            *count > 0
-        });
-        let inherited = Tally { scope: tally.scope, counts: lost, arriving: None };
+        let before = std::mem::replace(&mut tally.counts, arrived);
+        // Inherited counts include those of other groups, so a child of this group cannot derive its own from them.
+        let was_inherited = tally.kept_by_parent.take().is_some();
+        let Some(child) = child.filter(|_| !was_inherited) else { return };
+        let kept_by_parent = Some(tally.counts.clone());
+        let inherited = Tally { scope: tally.scope, counts: before, kept_by_parent, arriving: None };
         self.0.entry(child).or_insert(inherited);
     }
 
     fn tally(&mut self, group: GroupId) -> &mut Tally {
         self.0.entry(group).or_default()
+    }
+}
+
+impl Tally {
+    fn get(&self, account: u64) -> u32 {
+        let kept = self.kept_by_parent.as_ref().map_or(0, |kept| kept.get(account));
+        self.counts.get(account).saturating_sub(kept)
+    }
+
+    fn newest(&mut self) -> &mut QuotaCounts {
+        self.arriving.as_mut().unwrap_or(&mut self.counts)
     }
 }

@@ -464,8 +464,9 @@ impl Router {
     /// Passes updates to the listeners at this manager.
     fn spread(&mut self, source: GroupId, updates: &[FeedUpdate], audience: Audience) {
         updates.iter().for_each(|update| self.quotas.follow(source, update));
-        let is_for_agents =
-            |update: &&FeedUpdate| !matches!(update, FeedUpdate::Quota { .. } | FeedUpdate::QuotaScope(_));
+        let is_for_agents = |update: &&FeedUpdate| {
+            !matches!(update, FeedUpdate::Quota { .. } | FeedUpdate::QuotaPage(_) | FeedUpdate::QuotaScope(_))
+        };
         for (listener, agent) in &mut self.agents {
             if *listener != source && audience.includes(agent.backlog(source)) {
                 agent.push_updates(source, updates.iter().filter(is_for_agents), &mut self.outputs);

@@ -24,6 +24,7 @@ mod telemetry;
 mod up;
 
 use std::io::{self, Write};
+use std::num::NonZeroUsize;
 use std::process::ExitCode;
 
 use anyhow::Context;
@@ -134,16 +135,10 @@ async fn run() -> ExitCode {
     }
 }
 
-/// Returns one worker for each core. A single core, by affinity or by the CPU limit of a container, gains nothing from a pool. Tokio's own
-/// variable for the number of workers has priority.
+/// Returns one worker for each core that the affinity and the CPU limit of a container allow. Tokio's own variable has priority.
 fn pool_workers() -> usize {
-    if let Some(workers) = std::env::var("TOKIO_WORKER_THREADS").ok().and_then(|text| text.parse().ok()) {
-        return workers;
-    }
-    match std::thread::available_parallelism().map(usize::from) {
-        Ok(1) | Err(_) => 0,
-        Ok(cores) => cores,
-    }
+    let configured = std::env::var("TOKIO_WORKER_THREADS").ok().and_then(|text| text.parse().ok());
+    configured.or_else(|| std::thread::available_parallelism().ok()).map_or(1, NonZeroUsize::get)
 }
 
 /// Writes to standard output. A closed pipe is no error: `vedette manual | head`.

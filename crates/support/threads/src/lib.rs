@@ -9,7 +9,7 @@
 //! | [`movable`] | on the main thread, and in the pool while the process is busy | work that grows with the phones |
 //! | [`in_pool`], [`spawn_in_pool`] | in the pool | work that must not delay phones: pages, imports, searches |
 //!
-//! A task on the main thread must not block. Without a pool, and outside [`run`], all tasks run on the current runtime.
+//! A task on the main thread must not block. Outside [`run`] all tasks run on the current runtime.
 
 use std::future::{pending, poll_fn};
 use std::pin::Pin;
@@ -30,6 +30,8 @@ struct Runtimes {
     main_thread: ThreadId,
     main: Handle,
     pool: Handle,
+    /// A single core gains nothing from moving busy tasks.
+    has_several_cores: bool,
     load: Load,
 }
 
@@ -49,8 +51,6 @@ enum Place {
     Pool,
 }
 
-static STARTED: OnceLock<Instant> = OnceLock::new();
-/// Set only if there is a pool.
 static RUNTIMES: OnceLock<Runtimes> = OnceLock::new();
 
 const WINDOW_MICROS: u64 = 200_000;
@@ -61,14 +61,11 @@ const STAY_MICROS: u64 = 1_000_000;
 /// Blocking work of the pool may wait for a task of the main thread, which does not run during the shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Runs `main` on this thread, beside a pool with this many workers; 0 means no pool. Each thread calls `on_idle` before it sleeps. Call it
+/// Runs `main` on this thread, beside a pool with this many workers, at least 1. Each thread calls `on_idle` before it sleeps. Call it
 /// once in a process.
 pub fn run<T>(workers: usize, on_idle: fn(), main: impl Future<Output = T>) -> io::Result<T> {
-    let started = *STARTED.get_or_init(Instant::now);
+    let started = Instant::now();
     let runtime = Builder::new_current_thread().enable_all().on_thread_park(on_idle).build()?;
-    if workers == 0 {
-        return Ok(runtime.block_on(main));
-    }
     let pool = Builder::new_multi_thread()
         .worker_threads(workers)
         .thread_name("pool")
@@ -79,6 +76,7 @@ pub fn run<T>(workers: usize, on_idle: fn(), main: impl Future<Output = T>) -> i
         main_thread: thread::current().id(),
         main: runtime.handle().clone(),
         pool: pool.handle().clone(),
+        has_several_cores: workers > 1,
         load: Load { started, window: 0.into(), worked: 0.into(), busy_until: 0.into() },
     });
     let output = runtime.block_on(main);
@@ -115,7 +113,7 @@ where
     move_with_load(Box::pin(task))
 }
 
-/// Does work of up to seconds in a [`movable`] task, and delays no other task if there is a pool.
+/// Does work of up to seconds in a [`movable`] task, and delays no other task.
 pub async fn long_step<T>(work: impl FnOnce() -> T) -> T {
     let Some(runtimes) = RUNTIMES.get() else { return work() };
     runtimes.load.set_busy(runtimes.load.now());
@@ -136,15 +134,15 @@ pub fn is_in_pool() -> bool {
 /// Sleeps until the next multiple of `period` since the start of the process, so that periodic tasks share a wake-up. Outside [`run`] it sleeps
 /// for `period`.
 pub fn tick(period: Duration) -> Sleep {
-    let Some(started) = STARTED.get() else { return sleep(period) };
+    let Some(runtimes) = RUNTIMES.get() else { return sleep(period) };
     let now = Instant::now();
-    let passed = now.duration_since(*started).as_nanos() % period.as_nanos().max(1);
+    let passed = now.duration_since(runtimes.load.started).as_nanos() % period.as_nanos().max(1);
     sleep_until((now + (period - Duration::from_nanos(passed as u64))).into())
 }
 
 /// Returns the time from which [`tick`] counts; outside [`run`] the present time.
 pub fn started() -> Instant {
-    STARTED.get().copied().unwrap_or_else(Instant::now)
+    RUNTIMES.get().map_or_else(Instant::now, |runtimes| runtimes.load.started)
 }
 
 type BoxedTask<T> = Pin<Box<dyn Future<Output = T> + Send>>;
@@ -173,7 +171,9 @@ impl Runtimes {
             }
             let _main = (place == Place::Pool).then(|| self.main.enter());
             let polled = task.as_mut().poll(cx);
-            self.load.record(began, self.load.now());
+            if self.has_several_cores {
+                self.load.record(began, self.load.now());
+            }
             polled.map(Some)
         })
         .await;

@@ -202,6 +202,10 @@ impl Agent {
             Effect::DocumentChanged(key, Fact::HistoryDeleted) => {
                 self.outbox.push(AgentOutput::HistoryDeleted(key, self.shard.position()))
             }
+            Effect::PresentityChanged(key) if !self.status.booted && self.is_opening() => {
+                let watchers = self.shard.presentity(&key).into_iter().flat_map(|state| &state.watchers);
+                self.notifier.scan_first(watchers.copied());
+            }
             _ if !self.status.booted => {}
             Effect::PhoneMoved(phone) => moved_phones::publish(&mut self.outbox, *phone),
             Effect::CatalogueChanged(news) => self.share_catalogue(Some(news), now),

@@ -32,6 +32,7 @@ use bytes::Bytes;
 use placement::{PresentityKey, SlotTable};
 use sip::Message;
 
+pub use self::splits::Inheritance;
 use crate::billing::Billing;
 use crate::config::AgentConfig;
 use crate::context::{AgentOutput, Keys, Outbox, ReplicaStatus};

@@ -127,7 +127,7 @@ impl Agent {
                 | FeedUpdate::AllChanged
                 | FeedUpdate::AliasesChanged(_)
                 | FeedUpdate::Complete { .. } => {}
-                FeedUpdate::QuotaScope(_) | FeedUpdate::Quota { .. } => {
+                FeedUpdate::QuotaScope(_) | FeedUpdate::Quota { .. } | FeedUpdate::QuotaPage(_) => {
                     debug_assert!(false, "the router keeps the quotas")
                 }
             }

@@ -13,8 +13,17 @@ use crate::context::AgentOutput;
 use crate::context::pending::{AfterAdmission, AuthorisationPurpose};
 use crate::driver::Input;
 use crate::exchange::ToRouter;
-use crate::shard::{CommandRefusal, ShardSnapshot};
+use crate::features::quotas::AccountCounts;
+use crate::shard::{CommandRefusal, Shard, ShardSnapshot, SubscriptionId};
 use crate::values::Now;
+
+/// What the agent of a new group gets from the agent of its parent at the same manager.
+#[derive(Debug)]
+pub struct Inheritance {
+    shard: Shard,
+    /// The subscriptions whose watchers lacked the newest state at the split.
+    dirty: Vec<SubscriptionId>,
+}
 
 /// The requests that wait for the state, the leader and the lists of a new group.
 #[derive(Debug)]
@@ -29,20 +38,38 @@ const OPENING: Duration = Duration::from_secs(20);
 
 pub(super) const MOVED: ApiReply = ApiReply::Refused(CommandRefusal::Moved);
 
+impl Inheritance {
+    /// Returns the first snapshot of the new group.
+    pub fn snapshot(&self) -> ShardSnapshot {
+        self.shard.snapshot()
+    }
+}
+
 impl Agent {
-    /// Performs the split that follows the last entry applied. Returns the first state of the new group.
-    pub fn split(&mut self, split: &Split, now: Now) -> ShardSnapshot {
+    /// Performs the split that follows the last entry applied. Returns the first state of the new group. It takes as long as
+    /// [`Shard::split`], so call it on a thread that may block.
+    pub fn split(&mut self, split: &Split, now: Now) -> Inheritance {
         // The router derives the first quotas of the new group from those before the split and those after it.
         if !std::mem::replace(&mut self.outbox.routing.has_listeners, true) {
             self.begin_feed(ToRouter::Publish, None, now);
         }
-        let child = self.shard.split(split, self.status.applied);
+        let shard = self.shard.split(split, self.status.applied);
+        let dirty = self.notifier.dirty().filter(|id| self.shard.has_moved(id.slot())).collect();
+        self.account_counts = AccountCounts::default();
         // A job would take the missing state of a moved user for a change.
         self.jobs.restart(&mut context!(self, now));
         self.follow_moved(now);
         self.begin_feed(ToRouter::Publish, Some(split.child), now);
         self.finish_input(now);
-        child
+        Inheritance { shard, dirty }
+    }
+
+    /// Takes the first state of a new group, in place of a snapshot.
+    pub fn inherit(&mut self, inheritance: Inheritance, now: Now) {
+        let Inheritance { shard, dirty } = inheritance;
+        let index = shard.born_at();
+        self.notifier.scan_first(dirty);
+        self.replace(Ok(shard), index, now);
     }
 
     /// Takes the table of slots after a split of any group. Call it before any input that was made with this table.
@@ -144,6 +171,36 @@ impl Agent {
 mod tests {
     use super::*;
     use crate::agent::testing::{Manager, config, now};
+
+    #[test]
+    fn the_new_group_takes_a_watcher_who_waits_before_its_scan_gets_there() {
+        let mut parent = Manager::start(config(true), None);
+        for user in 0..80 {
+            assert_eq!(
+                parent.request(&format!("SUBSCRIBE sip:u{user}@lab.test"), "Expires: 60\r\n", ""),
+                200
+            );
+        }
+        let group = config(true).group;
+        let slots = Slot::all().filter(|slot| *slot != Slot::of(&people::catalogue_key())).collect();
+        let split = Split { parent: group, child: GroupId(group.0 + 1), slots };
+        let mut inheritance = parent.agent.split(&split, now());
+        // No NOTIFY was answered, so all subscriptions are dirty.
+        let [.., idle, changed, waiting] = inheritance.dirty[..] else { panic!("too few have moved") };
+        inheritance.dirty = vec![waiting];
+        let initial_slots = parent.agent.slots().clone();
+        let mut child =
+            Agent::new(crate::AgentConfig { group: split.child, initial_slots, ..config(true) }, now());
+
+        child.inherit(inheritance, now());
+        child.handle_catalogue(Default::default(), &Default::default(), now());
+        let key = child.shard.subscription(changed).unwrap().presentity();
+        child.notifier.wake_watchers(&mut context!(child, now()), &key);
+        child.notifier.continue_scan(&mut context!(child, now()));
+
+        let is_taken = |id| child.notifier.dirty().any(|dirty| dirty == id);
+        assert_eq!([idle, changed, waiting].map(is_taken), [false, true, true]);
+    }
 
     #[test]
     fn a_new_group_waits_only_for_the_lists_of_groups_with_a_majority() {

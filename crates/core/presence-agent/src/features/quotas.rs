@@ -3,13 +3,11 @@
 //! The log of a group counts its own subscriptions, and a command carries the count of the other groups. So subscriptions that begin in
 //! several groups at the same moment can exceed a quota by those in flight. Without a listener nothing is counted here.
 
-use std::collections::BTreeMap;
-
 use placement::GroupId;
 
 use crate::config::AgentConfig;
 use crate::context::Outbox;
-use crate::exchange::FeedUpdate;
+use crate::exchange::{FeedUpdate, QuotaCounts};
 use crate::shard::Shard;
 
 /// What the listeners have got.
@@ -17,20 +15,16 @@ use crate::shard::Shard;
 pub(crate) struct AccountCounts {
     /// `None` until the feed has begun.
     scope: Option<GroupId>,
-    /// By the hash of the account; without zeros.
-    counts: BTreeMap<u64, u32>,
+    counts: QuotaCounts,
 }
 
 impl AccountCounts {
-    /// Counts all subscriptions of the shard. Returns the whole topic.
+    /// Returns the whole topic. The first call counts all subscriptions of the shard.
     pub fn begin(&mut self, config: &AgentConfig, shard: &Shard) -> impl Iterator<Item = FeedUpdate> {
-        self.scope = Some(scope(config, shard));
-        self.counts.clear();
-        for account in shard.accounts() {
-            *self.counts.entry(account).or_default() += 1;
+        if self.scope.replace(scope(config, shard)).is_none() {
+            self.counts = QuotaCounts::of_sorted(shard.accounts());
         }
-        let quotas =
-            self.counts.iter().map(|(&account, &subscriptions)| FeedUpdate::Quota { account, subscriptions });
+        let quotas = self.counts.pages().map(FeedUpdate::QuotaPage);
         self.scope.map(FeedUpdate::QuotaScope).into_iter().chain(quotas)
     }
 
@@ -44,11 +38,9 @@ impl AccountCounts {
             outbox.publish(|| FeedUpdate::QuotaScope(scope));
         }
         for &(account, change) in shard.counted() {
-            let before = self.counts.remove(&account).unwrap_or(0);
+            let before = self.counts.get(account);
             let subscriptions = u32::try_from(i64::from(before) + change).unwrap_or(0);
-            if subscriptions > 0 {
-                self.counts.insert(account, subscriptions);
-            }
+            self.counts.set(account, subscriptions);
             outbox.publish(|| FeedUpdate::Quota { account, subscriptions });
         }
     }

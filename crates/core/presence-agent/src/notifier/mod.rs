@@ -56,6 +56,8 @@ pub(crate) struct Notifier {
     deliveries: Deliveries,
     /// The last subscription that a scan has checked, while it runs; see [`Notifier::scan`].
     scan: Option<Option<SubscriptionId>>,
+    /// The subscriptions that the scan takes out of turn, because their watchers may wait for a NOTIFY.
+    scanned_first: BTreeSet<SubscriptionId>,
     /// How far the changed rules of a domain have been applied.
     rules_walk: Option<Bounds<SubscriptionId>>,
     rechecks: RecheckQueue,
@@ -89,7 +91,13 @@ const OVERTAKEN: Duration = Duration::from_secs(1);
 /// Subscriptions named in one Delivered command; the rest follows in the next.
 const MAX_NAMED: usize = 512;
 /// Subscriptions checked in one step of a scan. Few in tests, so that a scan has several steps.
-const SCANNED_PER_STEP: usize = if mutants::SIMULATED { 3 } else { 5_000 };
+const SCANNED_PER_STEP: usize = if mutants::SIMULATED {
+    3
+} else if cfg!(test) {
+    20
+} else {
+    5_000
+};
 
 impl Notifier {
     pub fn new(env: &Environment) -> Notifier {
@@ -98,6 +106,7 @@ impl Notifier {
             allowance: usize::MAX,
             deliveries: Deliveries::default(),
             scan: None,
+            scanned_first: BTreeSet::new(),
             rules_walk: None,
             rechecks: RecheckQueue::default(),
             lists: Lists::new(env),
@@ -338,9 +347,25 @@ impl Notifier {
         self.continue_scan(cx);
     }
 
+    /// Lets the scan take these subscriptions before all others. A whole scan of a large group takes seconds.
+    pub fn scan_first(&mut self, ids: impl IntoIterator<Item = SubscriptionId>) {
+        self.scanned_first.extend(ids);
+    }
+
+    /// Returns the subscriptions whose watchers lack the newest state.
+    pub fn dirty(&self) -> impl Iterator<Item = SubscriptionId> {
+        self.deliveries.dirty().iter().copied()
+    }
+
     /// Takes over the next subscriptions, a limited number at a time.
     pub fn continue_scan(&mut self, cx: &mut Context<'_>) {
         let (Some(after), me) = (self.scan, cx.config.node) else { return };
+        for _ in 0..SCANNED_PER_STEP {
+            let Some(id) = self.scanned_first.pop_first() else { break };
+            if !self.deliveries.has(id) {
+                self.handle_gained(cx, id);
+            }
+        }
         let checked: Vec<_> = cx.shard.subscriptions_after(after).take(SCANNED_PER_STEP).collect();
         let last = checked.last().map(|(id, ..)| *id).filter(|_| checked.len() == SCANNED_PER_STEP);
         let owned: Vec<_> =
@@ -363,6 +388,9 @@ impl Notifier {
             self.take_over(cx, id, due);
         }
         self.scan = last.map(Some);
+        if self.scan.is_none() {
+            self.scanned_first.clear();
+        }
     }
 
     /// Handles a subscription that was moved to this manager.
@@ -397,6 +425,9 @@ impl Notifier {
 
     pub fn wake_watchers(&mut self, cx: &mut Context<'_>, key: &PresentityKey) {
         let Some(presentity) = cx.shard.presentity(key) else { return };
+        if self.scan.is_some() {
+            self.scan_first(presentity.watchers.iter().copied());
+        }
         for &id in &presentity.watchers {
             let subscription = || cx.shard.subscription(id);
             self.deliveries

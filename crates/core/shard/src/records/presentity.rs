@@ -444,16 +444,6 @@ impl Presentity {
         }
     }
 
-    /// Returns the change that removes this presentity from the indexes.
-    pub(crate) fn index_removal(&self) -> IndexChange {
-        let indexed = self.indexed.map(|at| Timestamp(at.get()));
-        IndexChange {
-            deadline: (indexed, None),
-            counts: (self.counted, RecordCounts::default()),
-            is_empty: true,
-        }
-    }
-
     /// Returns when the first record expires.
     fn next_deadline(&self) -> Option<Timestamp> {
         let publications = self.publications.iter().map(|(_, publication)| publication.expires_at);

@@ -1,6 +1,8 @@
 //! Indexes and counts of a shard, derived from its records. They are updated with each change and rebuilt from a
 //! snapshot.
 
+mod division;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use placement::{NodeId, PresentityKey, Slot};

@@ -33,8 +33,6 @@ pub struct ShardSnapshot {
     pub(super) header: v1::ShardHeader,
     pub(super) slots: Slots,
     pub(super) catalogue: people::Catalogue,
-    /// Every subscription is written with its next epoch.
-    pub(super) raises_epochs: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -57,12 +55,7 @@ pub enum BadSnapshot {
 
 impl Shard {
     pub fn snapshot(&self) -> ShardSnapshot {
-        ShardSnapshot {
-            header: self.header(),
-            slots: self.slots.clone(),
-            catalogue: self.catalogue.clone(),
-            raises_epochs: false,
-        }
+        ShardSnapshot { header: self.header(), slots: self.slots.clone(), catalogue: self.catalogue.clone() }
     }
 
     pub(super) fn header(&self) -> v1::ShardHeader {
@@ -114,7 +107,7 @@ impl Shard {
         has_header.then_some(shard).ok_or(BadSnapshot::Headless)
     }
 
-    fn restore_header(&mut self, header: v1::ShardHeader) {
+    pub(super) fn restore_header(&mut self, header: v1::ShardHeader) {
         self.stamp = Timestamp(header.stamp);
         self.calendar = header.calendar.unwrap_or_default();
         self.level = Level::new(header.level);
@@ -172,19 +165,12 @@ impl ShardSnapshot {
     /// memory as the state.
     pub fn chunks(self) -> impl Iterator<Item = Bytes> + Send {
         let level = Level::new(self.header.level);
-        let raises_epochs = self.raises_epochs;
         let header = std::iter::once_with(|| encoded(Kind::Header(self.header)));
         let documents = super::catalogue::parts(&self.catalogue).map(Kind::Catalogue);
         // Listing the parts reads all people, so it waits for the thread that encodes.
         let directory = std::iter::once(self.catalogue).flat_map(people::Catalogue::into_parts);
         let parts = directory.map(Kind::Roster).chain(documents).map(encoded);
-        header.chain(parts).chain(self.slots.into_states().flat_map(move |(slot, mut state)| {
-            if raises_epochs {
-                Arc::make_mut(&mut state)
-                    .subscriptions
-                    .values_mut()
-                    .for_each(|each| Arc::make_mut(each).epoch += 1);
-            }
+        header.chain(parts).chain(self.slots.into_states().flat_map(move |(slot, state)| {
             let mut chunks = Vec::new();
             write_slot(slot, &state, level, &mut chunks);
             chunks

@@ -4,6 +4,7 @@
 //! refuses later commands for the moved slots, so each change takes effect in one log only.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use facts::Fact;
 use placement::{GroupId, PresentityKey, Slot, Split};
@@ -18,16 +19,26 @@ use crate::records::SubscriptionId;
 impl Shard {
     /// Removes the slots of a split after log entry `index`, and returns the first state of the new group. The subscriptions get a new epoch
     /// there, because no log has the CSeqs that their owners have used.
-    pub fn split(&mut self, split: &Split, index: u64) -> ShardSnapshot {
+    ///
+    /// No record is copied unless a snapshot shares it. A million subscriptions still take some tenths of a second.
+    pub fn split(&mut self, split: &Split, index: u64) -> Shard {
         let mut header = self.header();
-        let slots = self.move_out(split.moves());
+        let mut child = self.move_out(split.moves());
         let moved = BTreeSet::from_iter(&split.slots);
         for node in &mut header.nodes {
             node.pending.retain(|id| moved.contains(&SubscriptionId(*id).slot()));
         }
         header.births.push(v1::Birth { parent: split.parent.0, index });
         (header.checksums, header.uploads, header.moved) = Default::default();
-        ShardSnapshot { header, slots, catalogue: people::Catalogue::default(), raises_epochs: true }
+        child.restore_header(header);
+        child.position = Position::last_of(index);
+        for slot in child.slots.range_mut(0..Slot::COUNT.into()) {
+            for subscription in Arc::make_mut(slot).subscriptions.values_mut() {
+                Arc::make_mut(subscription).epoch += 1;
+            }
+        }
+        debug_assert!(!mutants::SIMULATED || child.has_exact_indexes(), "a restart changes no index");
+        child
     }
 
     /// Removes the state of slots that other groups have now, unless a split has removed it already.
@@ -95,29 +106,42 @@ impl Shard {
         }
     }
 
-    /// Returns the removed slots, and in the other slots the copied documents.
-    fn move_out(&mut self, moves: impl IntoIterator<Item = (Slot, GroupId)>) -> Slots {
+    /// Returns a shard with the removed slots, and in the other slots the copied documents.
+    fn move_out(&mut self, moves: impl IntoIterator<Item = (Slot, GroupId)>) -> Shard {
         let moves: BTreeMap<_, _> = moves.into_iter().filter(|(slot, _)| !self.has_moved(*slot)).collect();
+        if moves.is_empty() {
+            return Shard::default();
+        }
         let copies = self.copied_documents();
         let mut removed = Slots::default();
         for slot in moves.keys() {
-            self.remove_from_indexes(*slot);
             self.slots.swap(&mut removed, *slot);
+        }
+        let indexes = self.indexes.split_off(&removed);
+        let mut child = Shard { slots: removed, indexes, ..Shard::default() };
+        let domains = self.indexes.domains.names().map(PresentityKey::of_domain);
+        for key in domains.chain(self.indexes.catalogued.iter().cloned()) {
+            child.index_documents(&key);
         }
         self.indexes.catalogued.retain(|key| !moves.contains_key(&Slot::of(key)));
         for (key, name, stored) in copies {
             let slot = Slot::of(&key);
-            let lacking = if moves.contains_key(&slot) { &mut self.slots } else { &mut removed };
+            let lacking = if moves.contains_key(&slot) { &mut self.slots } else { &mut child.slots };
             lacking.get_mut(slot).presentity_mut(&key).documents.restore(
                 name,
                 &stored.document,
                 stored.changed_at,
             );
             self.index_documents(&key);
+            child.index_documents(&key);
         }
         self.nodes.values_mut().for_each(|node| node.pending.retain(|id| !moves.contains_key(&id.slot())));
         self.moved.extend(moves);
-        removed
+        child
+    }
+
+    fn has_exact_indexes(&self) -> bool {
+        Shard::restore(self.snapshot().chunks(), 0).is_ok_and(|restored| restored.indexes == self.indexes)
     }
 
     fn copied_documents(&self) -> Vec<(PresentityKey, String, crate::records::StoredDocument)> {
@@ -130,21 +154,6 @@ impl Shard {
             copies.extend(copied.map(|(name, stored)| (key.clone(), name.to_owned(), stored.clone())));
         }
         copies
-    }
-
-    fn remove_from_indexes(&mut self, slot: Slot) {
-        let Some(state) = self.slots.get(slot) else { return };
-        for (id, subscription) in &state.subscriptions {
-            self.indexes.subscription_changed(*id, Some(subscription), None);
-        }
-        // No watcher has ended.
-        self.indexes.forget_changes();
-        for (key, presentity) in &state.presentities {
-            self.indexes.presentity_changed(key, &presentity.index_removal());
-        }
-        for (repeat, tombstone) in &state.tombstones {
-            self.indexes.deadlines.tombstones.replace((slot, *repeat), Some(tombstone.expires_at), None);
-        }
     }
 }
 

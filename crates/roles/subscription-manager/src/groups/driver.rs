@@ -13,13 +13,14 @@ use bytes::Bytes;
 use cluster::{CaptureReply, Group, GroupEvent, GroupEvents};
 use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
 use history::Recorder;
-use placement::{Topology, rendezvous};
+use placement::{PresentityKey, Topology, rendezvous};
+use presence::position::Position;
 use presence::time::Timestamp;
 use presence_agent::api::{AgentCounts, ApiRequest, ApiTicket, CatalogueState};
 use presence_agent::driver::{self, Shell};
 use presence_agent::exchange::{FromRouter, RoutedCall};
 use presence_agent::shard::Shard;
-use presence_agent::{Agent, Bound, LeaderView, LinkId, LogEntry, Now, Silence, Ticket};
+use presence_agent::{Agent, Bound, Inheritance, LeaderView, LinkId, LogEntry, Now, Silence, Ticket};
 use router::AgentStatus;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -249,6 +250,10 @@ impl Driver {
                 () = &mut timer => Wakeup::Timer,
             };
             woken_at = Instant::now();
+            // The new group of a split reads all its presentities when the catalogue arrives.
+            if self.agent.is_opening() && !self.agent.has_booted() {
+                threads::long_step(|| self.take_routed()).await;
+            }
             match wakeup {
                 Wakeup::Log(Some(event)) => self.take_events(event, woken_at).await,
                 Wakeup::Log(None) if self.shell.group.has_left() => return Ok(self.leave()),
@@ -422,8 +427,19 @@ impl Driver {
                 self.apply(entry, now);
                 self.shell.demux.with_router(|router, now| router.split(&split, now));
                 let child = threads::long_step(|| self.agent.split(&split, now)).await;
-                reply.send(Box::new(child.chunks()));
+                let chunks = child.snapshot().chunks();
+                reply.send(Box::new(child), Box::new(chunks));
                 self.perform();
+            }
+            GroupEvent::Inherit { index, state } => {
+                let inheritance =
+                    state.downcast::<Inheritance>().expect("the driver of the parent sends this type");
+                let inherit = || {
+                    self.agent.inherit(*inheritance, now);
+                    self.agent.deleted_histories()
+                };
+                let deleted = threads::long_step(inherit).await;
+                self.follow_new_state(index, deleted);
             }
             // The leaders of several groups are different managers.
             GroupEvent::Leadership { mine, .. } => {
@@ -450,6 +466,11 @@ impl Driver {
         let (shard, deleted) = decoded.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()));
         let before = self.agent.replace(shard, index, self.now());
         allocator::spawn_large(move || drop(before));
+        self.follow_new_state(index, deleted);
+    }
+
+    /// Brings the history and the boards to a state as of entry `index`, which has these deleted histories.
+    fn follow_new_state(&mut self, index: u64, deleted: Vec<(PresentityKey, Position)>) {
         if !self.agent.is_stopped() {
             // A presentity that came from another group has a position of that group's log.
             self.shell.group.erase(deleted.iter().map(|(_, at)| at.entry().min(index)).max().unwrap_or(0));
@@ -571,7 +592,7 @@ impl Driver {
     }
 
     fn show_counts(&mut self) {
-        self.shell.history.report(self.agent.applied());
+        self.shell.history.report_each_second(self.agent.applied());
         self.shell.history.follow_time(&self.shell.group);
         self.shell.pbxs.show_gauges();
         let programs = self.shell.boards.programs_in(self.shell.group.id(), &self.shell.routes.slots);

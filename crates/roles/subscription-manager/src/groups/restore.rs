@@ -83,7 +83,7 @@ impl GroupConverter {
 
 /// Returns the state of a group at the end of its log, and the changes that the log adds to the history.
 pub(super) fn replay(lost: LostGroup) -> anyhow::Result<(Shard, Vec<SourceChange>)> {
-    let LostGroup { id, index, chunks, entries, moved } = lost;
+    let LostGroup { id, index, chunks, entries, moved, lineage } = lost;
     let mut shard = if chunks.is_empty() { Shard::default() } else { Shard::restore(chunks, index)? };
     let mut changes = Vec::new();
     for (entry, split) in entries {
@@ -99,7 +99,15 @@ pub(super) fn replay(lost: LostGroup) -> anyhow::Result<(Shard, Vec<SourceChange
                 changes.push(change(&key, &entry, id.0));
             }
         }
-        split.iter().for_each(|split| shard.forget_slots(split.moves()));
+        match split {
+            Some(split) if lineage.contains(&split.child) => {
+                shard = shard.split(&split, entry.index);
+                // The history has the changes so far under the number of the parent.
+                changes.clear();
+            }
+            Some(split) => shard.forget_slots(split.moves()),
+            None => {}
+        }
     }
     shard.forget_slots(moved);
     Ok((shard, changes))

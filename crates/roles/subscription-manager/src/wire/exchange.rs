@@ -83,6 +83,7 @@ oneof! { FeedUpdate, v1::WireUpdate, v1::wire_update::Kind {
     Quota { account, subscriptions } = Quota(v1::WireQuota { account, subscriptions }),
     Erased(progress) = Progress(progress),
 } to_wire {
+    Self::QuotaPage(_) => return Err(WireFault::Unsendable("a page of quotas")),
     Self::Frozen(_) => return Err(WireFault::Unsendable("an offer to the catalogue")),
     Self::Catalogue(..) => return Err(WireFault::Unsendable("the catalogue")),
 }}

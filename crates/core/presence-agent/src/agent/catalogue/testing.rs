@@ -174,7 +174,9 @@ impl Shell for Surroundings {
         let ToRouter::Publish(mut updates) = message else {
             panic!("these tests need only feeds: {message:?}")
         };
-        updates.retain(|update| !matches!(update, FeedUpdate::Quota { .. } | FeedUpdate::QuotaScope(_)));
+        updates.retain(|update| {
+            !matches!(update, FeedUpdate::Quota { .. } | FeedUpdate::QuotaPage(_) | FeedUpdate::QuotaScope(_))
+        });
         let (node, source) = self.driven;
         let listener = if source == HOME { USERS } else { HOME };
         self.passed.push(((node, listener), Input::Router(FromRouter::Feed(source, updates))));

@@ -89,5 +89,10 @@ fn split_off_alice(parent: &mut Shard) -> Shard {
 
 fn split_off(parent: &mut Shard, slot: Slot) -> Shard {
     let split = Split { parent: GroupId(1), child: GroupId(2), slots: vec![slot] };
-    Shard::restore(parent.split(&split, SPLIT_AT).chunks(), SPLIT_AT).unwrap()
+    let child = parent.split(&split, SPLIT_AT);
+    for shard in [&*parent, &child] {
+        let restored = Shard::restore(shard.snapshot().chunks(), SPLIT_AT).unwrap();
+        assert_eq!((&shard.slots, &shard.indexes), (&restored.slots, &restored.indexes));
+    }
+    child
 }

@@ -213,6 +213,7 @@ impl Level3Replica {
             FeedUpdate::VouchEnded(_) => {}
             // The next heartbeat has it.
             FeedUpdate::Erased(progress) => self.progress = progress,
+            FeedUpdate::QuotaPage(_) => return Err(WireFault::Unsendable("a page of quotas")),
             FeedUpdate::Catalogue(..) | FeedUpdate::Frozen(_) => {
                 return Err(WireFault::Unsendable("the catalogue"));
             }
