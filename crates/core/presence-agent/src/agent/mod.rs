@@ -280,7 +280,7 @@ impl Agent {
         self.notifier.allowance()
     }
 
-    /// Returns whether a NOTIFY has begun to wait for the response to the previous NOTIFY of its dialog since the last call.
+    /// Returns whether a NOTIFY has begun to wait for the response to another NOTIFY since the last call.
     pub fn take_waits_for_response(&mut self) -> bool {
         self.notifier.take_waits_for_response()
     }

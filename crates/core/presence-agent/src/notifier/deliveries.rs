@@ -34,7 +34,7 @@ pub(crate) struct Deliveries {
     skipped: BTreeMap<SubscriptionId, u32>,
     /// Whether `dirty` or a delivered position changed since the last Delivered command.
     moved: bool,
-    /// Set when a NOTIFY has to wait for the response to the NOTIFY in flight.
+    /// Set when a NOTIFY has to wait for the response to another NOTIFY.
     pub waits_for_response: bool,
 }
 

@@ -48,6 +48,7 @@ impl Notifier {
             } else if !cx.now.has_lease() || !self.deliveries.is_queued() || self.allowance == 0 {
                 return;
             } else if !self.clients.has_room() {
+                self.deliveries.waits_for_response = true;
                 return cx.outbox.note_full(Bound::ClientTransactions);
             } else if let Some(id) = self.deliveries.next_in_queue() {
                 self.allowance -= 1;
