@@ -125,3 +125,48 @@ fn without_phones(chunk: Bytes) -> Bytes {
     }
     chunk.encode_to_vec().into()
 }
+
+#[cfg(test)]
+mod tests {
+    use cluster::{CommittedEntry, Stamp, Submitted};
+    use placement::{GroupId, NodeId, Slot, Split};
+    use proto::v1;
+
+    use super::*;
+
+    #[test]
+    fn a_child_without_a_snapshot_is_made_from_the_log_of_its_parent() {
+        let [stays, early, late] = ["alice@lab.test", "bob@lab.test", "carol@lab.test"];
+        let slots = [early, late].map(Slot::of_text).into();
+        let split = Split { parent: GroupId(1), child: GroupId(2), slots };
+        let lost = LostGroup {
+            id: split.child,
+            index: 0,
+            chunks: Vec::new(),
+            moved: Vec::new(),
+            lineage: vec![split.child, split.parent],
+            entries: vec![
+                (set_rules(1, stays), None),
+                (set_rules(2, early), Some(split)),
+                (set_rules(3, late), None),
+            ],
+        };
+
+        let (shard, _) = replay(lost).unwrap();
+
+        assert_eq!([stays, early, late].map(|user| shard.presentity_of(user).is_some()), [false, true, true]);
+        assert_eq!(shard.born_at(), 2);
+    }
+
+    fn set_rules(index: u64, user: &str) -> CommittedEntry {
+        let set = v1::SetDocument {
+            presentity: user.to_owned(),
+            name: facts::Fact::Rules.name().to_owned(),
+            document: "<ruleset/>".into(),
+            ..Default::default()
+        };
+        let command = v1::Command { kind: Some(v1::command::Kind::SetDocument(set)) }.encode_to_vec().into();
+        let commands = vec![Submitted { origin: NodeId(1), incarnation: 1, ticket: index, command }];
+        CommittedEntry { index, term: 1, stamp: Stamp::default(), commands }
+    }
+}
