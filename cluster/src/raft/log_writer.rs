@@ -1,6 +1,7 @@
 //! The thread that writes the logs of all groups: all waiting writes become one batch with one sync.
 //!
-//! The order is kept within a group and between groups. The watermark is updated before a write is acknowledged.
+//! Entries keep their order within a group and between groups, but the votes and purge marks of a batch reach the disk before its
+//! entries. The watermark is updated before a write is acknowledged.
 
 use std::io;
 use std::ops::ControlFlow;
