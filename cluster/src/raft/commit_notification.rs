@@ -3,7 +3,7 @@
 //! **Up to three voters: with the records.** The leader sends only records that are on its own disk. A record of its term that one
 //! more voter stores is then on a majority, and so committed (Raft paper, section 5.4.2), whether or not the answer reaches the
 //! leader. So the append names its own last record as the commit index, and no second message follows. This relies on openraft 0.9
-//! waiting for the disk before it replicates a record, and before it applies one.
+//! waiting for the disk before it replicates a record, and before it applies one (`reliance_test`).
 //!
 //! **Otherwise: in an append without records**, as soon as a majority has answered. It needs no answer if the follower has just
 //! confirmed these records. The next entry or heartbeat checks whether it is still alive and follows.

@@ -28,7 +28,7 @@ use super::network::Network;
 use super::watermark::Mark;
 use super::{LogId, Payload, Raft, SnapshotMeta, TypeConfig, Vote};
 use crate::clocks::{SharedClock, Stamp, millis};
-use crate::config::{FAR_WAIT, NodeLimits, RaftTimings};
+use crate::config::{NodeLimits, RaftTimings};
 use crate::leadership::leader_state::{LeaderReport, LeaderState};
 use crate::metrics::ElectionMetrics;
 use crate::raft::tail::{self, LogTail};
@@ -39,6 +39,9 @@ use crate::snapshots::{SnapshotData, Snapshots};
 pub(super) const APPEND_RECORDS: usize = 2_048;
 /// Time limit for sending, checking and installing a snapshot, in milliseconds.
 const SNAPSHOT_WAIT: u64 = 10 * 60 * 1000;
+/// openraft derives the time-out of appends and its tick from its heartbeat interval. Neither is needed: `GroupLink` has shorter time-outs, and
+/// the tick only deposes a leader that has removed itself, which no leader does.
+const UNUSED_INTERVAL: Duration = Duration::from_secs(60);
 /// Concurrent calls of each kind from other nodes; further ones wait before they reach openraft.
 pub(super) const CALLS_AT_ONCE: usize = 2;
 /// Committed entries that may wait for a slow consumer. Beyond this number no more records are accepted from the
@@ -110,10 +113,7 @@ impl RaftGroup {
         limits: &NodeLimits,
         tasks: &mut JoinSet<()>,
     ) -> Result<RaftGroup, String> {
-        let config = config(network.group, timings).validate().map_err(|error| error.to_string())?;
-        // openraft 0.9 uses this only as the time-out of appends, once its own heartbeats are off, but validates it against the lease.
-        // `GroupLink` applies the shorter time-out of voters.
-        let config = openraft::Config { heartbeat_interval: millis(2 * FAR_WAIT), ..config };
+        let config = config(network.group, timings)?;
         let node = network.header.node;
         let clock = network.clock.clone();
         let log = network.log.clone();
@@ -417,8 +417,8 @@ async fn purge_after_snapshots(raft: Raft, mut begun: watch::Receiver<Option<Log
     }
 }
 
-fn config(group: GroupId, timings: &RaftTimings) -> openraft::Config {
-    openraft::Config {
+pub(super) fn config(group: GroupId, timings: &RaftTimings) -> Result<openraft::Config, String> {
+    let config = openraft::Config {
         cluster_name: format!("group-{group}"),
         heartbeat_interval: millis(timings.heartbeat),
         // `elections` and `heartbeats` do this instead.
@@ -435,7 +435,10 @@ fn config(group: GroupId, timings: &RaftTimings) -> openraft::Config {
         // See `purge_after_snapshots`.
         max_in_snapshot_log_to_keep: u64::MAX,
         ..openraft::Config::default()
-    }
+    };
+    let config = config.validate().map_err(|error| error.to_string())?;
+    // `validate` refuses an interval above the lease.
+    Ok(openraft::Config { heartbeat_interval: millis(UNUSED_INTERVAL), ..config })
 }
 
 fn role(state: ServerState) -> Role {

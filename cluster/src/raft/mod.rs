@@ -53,6 +53,8 @@ pub mod crash_test;
 #[cfg(test)]
 mod group_log_test;
 #[cfg(test)]
+mod reliance_test;
+#[cfg(test)]
 mod suite_test;
 
 use bytes::Bytes;

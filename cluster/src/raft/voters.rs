@@ -83,6 +83,7 @@ impl RaftGroup {
             MemberStep::AddLearner(node) => ChangeMembers::AddNodes([(node.0, EmptyNode {})].into()),
             MemberStep::RemoveLearner(node) => ChangeMembers::RemoveNodes([node.0].into()),
             MemberStep::SetVoters(voters) => {
+                debug_assert!(voters.contains(&self.node()), "a leader never removes its own vote");
                 ChangeMembers::ReplaceAllVoters(voters.into_iter().map(|node| node.0).collect())
             }
         };

@@ -9,7 +9,7 @@
 //!    continues with its log and its vote.
 //! 3. A backup waits for the snapshot, and the restore of a data folder makes the child from the files of the parent.
 //!
-//! The entry of the split is synced before any record of the child, because all groups share one writer.
+//! The entry of the split is synced before any record of the child, because openraft 0.9 applies only entries that this node has synced.
 
 use std::collections::BTreeMap;
 use std::io;
