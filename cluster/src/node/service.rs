@@ -313,8 +313,10 @@ impl RaftService for Service {
         let bytes = offer.bytes;
         let (vote, meta) = read_offer(offer).map_err(malformed)?;
 
+        let receiver = group.clone();
+        let created = machine::blocking(move || receiver.receive()).await.map_err(internal)?;
         let (_receiving, data) =
-            group.receive().ok_or_else(|| Status::resource_exhausted("a snapshot is being received"))?;
+            created.ok_or_else(|| Status::resource_exhausted("a snapshot is being received"))?;
         let data = receive(&mut pieces, to, data.map_err(internal)?, bytes).await?;
         let checker = group.clone();
         let checked = machine::blocking(move || checker.snapshots().check(data)).await.map_err(internal)?;
