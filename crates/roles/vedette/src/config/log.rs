@@ -12,6 +12,9 @@ use super::Settings;
 /// Overrides `log.level`.
 const VARIABLE: &str = "VEDETTE_LOG";
 
+/// The target of the lines that follow one subscription. It is no crate.
+const SUBSCRIPTIONS: &str = "subscriptions";
+
 /// The crates of Vedette that write to the log.
 pub const OWN_MODULES: &[&str] = &[
     "auth_adapter",
@@ -152,7 +155,7 @@ impl Log {
         }
         for directive in self.directives().into_iter().filter(|directive| directive.contains('=')) {
             let module = directive.split([':', '=']).next().unwrap_or_default();
-            if !OWN_MODULES.iter().any(|own| own.starts_with(module))
+            if module != SUBSCRIPTIONS && !OWN_MODULES.iter().any(|own| own.starts_with(module))
                 && let Some(similar) = settings::closest(module, OWN_MODULES)
             {
                 return Some(format!("{module:?} is no module of Vedette: write {similar}"));
@@ -202,7 +205,7 @@ mod tests {
 
     #[test]
     fn a_valid_level_replaces_the_default() {
-        for level in ["info", "DEBUG", "off", "info, dispatcher=debug"] {
+        for level in ["info", "DEBUG", "off", "info, dispatcher=debug", "info,subscriptions=debug"] {
             assert_eq!(log(level).mistake(), None);
             assert!(!has_directive(level, "warn"), "{level}");
         }
