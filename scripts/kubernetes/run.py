@@ -290,11 +290,13 @@ class Trial:
 
         settings = json.loads(kubectl("get", "configmap", "vedette-config", "-o", "json"))["data"]["vedette.yaml"]
         for text, refused in [(settings + "limitz: 1\n", 1), (settings, 0)]:
-            kubectl("patch", "configmap", "vedette-config", "--field-manager=helm", "-p", json.dumps({"data": {"vedette.yaml": text}}))
+            kubectl("patch", "configmap", "vedette-config", "-p", json.dumps({"data": {"vedette.yaml": text}}))
             # The kubelet updates the files of a changed pod at once, and those of other pods within 90 s.
             kubectl("annotate", "--overwrite", "pods", "-l", ROLES, f"vedette/trial={refused}")
             until(lambda: set(samples("vedette_settings_refused")) == {refused}, f"vedette_settings_refused {refused} in each pod")
-        self.upgrade(config__log__level="info")
+        # Helm 4 refuses to change a field that another program has written.
+        force = [] if helm("version", "--short").startswith("v3") else ["--force-conflicts"]
+        helm("upgrade", RELEASE, CHART, "--reuse-values", *force, config__log__level="info")
         restarted = len(before - containers())
         self.report.line("reload", not restarted, f"in force after {took:.0f} s; {restarted} containers restarted")
         self.noticed("reload")

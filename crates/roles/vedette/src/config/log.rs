@@ -155,7 +155,8 @@ impl Log {
         }
         for directive in self.directives().into_iter().filter(|directive| directive.contains('=')) {
             let module = directive.split([':', '=']).next().unwrap_or_default();
-            if module != SUBSCRIPTIONS && !OWN_MODULES.iter().any(|own| own.starts_with(module))
+            if module != SUBSCRIPTIONS
+                && !OWN_MODULES.iter().any(|own| own.starts_with(module))
                 && let Some(similar) = settings::closest(module, OWN_MODULES)
             {
                 return Some(format!("{module:?} is no module of Vedette: write {similar}"));
