@@ -5,6 +5,7 @@ pub enum Planted {
     /// A record counts as committed on two of five voters.
     CommitsWithoutMajority,
     /// A leader sends a record before it has synced it, and counts its own copy for the majority.
+    #[cfg(test)]
     SentBeforeSync,
     /// A leader's own lease needs no answer of a follower.
     LeaseWithoutMajority,

@@ -109,11 +109,12 @@ class StoredData:
         with Phone(dispatchers) as phone:
             if (status := phone.ask(dialog, "MESSAGE", dialog.target, "Content-Type: text/plain", self.text)) != 202:
                 raise OSError(f"a MESSAGE for a user who is offline was answered {status}, not 202")
-        # The record is written after the answer.
+        # Each manager writes its history after the answer, so a later read at another manager may have fewer changes.
         deadline = time.monotonic() + 30
-        while len(self.read()["history"]) < 100 and time.monotonic() < deadline:
-            time.sleep(0.5)
         self.before = self.read()
+        while len(self.before["history"]) < 100 and time.monotonic() < deadline:
+            time.sleep(0.5)
+            self.before = self.read()
         if len(self.before["history"]) != 100:
             raise OSError(f"the history has {len(self.before['history'])} of 100 changes")
 

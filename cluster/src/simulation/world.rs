@@ -65,7 +65,9 @@ impl World {
         // Every test run plays the first seed of each return, and five founders take twice as long.
         let is_usual_return = Return::of(seed).is_some_and(|kind| kind.seeds().next() == Some(seed));
         let founders = if is_usual_return { 3 } else { founders };
-        let loses_site = seed >= super::PROMOTIONS_FROM && Return::of(seed).is_none();
+        let loses_site = seed >= super::PROMOTIONS_FROM
+            && Return::of(seed).is_none()
+            && !super::HEARTBEATS.contains(&seed);
         let interruption = Interruption::of(seed);
         let founders = interruption.map_or(founders, Interruption::founders);
         let loses_site = interruption.map_or(loses_site, |kind| kind == Interruption::Promotion);

@@ -184,6 +184,7 @@ fn one_node() -> (Cluster, Client, Envelope) {
 type Client = RaftClient<InterceptedService<Channel, Proof>>;
 
 /// Adds the proof of the cluster's secret to each call.
+#[derive(Clone)]
 struct Proof(Option<BinaryMetadataValue>);
 
 impl Interceptor for Proof {
