@@ -49,14 +49,15 @@ fn removals_that_are_asked_for_together_are_all_granted() {
     let members = cluster.node(leader).members();
 
     let mut results: Vec<Result<(), NotChanged>> = Vec::new();
-    // A busy machine makes members silent and commits late. A removal that another one has overtaken is no reason to ask again.
+    // All members run. Asking each of them for each removal would overload a busy machine, and make them look silent.
+    let silent = std::collections::BTreeSet::new();
+    // A busy machine commits late. A removal that another one has overtaken is no reason to ask again.
     until("answers in time", || {
-        let removals =
-            (1..=4).map(|n| members.change(&cluster.nodes[(leader + n) % 7].name, MemberAction::Remove));
+        let removals = (1..=4).map(|n| {
+            members.change_without(&cluster.nodes[(leader + n) % 7].name, MemberAction::Remove, &silent)
+        });
         results = cluster.runtime(leader).block_on(futures_util::future::join_all(removals));
-        !results
-            .iter()
-            .any(|result| matches!(result, Err(NotChanged::NotCommitted | NotChanged::NoMajority { .. })))
+        !results.iter().any(|result| matches!(result, Err(NotChanged::NotCommitted)))
     });
 
     assert_eq!(results, vec![Ok(()); 4]);
