@@ -328,9 +328,11 @@ impl Applier {
     fn is_snapshot_due(&self) -> bool {
         let tail = self.since_snapshot;
         let is_long = tail.entries >= self.snapshot_every || tail.bytes > self.snapshot_bytes;
-        // A failed one is repeated.
+        // A failed snapshot is repeated. The size of the state is unknown while the first snapshot is being written.
         self.snapshots.failure().is_some()
-            || is_long && tail.is_worth(self.snapshots.current().map_or(0, |snapshot| snapshot.bytes))
+            || is_long
+                && !self.snapshots.lacks_first()
+                && tail.is_worth(self.snapshots.current().map_or(0, |snapshot| snapshot.bytes))
     }
 
     async fn send(&self, event: GroupEvent) -> Result<(), StorageError> {

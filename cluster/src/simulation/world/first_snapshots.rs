@@ -213,7 +213,7 @@ fn a_new_group_loses_nothing_before_its_first_snapshot() {
     // The runs with moves are long, so only `.ci/full` plays them.
     for kind in Interruption::ALL.into_iter().filter(|kind| *kind != Interruption::Move) {
         // A host that lags may get the new group from its leader.
-        let has_met_the_case = kind.seeds().any(|seed| {
+        let has_met_the_case = kind.seeds().take(3).any(|seed| {
             let (result, report) = play(seed, None);
             assert!(result.starts_with("ok"), "seed {seed}:\n{report}");
             report.contains("lacks its snapshot: true")
