@@ -17,8 +17,9 @@ use crate::leadership::raft_role::LeaderId;
 
 /// The longest time between two appends to a current follower.
 const APPEND_EVERY: Duration = Duration::from_secs(2);
-/// How long heartbeats continue while a due append is not answered.
-const MAX_STALL: Duration = Duration::from_secs(2);
+/// How long heartbeats continue while a due append is not answered. With the last lease this bridges a stall of 1 s, and with the
+/// election it stays within the 2 s of a takeover.
+const MAX_STALL: Duration = Duration::from_millis(900);
 
 /// Report the answers, and call `tick` once in each heartbeat interval.
 #[derive(Debug)]

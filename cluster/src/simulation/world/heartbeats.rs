@@ -4,7 +4,9 @@ use super::World;
 use crate::Group;
 
 /// A stall of a disk that changes no leader.
-const STALL: u64 = 2_000;
+const STALL: u64 = 1_000;
+/// The time from the first blocked write to the next leader.
+const REPLACED_WITHIN: u64 = 2_000;
 /// Longer than an election and a lease.
 const TAKEOVER: u64 = 1_400;
 const TWO_HEARTBEATS: u64 = 200;
@@ -45,8 +47,9 @@ impl World {
     }
 
     fn stop_leaders_disk(&mut self, leader: usize, term: u64) -> Result<(), String> {
-        let end = self.now + STALL + 2 * TAKEOVER;
+        let end = self.now + REPLACED_WITHIN;
         self.hosts[leader].stall_disk(end);
+        self.swap_at(leader);
         self.run_until(end, World::step_with_clients)?;
         if self.newest_leader()?.1 == term {
             return Err("a leader without a disk is not replaced".to_owned());
