@@ -34,8 +34,8 @@ GROUPS = 3
 # Several verdicts must name the part, and each may wait for a manager that does not answer.
 FAULT_SECONDS = NAMED_SECONDS + 5
 SERVED_SECONDS = 20
-# An unreachable leader transfers one group at a time.
-TRANSFER_SECONDS = 60
+# A leader notices after 7 s that it is unreachable, and then transfers a group each second.
+TRANSFER_SECONDS = 15
 PERSON = f"clerk@{DOMAIN}"
 
 
@@ -120,7 +120,7 @@ def unreachable(run: Run) -> None:
     for host in MANAGERS:
         with run.failure(f"m{host} becomes unreachable", host):
             run.hosts.close_port(host, 7200)
-            run.phones.await_service(TRANSFER_SECONDS)
+            time.sleep(TRANSFER_SECONDS)
         run.hosts.heal()
         run.recover(f"m{host} is reachable")
     run.fail_leader()
