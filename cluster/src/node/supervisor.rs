@@ -200,7 +200,7 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers, members: Members)
                     true => warn!(
                         ?sync,
                         "The managers have no leader, although all answer: nothing can be changed or read here. With syncs of \
-                         more than 0.2 s their disks are too slow"
+                         more than 0.2 s their disks are too slow; otherwise check that the others reach `manager.grpc` of this manager"
                     ),
                     false => warn!(
                         silent = silent.join(", "),

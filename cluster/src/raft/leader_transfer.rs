@@ -100,7 +100,8 @@ impl RaftGroup {
         let mut live = self.live_voters();
         let is_well = leads && live.iter().all(|voter| members.has_caught_up(*voter));
         // An unreachable leader keeps its lease, but receives no proposals. Below this level an idle member may send no requests.
-        if self.0.network.peers.local.is_reachable() || topology.level < TWO_CLOCKS_LEVEL {
+        let is_unreachable = !self.0.network.peers.local.is_reachable() && topology.level >= TWO_CLOCKS_LEVEL;
+        if !is_unreachable {
             live.insert(self.0.network.header.node);
         }
         live.retain(|node| self.may_lead(*node));
@@ -111,7 +112,12 @@ impl RaftGroup {
         {
             live = BTreeSet::from([planned]);
         }
-        is_well.then(|| GroupHealth { term: self.status().term, voters: voters.clone(), live })
+        is_well.then(|| GroupHealth {
+            term: self.status().term,
+            voters: voters.clone(),
+            live,
+            is_unreachable,
+        })
     }
 
     async fn find_successor(&self, wanted: Option<NodeId>) -> bool {
