@@ -9,6 +9,7 @@ use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::managers::{ManagerId, Pong};
 use proxy::upstream::servers::{Server, ServerList, Service};
 use proxy::{Network, Path, Proxy, ProxyEvent, ProxySettings, ProxyTimings, ServerAddress, Unsent};
+use sip::control::Offer;
 use sip::{
     FlowToken, Instant, Message, MessageLimits, Method, OwnRequests, ResponseWriter, Secret, Signed,
     Transport,
@@ -99,6 +100,21 @@ fn a_notify_for_a_user_of_a_peer_goes_to_its_server_after_the_connection_has_end
     }
     assert!(!reaches_peer(&mut proxy, "101@globex.test", at(1)), "no server accepts a connection");
     assert!(reaches_peer(&mut proxy, "101@globex.test", at(10)));
+}
+
+#[test]
+fn a_subscription_to_or_from_a_user_of_a_peer_is_not_offered_to_the_upstream() {
+    let offer = |subscribe: &str, from: Flow| {
+        let (mut proxy, mut sent, _) = proxy_with_server();
+        proxy.set_peer(7, Some(0));
+        proxy.handle_phone_message(&parse(subscribe), &from, at(0), &mut sent);
+        Offer::of(&parse(&sent.to_managers[0]))
+    };
+    let peer = Flow { transport: Transport::Tcp, connection: 7, ..phone() };
+
+    assert_eq!(offer(SUBSCRIBE, phone()), Some(Offer::Upstream));
+    assert_eq!(offer(&SUBSCRIBE.replace("bob@lab.test", "zoe@globex.test"), phone()), None);
+    assert_eq!(offer(&SUBSCRIBE.replace("alice@lab.test", "zoe@globex.test"), peer), None);
 }
 
 #[test]
@@ -406,6 +422,7 @@ fn proxy_with(has_upstream: bool) -> Proxy {
     let second = Duration::from_secs(1);
     let settings = ProxySettings {
         has_upstream,
+        peer_domains: vec![vec!["globex.test".into()]],
         upstream_path: Path::Never,
         limits: proxy::ProxyLimits {
             window: 10,

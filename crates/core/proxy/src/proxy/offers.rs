@@ -22,11 +22,16 @@ impl Proxy {
         let has_upstream = || self.upstreams.of_request(request, &self.local).is_some();
         let is_feature =
             || Uri::parse(request.request_uri()).is_ok_and(|target| self.policy.is_feature(request, &target));
+        // A PBX that ignores the domain would answer for its own extension with that number.
+        let is_with_peer = || {
+            self.peer_connections.contains_key(&from.connection)
+                || Uri::parse(request.request_uri()).is_ok_and(|target| self.policy.is_of_peer(&target))
+        };
         match request.method() {
             // `vedette ctl probe` needs the answer of the managers.
             Method::Subscribe if self.upstreams.has_vouching() && request.extension(CALLS).is_some() => None,
             Method::Subscribe if has_upstream() && is_first() && !self.upstreams.is_server(from.remote) => {
-                Some(Offer::Upstream)
+                (!is_with_peer()).then_some(Offer::Upstream)
             }
             Method::Invite if !has_upstream() && is_first() && !is_feature() => {
                 match self.settings.direct_calls {

@@ -71,6 +71,11 @@ impl RoutingPolicy {
         }
     }
 
+    /// Returns whether the target is a user of another presence service.
+    pub fn is_of_peer(&self, target: &Uri) -> bool {
+        self.peer_domains.iter().any(|domain| domain.eq_ignore_ascii_case(target.host))
+    }
+
     /// Decides for a request outside a dialog.
     fn is_for_managers(&self, request: &Message, local: &LocalAddresses) -> bool {
         let Ok(target) = Uri::parse(request.request_uri()) else {
@@ -81,8 +86,9 @@ impl RoutingPolicy {
             return !self.registers && is_local(&target, local);
         }
         if !is_local(&target, local) {
-            let is_of_peer = self.peer_domains.iter().any(|domain| domain.eq_ignore_ascii_case(target.host));
-            return is_of_peer && request.method() == Method::Subscribe && self.is_served(request);
+            return self.is_of_peer(&target)
+                && request.method() == Method::Subscribe
+                && self.is_served(request);
         }
         match request.method() {
             Method::Subscribe | Method::Publish => self.is_served(request),
