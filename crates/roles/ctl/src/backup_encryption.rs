@@ -2,7 +2,7 @@
 //!
 //! No error repeats a key, because a private key may stand where a public key is expected.
 
-use std::io::{self, BufReader, Cursor, ErrorKind, Read, Write};
+use std::io::{self, BufReader, BufWriter, Cursor, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
@@ -24,7 +24,7 @@ pub(crate) struct Recipients(Vec<Recipient>);
 
 pub(crate) enum BackupWriter<W: Write> {
     Plain(W),
-    Encrypted(StreamWriter<W>),
+    Encrypted(StreamWriter<BufWriter<W>>),
 }
 
 /// Gives the errors of decryption a remedy.
@@ -58,7 +58,8 @@ impl Recipients {
         let recipients = self.0.iter().map(|recipient| recipient as &dyn age::Recipient);
         let encryptor =
             Encryptor::with_recipients(recipients).map_err(|error| io::Error::other(format!("{error:?}")))?;
-        encryptor.wrap_output(output).map(BackupWriter::Encrypted)
+        // The header only fills the buffer, because `age` turns an error in writing it into its debug form.
+        encryptor.wrap_output(BufWriter::new(output)).map(BackupWriter::Encrypted)
     }
 }
 
@@ -93,7 +94,9 @@ pub fn decrypt(mut backup: impl Read + 'static, identity_files: &[PathBuf]) -> R
     let backup = Cursor::new(first).chain(backup);
     if !is_encrypted {
         if !identity_files.is_empty() {
-            eprintln!("vedette: the backup is NOT encrypted, so --identity is not used");
+            eprintln!(
+                "vedette: the input does not begin like an encrypted backup, so --identity is not used"
+            );
         }
         return Ok(Box::new(backup));
     }

@@ -303,7 +303,9 @@ impl Dispatcher {
             }
             for domain in &domains {
                 if !served.iter().any(|served| served.eq_ignore_ascii_case(domain)) {
-                    bail!("`dispatcher.upstreams`: the domain {domain:?} is not served: add it to `domains`");
+                    bail!(
+                        "`dispatcher.upstreams`: the domain {domain:?} is not served: add it to `domains`, which takes effect at a restart and not at a reload"
+                    );
                 }
                 if upstreams.iter().any(|(earlier, _)| earlier.contains(domain)) {
                     bail!(

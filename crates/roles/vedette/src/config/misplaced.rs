@@ -6,11 +6,26 @@ use super::table::{self, Preset, Setting, SettingKind};
 
 /// Returns the problem, with a better remedy if it is about a key that the table has elsewhere.
 pub fn explain(problem: &Problem) -> Problem {
+    if let Some(reason) = unknown_suffix(problem) {
+        return problem.with_reason(reason);
+    }
     let Some((found, known)) = problem.unknown_key() else { return with_example(problem) };
     match remedy(problem, found, known) {
         Some(remedy) => problem.with_reason(format!("unknown field `{found}`: {remedy}")),
         None => problem.clone(),
     }
+}
+
+/// Explains a variable such as `VEDETTE_SECRET__FILE`, whose two underscores make a table of the setting `secret`.
+fn unknown_suffix(problem: &Problem) -> Option<String> {
+    let Some(ValueOrigin::Named(source)) = &problem.origin else { return None };
+    let written = letters(source.strip_prefix("VEDETTE_")?);
+    let meant = table::all().find(|setting| letters(setting.key) == written)?;
+    if meant.key == problem.key() || !problem.to_string().starts_with("a table stands") {
+        return None;
+    }
+    let place = Place { key: meant.key.to_owned(), header: None };
+    Some(format!("two underscores stand for a dot: write {}", place.spelling(problem.origin.as_ref())))
 }
 
 /// Replaces advice that follows from the type alone, and does not suit the setting, by the value in its row.
@@ -24,6 +39,8 @@ fn with_example(problem: &Problem) -> Problem {
         format!("the value is no whole percentage: write a number from 0 to 100, such as {example}")
     } else if key.ends_with("_days") && text.contains("write for example") {
         format!("{cause}: write days or weeks, such as {example}d")
+    } else if key.starts_with("http.rate.") && text.contains("missing field") {
+        format!("{text}: set both fields; the default is {example}")
     } else if text.ends_with("{key = value}") || text.ends_with("socket address is needed") {
         format!("{cause}: write for example {example}")
     } else {
@@ -167,6 +184,13 @@ mod tests {
 
             assert!(refusal.contains(remedy), "{refusal}");
         }
+    }
+
+    #[test]
+    fn a_variable_with_an_underscore_too_many_gets_its_name() {
+        let refusal = refusal(Value::nested(&["secret", "file"], "a", "VEDETTE_SECRET__FILE"));
+
+        assert!(refusal.ends_with("write VEDETTE_SECRET_FILE"), "{refusal}");
     }
 
     fn refusal(given: Value) -> String {

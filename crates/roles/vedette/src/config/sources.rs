@@ -3,7 +3,9 @@
 use std::path::Path;
 
 use anyhow::{Context, anyhow};
-use settings::Value;
+use settings::{Value, ValueOrigin, ValueSyntax};
+
+use super::table::{self, SettingKind};
 
 const PREFIX: &str = "VEDETTE_";
 /// Variables of `ctl`, of the logs and with the path of the file.
@@ -11,7 +13,7 @@ const NO_SETTINGS: [&str; 4] = ["api", "token", "log", "config"];
 
 /// Returns all settings, each with its source for error messages.
 pub fn all(path: Option<&Path>, flags: &[String], warnings: &mut Vec<String>) -> anyhow::Result<Value> {
-    let mut given = path.map(|path| file(path, warnings)).transpose()?.unwrap_or_default();
+    let (mut given, text) = path.map(|path| file(path, warnings)).transpose()?.unwrap_or_default();
     let all = std::env::vars_os();
     let all =
         all.map(|(name, text)| (name.to_string_lossy().into_owned(), text.to_string_lossy().into_owned()));
@@ -19,17 +21,60 @@ pub fn all(path: Option<&Path>, flags: &[String], warnings: &mut Vec<String>) ->
     for pair in flags {
         given.merge(flag(pair)?);
     }
+    if let Some(path) = path {
+        for (line, key) in without_value(&given, "", &text) {
+            warnings.push(format!(
+                "{}:{line}: `{key}` has no value and counts as not set: put a value that begins with # or & in quotes, or remove the key",
+                path.display()
+            ));
+        }
+    }
     Ok(given)
 }
 
-fn file(path: &Path, warnings: &mut Vec<String>) -> anyhow::Result<Value> {
+/// Returns the line and the key of each single value that is missing in the YAML `text`. An empty section or list, and a written `null`, may
+/// well be meant.
+fn without_value(value: &Value, key: &str, text: &str) -> Vec<(usize, String)> {
+    let mut found = Vec::new();
+    match (&value.kind, &value.origin) {
+        (ValueSyntax::Table(entries), _) => {
+            for (name, inner) in entries {
+                found.extend(without_value(inner, format!("{key}.{name}").trim_start_matches('.'), text));
+            }
+        }
+        (ValueSyntax::List(items), _) => {
+            found.extend(items.iter().flat_map(|item| without_value(item, key, text)))
+        }
+        (ValueSyntax::Null, ValueOrigin::Line(line)) if is_single_value(key) => {
+            let written = text.lines().nth(line.saturating_sub(1)).unwrap_or_default().to_ascii_lowercase();
+            if ![": null", ":null", ": ~"].iter().any(|null| written.contains(*null)) {
+                found.push((*line, key.to_owned()));
+            }
+        }
+        _ => {}
+    }
+    found
+}
+
+/// Returns whether a key is a setting with one value, or a field of a setting.
+fn is_single_value(key: &str) -> bool {
+    table::all().any(|setting| match key.strip_prefix(setting.key) {
+        Some("") => !matches!(setting.kind, SettingKind::List(_) | SettingKind::Table(_)),
+        Some(field) => field.starts_with('.'),
+        None => false,
+    })
+}
+
+/// Returns the settings of a file, and its text.
+fn file(path: &Path, warnings: &mut Vec<String>) -> anyhow::Result<(Value, String)> {
     let name = path.display().to_string();
     let bytes = std::fs::read(path).with_context(|| format!("cannot read {name}"))?;
     let decoded = settings::decode(&bytes).map_err(|problem| anyhow!(problem.in_file(&name)))?;
     if decoded.assumed {
         warnings.push(format!("{name} is not in UTF-8 and is read as Windows-1252: save it as UTF-8"));
     }
-    settings::parse(&name, &decoded.text).map_err(|problem| anyhow!(problem.in_file(&name)))
+    let given = settings::parse(&name, &decoded.text).map_err(|problem| anyhow!(problem.in_file(&name)))?;
+    Ok((given, decoded.text.into_owned()))
 }
 
 /// Returns the settings in the environment, sorted by name. `VEDETTE_MANAGER__NAME` is `manager.name`.
@@ -118,6 +163,16 @@ mod tests {
         ];
 
         assert_eq!(names(&variables), ["domains", "manager", "port"]);
+    }
+
+    #[test]
+    fn a_value_that_yaml_drops_is_found_and_an_empty_section_is_not() {
+        let text = "auth:\n  accounts:\nhttp:\n  token: &a1\nmanager:\n  voicemail_code: #97\n  name: null\n  pbxs:\nlog:\n";
+
+        let found = without_value(&settings::parse("a.yaml", text).unwrap(), "", text);
+
+        let expected = [(2, "auth.accounts"), (4, "http.token"), (6, "manager.voicemail_code")];
+        assert_eq!(found, expected.map(|(line, key)| (line, key.to_owned())));
     }
 
     #[test]
