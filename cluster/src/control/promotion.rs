@@ -48,6 +48,11 @@ impl Members {
         !self.local.topology().standby.is_empty() && self.local.is_replaced()
     }
 
+    /// Returns the managers of the other site that serve a second cluster, because both sites were promoted.
+    pub fn rivals(&self) -> Vec<String> {
+        self.local.rivals()
+    }
+
     /// Agrees that `founder`, this node or another standby, founds the next cluster.
     pub async fn agree_to_promotion(&self, founder: NodeId) -> Result<(), NotPromoted> {
         let me = self.local.identity().id;

@@ -62,6 +62,8 @@ struct Shared {
     leaving: AtomicBool,
     /// A successor of this node's cluster has answered.
     replaced: AtomicBool,
+    /// See `succession::rivals`.
+    rivals: Mutex<Vec<String>>,
     /// When the last request of another node arrived.
     reached_at: Mutex<Option<Instant>>,
     /// See [`NodeInfo::agreed_founder`].
@@ -115,6 +117,7 @@ impl LocalNode {
             changes: watch::Sender::new(()),
             leaving: AtomicBool::new(false),
             replaced: AtomicBool::new(false),
+rivals: Mutex::default(),
             reached_at: Mutex::default(),
             agreed_founder: Mutex::default(),
         }));
@@ -377,6 +380,14 @@ impl LocalNode {
 
     pub fn set_agreed_founder(&self, founder: Option<NodeId>) {
         *self.0.agreed_founder.lock() = founder;
+    }
+
+    pub fn rivals(&self) -> Vec<String> {
+        self.0.rivals.lock().clone()
+    }
+
+    pub fn set_rivals(&self, rivals: Vec<String>) {
+        *self.0.rivals.lock() = rivals;
     }
 
     pub fn set_replaced(&self) {

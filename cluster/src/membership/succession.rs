@@ -1,5 +1,7 @@
 //! Relates a restored cluster to the lost one, so that managers of the lost cluster that come back stop, and do not stop it.
 
+use std::collections::BTreeSet;
+
 use placement::{ClusterId, NodeId, Topology};
 
 use crate::membership::node_info::{Answer, NodeInfo};
@@ -14,6 +16,18 @@ pub fn successor(cluster: ClusterId, answers: &[Answer]) -> Option<ClusterId> {
     let topologies = answers.iter().filter_map(|answer| answer.expected()?.topology.as_ref());
     let serving = topologies.filter(|topology| topology.is_bootstrapped());
     serving.map(|topology| topology.cluster).find(|other| other.succeeds(cluster))
+}
+
+/// Returns the managers outside `site` that serve another successor of the cluster which `own` has replaced: both sites were promoted.
+/// Each cluster has acknowledged changes that the other lacks, so only an operator can choose.
+pub fn rivals(own: ClusterId, site: &str, answers: &[Answer]) -> BTreeSet<String> {
+    let is_sibling = |theirs: &Topology| {
+        let is_of_generation = theirs.cluster.is_related_to(own) && theirs.cluster.restores_since(own) == 0;
+        is_of_generation && theirs.cluster != own && theirs.is_bootstrapped()
+    };
+    let of_other_site = answers.iter().filter_map(Answer::expected).filter(|info| info.site != site);
+    let rivals = of_other_site.filter(|info| info.topology.as_ref().is_some_and(is_sibling));
+    rivals.map(|info| info.name.clone()).collect()
 }
 
 /// Returns whether most members of the site that serves are among the answers; during a switchover, most members of each site.
@@ -86,6 +100,21 @@ mod tests {
         assert_eq!(counted(&answers, Some(ClusterId(7))), ["production"]);
         assert_eq!(counted(&answers, None), ["production"]);
         assert_eq!(counted(&answers[..1], None), ["drill"]);
+    }
+
+    #[test]
+    fn only_another_successor_of_the_same_cluster_is_a_rival() {
+        let lost = ClusterId(7);
+        let own = lost.successor(1);
+        let clusters =
+            [("lost", lost), ("own", own), ("sibling", lost.successor(2)), ("newer", own.successor(3))];
+        let answers = clusters.map(|(name, cluster)| {
+            let topology = Some(Topology { cluster, version: 1, ..Topology::default() });
+            answer_of(&NodeInfo { topology, site: "berlin".to_owned(), ..node(name, 1) })
+        });
+
+        assert_eq!(Vec::from_iter(rivals(own, "vienna", &answers)), ["sibling"]);
+        assert!(rivals(own, "berlin", &answers).is_empty());
     }
 
     #[test]

@@ -121,6 +121,7 @@ fn failing(FailingWork { area, title, reason }: &FailingWork) -> Finding {
                 "Start its managers, or read their logs. If the site is given up, delete it from that list.";
             return FindingKind::StandbySiteDown.at(ServicePart::Site(site.to_owned()), text, remedy);
         }
+        WorkArea::Rival => return second_cluster(title.split_once(' ').map_or("", |(_, name)| name)),
         WorkArea::Billing => (
             FindingKind::BillingFailing,
             " The auth-adapters do not answer, or cannot use billing or the accounts file. New and changed accounts may be refused.",
@@ -134,6 +135,14 @@ fn failing(FailingWork { area, title, reason }: &FailingWork) -> Finding {
         text,
         "An operator sees the reason in the table WORK of `vedette ctl status`.",
     )
+}
+
+fn second_cluster(manager: &str) -> Finding {
+    let text = format!(
+        "Both sites were promoted: {manager} serves a second cluster, so phones can show wrong states."
+    );
+    let remedy = "Stop all managers of one site, then follow \"Both sites were promoted\" in docs/sites.md.";
+    FindingKind::SecondCluster.at(ServicePart::Manager(manager.to_owned()), text, remedy)
 }
 
 fn versions(observations: &Observations, processes: &[ProcessSighting]) -> Option<Finding> {

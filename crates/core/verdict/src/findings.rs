@@ -96,6 +96,7 @@ kinds! {
     GroupDown "group_down" Outage,
     NoDispatcher "no_dispatcher" Outage,
     AddressUnassigned "address_unassigned" Outage,
+    SecondCluster "second_cluster" Fault,
     Held "held" Fault,
     Diverged "diverged" Fault,
     StandbySiteDown "standby_site_down" Fault,

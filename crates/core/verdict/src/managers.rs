@@ -11,12 +11,15 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
             None if member.is_standby && observations.agreed_founder == Some(member.node) => {
                 Some(silent_founder(member))
             }
-            None => Some(down(member, groups)),
+            None => Some(down(observations, member, groups)),
             Some(_) if member.is_standby => standby(member, groups),
             Some(report) => voter(observations, member, report, groups),
         });
     }
-    standby_site(observations, groups, verdict);
+    // During a switchover the standbys are the former voters, and either site can be promoted.
+    if !(observations.is_switching_sites && groups.iter().any(GroupState::is_lost)) {
+        standby_site(observations, groups, verdict);
+    }
 }
 
 fn silent_founder(member: &ObservedMember) -> Finding {
@@ -30,10 +33,10 @@ fn silent_founder(member: &ObservedMember) -> Finding {
     FindingKind::StandbyDown.at(member.part(), text, remedy)
 }
 
-fn down(member: &ObservedMember, groups: &[GroupState<'_>]) -> Finding {
+fn down(observations: &Observations, member: &ObservedMember, groups: &[GroupState<'_>]) -> Finding {
     let ObservedMember { name, error, .. } = member;
     let (kind, role) = if member.is_standby {
-        (FindingKind::StandbyDown, "Standby")
+        (FindingKind::StandbyDown, if observations.is_switching_sites { "Manager" } else { "Standby" })
     } else {
         (FindingKind::ManagerDown, "Manager")
     };

@@ -111,6 +111,8 @@ pub enum WorkArea {
     Clock,
     /// A site of the settings has no member. The title is `site` and its name.
     AbsentSite,
+    /// A manager of the other site serves a second cluster. The title is `rival` and its name.
+    Rival,
     /// Any other work that the operator has set up.
     Operator,
     /// Work that a tenant has ordered. A tenant's mistake is no fault of the cluster.

@@ -188,6 +188,18 @@ fn an_interrupted_switchover_is_named_and_no_removal_is_advised() {
 }
 
 #[test]
+fn a_manager_of_a_second_cluster_is_named() {
+    let mut observed = cluster("abc", 0);
+    observed.failing_work.push(FailingWork {
+        area: WorkArea::Rival,
+        title: "rival b1".into(),
+        reason: String::new(),
+    });
+
+    assert_eq!(found(&observed), ["second_cluster b1"]);
+}
+
+#[test]
 fn a_site_that_has_not_joined_after_a_promotion_is_a_fault() {
     let mut observed = cluster("abc", 0);
     observed.failing_work.push(FailingWork {

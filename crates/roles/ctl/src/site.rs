@@ -137,7 +137,9 @@ fn promoted(Promotion { founder, groups, .. }: &Promotion) -> String {
     }
     let summary =
         format!("the standbys are the cluster now, with the data of {founder}; the other managers join it");
-    format!("{}\n\n{}\nLead the phones to the dispatchers of this site.", printable(&summary), table.render())
+    // During a switchover the founder may be no standby, and then reports no times.
+    let times = if groups.is_empty() { String::new() } else { format!("\n{}\n", table.render()) };
+    format!("{}\n{times}Lead the phones to the dispatchers of this site.", printable(&summary))
 }
 
 fn sites(cluster: &ClusterStatus) -> String {

@@ -20,6 +20,7 @@ enum WorkKind {
     Connector,
     Pbx,
     People,
+    Rival,
     Site,
 }
 
@@ -35,6 +36,7 @@ impl WorkKind {
             WorkKind::Connector => "connector",
             WorkKind::Pbx => "pbx",
             WorkKind::People => "people",
+            WorkKind::Rival => "rival",
             WorkKind::Site => "site",
         }
     }

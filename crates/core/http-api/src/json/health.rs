@@ -81,6 +81,7 @@ text_enum! {
         Connector = "connector",
         Pbx = "pbx",
         People = "people",
+        Rival = "rival",
         Site = "site",
     }
 }

@@ -160,6 +160,7 @@ fn failing(work: &Work) -> FailingWork {
     let area = match work.kind {
         BackgroundWork::Billing => WorkArea::Billing,
         BackgroundWork::Clock => WorkArea::Clock,
+        BackgroundWork::Rival => WorkArea::Rival,
         BackgroundWork::Site => WorkArea::AbsentSite,
         _ if work.is_of_tenant => WorkArea::Tenant,
         _ => WorkArea::Operator,

@@ -97,6 +97,7 @@ fn progress(cluster: &ClusterStatus, to: &str) -> Option<String> {
         let silent = newest.members.iter().filter(is_silent);
         parts.extend(silent.map(|member| format!("{} does not answer", member.name)));
         if [true, false].into_iter().any(|is_standby| lacks_majority(cluster, newest, is_standby)) {
+            parts.push("if the sites are cut apart, the other site may serve already".to_owned());
             parts.push("start them, or if their site is lost, run `vedette ctl site promote`".to_owned());
         }
         return Some(parts.join("; "));

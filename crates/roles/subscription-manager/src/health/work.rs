@@ -52,6 +52,7 @@ pub async fn collect(
         all.extend(supply.borrow().clone().map(|health| work(WorkKind::People, "", health)));
         all.extend(catalogue(api));
         all.extend(site(api, &declared));
+        all.extend(api.members.rivals().iter().map(|name| rival(name)));
         all.extend(connectors(&link, api).await);
         all.extend(pbxs(&link, api).await);
         all.extend(backups.work());
@@ -88,6 +89,10 @@ fn site(api: &Api, declared: &[DeclaredMember]) -> Option<Work> {
     let topology = api.topology.borrow().clone();
     let name = absent_site(declared, &topology)?;
     Some(work(WorkKind::Site, name, failing("no manager of this site has joined".to_owned())))
+}
+
+fn rival(manager: &str) -> Work {
+    work(WorkKind::Rival, manager, failing("this manager serves a second cluster".to_owned()))
 }
 
 async fn connectors(link: &ApiLink, api: &Api) -> Vec<Work> {
