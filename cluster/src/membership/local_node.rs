@@ -117,7 +117,7 @@ impl LocalNode {
             changes: watch::Sender::new(()),
             leaving: AtomicBool::new(false),
             replaced: AtomicBool::new(false),
-rivals: Mutex::default(),
+            rivals: Mutex::default(),
             reached_at: Mutex::default(),
             agreed_founder: Mutex::default(),
         }));
