@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 
 use crate::config::Declared;
 use crate::control::keeper::TopologyKeeper;
@@ -23,7 +23,7 @@ use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
 use crate::membership::node_info::newest_topology;
 use crate::membership::rejoin_check::{self, Phase, RejoinAction};
-use crate::membership::releases;
+use crate::membership::{releases, succession};
 use crate::node::opener::Opener;
 use crate::peers::Peers;
 use crate::raft::group::RaftGroup;
@@ -104,6 +104,8 @@ pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: wat
     let discovery = DiscoveryClient::default();
     let mut changes = local.watch_topology();
     let mut was_listed = true;
+    let site = local.info().site;
+    let lists_other_site = declared.members.iter().any(|member| member.site != site);
     loop {
         let is_listed = declared.lists_any_of(&local.topology());
         if std::mem::replace(&mut was_listed, is_listed) && !is_listed {
@@ -113,7 +115,8 @@ pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: wat
             );
         }
         // A promoted site may have new addresses, so that no message is rejected.
-        let has_other_site = !local.topology().standby.is_empty();
+        let has_other_site =
+            lists_other_site || !local.topology().standby.is_empty() || !local.rivals().is_empty();
         // At this level a member can return with a build that is too old.
         let admits_old_builds = releases::is_too_old(local.topology().level, local.info().supports);
         tokio::select! {
@@ -124,6 +127,14 @@ pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: wat
         let answers = discovery.ask_known_nodes(&local, &declared).await;
         let me = local.info();
         let own = local.topology();
+        let rivals = Vec::from_iter(succession::rivals(own.cluster, &site, &answers));
+        if !rivals.is_empty() && local.rivals().is_empty() {
+            error!(
+                managers = rivals.join(", "),
+                "Both sites were promoted, and these managers serve a second cluster; `vedette ctl status` has the remedy"
+            );
+        }
+        local.set_rivals(rivals);
         let action = rejoin_check::decide(&me, &own, &declared, &answers, Phase::Running);
         if matches!(action, RejoinAction::Refuse(StartRefusal::Replaced { .. })) {
             local.set_replaced();
