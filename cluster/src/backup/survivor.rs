@@ -90,6 +90,12 @@ pub fn read(folder: &Path, scratch: &Path) -> Result<Survivor, NotRestored> {
         group.entries.extend(tail.entries);
         groups.push(group);
     }
+    for (id, mark) in &marks {
+        let has_entries = mark.last.is_some_and(|last| last.leader_id.term > 0);
+        if has_entries && *id != GroupId::SYSTEM && groups.iter().all(|group| group.id != *id) {
+            lacks.push(format!("group {id} cannot be restored, so its changes since its split are missing"));
+        }
+    }
     let history = open_history(&folder.join(HISTORY_FOLDER)).map_err(NotRestored::Unread)?;
     let taken_at = groups.iter().map(GroupContents::last_time).max().filter(|stamp| *stamp > 0);
     let taken_at = taken_at.ok_or(NotRestored::NoCluster)?;
