@@ -1,6 +1,7 @@
 //! Records a span for each traced request of a phone, until its final response.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
 use parking_lot::Mutex;
@@ -12,6 +13,7 @@ use crate::cluster::Cluster;
 
 pub struct Tracer {
     traces: Traces,
+    is_held: AtomicBool,
     /// With the id of their cluster, which changes with a promotion.
     keys: Mutex<Option<(u64, Arc<RequestKeys>)>>,
     /// With their methods.
@@ -23,7 +25,11 @@ const KNOWN_BY_KEY: u32 = 2;
 
 impl Tracer {
     pub fn new(traces: Traces) -> Tracer {
-        Tracer { traces, keys: Mutex::default(), open: Mutex::default() }
+        Tracer { traces, is_held: AtomicBool::new(false), keys: Mutex::default(), open: Mutex::default() }
+    }
+
+    pub fn set_held(&self, is_held: bool) {
+        self.is_held.store(is_held, Ordering::Relaxed);
     }
 
     /// A request goes to a manager, for the first time or again.
@@ -33,8 +39,8 @@ impl Tracer {
         if sampling.is_off() || !is_recorded || cluster.level() < KNOWN_BY_KEY {
             return;
         }
-        // The collector in the settings of a drill belongs to production.
-        if placement::ClusterId(cluster.id()).is_drill() {
+        // The collector in the settings of a drill or of a held cluster may belong to production.
+        if self.is_held.load(Ordering::Relaxed) || placement::ClusterId(cluster.id()).is_drill() {
             return;
         }
         let keys = self.keys_of(cluster.id());

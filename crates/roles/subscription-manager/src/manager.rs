@@ -286,6 +286,7 @@ impl ActiveManager {
         let collecting = tokio::spawn(crate::health::work::collect(
             self.api.clone(),
             self.config.node.declared.members.clone(),
+            self.config.node.internal_tls.clone(),
             backup_health.clone(),
             supply,
             collected,

@@ -80,6 +80,12 @@ impl InternalTls {
         self.is_plain() || self.plain.is_some()
     }
 
+    /// Returns whether new connections fail because the certificate in use has expired. Open connections go on.
+    pub fn has_expired(&self) -> bool {
+        let Some(watched) = &self.mutual else { return false };
+        !self.accepts_plain() && watched.current().expires < jiff::Timestamp::now()
+    }
+
     /// The advertised addresses of roles. Connectors try them first.
     pub fn advertised(&self) -> &Advertised {
         &self.advertised

@@ -24,6 +24,7 @@ pub struct Mutual {
     client: ClientConfig,
     /// A name that every certificate must contain, if configured.
     pub name: Option<ServerName<'static>>,
+    pub expires: jiff::Timestamp,
 }
 
 impl Mutual {
@@ -50,7 +51,10 @@ impl Mutual {
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
         client.resumption = Resumption::disabled();
-        Ok((Mutual { server, client, name }, Some(identity.certificate)))
+        Ok((
+            Mutual { server, client, name, expires: identity.certificate.expires },
+            Some(identity.certificate),
+        ))
     }
 
     pub fn acceptor(&self, protocol: Protocol) -> TlsAcceptor {

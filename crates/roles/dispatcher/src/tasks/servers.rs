@@ -88,6 +88,7 @@ impl Servers {
 
     fn set_held(&mut self, is_held: bool) {
         self.is_held = is_held;
+        self.receiver.tracer.set_held(is_held);
         if let Some(hep) = &self.receiver.hep {
             hep.set_held(is_held);
         }

@@ -59,6 +59,7 @@ pub struct Driver {
     status: Option<AgentStatus>,
     last_ticket: ApiTicket,
     gauges: Gauges,
+    sampling: sip::Sampling,
 }
 
 #[expect(
@@ -145,10 +146,6 @@ impl Driver {
         let clock = Clock::start();
         let id = group.id();
         let mut agent = Agent::new(agent, clock.now(&group, 0));
-        // The collector in the settings of a drill belongs to production.
-        if !topology.borrow().cluster.is_drill() {
-            agent.trace(config.traces.sampling());
-        }
         let own = demux.driver(id)?;
         let mut routes = demux.routes();
         let inputs = own.take_queue()?;
@@ -196,6 +193,7 @@ impl Driver {
             status: None,
             last_ticket,
             gauges,
+            sampling: config.traces.sampling(),
         })
     }
 
@@ -367,6 +365,8 @@ impl Driver {
         let group = &self.shell.group;
         self.agent.set_withdrawn(self.shell.routes.is_withdrawn(&topology, group.node(), group.id()));
         self.agent.set_level(topology.level);
+        // The collector in the settings of a drill or of a held cluster may belong to production.
+        self.agent.trace(if topology.hold().is_some() { sip::Sampling::default() } else { self.sampling });
     }
 
     /// Passes the groups after a split or a move to the agent.

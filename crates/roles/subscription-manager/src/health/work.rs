@@ -32,6 +32,7 @@ const OF_TENANTS: &str = "(tenants)";
 pub async fn collect(
     link: ApiLink,
     declared: Vec<DeclaredMember>,
+    internal_tls: tls::InternalTls,
     backups: BackupHealth,
     supply: watch::Receiver<Option<Health>>,
     collected: watch::Sender<Vec<Work>>,
@@ -50,6 +51,9 @@ pub async fn collect(
             all.push(work(WorkKind::Billing, "", billing.clone()));
         }
         all.extend(supply.borrow().clone().map(|health| work(WorkKind::People, "", health)));
+        if internal_tls.has_expired() {
+            all.push(work(WorkKind::Certificate, &api.name, failing("`tls.cert` has expired".to_owned())));
+        }
         all.extend(catalogue(api));
         all.extend(site(api, &declared));
         all.extend(api.members.rivals().iter().map(|name| rival(name)));
