@@ -9,7 +9,6 @@ const STALL: u64 = 1_000;
 const REPLACED_WITHIN: u64 = 2_000;
 /// Longer than an election and a lease.
 const TAKEOVER: u64 = 1_400;
-const TWO_HEARTBEATS: u64 = 200;
 /// Long enough for the transfers to the preferred leaders.
 const SETTLE: u64 = 4_000;
 
@@ -59,11 +58,10 @@ impl World {
 
     /// The former leader continues, and reaches all hosts but its successor.
     fn depose_paused_leader(&mut self, leader: usize, _term: u64) -> Result<(), String> {
-        // After a recent swap no append is due when the leader continues. The answer to an append would depose it at once.
-        self.swap_at(leader);
-        self.run_until(self.now + TWO_HEARTBEATS, World::step)?;
         let resumes = self.now + TAKEOVER;
         self.hosts[leader].wakes_at = resumes;
+        // Otherwise the answer to its first append would depose the leader before a heartbeat matters.
+        self.hosts[leader].stall_disk(resumes + STALL);
         for other in 0..self.hosts.len() {
             self.network.cut((other, leader), resumes);
         }

@@ -11,6 +11,11 @@ use crate::register::ProcessSighting;
 use crate::words;
 
 pub fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
+    // After a failure the other managers may need new connections to each other.
+    if observations.failing_work.iter().any(|work| work.area == WorkArea::Certificate) {
+        verdict.tolerance.managers = 0;
+        verdict.tolerance.zones = 0;
+    }
     let findings = &mut verdict.findings;
     for (member, report) in observations.reports() {
         findings.extend(resources(member, report));
@@ -120,6 +125,13 @@ fn failing(FailingWork { area, title, reason }: &FailingWork) -> Finding {
             let remedy =
                 "Start its managers, or read their logs. If the site is given up, delete it from that list.";
             return FindingKind::StandbySiteDown.at(ServicePart::Site(site.to_owned()), text, remedy);
+        }
+        WorkArea::Certificate => {
+            let manager = title.split_once(' ').map_or("", |(_, name)| name);
+            let text =
+                format!("The certificate of manager {manager} has expired, so its new connections fail.");
+            let remedy = "Replace the files of [tls] at all processes before you restart any; they are read within 10 s.";
+            return FindingKind::WorkFailing.at(ServicePart::Manager(manager.to_owned()), text, remedy);
         }
         WorkArea::Rival => return second_cluster(title.split_once(' ').map_or("", |(_, name)| name)),
         WorkArea::Billing => (

@@ -108,6 +108,8 @@ pub struct FailingWork {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WorkArea {
     Billing,
+    /// The certificate of a manager has expired. The title is `certificate` and its name.
+    Certificate,
     Clock,
     /// A site of the settings has no member. The title is `site` and its name.
     AbsentSite,

@@ -188,6 +188,19 @@ fn an_interrupted_switchover_is_named_and_no_removal_is_advised() {
 }
 
 #[test]
+fn with_an_expired_certificate_no_manager_can_fail() {
+    let mut observed = cluster("abc", 0);
+    observed.failing_work.push(FailingWork {
+        area: WorkArea::Certificate,
+        title: "certificate m1".into(),
+        reason: String::new(),
+    });
+
+    assert_eq!(found(&observed), ["work_failing m1"]);
+    assert_eq!(crate::judge(&observed).tolerance.managers, 0);
+}
+
+#[test]
 fn a_manager_of_a_second_cluster_is_named() {
     let mut observed = cluster("abc", 0);
     observed.failing_work.push(FailingWork {

@@ -77,6 +77,7 @@ text_enum! {
         Billing = "billing",
         Calendars = "calendars",
         Catalogue = "catalogue",
+        Certificate = "certificate",
         Clock = "clock",
         Connector = "connector",
         Pbx = "pbx",

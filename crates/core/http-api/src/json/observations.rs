@@ -159,6 +159,7 @@ fn sighting(role: ProcessRole, process: &v1::ObservedProcess) -> ProcessSighting
 fn failing(work: &Work) -> FailingWork {
     let area = match work.kind {
         BackgroundWork::Billing => WorkArea::Billing,
+        BackgroundWork::Certificate => WorkArea::Certificate,
         BackgroundWork::Clock => WorkArea::Clock,
         BackgroundWork::Rival => WorkArea::Rival,
         BackgroundWork::Site => WorkArea::AbsentSite,
