@@ -31,6 +31,7 @@ pub enum Interruption {
 const SEEDS: Range<u64> = 6_000..6_300;
 /// Long enough for a snapshot and a purge of the parent, in milliseconds.
 const SWAPS: u64 = 4_000;
+const SWAP_EVERY: u64 = 50;
 /// The interval at which an operator repeats a request.
 const REPEAT: u64 = 300;
 
@@ -101,7 +102,8 @@ impl World {
             }
             Interruption::Absence => {
                 self.hosts[host].kill(self.now + 2 * SWAPS);
-                self.swap_for(3 * SWAPS)?;
+                // With more entries of the child, its leader would send the host a snapshot of that group too.
+                self.swap_only_in(parent, (host + 1) % kind.founders(), 3 * SWAPS)?;
                 self.hosts[host].kill(self.now);
                 Ok(())
             }
@@ -188,6 +190,18 @@ impl World {
             self.swap_for(REPEAT)?;
         }
         Err(format!("group {group} does not leave host {host}"))
+    }
+
+    fn swap_only_in(&mut self, group: GroupId, host: usize, time: u64) -> Result<(), String> {
+        let replicas = self.node_at(host)?.replicas;
+        let replica =
+            replicas.iter().find(|replica| replica.group.id() == group).ok_or("the host lacks the group")?;
+        let until = self.now + time;
+        while self.now < until {
+            self.hosts[host].enter(|| replica.swap());
+            self.run_until(self.now + SWAP_EVERY, World::step)?;
+        }
+        Ok(())
     }
 
     fn back_up_and_restore(&mut self, host: usize, kind: BackupKind) -> Result<(), String> {
