@@ -12,7 +12,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use placement::{NodeId, Topology};
+use placement::topology::MAX_GROUPS;
+use placement::{GroupId, NodeId, Topology};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::sync::{oneshot, watch};
@@ -29,7 +30,7 @@ use super::replica::{self, Replica};
 use crate::clocks::millis;
 use crate::groups::open_groups::first_snapshot;
 use crate::raft::crash_test::crash_disk::{CrashDisk, Fault};
-use crate::raft::disk::Disk;
+use crate::raft::disk::{Disk, Key, Write};
 use crate::raft::log_writer::LogWriter;
 use crate::raft::watermark::Watermark;
 use crate::random::SeededRandom;
@@ -381,8 +382,12 @@ impl Machine {
         now < self.0.state.lock().first_snapshots_from
     }
 
+    /// Returns a copy of the log for a restore. Like `LogFiles::open_copy`, it has no purge marks.
     pub fn disk(&self) -> Arc<dyn Disk> {
-        self.0.state.lock().disk.clone()
+        let copy = self.0.state.lock().disk.copy();
+        let marks = (0..=MAX_GROUPS as u32).map(|group| Write::Remove(Key::purged(GroupId(group))));
+        copy.write(marks.collect()).expect("the copy has no fault");
+        copy
     }
 
     /// A log whose folder is gone is empty.
