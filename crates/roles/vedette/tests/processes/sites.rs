@@ -23,13 +23,17 @@ fn a_switchover_and_back_keeps_the_data_and_the_dialogs() {
 fn a_promoted_site_continues_the_dialogs_and_the_former_one_returns_as_its_standby() {
     let mut cluster = Cluster::start_with_second_site(2);
     let mut office = Office::fill(&mut cluster);
-    let refused = cluster.promote().unwrap_err();
-    assert!(refused.contains("a majority of the managers of the serving site answers"), "{refused}");
+    // With only two managers, one slow answer would permit the promotion.
     cluster.start_manager(2);
+    cluster.until_standby(4..=6);
+    until("the refusal", || {
+        cluster.promote().unwrap_err().contains("a majority of the managers of the serving site answers")
+    });
+    until("the standbys to have the record", || (4..=6).all(|manager| cluster.backs_up_record(manager)));
     cluster.until_all_have_the_log();
     (1..=3).for_each(|manager| cluster.kill(manager));
 
-    let report = cluster.promote().unwrap();
+    let report = promote(&cluster);
 
     assert_eq!(report.matches("complete_until").count(), 2, "{report}");
     office.assert_whole(&cluster);
@@ -40,6 +44,16 @@ fn a_promoted_site_continues_the_dialogs_and_the_former_one_returns_as_its_stand
     until("the standbys to have the record", || (1..=3).all(|manager| cluster.backs_up_record(manager)));
     cluster.until_all_have_the_log();
     (4..=6).for_each(|manager| cluster.kill(manager));
-    cluster.promote().unwrap();
+    promote(&cluster);
     office.assert_continues(&cluster, "back at the first site");
+}
+
+/// Returns the report. Repeats the command, which is refused while standbys are slow.
+fn promote(cluster: &Cluster) -> String {
+    let mut report = None;
+    until("the promotion", || {
+        report = cluster.promote().inspect_err(|refusal| eprintln!("{refusal}")).ok();
+        report.is_some()
+    });
+    report.expect("the promotion has succeeded")
 }
