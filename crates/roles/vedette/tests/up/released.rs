@@ -20,7 +20,12 @@ fn unpack(archive: &str, folder: &Path) {
 
 /// Raises the cluster to the highest level of this build, unless it is at that level.
 fn finish_upgrade(server: &Server) {
-    let finished = server.ctl(&["upgrade", "finish"]);
+    const MAX_ATTEMPTS: usize = 10;
+    // The command is refused if a manager records its start at the same time.
+    let is_interrupted = |error: &String| error.contains("a member started or changed");
+    let mut attempts = (0..MAX_ATTEMPTS).map(|_| server.try_ctl(&["upgrade", "finish"]));
+    let result = attempts.find(|result| !result.as_ref().is_err_and(is_interrupted));
+    let finished = result.expect("the members stop changing").expect("the upgrade finishes");
     assert!(finished.contains("the highest that its managers support"), "{finished}");
 }
 

@@ -57,12 +57,19 @@ impl Server {
 
     /// Runs `vedette ctl` against this server. Returns its standard output.
     pub fn ctl(&self, args: &[&str]) -> String {
+        self.try_ctl(args).unwrap_or_else(|error| panic!("ctl {args:?}: {error}"))
+    }
+
+    /// Like [`Server::ctl`], but returns the standard error of a command that fails.
+    pub fn try_ctl(&self, args: &[&str]) -> Result<String, String> {
         let mut command = vedette();
         command.args(["ctl", "--api", &format!("http://{}", self.http)]).args(args);
         command.env("XDG_RUNTIME_DIR", self.folder.path());
         let output = command.output().expect("ctl starts");
-        assert!(output.status.success(), "ctl {args:?}: {}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8_lossy(&output.stdout).into_owned()
+        if !output.status.success() {
+            return Err(String::from_utf8_lossy(&output.stderr).into_owned());
+        }
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
     /// Returns the whole response, with its head, to a GET without a token.
