@@ -4,6 +4,7 @@
 //! directly into the `leader_queue` if this node leads. The leader makes log entries of its queue. One task does both; `reporter`
 //! has the time-outs.
 
+mod deferred_commands;
 pub mod forwarder;
 pub mod leader_queue;
 pub mod open_groups;
@@ -15,7 +16,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use placement::{GroupId, NodeId};
+use placement::{GroupId, NodeId, Urgency};
 
 use crate::clocks::{SharedClock, Stamp};
 use crate::leadership::leader_state::Leading;
@@ -62,7 +63,12 @@ impl Group {
     /// node's id, incarnation and `ticket` in it, `Failed`, or `Lost`. A ticket names one command of this incarnation
     /// and must not be used again. A command above `Limits::entry_bytes` is `Failed`.
     pub fn propose(&self, ticket: u64, command: Bytes) -> Result<(), QueueFull> {
-        self.proposals.propose(ticket, command)
+        self.propose_with(ticket, command, Urgency::Everywhere)
+    }
+
+    /// As [`Self::propose`], with a hint which nodes wait for the command.
+    pub fn propose_with(&self, ticket: u64, command: Bytes, urgency: Urgency) -> Result<(), QueueFull> {
+        self.proposals.propose(ticket, command, urgency)
     }
 
     /// Removes the entries up to `upto`, which the consumer has received, and all older snapshots from the files of this node: within

@@ -17,6 +17,8 @@ metric_list! {
         "Commands that no leader accepted in time, by `group`.";
     counter PROPOSALS_LOST = "vedette_log_proposals_lost_total"
         "Commands given up without knowing whether they were committed, by `group`.";
+    counter APPENDS_DELAYED = "vedette_log_appends_delayed_total"
+        "Appends that this node delayed as leader, so that a follower syncs several entries together, by `group`.";
     counter ENTRIES_PROPOSED = "vedette_log_entries_proposed_total"
         "Log entries that this node proposed as leader, by `group`.";
     histogram COMMANDS_PER_ENTRY = "vedette_log_commands_per_entry"
@@ -86,6 +88,7 @@ pub(crate) struct GroupMetrics {
     pub proposals_refused: Counter,
     pub proposals_failed: Counter,
     pub proposals_lost: Counter,
+    pub appends_delayed: Counter,
     pub entries_proposed: Counter,
     pub commands_per_entry: Histogram,
     pub entries_applied: Counter,
@@ -109,6 +112,7 @@ impl GroupMetrics {
             proposals_refused: counter(PROPOSALS_REFUSED),
             proposals_failed: counter(PROPOSALS_FAILED),
             proposals_lost: counter(PROPOSALS_LOST),
+            appends_delayed: counter(APPENDS_DELAYED),
             entries_proposed: counter(ENTRIES_PROPOSED),
             commands_per_entry: histogram(COMMANDS_PER_ENTRY),
             entries_applied: counter(ENTRIES_APPLIED),

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::{NodeId, PresentityKey};
+use placement::{NodeId, PresentityKey, Urgency};
 use presence::time::Timestamp;
 use presence_agent::auth::{
     Authorisation, AuthorisationPriority, AuthorisationRequest, Invalidated, Proof, Subject,
@@ -254,7 +254,7 @@ impl Shell for Scribe<'_> {
         self.now
     }
 
-    fn propose(&mut self, ticket: Ticket, command: Bytes) -> bool {
+    fn propose(&mut self, ticket: Ticket, command: Bytes, _: Urgency) -> bool {
         let _ = writeln!(self.ladder, "{:<6} -> log      {}\n", self.who, name(&command));
         self.proposed.push(Proposed { by: self.at, ticket, command });
         true

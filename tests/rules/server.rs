@@ -7,7 +7,7 @@ use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
 use facts::Fact;
-use placement::PresentityKey;
+use placement::{PresentityKey, Urgency};
 use presence::position::Position;
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, CatalogueState, SetDocument, Write};
@@ -391,7 +391,7 @@ impl Shell for Lab {
         self.now
     }
 
-    fn propose(&mut self, ticket: Ticket, command: Bytes) -> bool {
+    fn propose(&mut self, ticket: Ticket, command: Bytes, _: Urgency) -> bool {
         self.proposed.push((ticket, command));
         true
     }

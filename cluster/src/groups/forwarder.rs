@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use placement::{GroupId, NodeId};
-use proto::v1::{Proposal, ProposeOutcome, ProposeReply, ProposeRequest};
+use placement::{GroupId, NodeId, Urgency};
+use proto::v1::{Proposal, ProposalUrgency, ProposeOutcome, ProposeReply, ProposeRequest};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Status, Streaming};
 
@@ -79,9 +79,9 @@ impl Forwarder {
         let client = self.client.clone();
         Box::pin(async move {
             let outcome = if leader == own.node {
-                Some(queue.accept(own.node, own.incarnation, proposals(&batch)).await)
+                Some(queue.accept(own.node, own.incarnation, proposals(&batch, leader)).await)
             } else {
-                client.send(leader, own.group, own.incarnation, proposals(&batch)).await
+                client.send(leader, own.group, own.incarnation, proposals(&batch, leader)).await
             };
             match outcome {
                 Some(ProposeOutcome::Accepted) => return,
@@ -93,8 +93,17 @@ impl Forwarder {
     }
 }
 
-fn proposals(batch: &[SentCommand]) -> Vec<Proposal> {
-    batch.iter().map(|taken| Proposal { ticket: taken.ticket, command: taken.command.clone() }).collect()
+fn proposals(batch: &[SentCommand], leader: NodeId) -> Vec<Proposal> {
+    let proposal = |sent: &SentCommand| {
+        let urgency = match sent.urgency {
+            Urgency::Deferred => ProposalUrgency::Deferred,
+            Urgency::Local => ProposalUrgency::Local,
+            Urgency::LocalAnd(waiter) if waiter == leader => ProposalUrgency::Local,
+            Urgency::LocalAnd(_) | Urgency::Everywhere => ProposalUrgency::Unspecified,
+        };
+        Proposal { ticket: sent.ticket, command: sent.command.clone(), urgency: urgency.into() }
+    };
+    batch.iter().map(proposal).collect()
 }
 
 /// Sends batches to leaders on other nodes. Clones share the streams.

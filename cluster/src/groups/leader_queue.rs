@@ -21,9 +21,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::OptionFuture;
-use placement::{NodeId, Split};
+use placement::{NodeId, Split, Urgency};
 use prost::Message as _;
-use proto::v1::{LogItem, Proposal, ProposeOutcome};
+use proto::v1::{LogItem, Proposal, ProposalUrgency, ProposeOutcome};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio::time::timeout;
@@ -32,6 +32,7 @@ use tracing::debug;
 use crate::clocks::Stamp;
 use crate::config::{MAX_UNPACKED_BYTES, NodeLimits};
 use crate::entry::{self, ITEM_OVERHEAD};
+use crate::groups::deferred_commands::DeferredCommands;
 use crate::groups::forwarder::Forwarder;
 use crate::propose::Proposals;
 use crate::propose::pending_proposals::SentCommand;
@@ -47,7 +48,7 @@ pub struct LeaderQueue(Arc<Shared>);
 struct Shared {
     raft: RaftGroup,
     proposals: Arc<Proposals>,
-    queue: mpsc::Sender<LogItem>,
+    queue: mpsc::Sender<(LogItem, Urgency)>,
 }
 
 impl LeaderQueue {
@@ -56,7 +57,7 @@ impl LeaderQueue {
         raft: RaftGroup,
         proposals: Arc<Proposals>,
         capacity: usize,
-    ) -> (LeaderQueue, mpsc::Receiver<LogItem>) {
+    ) -> (LeaderQueue, mpsc::Receiver<(LogItem, Urgency)>) {
         let (queue, items) = mpsc::channel(capacity.max(1));
         (LeaderQueue(Arc::new(Shared { raft, proposals, queue })), items)
     }
@@ -69,7 +70,7 @@ impl LeaderQueue {
         }
         leader_state.split_proposed(split.child);
         let command = wire::split(split).encode_to_vec().into();
-        self.accept(entry::SPLIT_ORIGIN, 0, vec![Proposal { ticket: 0, command }]).await;
+        self.accept(entry::SPLIT_ORIGIN, 0, vec![Proposal { command, ..Proposal::default() }]).await;
     }
 
     /// Accepts the whole batch or nothing of it.
@@ -88,8 +89,14 @@ impl LeaderQueue {
         };
         bytes.forget();
         proposals.is_writing.store(true, Ordering::Relaxed);
-        for (place, Proposal { ticket, command }) in places.zip(batch) {
-            place.send(LogItem { origin: origin.0, incarnation, ticket, command });
+        for (place, proposal) in places.zip(batch) {
+            let urgency = match proposal.urgency() {
+                ProposalUrgency::Deferred => Urgency::Deferred,
+                ProposalUrgency::Local => Urgency::Local,
+                ProposalUrgency::Unspecified => Urgency::Everywhere,
+            };
+            let Proposal { ticket, command, .. } = proposal;
+            place.send((LogItem { origin: origin.0, incarnation, ticket, command }, urgency));
         }
         proposals.wake_proposer();
         ProposeOutcome::Accepted
@@ -107,12 +114,13 @@ impl LeaderQueue {
         bytes.forget();
         proposals.is_writing.store(true, Ordering::Relaxed);
         for (place, sent) in places.zip(batch) {
-            place.send(LogItem {
+            let item = LogItem {
                 origin: proposals.node.0,
                 incarnation: proposals.incarnation,
                 ticket: sent.ticket,
                 command: sent.command.clone(),
-            });
+            };
+            place.send((item, sent.urgency));
         }
         true
     }
@@ -131,9 +139,12 @@ pub struct Proposer {
     forwarder: Forwarder,
     watch: LeadershipWatch,
     leadership: Leadership,
-    items: mpsc::Receiver<LogItem>,
+    items: mpsc::Receiver<(LogItem, Urgency)>,
     /// The commands of the next entry.
     gathered: VecDeque<LogItem>,
+    /// Which nodes wait for these commands.
+    urgency: Urgency,
+    deferred: DeferredCommands,
     batcher: Batcher,
     in_flight: VecDeque<Flight>,
 }
@@ -141,17 +152,20 @@ pub struct Proposer {
 /// An entry that openraft has not applied yet.
 struct Flight {
     submitted: InFlight,
+    /// Without the deferred commands that were held: they have not arrived together, so `Batcher` must not expect as many again.
     commands: usize,
     since: Instant,
 }
 
 /// The interval at which a leader without a time checks again.
 const AWAIT_TIME: Duration = Duration::from_millis(50);
+/// A larger entry is delayed for no follower: its commands share the sync already, and a backlog of them would take long to apply.
+const MAX_DELAYED_COMMANDS: usize = 8;
 
 impl Proposer {
     pub fn new(
         queue: &LeaderQueue,
-        items: mpsc::Receiver<LogItem>,
+        items: mpsc::Receiver<(LogItem, Urgency)>,
         forwarder: Forwarder,
         limits: &NodeLimits,
     ) -> Proposer {
@@ -164,6 +178,8 @@ impl Proposer {
             leadership: Leadership::default(),
             items,
             gathered: VecDeque::new(),
+            urgency: Urgency::Local,
+            deferred: DeferredCommands::default(),
             batcher: Batcher::new(limits.gather),
             in_flight: VecDeque::new(),
         }
@@ -211,25 +227,42 @@ impl Proposer {
     /// Gives openraft the entries that are due. Returns when to try again, if only time is missing for the next entry.
     async fn submit_entries(&mut self) -> Result<Option<Instant>, Stopped> {
         loop {
-            self.top_up();
+            let now = Instant::now();
+            self.top_up(now);
             let has_room = self.in_flight.len() < self.limits.entries_in_flight.max(1);
             let has_content =
                 !self.gathered.is_empty() || self.proposals.records_time.load(Ordering::Relaxed);
             if !has_room || !has_content {
                 return Ok(None);
             }
-            let now = Instant::now();
             if !self.has_time() {
                 return Ok(Some(now + AWAIT_TIME));
             }
             let is_full = self.gathered.len() >= self.limits.entry_commands;
-            if !is_full && let Some(until) = self.batcher.until(self.gathered.len(), now) {
+            if !is_full && let Some(until) = self.gather_until(now) {
                 return Ok(Some(until));
             }
             let (entry, commands) = self.next_entry();
+            if commands <= MAX_DELAYED_COMMANDS && self.in_flight.is_empty() {
+                self.raft.plan_next_entry(self.urgency, now);
+            }
+            if self.gathered.is_empty() {
+                self.urgency = Urgency::Local;
+            }
+            let commands = commands.saturating_sub(self.deferred.finish(self.gathered.len(), now));
             let submitted = self.raft.submit(entry).await.ok_or(Stopped)?;
             self.in_flight.push_back(Flight { submitted, commands, since: now });
         }
+    }
+
+    /// Returns until when the next entry waits for more commands; `None` if it is due.
+    fn gather_until(&mut self, now: Instant) -> Option<Instant> {
+        // A transfer waits for the last entry.
+        if self.raft.is_transferring() {
+            return None;
+        }
+        let gathered = self.gathered.len();
+        self.deferred.hold(gathered, now).or_else(|| self.batcher.until(gathered, now))
     }
 
     fn end_flight(&mut self, is_applied: bool) {
@@ -249,10 +282,13 @@ impl Proposer {
     }
 
     /// Takes the commands that are there, up to the limit of one entry.
-    fn top_up(&mut self) {
+    fn top_up(&mut self, now: Instant) {
         while self.gathered.len() < self.limits.entry_commands.max(1)
-            && let Ok(item) = self.items.try_recv()
+            && let Ok((item, urgency)) = self.items.try_recv()
         {
+            let at_origin = Urgency::at(NodeId(item.origin), self.proposals.node);
+            self.urgency = self.urgency.join(urgency).join(at_origin);
+            self.deferred.add(urgency, now);
             self.gathered.push_back(item);
         }
     }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use placement::{GroupId, NodeId};
+use placement::{GroupId, NodeId, Urgency};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
 
@@ -61,13 +61,13 @@ impl Proposals {
         }
     }
 
-    pub fn propose(&self, ticket: u64, command: Bytes) -> Result<(), QueueFull> {
+    pub fn propose(&self, ticket: u64, command: Bytes, urgency: Urgency) -> Result<(), QueueFull> {
         let is_too_large = command.len() > self.entry_bytes;
         let mut pending = self.pending.lock();
         let proposed = if is_too_large {
             pending.reject(ticket)
         } else {
-            pending.propose(ticket, command, Instant::now())
+            pending.propose(ticket, command, urgency, Instant::now())
         };
         self.metrics.proposals_open.set(pending.len() as f64);
         drop(pending);
@@ -166,7 +166,7 @@ mod tests {
         let proposals = Proposals::new(GroupId(1), NodeId(1), 1, &limits);
         let needs_earlier_tick = |ticket, length| {
             proposals.next_tick();
-            proposals.propose(ticket, vec![0; length].into()).unwrap();
+            proposals.propose(ticket, vec![0; length].into(), Urgency::Everywhere).unwrap();
             proposals.wait_for_earlier_tick().now_or_never().is_some()
         };
 

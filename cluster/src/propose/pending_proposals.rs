@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use bytes::Bytes;
+use placement::Urgency;
 use tokio::time::Instant;
 
 use crate::planted::Planted;
@@ -56,6 +57,7 @@ type Place = u64;
 struct PendingCommand {
     ticket: u64,
     command: Bytes,
+    urgency: Urgency,
     since: Instant,
     /// When it was last sent to a leader; not used while it waits.
     taken_at: Instant,
@@ -70,6 +72,7 @@ pub struct SentCommand {
     was_exposed: bool,
     pub ticket: u64,
     pub command: Bytes,
+    pub urgency: Urgency,
 }
 
 /// How a command ended that was not committed, as far as this node knows.
@@ -85,7 +88,13 @@ impl PendingProposals {
         PendingProposals { timeouts, capacity, max_bytes, bytes: 0, open, places, waiting, next: 0, rejected }
     }
 
-    pub fn propose(&mut self, ticket: u64, command: Bytes, now: Instant) -> Result<(), QueueFull> {
+    pub fn propose(
+        &mut self,
+        ticket: u64,
+        command: Bytes,
+        urgency: Urgency,
+        now: Instant,
+    ) -> Result<(), QueueFull> {
         let bytes = self.bytes + command.len();
         if self.len() >= self.capacity || (self.bytes > 0 && bytes > self.max_bytes) {
             return Err(QueueFull);
@@ -93,8 +102,10 @@ impl PendingProposals {
         self.bytes = bytes;
         let place = self.next;
         self.next += 1;
-        self.open
-            .insert(place, PendingCommand { ticket, command, since: now, taken_at: now, exposed: false });
+        self.open.insert(
+            place,
+            PendingCommand { ticket, command, urgency, since: now, taken_at: now, exposed: false },
+        );
         self.places.insert(ticket, place);
         self.waiting.insert(place);
         Ok(())
@@ -130,6 +141,7 @@ impl PendingProposals {
                 was_exposed,
                 ticket: open.ticket,
                 command: open.command.clone(),
+                urgency: open.urgency,
             });
         }
         batch
@@ -253,7 +265,7 @@ mod tests {
         let now = Instant::now();
         let mut pending = PendingProposals::new(10, MANY, TIMEOUTS);
         for (ticket, len) in [(1, 900), (2, 10), (3, 10)] {
-            pending.propose(ticket, Bytes::from(vec![0; len]), now).unwrap();
+            pending.propose(ticket, Bytes::from(vec![0; len]), Urgency::Everywhere, now).unwrap();
         }
 
         assert_eq!(tickets(&pending.take(10, 100, now)), [1]);
@@ -264,19 +276,20 @@ mod tests {
     fn a_full_queue_refuses_until_a_command_ends() {
         let now = Instant::now();
         let mut pending = PendingProposals::new(1, MANY, TIMEOUTS);
-        pending.propose(1, Bytes::new(), now).unwrap();
+        pending.propose(1, Bytes::new(), Urgency::Everywhere, now).unwrap();
 
-        assert_eq!(pending.propose(2, Bytes::new(), now), Err(QueueFull));
+        assert_eq!(pending.propose(2, Bytes::new(), Urgency::Everywhere, now), Err(QueueFull));
         pending.committed(1);
-        assert_eq!(pending.propose(2, Bytes::new(), now), Ok(()));
+        assert_eq!(pending.propose(2, Bytes::new(), Urgency::Everywhere, now), Ok(()));
     }
 
     #[test]
     fn the_limit_of_bytes_applies_but_one_command_always_fits() {
         let now = Instant::now();
         let mut pending = PendingProposals::new(10, 1_000, TIMEOUTS);
-        let propose =
-            |pending: &mut PendingProposals, ticket, len| pending.propose(ticket, vec![0; len].into(), now);
+        let propose = |pending: &mut PendingProposals, ticket, len| {
+            pending.propose(ticket, vec![0; len].into(), Urgency::Everywhere, now)
+        };
 
         assert_eq!(propose(&mut pending, 1, 1_001), Ok(()));
         assert_eq!(propose(&mut pending, 2, 1), Err(QueueFull));
@@ -369,7 +382,7 @@ mod tests {
         let now = Instant::now();
         let mut pending = PendingProposals::new(10, MANY, TIMEOUTS);
         for &ticket in tickets {
-            pending.propose(ticket, Bytes::from_static(b"x"), now).unwrap();
+            pending.propose(ticket, Bytes::from_static(b"x"), Urgency::Everywhere, now).unwrap();
         }
         (pending, now)
     }

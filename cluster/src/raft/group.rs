@@ -14,7 +14,7 @@ use openraft::raft::{
 use openraft::storage::Snapshot as RaftSnapshot;
 use openraft::{EmptyNode, ServerState, SnapshotPolicy};
 use parking_lot::Mutex;
-use placement::{GroupId, NodeId};
+use placement::{GroupId, NodeId, Urgency};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -23,7 +23,9 @@ use super::applier::{Applier, Progress};
 use super::detached::DetachedOnDrop;
 use super::elections::Elections;
 use super::erasure::Erasure;
+use super::follower_delay::Plan;
 use super::group_log::GroupLog;
+use super::log_view::next;
 use super::network::Network;
 use super::watermark::Mark;
 use super::{LogId, Payload, Raft, SnapshotMeta, TypeConfig, Vote};
@@ -161,6 +163,25 @@ impl RaftGroup {
         match self.0.raft.initialize(members).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(error) => Err(error.to_string()),
+        }
+    }
+
+    /// Lets one follower get the next entry later, if the group has three voters and the urgency allows it.
+    pub fn plan_next_entry(&self, urgency: Urgency, now: Instant) {
+        let waiter = match urgency {
+            Urgency::Deferred | Urgency::Local => None,
+            Urgency::LocalAnd(waiter) => Some(waiter),
+            Urgency::Everywhere => return,
+        };
+        let Network { log, progress, follower_delay, .. } = &self.0.network;
+        let Some(members) = progress.members_if_applied(log.last_members_index()) else { return };
+        let [voters] = &members.get_joint_config()[..] else { return };
+        let mut followers = voters.iter().copied().map(NodeId).filter(|voter| *voter != self.node());
+        if voters.len() == 3
+            && !self.is_transferring()
+            && let [Some(one), Some(other), None] = [followers.next(), followers.next(), followers.next()]
+        {
+            follower_delay.plan(Plan { index: next(log.last()), followers: [one, other], waiter }, now);
         }
     }
 

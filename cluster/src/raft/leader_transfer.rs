@@ -44,6 +44,7 @@ impl RaftGroup {
             tokio::time::sleep_until(until).await;
         }
         self.0.stopping.store(true, Ordering::Relaxed);
+        self.end_delays();
         let _one_at_a_time = self.0.transfer.lock().await;
         if !self.is_leader() {
             return;
@@ -58,6 +59,7 @@ impl RaftGroup {
     pub async fn transfer_leadership_to(&self, successor: NodeId) -> bool {
         let _one_at_a_time = self.0.transfer.lock().await;
         self.0.transferring.store(true, Ordering::Relaxed);
+        self.end_delays();
         let caught_up = async {
             while !self.successors().contains(&successor) {
                 tokio::time::sleep(LOOK).await;
@@ -118,6 +120,12 @@ impl RaftGroup {
             live,
             is_unreachable,
         })
+    }
+
+    /// Sends deferred commands and delayed entries at once, because a successor needs the whole log.
+    fn end_delays(&self) {
+        self.0.network.proposals.wake_proposer();
+        self.0.network.follower_delay.end();
     }
 
     async fn find_successor(&self, wanted: Option<NodeId>) -> bool {

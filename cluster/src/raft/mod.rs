@@ -13,6 +13,7 @@
 //! | `network`, `incoming`, `wire` | openraft's calls to other nodes, and their answers |
 //! | `detached` | how a call of another node ends although that node gave up |
 //! | `append_size`, `commit_notification` | what the next append to a follower carries, and how it learns of commits |
+//! | `follower_delay` | which follower of a busy group gets an entry later |
 //! | `heartbeats` | one message to each node for all groups |
 //! | `standby_feed` | how a far standby keeps up after a change of the leader |
 //! | `replication` | which replicas are current |
@@ -27,6 +28,7 @@ mod detached;
 pub mod disk;
 pub mod elections;
 mod erasure;
+pub mod follower_delay;
 pub mod group;
 pub mod group_log;
 pub mod heartbeats;

@@ -24,6 +24,7 @@ use tracing::warn;
 use super::append_size::AppendSize;
 use super::applier::Progress;
 use super::commit_notification::{CommitNotifications, Sending, committed_when_stored};
+use super::follower_delay::FollowerDelay;
 use super::group_log::GroupLog;
 use super::heartbeats::LeaseOffer;
 use super::older_disk::without_forgotten_candidacy;
@@ -45,6 +46,9 @@ use crate::snapshots::SnapshotData;
 
 /// Pause after a node could not be reached.
 const UNREACHABLE_PAUSE: Duration = Duration::from_millis(100);
+/// How long a link answers for a follower that is ahead of openraft. openraft catches up at once, unless it has purged the records; then
+/// its heartbeats must reach the follower again.
+const MAX_AHEAD: Duration = Duration::from_millis(100);
 const PIECE: usize = 512 * 1024;
 const PIECES_AHEAD: usize = 4;
 
@@ -64,6 +68,7 @@ pub struct Network {
     pub progress: Arc<Progress>,
     pub proposals: Arc<Proposals>,
     pub acknowledgements: Arc<Mutex<Acknowledgements>>,
+    pub follower_delay: Arc<FollowerDelay>,
     /// Notified when a member lacks records that it has acknowledged; see `older_disk`.
     pub reversion: Arc<Notify>,
     /// See `Timings::append_wait`.
@@ -77,6 +82,8 @@ pub struct GroupLink {
     notifications: CommitNotifications,
     size: AppendSize,
     feed: StandbyFeed,
+    /// The last record that the follower has acknowledged beyond an append of openraft, and when.
+    ahead: Option<(Option<LogId>, Instant)>,
     /// See [`Network::placed_in`].
     placed_in: u64,
 }
@@ -89,6 +96,7 @@ impl Network {
             notifications: CommitNotifications::default(),
             size: if self.peers.local.is_standby(target) { AppendSize::FULL } else { AppendSize::default() },
             feed: StandbyFeed::default(),
+            ahead: None,
             placed_in: self.placed_in(target).unwrap_or(0),
         }
     }
@@ -119,7 +127,7 @@ impl RaftNetwork<TypeConfig> for GroupLink {
         _option: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, RpcError> {
         if !self.is_to_standby() {
-            return self.send_append(rpc).await;
+            return self.append_to_follower(rpc).await;
         }
         if self.feed.has_stored(&rpc) {
             return Ok(AppendEntriesResponse::Success);
@@ -243,6 +251,38 @@ impl GroupLink {
         matches!(reply, Ok(Ok(reply)) if reply.get_ref().stands)
     }
 
+    /// Sends an append when it is due (see `follower_delay`), together with the records that have followed meanwhile.
+    async fn append_to_follower(
+        &mut self,
+        mut rpc: AppendEntriesRequest<TypeConfig>,
+    ) -> Result<AppendEntriesResponse<u64>, RpcError> {
+        let asked = last_of(&rpc);
+        if let Some((stored, at)) = self.ahead
+            && rpc.prev_log_id < stored
+            && at.elapsed() < MAX_AHEAD
+        {
+            return Ok(success_upto(stored, asked));
+        }
+        let first = rpc.entries.first().map(|entry| entry.log_id);
+        if let Some((first, last)) = first.zip(asked)
+            && let Some(newest) = self.network.follower_delay.wait(NodeId(self.to.target), first, last).await
+        {
+            self.network.proposals.metrics.appends_delayed.increment(1);
+            // The record of a later leadership does not show what was on the disk in this leadership.
+            if newest.leader_id == rpc.vote.leader_id {
+                rpc.entries.extend(self.network.log.continuation(last, newest.index));
+            }
+        }
+        let last = last_of(&rpc);
+        let stored = match self.send_append(rpc).await? {
+            AppendEntriesResponse::Success => last,
+            AppendEntriesResponse::PartialSuccess(stored) => stored,
+            refusal => return Ok(refusal),
+        };
+        self.ahead = (stored > asked).then(|| (stored, Instant::now()));
+        Ok(success_upto(stored, asked))
+    }
+
     async fn send_append(
         &mut self,
         mut rpc: AppendEntriesRequest<TypeConfig>,
@@ -280,6 +320,7 @@ impl GroupLink {
             self.network.appends.send_unanswered(target, message).map_err(|status| self.failed(status))?;
             return Ok(AppendEntriesResponse::Success);
         }
+        let last_took = self.network.follower_delay.take_answer_time(target);
         let reply = self.network.appends.call(target, message);
         // During a switchover a standby leads the managers of the other site.
         let may_be_far =
@@ -309,6 +350,11 @@ impl GroupLink {
         }
         if matches!(response, AppendEntriesResponse::Success) {
             self.notifications.confirm(last, committed, sent);
+            // An append without records does not show how fast the disk is.
+            let took = if rpc.entries.is_empty() { last_took } else { Some(sent.elapsed()) };
+            if let Some(took) = took {
+                self.network.follower_delay.set_answer_time(target, took);
+            }
         }
         if matches!(response, AppendEntriesResponse::HigherVote(_)) {
             self.answer_received();
@@ -473,6 +519,15 @@ fn read_append_reply(
 /// Returns the last record that a node has after accepting this append.
 pub(super) fn last_of(rpc: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
     rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id)
+}
+
+/// Returns the answer to openraft's append that ended with `asked`, for a node that has all records up to `stored`.
+pub(super) fn success_upto(stored: Option<LogId>, asked: Option<LogId>) -> AppendEntriesResponse<u64> {
+    if stored >= asked {
+        AppendEntriesResponse::Success
+    } else {
+        AppendEntriesResponse::PartialSuccess(stored)
+    }
 }
 
 /// An invalid reply counts as an unreachable node, so that the next call waits.

@@ -8,7 +8,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
 use super::group_log::GroupLog;
 use super::log_view::next;
-use super::network::last_of;
+use super::network::{last_of, success_upto};
 use super::{LogId, TypeConfig};
 use crate::planted::Planted;
 
@@ -58,9 +58,6 @@ impl StandbyFeed {
     /// Records that the standby has all records up to `stored`, and returns the answer to openraft's append that ended with `asked`.
     pub fn acknowledge(&mut self, stored: Option<LogId>, asked: Option<LogId>) -> AppendEntriesResponse<u64> {
         self.stored = self.stored.max(stored);
-        match stored >= asked {
-            true => AppendEntriesResponse::Success,
-            false => AppendEntriesResponse::PartialSuccess(stored),
-        }
+        success_upto(stored, asked)
     }
 }

@@ -12,7 +12,7 @@
 //! `SIM_FROM=0 SIM_SEEDS=1000 cargo test --release -p cluster --lib every_seed -- --nocapture` plays more seeds; those from 1000 on split groups,
 //! those from 2000 on also move them between the hosts, those from 3000 on end with the promotion of a second site, and those from 4000
 //! on play only that. In those from 5000 on a host returns in another state, and then a second host fails.
-//! Those from 6000 on interrupt a split before the new group has a snapshot.
+//! Those from 6000 on interrupt a split before the new group has a snapshot. In those from 7000 on a busy leader delays entries.
 //! `RUST_LOG=cluster=info` adds the log of the nodes to the report of a failure.
 //!
 //! tokio draws the order of `select!` and of wake-ups from the system's random numbers and from a counter of the process. So each run has
@@ -71,6 +71,8 @@ const PROMOTIONS_FROM: u64 = 3_000;
 const LAGS_FROM: u64 = 4_000;
 /// These play one [`Return`] each, and have no other faults.
 const RETURNS: Range<u64> = 5_000..6_000;
+/// These have three founders, all kinds of faults, and many swaps that are not urgent everywhere.
+const BUSY: Range<u64> = 7_000..8_000;
 /// These stall disks and depose a leader while heartbeats flow.
 const HEARTBEATS: Range<u64> = 8_000..9_000;
 /// These only switch to the second site and back.
@@ -156,6 +158,13 @@ fn a_host_that_returns_in_another_state_does_no_harm_when_a_second_host_fails() 
 #[test]
 fn heartbeats_keep_a_leader_through_a_stall_but_not_without_a_disk_or_after_its_term() {
     let (result, report) = play(HEARTBEATS.start, None);
+
+    assert!(result.starts_with("ok"), "{report}");
+}
+
+#[test]
+fn a_busy_leader_that_delays_entries_keeps_the_promises() {
+    let (result, report) = play(BUSY.start, None);
 
     assert!(result.starts_with("ok"), "{report}");
 }

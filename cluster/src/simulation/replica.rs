@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use placement::NodeId;
+use placement::{NodeId, Urgency};
 use tokio::time::Instant;
 
 use super::history::LeaseKind;
@@ -70,9 +70,9 @@ impl Replica {
     }
 
     /// Proposes a swap with a new number, and returns that number.
-    pub fn swap(&self) -> u64 {
+    pub fn swap(&self, urgency: Urgency) -> u64 {
         let number = self.machine.history().invoke(self.group.id(), self.machine.now());
-        if self.group.propose(number, encode(&[number])).is_err() {
+        if self.group.propose_with(number, encode(&[number]), urgency).is_err() {
             self.machine.history().fail(number);
         }
         number

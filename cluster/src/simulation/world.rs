@@ -1,6 +1,7 @@
 //! One run: founds a cluster, makes faults while clients swap, heals all faults, and checks that the cluster serves with all its data.
 
 mod absence;
+mod busy;
 mod first_snapshots;
 mod heartbeats;
 mod promotion;
@@ -11,7 +12,7 @@ mod verdicts;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use placement::Slot;
+use placement::{Slot, Urgency};
 
 use self::first_snapshots::Interruption;
 pub use self::returns::Return;
@@ -64,9 +65,11 @@ impl World {
         let (founders, groups) = ([3, 3, 5][random.position(3)], 1 + u32::from(random.one_in(4)));
         // Every test run plays the first seed of each return, and five founders take twice as long.
         let is_usual_return = Return::of(seed).is_some_and(|kind| kind.seeds().next() == Some(seed));
-        let founders = if is_usual_return { 3 } else { founders };
+        let is_busy = super::BUSY.contains(&seed);
+        let founders = if is_usual_return || is_busy { 3 } else { founders };
         let loses_site = seed >= super::PROMOTIONS_FROM
             && Return::of(seed).is_none()
+            && !is_busy
             && !super::HEARTBEATS.contains(&seed);
         let interruption = Interruption::of(seed);
         let founders = interruption.map_or(founders, Interruption::founders);
@@ -88,7 +91,7 @@ impl World {
             removed: BTreeSet::new(),
             outdated: BTreeSet::new(),
             verdicts: Verdicts::default(),
-            splits_groups: seed >= super::SPLITS_FROM,
+            splits_groups: if is_busy { seed % 3 == 2 } else { seed >= super::SPLITS_FROM },
             moves_groups: (super::MOVES_FROM..super::LAGS_FROM).contains(&seed)
                 || interruption == Some(Interruption::Move),
             loses_site,
@@ -115,10 +118,13 @@ impl World {
             self.add_host();
             self.until_all_serve()?;
         }
+        if self.is_busy() {
+            self.check_follower_delay()?;
+        }
         let (end, mut next_fault) = (self.now + FAULTS, self.now);
         let longest_pause = self.random.between(1_500..6_000);
         while self.now < end {
-            if self.now >= next_fault && self.seed < super::LAGS_FROM {
+            if self.now >= next_fault && (self.seed < super::LAGS_FROM || self.is_busy()) {
                 // The next fault comes in the middle of the split.
                 if self.splits_groups && self.random.one_in(3) {
                     self.split()?;
@@ -161,7 +167,9 @@ impl World {
     }
 
     fn step_with_clients(&mut self) -> Result<(), String> {
-        if self.random.one_in(10) {
+        if self.is_busy() && self.random.one_in(3) {
+            self.swap_with_any_urgency();
+        } else if self.random.one_in(if self.is_busy() { 50 } else { 10 }) {
             let host = self.random.position(self.hosts.len());
             self.swap_at(host);
         }
@@ -368,8 +376,14 @@ impl World {
 
     /// Returns the numbers of the swaps, one in each group.
     fn swap_at(&mut self, host: usize) -> Vec<u64> {
+        self.swap_with(host, Urgency::Everywhere)
+    }
+
+    fn swap_with(&mut self, host: usize, urgency: Urgency) -> Vec<u64> {
         let replicas = self.hosts[host].serving(self.now).map(|node| node.replicas).unwrap_or_default();
-        self.hosts[host].enter(|| replicas.iter().map(|replica| replica.swap()).collect()).unwrap_or_default()
+        self.hosts[host]
+            .enter(|| replicas.iter().map(|replica| replica.swap(urgency)).collect())
+            .unwrap_or_default()
     }
 
     /// Waits until every host that stays votes, and has acknowledged a swap in every group.
@@ -459,12 +473,14 @@ impl World {
                     // A host on an older disk catches up by a snapshot, or with an odd seed by the log.
                     seed if Return::of(seed).is_some() && seed.is_multiple_of(2) => 10,
                     seed if Interruption::of(seed) == Some(Interruption::Absence) => 10,
+                    _ if self.is_busy() => 40,
                     // A new leader has many records to search.
                     super::LAGS_FROM.. => 1_000,
                     // As with the default, a standby without faults needs no snapshot.
                     super::PROMOTIONS_FROM.. => 40,
                     _ => 10,
                 },
+                follower_delay: busy::FOLLOWER_DELAY,
                 leaderless_wait: Duration::from_secs(1),
                 ..NodeLimits::default()
             },

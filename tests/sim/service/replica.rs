@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::GroupId;
+use placement::{GroupId, Urgency};
 use presence::time::Timestamp;
 use presence_agent::auth::{Authorisation, AuthorisationPriority, AuthorisationRequest};
 use presence_agent::config::{AgentLimits, AgentSettings, Expires};
@@ -370,7 +370,7 @@ impl Shell for Outputs<'_> {
         self.now
     }
 
-    fn propose(&mut self, ticket: Ticket, command: Bytes) -> bool {
+    fn propose(&mut self, ticket: Ticket, command: Bytes, _: Urgency) -> bool {
         self.outputs.push(AgentOutput::Propose { ticket, command });
         true
     }

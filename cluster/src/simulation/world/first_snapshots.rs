@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use placement::topology::TopologyChange;
-use placement::{GroupId, Slot};
+use placement::{GroupId, Slot, Urgency};
 
 use super::returns::BackupKind;
 use super::{RECOVERY, World};
@@ -198,7 +198,7 @@ impl World {
             replicas.iter().find(|replica| replica.group.id() == group).ok_or("the host lacks the group")?;
         let until = self.now + time;
         while self.now < until {
-            self.hosts[host].enter(|| replica.swap());
+            self.hosts[host].enter(|| replica.swap(Urgency::Everywhere));
             self.run_until(self.now + SWAP_EVERY, World::step)?;
         }
         Ok(())

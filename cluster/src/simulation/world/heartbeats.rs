@@ -72,13 +72,13 @@ impl World {
     }
 
     /// Returns the host that leads the first group in the highest term, and that term.
-    fn newest_leader(&self) -> Result<(usize, u64), String> {
+    pub(super) fn newest_leader(&self) -> Result<(usize, u64), String> {
         let leaders =
             (0..self.hosts.len()).filter_map(|host| Some((host, self.first_group_at(host)?.leading()?.term)));
         leaders.max_by_key(|(_, term)| *term).ok_or_else(|| "the first group has no leader".to_owned())
     }
 
-    fn first_group_at(&self, host: usize) -> Option<Group> {
+    pub(super) fn first_group_at(&self, host: usize) -> Option<Group> {
         self.hosts[host].serving(self.now)?.groups.first().cloned()
     }
 }

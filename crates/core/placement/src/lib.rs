@@ -11,6 +11,7 @@ pub mod rendezvous;
 pub mod secrets;
 pub mod slot;
 pub mod topology;
+mod urgency;
 
 pub use address::hash::hash;
 pub use address::{BadAddress, PresentityKey};
@@ -18,3 +19,4 @@ pub use hold::ClusterHold;
 pub use node_id::{ClusterId, GroupId, NodeId};
 pub use slot::{Slot, SlotTable, Split};
 pub use topology::Topology;
+pub use urgency::Urgency;

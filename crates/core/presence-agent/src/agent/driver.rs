@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use placement::{GroupId, PresentityKey};
+use placement::{GroupId, PresentityKey, Urgency};
 use prost::Message as _;
 use proto::v1;
 use proto::v1::command::Kind;
@@ -50,7 +50,7 @@ pub trait Shell {
     fn now(&self, applied: u64) -> Now;
 
     /// Passes a command to the log. Returns false if the log does not take it.
-    fn propose(&mut self, ticket: Ticket, command: Bytes) -> bool;
+    fn propose(&mut self, ticket: Ticket, command: Bytes, urgency: Urgency) -> bool;
 
     /// Asks billing. Returns the answer if it is known at once; otherwise it comes as [`Input::Authorisation`].
     fn authorise(
@@ -149,7 +149,7 @@ impl Agent {
     }
 
     fn submit(&mut self, shell: &mut impl Shell, ticket: Ticket, command: Bytes) {
-        if !shell.propose(ticket, command) {
+        if !shell.propose(ticket, command, self.urgency_of(ticket)) {
             self.handle_failed(ticket, shell.now(self.applied()));
         }
     }

@@ -1,7 +1,7 @@
 //! Agents for tests, and a manager: an agent with a log that commits every proposal.
 
 use bytes::Bytes;
-use placement::PresentityKey;
+use placement::{PresentityKey, Urgency};
 use presence::status::Status;
 use presence::time::Timestamp;
 use proto::v1::command::Kind;
@@ -173,7 +173,7 @@ impl Shell for Lab<'_> {
         self.now
     }
 
-    fn propose(&mut self, ticket: Ticket, command: Bytes) -> bool {
+    fn propose(&mut self, ticket: Ticket, command: Bytes, _: Urgency) -> bool {
         self.proposed.push((ticket, command));
         true
     }

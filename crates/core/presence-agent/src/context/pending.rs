@@ -197,6 +197,10 @@ impl Pending {
         ticket
     }
 
+    pub fn get(&self, ticket: Ticket) -> Option<&Waiting> {
+        self.waiting.get(&ticket)
+    }
+
     pub fn take(&mut self, ticket: Ticket) -> Option<Waiting> {
         let waiting = self.waiting.remove(&ticket)?;
         if let Some(count) = self.count_of(&waiting) {

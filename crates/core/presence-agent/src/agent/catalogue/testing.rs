@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use placement::{GroupId, NodeId, Slot, SlotTable};
+use placement::{GroupId, NodeId, Slot, SlotTable, Urgency};
 use presence::time::Timestamp;
 use sip::{Instant, Message, MessageLimits, ResponseWriter};
 
@@ -137,7 +137,7 @@ impl Shell for Surroundings {
         self.now
     }
 
-    fn propose(&mut self, ticket: Ticket, command: Bytes) -> bool {
+    fn propose(&mut self, ticket: Ticket, command: Bytes, _: Urgency) -> bool {
         let (node, group) = self.driven;
         self.logs.entry(group).or_default().push((node, ticket, command, self.now.log));
         true
