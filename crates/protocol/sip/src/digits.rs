@@ -6,15 +6,10 @@ use std::net::SocketAddr;
 pub const MAX_DIGITS: usize = 32;
 
 pub fn push_decimal(text: &mut Vec<u8>, number: u64) {
-    let (mut digits, mut begins, mut rest) = ([b'0'; MAX_DIGITS], MAX_DIGITS, number);
-    loop {
-        begins -= 1;
-        digits[begins] += (rest % 10) as u8;
-        rest /= 10;
-        if rest == 0 {
-            return text.extend_from_slice(&digits[begins..]);
-        }
+    if number >= 10 {
+        push_decimal(text, number / 10);
     }
+    text.push(b'0' + (number % 10) as u8);
 }
 
 /// Returns an address with its port, as `Display` writes it.

@@ -14,7 +14,7 @@ use crate::header::{Name, Via};
 use crate::header_lines::{Line, Names};
 use crate::message::Message;
 use crate::wire::StartLine;
-use crate::write::{push_clean, push_line};
+use crate::write::{push_line, push_parts};
 use crate::{host, lex, status};
 
 pub struct Edit<'a> {
@@ -43,6 +43,7 @@ struct Splice<'a> {
 }
 
 impl<'a> Edit<'a> {
+    #[inline]
     pub fn new(message: &'a Message) -> Edit<'a> {
         Edit {
             message,
@@ -72,12 +73,14 @@ impl<'a> Edit<'a> {
     }
 
     /// Pushes a Via whose value is the concatenation of `parts`.
+    #[inline]
     pub fn push_via(mut self, parts: &[&str]) -> Self {
         push_above(&mut self.vias, Name::Via, parts);
         self
     }
 
     /// Removes the topmost Via of the received message, also from a comma list. Once per call.
+    #[inline]
     pub fn pop_via(mut self) -> Self {
         self.popped_vias += 1;
         self
@@ -85,23 +88,27 @@ impl<'a> Edit<'a> {
 
     /// Writes the source address into the topmost Via of the received message: `received` unless sent-by is the same,
     /// and `rport` if requested (RFC 3261 §18.2.1, RFC 3581 §4). Existing values of both are replaced.
+    #[inline]
     pub fn note_source(mut self, source: SocketAddr) -> Self {
         self.source = Some(source);
         self
     }
 
     /// Removes the `count` topmost Route values.
+    #[inline]
     pub fn pop_routes(mut self, count: usize) -> Self {
         self.popped_routes += count;
         self
     }
 
+    #[inline]
     pub fn push_record_route(mut self, value: &str) -> Self {
         push_above(&mut self.record_routes, Name::RecordRoute, &[value]);
         self
     }
 
     /// Replaces the value, or adds the header.
+    #[inline]
     pub fn max_forwards(mut self, hops: u8) -> Self {
         self.max_forwards = Some(hops);
         self
@@ -115,13 +122,13 @@ impl<'a> Edit<'a> {
 
     /// Inserts a line below the Vias, but above any Path.
     pub fn insert(mut self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
-        push_line(&mut self.inserted, format_args!("{}: {}", name.as_ref(), value.as_ref()));
+        push_parts(&mut self.inserted, &[name.as_ref(), ": ", value.as_ref()]);
         self
     }
 
     /// Adds a line at the end of the head.
     pub fn append(mut self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
-        push_line(&mut self.appended, format_args!("{}: {}", name.as_ref(), value.as_ref()));
+        push_parts(&mut self.appended, &[name.as_ref(), ": ", value.as_ref()]);
         self
     }
 
@@ -266,8 +273,7 @@ fn push_above(lines: &mut Vec<u8>, name: Name, parts: &[&str]) {
     let mut line = Vec::with_capacity(name.canonical().len() + length + 4 + lines.len());
     line.extend_from_slice(name.canonical().as_bytes());
     line.extend_from_slice(b": ");
-    parts.iter().for_each(|part| push_clean(&mut line, part));
-    line.extend_from_slice(b"\r\n");
+    push_parts(&mut line, parts);
     line.append(lines);
     *lines = line;
 }

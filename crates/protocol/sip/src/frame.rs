@@ -22,10 +22,13 @@ pub enum Frame {
     KeepAlive,
 }
 
-/// The bytes of one message, and its head if that had to be read to find where the message ends.
-pub struct Framed {
-    bytes: Bytes,
-    head: Option<Head>,
+/// One message. Small, because it is moved several times on its way to its receiver.
+pub struct Framed(Content);
+
+enum Content {
+    /// The framer has scanned the head to find the end of the message.
+    Scanned(Message),
+    Unscanned(Bytes),
 }
 
 /// Buffers the next message: at most the size limit of a message, plus one `push`.
@@ -173,7 +176,11 @@ impl StreamFramer {
         let bytes = Bytes::copy_from_slice(&self.buffer[..length.min(self.buffer.len())]);
         self.advance(bytes.len());
         (self.searched, self.awaited, self.head) = (0, 0, PartialHead::default());
-        Frame::Message(Framed { bytes, head })
+        let content = match head {
+            Some(head) => Content::Scanned(Message::of(Scanned { bytes, head })),
+            None => Content::Unscanned(bytes),
+        };
+        Frame::Message(Framed(content))
     }
 
     fn advance(&mut self, length: usize) {
@@ -185,27 +192,30 @@ impl StreamFramer {
 impl Framed {
     /// Reads it as [`Message::parse`] does, by the limits of the framer or by these.
     pub fn parse(self, limits: &MessageLimits) -> Result<Message, NotSip> {
-        match self.head {
-            Some(head) => Ok(Message::of(Scanned { bytes: self.bytes, head })),
-            None => wire::scan(self.bytes, limits).map(Message::of),
+        match self.0 {
+            Content::Scanned(message) => Ok(message),
+            Content::Unscanned(bytes) => Message::parse(bytes, limits),
         }
     }
 
     pub fn bytes(&self) -> &Bytes {
-        &self.bytes
+        match &self.0 {
+            Content::Scanned(message) => message.bytes(),
+            Content::Unscanned(bytes) => bytes,
+        }
     }
 }
 
 /// A message by itself: a datagram, or one of a WebSocket.
 impl From<Bytes> for Framed {
     fn from(bytes: Bytes) -> Framed {
-        Framed { bytes, head: None }
+        Framed(Content::Unscanned(bytes))
     }
 }
 
 impl PartialEq for Framed {
     fn eq(&self, other: &Framed) -> bool {
-        self.bytes == other.bytes
+        self.bytes() == other.bytes()
     }
 }
 
@@ -214,7 +224,7 @@ impl Eq for Framed {}
 /// Prints the length only: the content may be confidential.
 impl fmt::Debug for Framed {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "Framed({} bytes)", self.bytes.len())
+        write!(formatter, "Framed({} bytes)", self.bytes().len())
     }
 }
 

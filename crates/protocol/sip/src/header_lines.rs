@@ -16,6 +16,8 @@ pub(crate) struct Lines {
     all: Vec<Line>,
     present: Names,
     repeated: Names,
+    /// By name: the place of its first line in `all`, or 255 for a later place.
+    first_places: [u8; NAMES],
 }
 
 /// A set of names.
@@ -24,16 +26,24 @@ pub(crate) struct Names(u64);
 
 /// The capacity for the lines of most messages.
 const TYPICAL: usize = 20;
+const NAMES: usize = Name::Other as usize + 1;
 
 impl Lines {
     pub fn new() -> Lines {
-        Lines { all: Vec::with_capacity(TYPICAL), present: Names::default(), repeated: Names::default() }
+        Lines {
+            all: Vec::with_capacity(TYPICAL),
+            present: Names::default(),
+            repeated: Names::default(),
+            first_places: [0; NAMES],
+        }
     }
 
     #[inline]
     pub fn push(&mut self, line: Line) {
         if self.present.holds(line.name) {
             self.repeated.insert(line.name);
+        } else {
+            self.first_places[line.name as usize] = u8::try_from(self.all.len()).unwrap_or(u8::MAX);
         }
         self.present.insert(line.name);
         self.all.push(line);
@@ -47,19 +57,30 @@ impl Lines {
         self.all.iter()
     }
 
-    /// Iterates over the lines of one name. Without such a line there is no search.
+    /// Iterates over the lines of one name. Only a repeated name needs a search.
     pub fn of(&self, name: Name) -> impl Iterator<Item = &Line> {
-        let all = if self.present.holds(name) { &self.all[..] } else { &[] };
-        all.iter().filter(move |line| line.name == name)
+        let first = self.place_of_first(name).unwrap_or(self.all.len());
+        let end = if self.repeats(name) { self.all.len() } else { first + 1 };
+        let candidates = self.all.get(first..end).unwrap_or_default();
+        candidates.iter().filter(move |line| line.name == name)
     }
 
     pub fn first(&self, name: Name) -> Option<&Line> {
-        self.of(name).next()
+        self.all.get(self.place_of_first(name)?)
     }
 
     /// Returns whether several lines have this name.
     pub fn repeats(&self, name: Name) -> bool {
         self.repeated.holds(name)
+    }
+
+    fn place_of_first(&self, name: Name) -> Option<usize> {
+        if !self.present.holds(name) {
+            return None;
+        }
+        let from = usize::from(self.first_places[name as usize]);
+        let skipped = self.all[from..].iter().position(|line| line.name == name)?;
+        Some(from + skipped)
     }
 }
 
@@ -90,5 +111,28 @@ impl Span {
     pub fn new(start: usize, end: usize) -> Span {
         // Cannot truncate, because a message is cut to `LONGEST` first.
         Span { start: start as u32, end: end as u32 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lines_of_a_name_are_found_at_any_place() {
+        for others in [0, 1, 253, 254, 255, 300] {
+            let mut lines = Lines::new();
+            let names = std::iter::repeat_n(Name::Other, others).chain([Name::Via, Name::To, Name::Via]);
+            for (place, name) in names.enumerate() {
+                let span = Span::new(place, place);
+                lines.push(Line { name, whole: span, name_end: 0, value: span });
+            }
+
+            let places = |name| lines.of(name).map(|line| line.whole.start as usize).collect::<Vec<_>>();
+
+            assert_eq!(places(Name::Via), [others, others + 2]);
+            assert_eq!(places(Name::To), [others + 1]);
+            assert!(places(Name::From).is_empty());
+        }
     }
 }

@@ -28,18 +28,26 @@ fn is_space(byte: &u8) -> bool {
 /// than a search that is optimised for long ones.
 #[inline]
 pub(crate) fn find_any<const N: usize>(text: &[u8], wanted: [u8; N]) -> Option<usize> {
-    // Of the eight bytes of a word the lowest zero byte gets its high bit set, and none below it.
-    let zeros = |word: u64| word.wrapping_sub(EACH) & !word & (EACH << 7);
-    let (words, rest) = text.as_chunks();
-    for (at, word) in words.iter().enumerate() {
-        let word = u64::from_le_bytes(*word);
-        let found = wanted.iter().fold(0, |found, byte| found | zeros(word ^ (EACH * u64::from(*byte))));
-        if found != 0 {
-            return Some(8 * at + found.trailing_zeros() as usize / 8);
+    let Some(last) = text.last_chunk::<8>() else {
+        return text.iter().position(|byte| wanted.contains(byte));
+    };
+    let (words, _) = text.as_chunks::<8>();
+    for (number, word) in words.iter().enumerate() {
+        if let Some(at) = find_in_word(*word, wanted) {
+            return Some(8 * number + at);
         }
     }
-    let found = rest.iter().position(|byte| wanted.contains(byte));
-    found.map(|at| text.len() - rest.len() + at)
+    // The last eight bytes overlap a word without a wanted byte, so a match in them is the first match.
+    find_in_word(*last, wanted).map(|at| text.len() - 8 + at)
+}
+
+#[inline(always)]
+fn find_in_word<const N: usize>(word: [u8; 8], wanted: [u8; N]) -> Option<usize> {
+    // Of the eight bytes of a word the lowest zero byte gets its high bit set, and none below it.
+    let zeros = |word: u64| word.wrapping_sub(EACH) & !word & (EACH << 7);
+    let word = u64::from_le_bytes(word);
+    let found = wanted.iter().fold(0, |found, byte| found | zeros(word ^ (EACH * u64::from(*byte))));
+    (found != 0).then_some(found.trailing_zeros() as usize / 8)
 }
 
 /// A one in each byte.

@@ -192,6 +192,8 @@ impl<'a> Reader<'a> {
 
     fn start_line(&mut self, line: &RawLine) -> Result<StartLine, NotSip> {
         let start = match line.text.get(..4) {
+            // Half of all messages begin like this.
+            _ if line.text.starts_with(b"SIP/2.0 200 ") => StartLine::Response { status: 200 },
             Some(version) if version.eq_ignore_ascii_case(b"SIP/") => status_line(line.text, &mut self.fault),
             _ => request_line(line.text, &mut self.fault)?,
         };

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use crate::digits::push_decimal;
 use crate::header::Name;
 use crate::message::Message;
-use crate::{lex, status};
+use crate::status;
 
 /// A response: Via, From, To, Call-ID and CSeq of the request, then the added headers.
 pub struct ResponseWriter<'a> {
@@ -154,8 +154,11 @@ pub(crate) fn push_line(bytes: &mut Vec<u8>, text: fmt::Arguments<'_>) {
 }
 
 /// The same for a line of texts, without the cost of formatting.
-fn push_parts(bytes: &mut Vec<u8>, parts: &[&str]) {
-    parts.iter().for_each(|part| push_clean(bytes, part));
+pub(crate) fn push_parts(bytes: &mut Vec<u8>, parts: &[&str]) {
+    let begins = bytes.len();
+    bytes.reserve(parts.iter().map(|part| part.len()).sum::<usize>() + 2);
+    parts.iter().for_each(|part| bytes.extend_from_slice(part.as_bytes()));
+    clean(&mut bytes[begins..]);
     bytes.extend_from_slice(b"\r\n");
 }
 
@@ -169,12 +172,18 @@ impl Write for OneLine<'_> {
 }
 
 /// Writes text whose line ends become spaces.
-pub(crate) fn push_clean(bytes: &mut Vec<u8>, text: &str) {
+fn push_clean(bytes: &mut Vec<u8>, text: &str) {
     let begins = bytes.len();
     bytes.extend_from_slice(text.as_bytes());
-    if lex::find_any(text.as_bytes(), [b'\r', b'\n', 0]).is_some() {
+    clean(&mut bytes[begins..]);
+}
+
+/// Replaces line ends and zero bytes by spaces.
+fn clean(text: &mut [u8]) {
+    // The compiler finds the lowest byte with vector instructions, and nearly no text has a control character.
+    if text.iter().copied().fold(u8::MAX, u8::min) <= b'\r' {
         let ends = |byte: &&mut u8| matches!(**byte, b'\r' | b'\n' | 0);
-        bytes[begins..].iter_mut().filter(ends).for_each(|byte| *byte = b' ');
+        text.iter_mut().filter(ends).for_each(|byte| *byte = b' ');
     }
 }
 

@@ -120,7 +120,9 @@ pub(super) fn renewed_flow<'a>(dialog: &'a Dialog, key: &Secret) -> Option<(&'a 
     Some((recorded, FlowToken::resealed(recorded, key)?))
 }
 
-fn push(bytes: &mut Vec<u8>, texts: &[&str]) {
+/// Inlined, so that a constant text is copied without a call.
+#[inline(always)]
+fn push<const N: usize>(bytes: &mut Vec<u8>, texts: &[&str; N]) {
     texts.iter().for_each(|text| bytes.extend_from_slice(text.as_bytes()));
 }
 

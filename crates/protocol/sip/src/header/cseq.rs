@@ -12,9 +12,10 @@ impl<'a> CSeq<'a> {
     const LARGEST: u32 = (1 << 31) - 1;
 
     pub fn parse(value: &'a [u8]) -> Option<CSeq<'a>> {
-        let value = std::str::from_utf8(value).ok()?;
-        let (digits, method) = value.trim_ascii().split_once([' ', '\t'])?;
-        let (number, method) = (lex::clamped_number(digits.as_bytes())?, method.trim_ascii_start());
+        let value = value.trim_ascii();
+        let (digits, method) = value.split_at(lex::find_any(value, *b" \t")?);
+        let number = lex::clamped_number(digits)?;
+        let method = std::str::from_utf8(method.trim_ascii_start()).ok()?;
         (number <= CSeq::LARGEST && lex::is_token(method.as_bytes())).then_some(CSeq { number, method })
     }
 }

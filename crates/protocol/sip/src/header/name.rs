@@ -28,7 +28,7 @@ macro_rules! names {
 
             /// Returns the name of a header line and the position of its colon, if the line has the canonical spelling. Nearly all
             /// lines have, and a comparison with a constant takes a few instructions.
-            #[inline]
+            #[inline(always)]
             pub(crate) fn canonical_before_colon(line: &[u8]) -> Option<(Name, usize)> {
                 $(if line.starts_with(concat!($canonical, ":").as_bytes()) {
                     return Some((Name::$variant, $canonical.len()));

@@ -60,22 +60,22 @@ impl<'a> Params<'a> {
 /// the parts between them are valid UTF-8.
 fn first(text: &str) -> (Option<usize>, usize) {
     let text = text.as_bytes();
-    let (mut equals, mut from) = (None, 0);
+    let mut from = 0;
     while let Some(found) = lex::find_any(&text[from..], *b";=\"") {
         let at = from + found;
         match text[at] {
-            b';' => return (equals, at),
+            b';' => return (None, at),
             b'"' => match lex::quoted_string(&text[at..]) {
                 Some(length) => from = at + length,
                 None => break,
             },
             _ => {
-                equals.get_or_insert(at);
-                from = at + 1;
+                let length = lex::find_unquoted(&text[at..], b';');
+                return (Some(at), length.map_or(text.len(), |length| at + length));
             }
         }
     }
-    (equals, text.len())
+    (None, text.len())
 }
 
 #[cfg(test)]

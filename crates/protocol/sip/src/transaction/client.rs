@@ -108,6 +108,10 @@ impl<T> ClientTransactions<T> {
 
     /// Returns the completed transaction if this is its final response. Other responses are absorbed.
     pub fn receive(&mut self, response: &Message, now: Instant) -> Option<Completed<T>> {
+        // An agent offers a response to several sets of transactions, and most sets are empty.
+        if self.is_empty() {
+            return None;
+        }
         let status = response.status()?;
         let branch = response.branch()?;
         let transaction = self.live.get_mut(branch)?;
