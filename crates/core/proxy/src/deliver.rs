@@ -51,19 +51,23 @@ impl Deliverer {
         }
     }
 
-    /// `manager` is the address of the manager if the phone must not see it. Otherwise the manager's Via stays in the request.
+    /// `manager` has the address and the branch of the manager's Via if the phone must not see that Via. Otherwise the Via stays in the
+    /// request.
     pub fn request(
         &self,
         request: &Message,
-        manager: Option<SocketAddr>,
+        manager: Option<(SocketAddr, &str)>,
         local: &LocalAddresses,
     ) -> Result<PhoneDelivery, ProxyRefusal> {
         request.fault().map_or(Ok(()), Err)?;
         let hops = forward::hops_left(request)?;
         let Routes { token, own, next } = self.routes(request, local)?;
         let to = flow_of(&token, local)?;
-        let of = manager_branch(request)?;
-        let sealed = manager.and_then(|address| self.branches.seal(address, of));
+        let of = match manager {
+            Some((_, branch)) => branch,
+            None => manager_branch(request)?,
+        };
+        let sealed = manager.and_then(|(address, _)| self.branches.seal(address, of));
         let edit = Edit::new(request).max_forwards(hops).pop_routes(own);
         let edit = if sealed.is_some() { edit.pop_via() } else { edit };
         let branch = sealed.unwrap_or_else(|| self.branches.of(of));

@@ -140,11 +140,11 @@ impl Proxy {
         }
     }
 
-    /// Returns the address of the manager, which is hidden from the phone; `None` if the request has further Vias.
-    fn hidden_manager(request: &Message, source: IpAddr) -> Option<SocketAddr> {
+    /// Returns the address and the branch of the manager, which are hidden from the phone; `None` if the request has further Vias.
+    fn hidden_manager(request: &Message, source: IpAddr) -> Option<(SocketAddr, &str)> {
         let mut vias = request.vias();
         let via = vias.next()?.ok().filter(|_| vias.next().is_none())?;
-        Some(local_addresses::address_at(&via, source))
+        Some((local_addresses::address_at(&via, source), via.branch?))
     }
 
     /// Sends waiting requests to managers that have begun to serve.
