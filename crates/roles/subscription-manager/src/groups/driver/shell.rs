@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cluster::Group;
 use facts::Fact;
 use metrics::counter;
-use placement::{GroupId, PresentityKey};
+use placement::{GroupId, PresentityKey, Urgency};
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, ApiTicket, CatalogueState};
 use presence_agent::auth::{Authorisation, AuthorisationPriority, AuthorisationRequest};
@@ -69,9 +69,10 @@ impl Shell for ManagerShell {
         self.clock.now(&self.group, applied)
     }
 
-    fn propose(&mut self, ticket: Ticket, command: Bytes) -> bool {
+    fn propose(&mut self, ticket: Ticket, command: Bytes, urgency: Urgency) -> bool {
         self.meters.proposed(ticket);
-        self.group.propose(ticket.0, command).inspect_err(|_| counter!(PROPOSALS_FULL).increment(1)).is_ok()
+        let proposed = self.group.propose_with(ticket.0, command, urgency);
+        proposed.inspect_err(|_| counter!(PROPOSALS_FULL).increment(1)).is_ok()
     }
 
     fn authorise(
