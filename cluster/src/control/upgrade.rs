@@ -66,6 +66,8 @@ struct Trial {
 
 /// For the commit, and again for the new topology. The HTTP request waits 5 s in all.
 const COMMIT_WAIT: Duration = Duration::from_millis(1500);
+/// For so long `finish` asks the members again after a change of the topology.
+const REPEAT_FOR: Duration = Duration::from_millis(1500);
 /// Interval at which the members are asked during a trial period.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 
@@ -95,7 +97,23 @@ impl Upgrade {
 
     /// Raises the level to the highest one that every member supports. Returns the cluster's level afterwards.
     pub async fn finish(&self) -> Result<u32, NotRaised> {
-        let status = self.status().await;
+        let deadline = Instant::now() + REPEAT_FOR;
+        let mut topology = self.local.watch_topology();
+        loop {
+            let status = self.status().await;
+            let result = self.raise(&status).await;
+            if result != Err(NotRaised::Overtaken) || Instant::now() >= deadline {
+                return result;
+            }
+            // A manager serves before its start is in the topology. It may have started with an older build, so the members are asked again.
+            let changed = topology.wait_for(|topology| topology.version > status.version);
+            if tokio::time::timeout_at(deadline, changed).await.is_err() {
+                return result;
+            }
+        }
+    }
+
+    async fn raise(&self, status: &UpgradeStatus) -> Result<u32, NotRaised> {
         let Some(level) = status.next_level()? else { return Ok(status.level) };
         let change = TopologyChange::LevelRaised { version: status.version, level };
         match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
