@@ -8,6 +8,10 @@
 //! After an attempt, of this node or another one, the next one follows sooner than the first, since there is no
 //! leader to disturb. Both waits are random, so that two candidates do not keep splitting the votes.
 //!
+//! Late answers show that the managers are overloaded. The pre-votes of many groups can keep them overloaded, so that no answer is ever in
+//! time. So each round with late answers doubles a pause before the next round. A missing answer changes nothing, because an election
+//! must follow the end of a partition at once.
+//!
 //! Raft decides who wins. The pre-vote also asks for the length of the log, because a node with a shorter log than a
 //! majority cannot win.
 //!
@@ -48,6 +52,17 @@ pub struct ElectionTimer {
     distance: Duration,
     round: Option<PreVoteRound>,
     rounds: u64,
+    backoff: OverloadBackoff,
+}
+
+/// The pause between the rounds at overloaded managers. A message of a leader resets it.
+#[derive(Debug, Default)]
+struct OverloadBackoff {
+    /// How long a majority took to answer, if that was measured since the last round began.
+    answer_time: Option<Duration>,
+    /// The pause is random, between a half of this time and the whole.
+    max_pause: Duration,
+    until: Option<Instant>,
 }
 
 /// A round of pre-votes.
@@ -61,6 +76,7 @@ struct PreVoteRound {
 /// Consecutive syncs of an election: three of the new leader, two of the voter that follows it.
 pub const SYNCS: u32 = 3 + 2;
 const LONGEST_SYNCS: Duration = Duration::from_secs(3);
+const MAX_BACKOFF: Duration = Duration::from_secs(8);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectionStep {
@@ -88,6 +104,7 @@ impl ElectionTimer {
             distance: Duration::ZERO,
             round: None,
             rounds: 0,
+backoff: OverloadBackoff::default(),
         };
         election_timer.restart(now);
         election_timer
@@ -102,6 +119,7 @@ impl ElectionTimer {
     pub fn leader_seen(&mut self, now: Instant) {
         self.leader_seen_at = Some(now);
         self.round = None;
+        self.backoff = OverloadBackoff::default();
     }
 
     /// Records another candidate. This node waits for its election unless it still has a leader.
@@ -152,10 +170,16 @@ impl ElectionTimer {
         }
         let due =
             self.leader_seen_at.map_or(self.not_before, |seen| self.not_before.max(seen + self.timeout));
+        let due = self.backoff.until.map_or(due, |until| until.max(due));
         if now < due {
             return ElectionStep::Wait { until: due };
         }
         self.ask(&role.voters, now)
+    }
+
+    /// Records how long a majority took to answer a round, with pre-votes or refusals.
+    pub fn majority_answered(&mut self, answer_time: Duration) {
+        self.backoff.answer_time = Some(answer_time);
     }
 
     /// Records a pre-vote. Returns whether it completes the majority: then this node starts an election.
@@ -178,10 +202,25 @@ impl ElectionTimer {
             return ElectionStep::Elect;
         }
         self.restart(now);
+        self.back_off();
         self.rounds += 1;
         let until = now + self.answer_wait();
         self.round = Some(PreVoteRound { number: self.rounds, until, agreed: BTreeSet::from([self.me]) });
         ElectionStep::Ask { round: self.rounds }
+    }
+
+    /// Chooses the pause after a round that begins.
+    fn back_off(&mut self) {
+        let before = self.backoff.max_pause;
+        self.backoff.max_pause = match self.backoff.answer_time.take() {
+            Some(time) if time >= self.answer_wait() => (2 * before + self.answer_wait()).min(MAX_BACKOFF),
+            Some(_) => before / 2,
+            None => before,
+        };
+        let half = self.backoff.max_pause.as_millis() as u64 / 2;
+        if half > 0 {
+            self.backoff.until = Some(self.not_before + Duration::from_millis(half + self.random.below(half)));
+        }
     }
 
     /// Chooses new random waits.

@@ -373,6 +373,11 @@ impl LeaderState {
         self.known.lock().election_timer.set_distance(distance);
     }
 
+    /// Records how long a majority took to answer a round of pre-votes.
+    pub fn majority_answered(&self, answer_time: Duration) {
+        self.known.lock().election_timer.majority_answered(answer_time);
+    }
+
     /// Records a granted pre-vote. Returns whether this node must start an election now.
     pub fn pre_vote_granted(&self, round: u64, voter: NodeId) -> bool {
         let mut known = self.known.lock();

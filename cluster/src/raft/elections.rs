@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use openraft::metrics::RaftServerMetrics;
@@ -29,6 +29,8 @@ use crate::planted::Planted;
 
 /// Pre-votes that wait to be read. A round brings one per voter; one that finds no room counts as refused.
 const ANSWERS: usize = 64;
+/// How long an answer is awaited after its round has ended. It grants nothing then, but distinguishes an overload from a partition.
+const LATE_ANSWER_WAIT: Duration = Duration::from_secs(3);
 /// The interval at which members are asked whether they have performed a split.
 const ASK_EVERY: Duration = Duration::from_millis(10);
 
@@ -146,23 +148,33 @@ impl Elections {
         }
     }
 
-    /// Asks each voter in a task of its own, which ends with the time for answers.
+    /// Asks each voter in a task of its own.
     fn ask(&self, round: u64) {
         debug!(group = %self.network.group, "No leader: asking the other voters for pre-votes");
         let last = self.group.last_log();
         let may_lack_records = self.group.may_lack_records();
         let has_seen_longer_log = Arc::new(AtomicBool::new(false));
-        let others_answer_until = Instant::now() + self.answer_wait / 2 + self.group.voter_distance();
-        for voter in self.leader_state.role().voters.all() {
+        let asked = Instant::now();
+let others_answer_until = asked + self.answer_wait / 2 + self.group.voter_distance();
+let voters = self.leader_state.role().voters.all();
+// This node completes the majority.
+let needed_answers = voters.len() / 2;
+let answers = Arc::new(AtomicUsize::new(0));
+for voter in voters {
             if voter == self.network.header.node {
                 continue;
             }
             let link = self.network.link(voter);
-            let wait = self.answer_wait + self.group.voter_distance();
+            let wait = self.answer_wait + self.group.voter_distance() + LATE_ANSWER_WAIT;
+let answers = answers.clone();
+let leader_state = self.leader_state.clone();
             let sender = self.sender.clone();
             let has_seen_longer_log = has_seen_longer_log.clone();
             tokio::spawn(async move {
                 let Some(reply) = link.request_pre_vote(last, wait).await else { return };
+if answers.fetch_add(1, Ordering::Relaxed) + 1 == needed_answers {
+leader_state.majority_answered(asked.elapsed());
+}
                 has_seen_longer_log.fetch_or(reply.longer_log, Ordering::Relaxed);
                 if reply.leader || reply.longer_log {
                     return;

@@ -227,6 +227,52 @@ fn a_node_that_never_had_a_leader_asks_sooner() {
     assert!(matches!(election_timer.next_step(&role, start + ms(450)), ElectionStep::Ask { .. }));
 }
 
+#[test]
+fn late_answers_make_the_rounds_rare_and_timely_answers_frequent_again() {
+    let (mut election_timer, role, start) = follower();
+    let mut now = start + ms(2_000);
+
+    let pause = pause_after_rounds(&mut election_timer, &role, &mut now, Some(ms(200)));
+    assert!((MAX_BACKOFF / 2..MAX_BACKOFF + ms(450)).contains(&pause), "{pause:?}");
+
+    assert!(pause_after_rounds(&mut election_timer, &role, &mut now, Some(ms(199))) <= ms(450));
+}
+
+#[test]
+fn a_node_without_any_answer_keeps_asking_often() {
+    let (mut election_timer, role, start) = follower();
+    let mut now = start + ms(2_000);
+
+    assert!(pause_after_rounds(&mut election_timer, &role, &mut now, None) <= ms(450));
+}
+
+#[test]
+fn an_earlier_overload_does_not_delay_the_replacement_of_a_leader() {
+    let (mut election_timer, role, start) = follower();
+    let mut now = start + ms(2_000);
+    pause_after_rounds(&mut election_timer, &role, &mut now, Some(ms(900)));
+    asked(&mut election_timer, &role, now);
+
+    election_timer.leader_seen(now);
+
+    assert!(matches!(election_timer.next_step(&role, now + ms(750)), ElectionStep::Ask { .. }));
+}
+
+/// Plays 20 rounds with this answer time, and advances `now` to the next round. Returns the last pause.
+fn pause_after_rounds(election_timer: &mut ElectionTimer, role: &RaftRole, now: &mut Instant, answer_time: Option<Duration>) -> Duration {
+    let mut pause = Duration::ZERO;
+    for _ in 0..20 {
+        asked(election_timer, role, *now);
+        if let Some(answer_time) = answer_time {
+            election_timer.majority_answered(answer_time);
+        }
+        let ElectionStep::Wait { until } = election_timer.next_step(role, *now) else { panic!("no pause") };
+        pause = until - *now;
+        *now = until;
+    }
+    pause
+}
+
 fn follower() -> (ElectionTimer, RaftRole, Instant) {
     follower_of(ME, &[&[1, 2, 3]])
 }
