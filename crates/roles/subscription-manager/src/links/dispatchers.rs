@@ -4,7 +4,12 @@
 //! requests for that address then use the same connection (RFC 5923). Without a connection, another dispatcher may
 //! send the request (see [`stand_in`]); otherwise the manager connects to the dispatcher.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+mod reader;
+mod table;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -13,30 +18,25 @@ use std::time::Duration;
 use bytes::Bytes;
 use metrics::counter;
 use parking_lot::Mutex;
-use presence_agent::exchange::RoutedRequest;
-use presence_agent::{LinkId, driver};
-use router::UnexpectedInput;
-use sip::control::UdpListeners;
-use sip::{Frame, Framed, Message, MessageLimits, Secret, StreamFramer, Uri, Via};
-use tls::{Incoming, InternalTls, Protocol, ReadHalf, Stream, WriteHalf};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use presence_agent::LinkId;
+use sip::{MessageLimits, Secret};
+use tls::{Incoming, InternalTls, Protocol, Stream, WriteHalf};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
-use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, info, warn};
 
+use self::table::{Open, Table};
 use crate::config::LinkLimits;
 use crate::links::egress::Egress;
-use crate::links::managers::note_dropped;
 use crate::links::pbx_client::AwaitedResponses;
 use crate::links::processes::SeenProcesses;
 use crate::links::stand_in::{self, Needed};
-use crate::metrics::{FULL, LINK_DROPPED, NOT_SIP, Requests, STOOD_IN};
-use crate::routing::demux::{Demux, SipReceiver};
-use crate::routing::input::Input;
+use crate::metrics::{FULL, LINK_DROPPED, Requests, STOOD_IN};
+use crate::routing::demux::Demux;
 
 /// The connections of this manager. Clones share them.
 #[derive(Clone)]
@@ -59,118 +59,15 @@ struct Shared {
     processes: SeenProcesses,
 }
 
-#[derive(Default)]
-struct Table {
-    queues: HashMap<LinkId, Open>,
-    /// The connection for each internal address of a dispatcher.
-    by_dispatcher: HashMap<SocketAddr, LinkId>,
-    /// The connection that last sent a request in place of each dispatcher that is lost or lacks an address.
-    stand_ins: HashMap<SocketAddr, LinkId>,
-    /// The listeners and next hops of datagrams that were lost, because no dispatcher had the address of the listener.
-    stranded: BTreeSet<(SocketAddr, SocketAddr)>,
-    /// When the dispatchers were last asked for their responses.
-    asked_at: Option<Instant>,
-}
-
-/// The writing side of an open connection.
-struct Open {
-    /// The address at the other end.
-    peer: SocketAddr,
-    queue: mpsc::Sender<Bytes>,
-    /// The number of bytes in the queue.
-    waiting: Arc<AtomicUsize>,
-    /// Closes the reading side too.
-    closed: CancellationToken,
-    /// The dispatcher's public listeners for UDP; `None` until it pings.
-    listeners: Option<UdpListeners>,
-    /// Opened by this manager, and possibly not established yet.
-    outbound: bool,
-}
-
-impl Table {
-    fn connection_to(&self, next_hop: SocketAddr) -> Option<LinkId> {
-        self.by_dispatcher.get(&next_hop).copied().filter(|link| self.queues.contains_key(link))
-    }
-
-    fn is_outbound(&self, link: LinkId) -> bool {
-        self.queues.get(&link).is_some_and(|open| open.outbound)
-    }
-
-    /// Returns the internal address of the dispatcher at a connection, for logs; empty before its first request.
-    fn dispatcher_at(&self, link: LinkId) -> String {
-        let found = self.by_dispatcher.iter().find(|(_, known)| **known == link);
-        found.map(|(address, _)| address.to_string()).unwrap_or_default()
-    }
-
-    /// Returns a dispatcher with this listener, always the same one, so that messages stay in order.
-    fn link_with(&self, listener: SocketAddr) -> Option<LinkId> {
-        let holds = |open: &Open| {
-            open.listeners.as_ref().is_some_and(|listeners| listeners.present.contains(&listener))
-        };
-        let candidates = self.queues.iter().filter(|(_, open)| holds(open));
-        candidates.map(|(link, _)| *link).min()
-    }
-
-    /// Returns whether dispatchers have this listener, and all of them lack its address.
-    fn is_unassigned(&self, listener: SocketAddr) -> bool {
-        self.link_with(listener).is_none()
-            && self.queues.keys().any(|link| self.absent_at(*link).contains(&listener))
-    }
-
-    /// Returns the connection that a dispatcher has opened.
-    fn connection_from(&self, dispatcher: SocketAddr) -> Option<LinkId> {
-        self.connection_to(dispatcher).filter(|link| !self.is_outbound(*link))
-    }
-
-    /// Returns the listeners whose address the dispatcher at a connection lacks.
-    fn absent_at(&self, link: LinkId) -> &[SocketAddr] {
-        let listeners = self.queues.get(&link).and_then(|open| open.listeners.as_ref());
-        listeners.map_or(&[], |listeners| &listeners.absent)
-    }
-
-    /// Returns the dispatcher that sends a request in place of `next_hop`, if `next_hop` cannot send it.
-    fn stand_in(&self, next_hop: SocketAddr, needed: Needed) -> Option<LinkId> {
-        let absent = self.connection_from(next_hop).map(|link| self.absent_at(link));
-        match needed {
-            Needed::Listener(listener) if absent.is_some_and(|absent| !absent.contains(&listener)) => None,
-            Needed::Listener(listener) => self.link_with(listener),
-            // The subscriber itself replaces a dispatcher that is not connected.
-            Needed::AnyListener => absent?.iter().find_map(|listener| self.link_with(*listener)),
-        }
-    }
-
-    fn close(&mut self, link: LinkId) {
-        if let Some(open) = self.queues.remove(&link) {
-            open.closed.cancel();
-        }
-        self.by_dispatcher.retain(|_, known| *known != link);
-        self.stand_ins.retain(|_, known| *known != link);
-    }
-}
-
-/// The sender in the Via of the last request on a connection. It rarely changes.
-#[derive(Default)]
-struct LastSender {
-    host: String,
-    port: Option<u16>,
-}
-
-impl LastSender {
-    fn of(via: &Via<'_>) -> LastSender {
-        LastSender { host: via.host.to_owned(), port: via.port }
-    }
-
-    fn is(&self, via: &Via<'_>) -> bool {
-        self.host == via.host && self.port == via.port
-    }
-}
-
 /// The reading side of a connection's queue.
 struct Outgoing {
     queue: mpsc::Receiver<Bytes>,
     waiting: Arc<AtomicUsize>,
 }
 
+/// Dispatchers have checked the lines, and added to some.
+pub const LIMITS: MessageLimits =
+    MessageLimits { message: 65_535, start_line: 65_535, headers: 128, header: 65_535 };
 /// The time to connect, and to write the last bytes to a closed connection.
 const LINK_TIMEOUT: Duration = Duration::from_secs(2);
 /// NOTIFYs wait while the queue of a dispatcher has more than this part of its limit. The rest is for responses.
@@ -418,132 +315,7 @@ impl Links {
             writing.abort();
         }
     }
-
-    async fn read(self, link: LinkId, mut reader: ReadHalf) {
-        let mut framer = StreamFramer::new(LIMITS);
-        let mut buffer = vec![0; 64 * 1024];
-        let mut last = LastSender::default();
-        loop {
-            match timeout(self.0.limits.silence, reader.read(&mut buffer)).await {
-                Ok(Ok(0) | Err(_)) => return,
-                Ok(Ok(length)) => framer.push(&buffer[..length]),
-                Err(_) if self.pings(link) => return self.log_silence(link),
-                Err(_) => {}
-            }
-            while let Some(frame) = framer.next() {
-                match frame {
-                    Ok(Frame::Message(framed)) => self.handle_frame(link, framed, &mut last).await,
-                    Ok(Frame::KeepAlive) => self.respond(link, Bytes::from_static(b"\r\n")),
-                    Err(error) => {
-                        counter!(NOT_SIP).increment(1);
-                        let (peer, dispatcher) = self.names(link);
-                        warn!(peer, dispatcher, %error, "Closed the connection of a dispatcher that sent an invalid SIP message");
-                        return;
-                    }
-                }
-            }
-        }
-    }
-
-    async fn handle_frame(&self, link: LinkId, framed: Framed, last: &mut LastSender) {
-        let Ok(message) = framed.parse(&LIMITS) else {
-            return counter!(NOT_SIP).increment(1);
-        };
-        if self.0.awaited.deliver(&message) {
-            return;
-        }
-        let Some(receiver) = self.0.demux.route(&message) else {
-            return note_dropped(UnexpectedInput::UnknownGroup);
-        };
-        if message.is_request() {
-            self.0.requests.count(message.method());
-            self.note_dispatcher(link, &message, last);
-        }
-        let driver = match receiver {
-            SipReceiver::Driver(driver) => driver,
-            SipReceiver::Router(group) => {
-                let request = RoutedRequest { link, message, main: None };
-                return self.0.demux.with_router(|router, now| router.request(group, request, now));
-            }
-        };
-        let input = if message.is_request() {
-            Input::Agent(driver::Input::Request { link, message, main: None })
-        } else {
-            Input::Agent(driver::Input::Response(message))
-        };
-        // While the queue is full nothing is read, so the dispatcher uses the next manager.
-        if let Err(TrySendError::Full(input)) = driver.inputs.try_send(input) {
-            counter!(FULL, "bound" => "inputs").increment(1);
-            let _ = driver.inputs.send(input).await;
-        }
-    }
-
-    fn note_dispatcher(&self, link: LinkId, request: &Message, last: &mut LastSender) {
-        let Ok(via) = request.via() else { return };
-        let listeners = UdpListeners::of(request);
-        if listeners.is_none() && last.is(&via) {
-            return;
-        }
-        let host = format!("sip:{}", via.host);
-        let Some(mut address) = Uri::parse(&host).ok().and_then(|uri| uri.socket_addr()) else { return };
-        address.set_port(via.port.unwrap_or(5060));
-        *last = LastSender::of(&via);
-        if let Some(listeners) = &listeners {
-            self.0.processes.record_ping(address, request, listeners);
-        }
-        let mut table = self.0.table.lock();
-        // The reader of a closed connection must not replace the dispatcher's new connection.
-        if !table.queues.contains_key(&link) {
-            return;
-        }
-        let is_moved = table.by_dispatcher.get(&address) != Some(&link);
-        if is_moved {
-            table.by_dispatcher.insert(address, link);
-            table.stand_ins.remove(&address);
-        }
-        if let Some(listeners) = &listeners {
-            self.publish_regained(&mut table, &listeners.present);
-        }
-        if let (Some(listeners), Some(open)) = (listeners, table.queues.get_mut(&link)) {
-            let has_all = listeners.absent.is_empty();
-            let is_first = open.listeners.replace(listeners).is_none();
-            if has_all {
-                table.stand_ins.remove(&address);
-            }
-            if is_first || is_moved {
-                self.publish_reached(&table);
-            }
-        }
-    }
-
-    fn log_silence(&self, link: LinkId) {
-        let (peer, dispatcher) = self.names(link);
-        let silence = self.0.limits.silence;
-        info!(
-            peer,
-            dispatcher,
-            ?silence,
-            "Closed the connection of a silent dispatcher. Its phones on UDP are notified through another dispatcher \
-             with their listener, if there is one"
-        );
-    }
-
-    /// Returns the remote address of a connection and the internal address of its dispatcher, for logs.
-    fn names(&self, link: LinkId) -> (String, String) {
-        let table = self.0.table.lock();
-        let peer = table.queues.get(&link).map(|open| open.peer.to_string());
-        (peer.unwrap_or_default(), table.dispatcher_at(link))
-    }
-
-    /// Returns whether the peer is a dispatcher that sends pings. A proxy in its place may be silent for long.
-    fn pings(&self, link: LinkId) -> bool {
-        self.0.table.lock().queues.get(&link).is_some_and(|open| open.listeners.is_some())
-    }
 }
-
-/// Dispatchers have checked the lines, and added to some.
-pub const LIMITS: MessageLimits =
-    MessageLimits { message: 65_535, start_line: 65_535, headers: 128, header: 65_535 };
 
 /// Writes all waiting messages at once, to save system calls.
 async fn write(mut writer: WriteHalf, mut outgoing: Outgoing) {
@@ -556,233 +328,5 @@ async fn write(mut writer: WriteHalf, mut outgoing: Outgoing) {
             return;
         }
         outgoing.waiting.fetch_sub(buffer.len(), Ordering::Relaxed);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use sip::Transport;
-    use sip::control::RequestOrigin;
-    use tokio::net::TcpStream;
-
-    use super::*;
-    use crate::links::stand_in::tests::notify;
-    use crate::testing::Log;
-
-    /// Connects a dispatcher and waits until its ping was handled.
-    async fn dispatcher(manager: SocketAddr, inner: &str, listener: &str) -> TcpStream {
-        let mut stream = TcpStream::connect(manager).await.unwrap();
-        let listeners = UdpListeners { present: vec![listener.parse().unwrap()], absent: vec![] };
-        ping(&mut stream, inner, &listeners).await;
-        stream
-    }
-
-    /// Waits until the ping was handled. Fails if the dispatcher has an unread request.
-    async fn ping(stream: &mut TcpStream, inner: &str, listeners: &UdpListeners) {
-        let origin = RequestOrigin { via: format!("SIP/2.0/TCP {inner};branch=z9hG4bKp"), number: 1 };
-        let ping = origin.ping(inner.parse().unwrap(), stream.peer_addr().unwrap(), listeners);
-        stream.write_all(&[&ping[..], b"\r\n\r\n"].concat()).await.unwrap();
-        let mut pong = [0; 2];
-        stream.read_exact(&mut pong).await.unwrap();
-        assert_eq!(&pong, b"\r\n");
-    }
-
-    async fn first_line(stream: &mut TcpStream) -> String {
-        let mut buffer = vec![0; 4096];
-        let length = stream.read(&mut buffer).await.unwrap();
-        let text = String::from_utf8_lossy(&buffer[..length]).into_owned();
-        text.lines().next().unwrap_or_default().to_owned()
-    }
-
-    fn links(limits: LinkLimits, flow_key: &Secret) -> Links {
-        // No driver reads the queue, so it must hold all pings of a test.
-        let demux = Demux::with_one_group(64);
-        Links::new(limits, InternalTls::plain(), flow_key.clone(), demux, Egress::open())
-    }
-
-    #[tokio::test]
-    async fn during_a_hold_no_connection_to_a_dispatcher_is_opened() {
-        let (egress, release) = Egress::held();
-        let key = Secret::new("lab");
-        let links = Links::new(
-            LinkLimits::default(),
-            InternalTls::plain(),
-            key.clone(),
-            Demux::with_one_group(1),
-            egress,
-        );
-        let production = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let connections_after_notify = || {
-            links.send(production.local_addr().unwrap(), notify(Transport::Udp, 0, &key));
-            links.0.table.lock().queues.len()
-        };
-
-        assert_eq!(connections_after_notify(), 0);
-        release();
-        assert_eq!(connections_after_notify(), 1);
-    }
-
-    #[tokio::test]
-    async fn a_silent_dispatcher_is_logged_with_its_addresses() {
-        let log = Log::default();
-        let subscriber = tracing_subscriber::fmt().with_ansi(false).with_writer(log.clone()).finish();
-        let _logged = tracing::subscriber::set_default(subscriber);
-        let limits = LinkLimits { silence: Duration::from_millis(50), ..LinkLimits::default() };
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let manager = listener.local_addr().unwrap();
-        tokio::spawn(links(limits, &Secret::new("lab")).serve(listener, CancellationToken::new()));
-
-        let mut silent = dispatcher(manager, "10.0.0.2:7000", "192.0.2.1:5060").await;
-        assert_eq!(silent.read(&mut [0; 8]).await.unwrap(), 0, "its connection is closed");
-
-        let log = log.text();
-        let line = log.lines().find(|line| line.contains("silent dispatcher")).expect("it is logged");
-        for name in [&silent.local_addr().unwrap().to_string(), "10.0.0.2:7000"] {
-            assert!(line.contains(name), "{name} in {line}");
-        }
-    }
-
-    #[tokio::test]
-    async fn a_dispatcher_lags_with_those_that_it_replaces_until_it_reads_and_loses_nothing() {
-        let links =
-            links(LinkLimits { silence: Duration::MAX, ..LinkLimits::default() }, &Secret::new("lab"));
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let manager = listener.local_addr().unwrap();
-        tokio::spawn(links.clone().serve(listener, CancellationToken::new()));
-        let mut lagging = dispatcher(manager, "10.0.0.2:7000", "192.0.2.1:5060").await;
-        let _other = dispatcher(manager, "10.0.0.3:7000", "192.0.2.9:5060").await;
-        let (own, lost) = ("10.0.0.2:7000".parse().unwrap(), "127.0.0.1:1".parse().unwrap());
-        let request = notify(Transport::Udp, 0, &Secret::new("lab"));
-
-        let sent = (0..2 * LinkLimits::default().link_queue).take_while(|_| links.lagging().is_empty());
-        let sent = sent.inspect(|_| links.send(lost, request.clone())).count();
-
-        assert_eq!(links.lagging(), [own, lost].into());
-        lagging.read_exact(&mut vec![0; sent * request.len()]).await.unwrap();
-        assert!(links.lagging().is_empty());
-    }
-
-    #[tokio::test]
-    async fn a_dispatcher_is_asked_for_its_responses_by_a_keep_alive() {
-        let links =
-            links(LinkLimits { silence: Duration::MAX, ..LinkLimits::default() }, &Secret::new("lab"));
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let manager = listener.local_addr().unwrap();
-        tokio::spawn(links.clone().serve(listener, CancellationToken::new()));
-        let mut dispatcher = dispatcher(manager, "10.0.0.2:7000", "192.0.2.1:5060").await;
-
-        links.ask_for_responses();
-
-        assert_eq!(&dispatcher.read_u32().await.unwrap().to_be_bytes(), b"\r\n\r\n");
-    }
-
-    #[tokio::test]
-    async fn a_line_that_a_dispatcher_has_made_longer_is_accepted() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let manager = listener.local_addr().unwrap();
-        let links = links(LinkLimits::default(), &Secret::new("lab"));
-        tokio::spawn(links.serve(listener, CancellationToken::new()));
-        let mut dispatcher = dispatcher(manager, "10.0.0.2:7000", "192.0.2.1:5060").await;
-
-        let line = "x".repeat(MessageLimits::default().header);
-        let request =
-            format!("OPTIONS sip:a@lab.test SIP/2.0\r\nVia: SIP/2.0/UDP h;x={line}\r\n\r\n\r\n\r\n");
-        dispatcher.write_all(request.as_bytes()).await.unwrap();
-
-        assert_eq!(dispatcher.read(&mut [0; 2]).await.unwrap(), 2, "the connection is open");
-    }
-
-    #[tokio::test]
-    async fn a_dispatcher_that_reconnects_before_its_old_connection_is_closed_is_reported_again() {
-        let links =
-            links(LinkLimits { silence: Duration::MAX, ..LinkLimits::default() }, &Secret::new("lab"));
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let manager = listener.local_addr().unwrap();
-        tokio::spawn(links.clone().serve(listener, CancellationToken::new()));
-        let mut reached = links.reached();
-        let _old = dispatcher(manager, "10.0.0.2:7000", "192.0.2.1:5060").await;
-        let first = reached.borrow_and_update().clone();
-
-        let _new = dispatcher(manager, "10.0.0.2:7000", "192.0.2.1:5060").await;
-
-        let second = reached.borrow_and_update().clone();
-        assert!(first.keys().eq(second.keys()) && first.len() == 1);
-        assert_ne!(first, second);
-    }
-
-    #[tokio::test]
-    async fn datagrams_and_requests_for_servers_follow_the_address_of_a_listener() {
-        const OWN: &str = "10.0.0.1:7000";
-        const OTHER: &str = "10.0.0.2:7000";
-        const SHARED: &str = "192.0.2.1:5060";
-        let flow_key = Secret::new("lab");
-        let links = links(LinkLimits { silence: Duration::MAX, ..LinkLimits::default() }, &flow_key);
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let manager = listener.local_addr().unwrap();
-        tokio::spawn(links.clone().serve(listener, CancellationToken::new()));
-        let mut own = dispatcher(manager, OWN, SHARED).await;
-        let mut other = dispatcher(manager, OTHER, SHARED).await;
-        let active = UdpListeners { present: vec![SHARED.parse().unwrap()], absent: vec![] };
-        let backup = UdpListeners { present: vec![], absent: active.present.clone() };
-
-        for request in
-            [notify(Transport::Udp, 0, &flow_key), "SUBSCRIBE sip:a@pbx.test SIP/2.0\r\n\r\n".into()]
-        {
-            ping(&mut own, OWN, &backup).await;
-            ping(&mut other, OTHER, &active).await;
-            links.send(OWN.parse().unwrap(), request.clone());
-            ping(&mut own, OWN, &active).await;
-            assert!(first_line(&mut other).await.ends_with(" SIP/2.0"));
-
-            links.send(OWN.parse().unwrap(), request);
-            ping(&mut other, OTHER, &backup).await;
-            assert!(first_line(&mut own).await.ends_with(" SIP/2.0"));
-        }
-    }
-
-    #[tokio::test]
-    async fn datagrams_that_no_dispatcher_could_send_are_due_once_when_the_address_returns() {
-        const BACKUP: &str = "10.0.0.2:7000";
-        const SHARED: &str = "192.0.2.1:5060";
-        let flow_key = Secret::new("lab");
-        let links = links(LinkLimits { silence: Duration::MAX, ..LinkLimits::default() }, &flow_key);
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let manager = listener.local_addr().unwrap();
-        tokio::spawn(links.clone().serve(listener, CancellationToken::new()));
-        let mut backup = dispatcher(manager, BACKUP, SHARED).await;
-        let with = UdpListeners { present: vec![SHARED.parse().unwrap()], absent: vec![] };
-        let without = UdpListeners { present: vec![], absent: with.present.clone() };
-        let mut regained = links.regained();
-        let lost = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let next_hop = lost.local_addr().unwrap();
-        ping(&mut backup, BACKUP, &without).await;
-        links.send(next_hop, notify(Transport::Udp, 0, &flow_key));
-
-        ping(&mut backup, BACKUP, &with).await;
-        assert_eq!(*regained.borrow_and_update(), [next_hop].into());
-
-        ping(&mut backup, BACKUP, &with).await;
-        assert!(!regained.has_changed().unwrap());
-    }
-
-    #[tokio::test]
-    async fn another_dispatcher_with_the_same_listener_sends_the_datagrams_of_a_lost_one() {
-        let flow_key = Secret::new("lab").derive("flow");
-        let links = links(LinkLimits { silence: Duration::MAX, ..LinkLimits::default() }, &flow_key);
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let manager = listener.local_addr().unwrap();
-        tokio::spawn(links.clone().serve(listener, CancellationToken::new()));
-        let mut stranger = dispatcher(manager, "10.0.0.3:7000", "192.0.2.9:5060").await;
-        let mut substitute = dispatcher(manager, "10.0.0.2:7000", "192.0.2.1:5060").await;
-
-        // No dispatcher can replace a TCP connection, so the manager connects, and messages to others do not wait
-        // for that.
-        let away = "127.0.0.1:1".parse().unwrap();
-        links.send(away, notify(Transport::Tcp, 7, &flow_key));
-        links.send(away, notify(Transport::Udp, 0, &flow_key));
-        links.send("10.0.0.3:7000".parse().unwrap(), Bytes::from_static(b"its own\r\n"));
-
-        assert!(first_line(&mut substitute).await.starts_with("NOTIFY "));
-        assert_eq!(first_line(&mut stranger).await, "its own");
     }
 }

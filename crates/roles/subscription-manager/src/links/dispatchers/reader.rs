@@ -1,0 +1,161 @@
+//! Reads the connection of a dispatcher: passes each message to its group, and records the dispatcher's address and listeners.
+
+use bytes::Bytes;
+use metrics::counter;
+use presence_agent::exchange::RoutedRequest;
+use presence_agent::{LinkId, driver};
+use router::UnexpectedInput;
+use sip::control::UdpListeners;
+use sip::{Frame, Framed, Message, StreamFramer, Uri, Via};
+use tls::ReadHalf;
+use tokio::io::AsyncReadExt;
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::time::timeout;
+use tracing::{info, warn};
+
+use super::{LIMITS, Links};
+use crate::links::managers::note_dropped;
+use crate::metrics::{FULL, NOT_SIP};
+use crate::routing::demux::SipReceiver;
+use crate::routing::input::Input;
+
+/// The sender in the Via of the last request on a connection. It rarely changes.
+#[derive(Default)]
+struct LastSender {
+    host: String,
+    port: Option<u16>,
+}
+
+impl Links {
+/// Returns when the connection has ended or must be closed.
+pub(super)     async fn read(self, link: LinkId, mut reader: ReadHalf) {
+        let mut framer = StreamFramer::new(LIMITS);
+        let mut buffer = vec![0; 64 * 1024];
+        let mut last = LastSender::default();
+        loop {
+            match timeout(self.0.limits.silence, reader.read(&mut buffer)).await {
+                Ok(Ok(0) | Err(_)) => return,
+                Ok(Ok(length)) => framer.push(&buffer[..length]),
+                Err(_) if self.pings(link) => return self.log_silence(link),
+                Err(_) => {}
+            }
+            while let Some(frame) = framer.next() {
+                match frame {
+                    Ok(Frame::Message(framed)) => self.handle_frame(link, framed, &mut last).await,
+                    Ok(Frame::KeepAlive) => self.respond(link, Bytes::from_static(b"\r\n")),
+                    Err(error) => {
+                        counter!(NOT_SIP).increment(1);
+                        let (peer, dispatcher) = self.names(link);
+                        warn!(peer, dispatcher, %error, "Closed the connection of a dispatcher that sent an invalid SIP message");
+                        return;
+                    }
+                }
+            }
+        }
+    }
+
+    async fn handle_frame(&self, link: LinkId, framed: Framed, last: &mut LastSender) {
+        let Ok(message) = framed.parse(&LIMITS) else {
+            return counter!(NOT_SIP).increment(1);
+        };
+        if self.0.awaited.deliver(&message) {
+            return;
+        }
+        let Some(receiver) = self.0.demux.route(&message) else {
+            return note_dropped(UnexpectedInput::UnknownGroup);
+        };
+        if message.is_request() {
+            self.0.requests.count(message.method());
+            self.note_dispatcher(link, &message, last);
+        }
+        let driver = match receiver {
+            SipReceiver::Driver(driver) => driver,
+            SipReceiver::Router(group) => {
+                let request = RoutedRequest { link, message, main: None };
+                return self.0.demux.with_router(|router, now| router.request(group, request, now));
+            }
+        };
+        let input = if message.is_request() {
+            Input::Agent(driver::Input::Request { link, message, main: None })
+        } else {
+            Input::Agent(driver::Input::Response(message))
+        };
+        // While the queue is full nothing is read, so the dispatcher uses the next manager.
+        if let Err(TrySendError::Full(input)) = driver.inputs.try_send(input) {
+            counter!(FULL, "bound" => "inputs").increment(1);
+            let _ = driver.inputs.send(input).await;
+        }
+    }
+
+    fn note_dispatcher(&self, link: LinkId, request: &Message, last: &mut LastSender) {
+        let Ok(via) = request.via() else { return };
+        let listeners = UdpListeners::of(request);
+        if listeners.is_none() && last.is(&via) {
+            return;
+        }
+        let host = format!("sip:{}", via.host);
+        let Some(mut address) = Uri::parse(&host).ok().and_then(|uri| uri.socket_addr()) else { return };
+        address.set_port(via.port.unwrap_or(5060));
+        *last = LastSender::of(&via);
+        if let Some(listeners) = &listeners {
+            self.0.processes.record_ping(address, request, listeners);
+        }
+        let mut table = self.0.table.lock();
+        // The reader of a closed connection must not replace the dispatcher's new connection.
+        if !table.queues.contains_key(&link) {
+            return;
+        }
+        let is_moved = table.by_dispatcher.get(&address) != Some(&link);
+        if is_moved {
+            table.by_dispatcher.insert(address, link);
+            table.stand_ins.remove(&address);
+        }
+        if let Some(listeners) = &listeners {
+            self.publish_regained(&mut table, &listeners.present);
+        }
+        if let (Some(listeners), Some(open)) = (listeners, table.queues.get_mut(&link)) {
+            let has_all = listeners.absent.is_empty();
+            let is_first = open.listeners.replace(listeners).is_none();
+            if has_all {
+                table.stand_ins.remove(&address);
+            }
+            if is_first || is_moved {
+                self.publish_reached(&table);
+            }
+        }
+    }
+
+    fn log_silence(&self, link: LinkId) {
+        let (peer, dispatcher) = self.names(link);
+        let silence = self.0.limits.silence;
+        info!(
+            peer,
+            dispatcher,
+            ?silence,
+            "Closed the connection of a silent dispatcher. Its phones on UDP are notified through another dispatcher \
+             with their listener, if there is one"
+        );
+    }
+
+    /// Returns the remote address of a connection and the internal address of its dispatcher, for logs.
+    fn names(&self, link: LinkId) -> (String, String) {
+        let table = self.0.table.lock();
+        let peer = table.queues.get(&link).map(|open| open.peer.to_string());
+        (peer.unwrap_or_default(), table.dispatcher_at(link))
+    }
+
+    /// Returns whether the peer is a dispatcher that sends pings. A proxy in its place may be silent for long.
+    fn pings(&self, link: LinkId) -> bool {
+        self.0.table.lock().queues.get(&link).is_some_and(|open| open.listeners.is_some())
+    }
+}
+
+impl LastSender {
+    fn of(via: &Via<'_>) -> LastSender {
+        LastSender { host: via.host.to_owned(), port: via.port }
+    }
+
+    fn is(&self, via: &Via<'_>) -> bool {
+        self.host == via.host && self.port == via.port
+    }
+}
