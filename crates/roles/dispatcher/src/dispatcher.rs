@@ -17,7 +17,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use tracing::info;
 
 use crate::config::{DispatcherConfig, Endpoint};
@@ -225,7 +225,11 @@ impl Dispatcher {
         }
         for phone_listener in self.phone_listeners {
             let datagrams = receive_datagrams(phone_listener.position, receiver.clone());
-            tasks.spawn(threads::movable(closing.clone().run_until_cancelled_owned(datagrams)));
+            // In a task of its own a datagram does not poll the token.
+            let datagrams = AbortOnDropHandle::new(tasks.spawn(threads::movable(datagrams)));
+            tasks.spawn(closing.clone().run_until_cancelled_owned(datagrams));
+            let flushing = flush_datagrams(phone_listener.position, receiver.clone());
+            tasks.spawn(closing.clone().run_until_cancelled_owned(flushing));
             let phones = phone_listener.serve(receiver.clone(), tasks.clone(), closing.clone());
             tasks.spawn(ending.clone().run_until_cancelled_owned(phones));
         }
@@ -305,7 +309,13 @@ async fn receive_datagrams(listener: usize, receiver: Arc<Receiver>) {
         let flow = Flow { transport: Transport::Udp, listener, remote, connection: 0 };
         receiver.receive_from_phone(bytes.into(), &flow);
     };
-    tokio::join!(port.receive(receiver.config.limits.batch, || receiver.batch(), take), port.flush());
+    port.receive(receiver.config.limits.batch, || receiver.batch(), take).await;
+}
+
+async fn flush_datagrams(listener: usize, receiver: Arc<Receiver>) {
+    if let Some(port) = &receiver.ports[listener] {
+        port.flush().await;
+    }
 }
 
 /// Applies changes of the managers. When their sender is dropped, the last ones stay in use.

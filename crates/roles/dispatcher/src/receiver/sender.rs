@@ -244,7 +244,8 @@ impl Sender<'_> {
 
 /// Returns whether a response is a 200 to a NOTIFY, for which a manager seldom waits. An unusual spelling is only sent sooner.
 fn accepts_notify(response: &[u8]) -> bool {
-    let mut lines = response.split(|byte| *byte == b'\n');
+    // CSeq follows the long lines.
+    let mut lines = response.rsplit(|byte| *byte == b'\n');
     response.starts_with(b"SIP/2.0 200 ")
         && lines.any(|line| line.starts_with(b"CSeq:") && line.ends_with(b" NOTIFY\r"))
 }

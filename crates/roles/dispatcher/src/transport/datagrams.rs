@@ -1,6 +1,6 @@
 //! Receives and sends several datagrams per system call (recvmmsg, sendmmsg). No other file uses nix for sockets.
 //!
-//! The headers are built for each call: that costs little, and no pointer outlives the call.
+//! The headers are built for each call, so no pointer outlives the call.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::net::SocketAddr;
@@ -42,6 +42,8 @@ pub fn allow_fragments(socket: &impl AsFd, is_ipv6: bool) -> io::Result<()> {
 /// Buffers for received datagrams.
 pub struct Buffers {
     bytes: Vec<u8>,
+    /// How many buffers the next call gets. Each needs 200 bytes of headers, so the number shrinks while few datagrams arrive at once.
+    offered: usize,
 }
 
 /// Size of a buffer in bytes; no datagram is larger.
@@ -50,7 +52,7 @@ const LARGEST: usize = 65_536;
 impl Buffers {
     /// Allocates at least one buffer. The kernel provides the memory only when it is written.
     pub fn new(datagrams: usize) -> Buffers {
-        Buffers { bytes: vec![0; LARGEST * datagrams.max(1)] }
+        Buffers { bytes: vec![0; LARGEST * datagrams.max(1)], offered: usize::MAX }
     }
 }
 
@@ -62,7 +64,7 @@ pub fn receive(
 ) -> io::Result<()> {
     socket.try_io(Interest::READABLE, || {
         let mut slices: Vec<_> =
-            buffers.bytes.chunks_mut(LARGEST).map(|buffer| [IoSliceMut::new(buffer)]).collect();
+            buffers.bytes.chunks_mut(LARGEST).take(buffers.offered).map(|buffer| [IoSliceMut::new(buffer)]).collect();
         let all = slices.len();
         let mut headers = MultiHeaders::<SockaddrStorage>::preallocate(all, None);
         let received =
@@ -76,7 +78,12 @@ pub fn receive(
         }
         // With a free buffer left the socket was empty, so another call is unnecessary. Nothing else ends a batch early: an
         // unconnected socket receives no ICMP errors. A datagram that arrives later triggers a new readiness event.
-        if count < all { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
+        if count < all {
+            buffers.offered = (all - 1).max(2 * count + 2);
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+        buffers.offered = usize::MAX;
+        Ok(())
     })
 }
 
