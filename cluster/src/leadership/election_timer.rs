@@ -104,7 +104,7 @@ impl ElectionTimer {
             distance: Duration::ZERO,
             round: None,
             rounds: 0,
-backoff: OverloadBackoff::default(),
+            backoff: OverloadBackoff::default(),
         };
         election_timer.restart(now);
         election_timer
@@ -219,7 +219,8 @@ backoff: OverloadBackoff::default(),
         };
         let half = self.backoff.max_pause.as_millis() as u64 / 2;
         if half > 0 {
-            self.backoff.until = Some(self.not_before + Duration::from_millis(half + self.random.below(half)));
+            self.backoff.until =
+                Some(self.not_before + Duration::from_millis(half + self.random.below(half)));
         }
     }
 

@@ -155,26 +155,26 @@ impl Elections {
         let may_lack_records = self.group.may_lack_records();
         let has_seen_longer_log = Arc::new(AtomicBool::new(false));
         let asked = Instant::now();
-let others_answer_until = asked + self.answer_wait / 2 + self.group.voter_distance();
-let voters = self.leader_state.role().voters.all();
-// This node completes the majority.
-let needed_answers = voters.len() / 2;
-let answers = Arc::new(AtomicUsize::new(0));
-for voter in voters {
+        let others_answer_until = asked + self.answer_wait / 2 + self.group.voter_distance();
+        let voters = self.leader_state.role().voters.all();
+        // This node completes the majority.
+        let needed_answers = voters.len() / 2;
+        let answers = Arc::new(AtomicUsize::new(0));
+        for voter in voters {
             if voter == self.network.header.node {
                 continue;
             }
             let link = self.network.link(voter);
             let wait = self.answer_wait + self.group.voter_distance() + LATE_ANSWER_WAIT;
-let answers = answers.clone();
-let leader_state = self.leader_state.clone();
+            let answers = answers.clone();
+            let leader_state = self.leader_state.clone();
             let sender = self.sender.clone();
             let has_seen_longer_log = has_seen_longer_log.clone();
             tokio::spawn(async move {
                 let Some(reply) = link.request_pre_vote(last, wait).await else { return };
-if answers.fetch_add(1, Ordering::Relaxed) + 1 == needed_answers {
-leader_state.majority_answered(asked.elapsed());
-}
+                if answers.fetch_add(1, Ordering::Relaxed) + 1 == needed_answers {
+                    leader_state.majority_answered(asked.elapsed());
+                }
                 has_seen_longer_log.fetch_or(reply.longer_log, Ordering::Relaxed);
                 if reply.leader || reply.longer_log {
                     return;

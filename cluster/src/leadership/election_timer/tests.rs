@@ -259,7 +259,12 @@ fn an_earlier_overload_does_not_delay_the_replacement_of_a_leader() {
 }
 
 /// Plays 20 rounds with this answer time, and advances `now` to the next round. Returns the last pause.
-fn pause_after_rounds(election_timer: &mut ElectionTimer, role: &RaftRole, now: &mut Instant, answer_time: Option<Duration>) -> Duration {
+fn pause_after_rounds(
+    election_timer: &mut ElectionTimer,
+    role: &RaftRole,
+    now: &mut Instant,
+    answer_time: Option<Duration>,
+) -> Duration {
     let mut pause = Duration::ZERO;
     for _ in 0..20 {
         asked(election_timer, role, *now);

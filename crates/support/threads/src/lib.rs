@@ -30,7 +30,7 @@ struct Runtimes {
     main_thread: ThreadId,
     main: Handle,
     pool: Handle,
-    /// A single core gains nothing from moving busy tasks.
+    /// A single core does no more work with a second thread, so there only [`end_turn`] and [`long_step`] move tasks.
     has_several_cores: bool,
     load: Load,
 }
@@ -56,6 +56,8 @@ static RUNTIMES: OnceLock<Runtimes> = OnceLock::new();
 const WINDOW_MICROS: u64 = 200_000;
 /// The process is busy when its movable tasks take this much of a window. The rest of the main thread is for the tasks that cannot move.
 const BUSY_MICROS: u64 = WINDOW_MICROS / 3;
+/// The process is also busy when a turn of each ready task takes this long, because a heartbeat would wait as long.
+const MAX_ROUND: Duration = Duration::from_millis(80);
 /// How long movable tasks stay in the pool after the process was busy.
 const STAY_MICROS: u64 = 1_000_000;
 /// Blocking work of the pool may wait for a task of the main thread, which does not run during the shutdown.
@@ -111,6 +113,17 @@ where
     F::Output: Send + 'static,
 {
     move_with_load(Box::pin(task))
+}
+
+/// Lets the other tasks run after a [`movable`] task has worked without a pause since `began`. If all turns together take long, the movable
+/// tasks go to the pool, where the kernel interrupts them for the main thread even on a single core.
+pub async fn end_turn(began: Instant) {
+    yield_now().await;
+    if let Some(runtimes) = RUNTIMES.get()
+        && began.elapsed() >= MAX_ROUND
+    {
+        runtimes.load.set_busy(runtimes.load.now());
+    }
 }
 
 /// Does work of up to seconds in a [`movable`] task, and delays no other task.

@@ -63,8 +63,12 @@ pub fn receive(
     mut take: impl FnMut(&[u8], SocketAddr),
 ) -> io::Result<()> {
     socket.try_io(Interest::READABLE, || {
-        let mut slices: Vec<_> =
-            buffers.bytes.chunks_mut(LARGEST).take(buffers.offered).map(|buffer| [IoSliceMut::new(buffer)]).collect();
+        let mut slices: Vec<_> = buffers
+            .bytes
+            .chunks_mut(LARGEST)
+            .take(buffers.offered)
+            .map(|buffer| [IoSliceMut::new(buffer)])
+            .collect();
         let all = slices.len();
         let mut headers = MultiHeaders::<SockaddrStorage>::preallocate(all, None);
         let received =

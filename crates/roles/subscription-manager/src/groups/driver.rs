@@ -227,7 +227,7 @@ impl Driver {
             worked += done_at - woken_at;
             if worked >= TURN {
                 worked = Duration::ZERO;
-                tokio::task::yield_now().await;
+                threads::end_turn(woken_at.into_std()).await;
             }
             let mut due = match self.agent.allowed_notifies() {
                 0 => done_at,
@@ -464,7 +464,7 @@ impl Driver {
         };
         let decoded = allocator::spawn_large(decode).await;
         let (shard, deleted) = decoded.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()));
-        let before = self.agent.replace(shard, index, self.now());
+        let before = threads::long_step(|| self.agent.replace(shard, index, self.now())).await;
         allocator::spawn_large(move || drop(before));
         self.follow_new_state(index, deleted);
     }

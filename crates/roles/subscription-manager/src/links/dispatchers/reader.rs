@@ -27,8 +27,8 @@ struct LastSender {
 }
 
 impl Links {
-/// Returns when the connection has ended or must be closed.
-pub(super)     async fn read(self, link: LinkId, mut reader: ReadHalf) {
+    /// Returns when the connection has ended or must be closed.
+    pub(super) async fn read(self, link: LinkId, mut reader: ReadHalf) {
         let mut framer = StreamFramer::new(LIMITS);
         let mut buffer = vec![0; 64 * 1024];
         let mut last = LastSender::default();
