@@ -28,6 +28,8 @@ pub struct Manager {
     pub routed: Vec<ToRouter>,
     /// The questions to billing, which allows everything.
     pub questions: Vec<AuthorisationRequest>,
+    /// Of all proposed commands.
+    pub urgencies: Vec<Urgency>,
     /// The CSeq and the branch of the last request.
     pub requests: u32,
     index: u64,
@@ -49,6 +51,7 @@ impl Manager {
             replied: None,
             routed: Vec::new(),
             questions: Vec::new(),
+            urgencies: Vec::new(),
             index,
             requests: state.map_or(0, |state| state.requests),
         };
@@ -149,7 +152,8 @@ impl Manager {
             if lab.proposed.is_empty() {
                 return;
             }
-            for (ticket, command) in lab.proposed {
+            for (ticket, command, urgency) in lab.proposed {
+                self.urgencies.push(urgency);
                 self.index += 1;
                 let commands = vec![(Some(ticket), command)];
                 self.agent.handle_entry(LogEntry { commands, ..LogEntry::new(self.index, self.index) }, now);
@@ -160,7 +164,7 @@ impl Manager {
 
 struct Lab<'a> {
     now: Now,
-    proposed: Vec<(Ticket, Bytes)>,
+    proposed: Vec<(Ticket, Bytes, Urgency)>,
     response: &'a mut String,
     sent: &'a mut String,
     replied: &'a mut Option<ApiReply>,
@@ -173,8 +177,8 @@ impl Shell for Lab<'_> {
         self.now
     }
 
-    fn propose(&mut self, ticket: Ticket, command: Bytes, _: Urgency) -> bool {
-        self.proposed.push((ticket, command));
+    fn propose(&mut self, ticket: Ticket, command: Bytes, urgency: Urgency) -> bool {
+        self.proposed.push((ticket, command, urgency));
         true
     }
 
