@@ -11,6 +11,7 @@
 mod admission;
 mod bindings;
 mod commands;
+pub(crate) mod deferral;
 pub(crate) mod limits;
 mod parsing;
 mod repeats;
