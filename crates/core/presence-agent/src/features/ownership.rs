@@ -168,7 +168,7 @@ impl Ownership {
         let mut found = 0;
         let mut after = None;
         let mut skipped = self.skipped;
-        for (checked, (id, subscription, presentity)) in cx.shard.subscriptions_after(self.after).enumerate()
+        for (checked, (id, subscription)) in cx.shard.subscriptions_after(self.after).enumerate()
         {
             if checked == CHECKED_PER_STEP || found == MOVED_PER_STEP {
                 (self.after, self.skipped) = (after, skipped);
@@ -182,7 +182,7 @@ impl Ownership {
                 self.assigned_manager(subscription).filter(|home| *home != subscription.owner && may_move);
             let Some(home) = home else { continue };
             // The new owner would not know whether the watcher has the newest state, and would notify it again.
-            let due = cx.shard.due_position_with(subscription, presentity);
+            let due = cx.shard.due_position(subscription);
             let owner = cx.shard.node(subscription.owner);
             let is_reached = owner.is_some_and(|owner| {
                 NextHop::of(&subscription.dialog).is_none_or(|hop| owner.dispatchers.contains(&hop.address))

@@ -369,15 +369,13 @@ impl Notifier {
         let checked: Vec<_> = cx.shard.subscriptions_after(after).take(SCANNED_PER_STEP).collect();
         let last = checked.last().map(|(id, ..)| *id).filter(|_| checked.len() == SCANNED_PER_STEP);
         let owned: Vec<_> =
-            checked.into_iter().filter(|(_, subscription, _)| subscription.owner == me).collect();
+            checked.into_iter().filter(|(_, subscription)| subscription.owner == me).collect();
         let new = owned.iter().filter(|(id, ..)| !self.deliveries.has(*id));
         self.rechecks.schedule_all(
-            new.map(|(id, subscription, _)| (*id, subscription.dialog.watcher())),
+            new.map(|(id, subscription)| (*id, subscription.dialog.watcher())),
             cx.now.monotonic,
         );
-        let due = |(id, subscription, presentity): (_, &Subscription, _)| {
-            (id, cx.shard.due_position_with(subscription, presentity))
-        };
+        let due = |(id, subscription): (_, &Subscription)| (id, cx.shard.due_position(subscription));
         let owned: BTreeMap<_, _> = owned.into_iter().map(due).collect();
         let begins = after.map_or(Bounds::Unbounded, Bounds::Excluded);
         let known = self.deliveries.ids_from(begins).take_while(|id| last.is_none_or(|last| *id <= last));

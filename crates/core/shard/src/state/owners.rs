@@ -186,22 +186,16 @@ impl Shard {
         applied
     }
 
-    /// Returns the subscriptions above `after` in order, each with its presentity.
+    /// Returns the subscriptions above `after` in order.
     pub fn subscriptions_after(
         &self,
         after: Option<SubscriptionId>,
-    ) -> impl Iterator<Item = (SubscriptionId, &Subscription, Option<&Presentity>)> {
+    ) -> impl Iterator<Item = (SubscriptionId, &Subscription)> {
         let first = after.map_or(0, |id| id.slot().number());
         let slots = (first..).map_while(Slot::new).filter_map(|slot| self.slots.get(slot));
         slots.flat_map(move |slot| {
             let behind = after.map_or(Bound::Unbounded, Bound::Excluded);
-            slot.subscriptions.range((behind, Bound::Unbounded)).map(|(id, subscription)| {
-                (
-                    *id,
-                    subscription.as_ref(),
-                    slot.presentities.get(subscription.dialog.presentity()).map(Arc::as_ref),
-                )
-            })
+            slot.subscriptions.range((behind, Bound::Unbounded)).map(|(id, subscription)| (*id, subscription.as_ref()))
         })
     }
 }
