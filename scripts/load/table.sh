@@ -185,10 +185,11 @@ splits() {
   REPEAT=1 run hold -s "$HELD" -p "$((HELD / 10))" -n 32 --settle 1 --sockets 64
   for groups in 2 3; do
     (
-      sleep 4
+      # The generator measures only after it has made its subscriptions, which takes some seconds beside a snapshot.
+      sleep 10
       time VEDETTE_TOKEN=$(sed -n 's/^TOKEN=//p' "$DIR/cluster") "$BIN" ctl --api "http://$HTTP" group split >/dev/null 2>&1
     ) &
-    REPEAT=1 run fanout -p 1000 -F 2 --rate 200 -d 12 --sockets 64
+    REPEAT=1 run fanout -p 1000 -F 2 --rate 200 -d 20 --sockets 64
     wait $!
     echo "to $groups groups: PUBLISH to NOTIFY takes $(figure publish_to_notify_p50_ms) ms, at most $(figure publish_to_notify_max_ms) ms"
   done
