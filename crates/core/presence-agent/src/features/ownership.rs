@@ -168,8 +168,7 @@ impl Ownership {
         let mut found = 0;
         let mut after = None;
         let mut skipped = self.skipped;
-        for (checked, (id, subscription)) in cx.shard.subscriptions_after(self.after).enumerate()
-        {
+        for (checked, (id, subscription)) in cx.shard.subscriptions_after(self.after).enumerate() {
             if checked == CHECKED_PER_STEP || found == MOVED_PER_STEP {
                 (self.after, self.skipped) = (after, skipped);
                 return moves;

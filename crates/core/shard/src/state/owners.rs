@@ -195,7 +195,9 @@ impl Shard {
         let slots = (first..).map_while(Slot::new).filter_map(|slot| self.slots.get(slot));
         slots.flat_map(move |slot| {
             let behind = after.map_or(Bound::Unbounded, Bound::Excluded);
-            slot.subscriptions.range((behind, Bound::Unbounded)).map(|(id, subscription)| (*id, subscription.as_ref()))
+            slot.subscriptions
+                .range((behind, Bound::Unbounded))
+                .map(|(id, subscription)| (*id, subscription.as_ref()))
         })
     }
 }

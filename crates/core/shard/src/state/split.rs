@@ -12,7 +12,7 @@ use presence::position::Position;
 use proto::v1;
 use proto::v1::command::Kind;
 
-use super::slots::Slots;
+use super::slots::{SlotState, Slots};
 use super::{Shard, ShardSnapshot};
 use crate::records::SubscriptionId;
 
@@ -32,11 +32,6 @@ impl Shard {
         (header.checksums, header.uploads, header.moved) = Default::default();
         child.restore_header(header);
         child.position = Position::last_of(index);
-        for slot in child.slots.range_mut(0..Slot::COUNT.into()) {
-            for subscription in Arc::make_mut(slot).subscriptions.values_mut() {
-                Arc::make_mut(subscription).epoch += 1;
-            }
-        }
         debug_assert!(!mutants::SIMULATED || child.has_exact_indexes(), "a restart changes no index");
         child
     }
@@ -106,7 +101,7 @@ impl Shard {
         }
     }
 
-    /// Returns a shard with the removed slots, and in the other slots the copied documents.
+    /// Returns a shard with the removed slots in a new epoch, and in the other slots the copied documents.
     fn move_out(&mut self, moves: impl IntoIterator<Item = (Slot, GroupId)>) -> Shard {
         let moves: BTreeMap<_, _> = moves.into_iter().filter(|(slot, _)| !self.has_moved(*slot)).collect();
         if moves.is_empty() {
@@ -117,7 +112,7 @@ impl Shard {
         for slot in moves.keys() {
             self.slots.swap(&mut removed, *slot);
         }
-        let indexes = self.indexes.split_off(&removed);
+        let indexes = self.indexes.split_off(&mut removed, raise_epochs);
         let mut child = Shard { slots: removed, indexes, ..Shard::default() };
         let domains = self.indexes.domains.names().map(PresentityKey::of_domain);
         for key in domains.chain(self.indexes.catalogued.iter().cloned()) {
@@ -154,6 +149,12 @@ impl Shard {
             copies.extend(copied.map(|(name, stored)| (key.clone(), name.to_owned(), stored.clone())));
         }
         copies
+    }
+}
+
+fn raise_epochs(slot: &mut SlotState) {
+    for subscription in slot.subscriptions.values_mut() {
+        Arc::make_mut(subscription).epoch += 1;
     }
 }
 

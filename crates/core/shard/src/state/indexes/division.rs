@@ -1,9 +1,11 @@
 //! Divides the indexes at a split.
 //!
 //! Watchers wait for this. So each large index is read once in its order and both parts are built whole, which is many times faster than
-//! removing and inserting each record.
+//! removing and inserting each record. Most of the remaining time is spent on cache misses, so each moved record is loaded only once.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hint::black_box;
+use std::sync::Arc;
 
 use placement::{PresentityKey, Slot};
 use sip::SourceNetwork;
@@ -11,11 +13,17 @@ use sip::SourceNetwork;
 use super::{Indexes, Tally, first_route};
 use crate::records::presentity::{IndexChange, RecordCounts};
 use crate::routes::route_flow;
-use crate::state::slots::Slots;
+use crate::state::slots::{SlotState, Slots};
+
+/// The source and the number of the live subscriptions with each route set, by its address in memory. The dialogs of a phone share one copy,
+/// so each copy is parsed once. The addresses do not affect the sums.
+type RouteCounts = BTreeMap<*const u8, (Option<SourceNetwork>, usize)>;
 
 impl Indexes {
     /// Removes the entries of the records in `moved`, and returns them. The indexes of documents are left to the caller.
-    pub fn split_off(&mut self, moved: &Slots) -> Indexes {
+    ///
+    /// Calls `update` for each slot while its subscriptions are in the CPU cache. It must change nothing that is indexed.
+    pub fn split_off(&mut self, moved: &mut Slots, update: fn(&mut SlotState)) -> Indexes {
         let has_moved = |slot: Slot| moved.get(slot).is_some();
         let mut child = Indexes::default();
         let deadlines = &mut self.deadlines;
@@ -31,7 +39,17 @@ impl Indexes {
         let told = self.told_of_watchers.0.extract_if(.., |key, _| has_moved(Slot::of(key)));
         child.told_of_watchers.0 = told.collect();
 
-        child.count_subscriptions(moved);
+        let mut routes = RouteCounts::new();
+        for slot in moved.range_mut(0..Slot::COUNT.into()) {
+            prefetch_subscriptions(slot);
+            child.count_subscriptions(slot, &mut routes);
+            update(Arc::make_mut(slot));
+        }
+        for (source, count) in routes.into_values() {
+            if let Some(source) = source {
+                child.sources.add(source, count);
+            }
+        }
         self.ended -= child.ended;
         self.owners.subtract(&child.owners);
         self.vouched.subtract(&child.vouched);
@@ -46,22 +64,20 @@ impl Indexes {
         child
     }
 
-    fn count_subscriptions(&mut self, slots: &Slots) {
-        // The dialogs of a phone share one copy of their route, so each copy is parsed once. The addresses do not affect the sums.
-        let mut routes = BTreeMap::new();
-        for subscription in slots.values().flat_map(|slot| slot.subscriptions.values()) {
+    fn count_subscriptions(&mut self, slot: &SlotState, routes: &mut RouteCounts) {
+        for subscription in slot.subscriptions.values() {
             self.owners.add(subscription.owner, 1);
             self.ended += usize::from(!subscription.is_live());
             if subscription.needs_vouch() {
                 self.vouched.add(PresentityKey::restored(subscription.dialog.watcher()), 1);
             }
-            if let Some(route) = first_route(subscription) {
-                routes.entry(route.as_ptr()).or_insert((route, 0)).1 += 1;
-            }
-        }
-        for (route, count) in routes.into_values() {
-            if let Some(flow) = route_flow(route) {
-                self.sources.add(SourceNetwork::of(flow.remote.ip()), count);
+            if subscription.is_live() {
+                let (_, count) =
+                    routes.entry(subscription.dialog.route_lines().as_ptr()).or_insert_with(|| {
+                        let flow = first_route(subscription).and_then(route_flow);
+                        (flow.map(|flow| SourceNetwork::of(flow.remote.ip())), 0)
+                    });
+                *count += 1;
             }
         }
     }
@@ -80,8 +96,29 @@ impl<K: Ord> Tally<K> {
     }
 }
 
+/// Loads the fields that a split uses into the CPU cache. The CPU overlaps the cache misses of a loop this short, but not those of a loop that
+/// searches a map or changes a reference count.
+fn prefetch_subscriptions(slot: &SlotState) {
+    let subscriptions = Vec::from_iter(slot.subscriptions.values());
+    for subscription in subscriptions {
+        black_box((
+            Arc::strong_count(subscription),
+            subscription.owner,
+            subscription.epoch,
+            subscription.ended,
+        ));
+        black_box((subscription.dialog.numbers.is_vouched, subscription.dialog.route_lines()));
+    }
+}
+
 fn extract<T: Ord>(set: &mut BTreeSet<T>, is_extracted: impl Fn(&T) -> bool) -> BTreeSet<T> {
-    let (extracted, kept): (Vec<T>, Vec<T>) = std::mem::take(set).into_iter().partition(is_extracted);
+    // A vector that grows is copied to new pages, whereas unused capacity is never touched.
+    let mut extracted = Vec::with_capacity(set.len());
+    let mut kept = Vec::with_capacity(set.len());
+    for entry in std::mem::take(set) {
+        let part = if is_extracted(&entry) { &mut extracted } else { &mut kept };
+        part.push(entry);
+    }
     *set = BTreeSet::from_iter(kept);
     BTreeSet::from_iter(extracted)
 }

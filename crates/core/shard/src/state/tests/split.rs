@@ -25,6 +25,18 @@ fn the_new_group_continues_a_publication_and_a_dialog_and_the_parent_refuses_the
 }
 
 #[test]
+fn a_snapshot_that_is_written_during_the_split_keeps_the_old_epoch() {
+    let (mut parent, _) = with_alice();
+    let epoch = only_subscription(&parent).epoch;
+    let snapshot = parent.snapshot();
+
+    let child = split_off_alice(&mut parent);
+
+    let written = Shard::restore(snapshot.chunks(), SPLIT_AT).unwrap();
+    assert_eq!([only_subscription(&written).epoch, only_subscription(&child).epoch], [epoch, epoch + 1]);
+}
+
+#[test]
 fn a_repeat_of_a_request_from_before_the_split_gets_its_first_answer() {
     let (mut parent, tag) = with_alice();
 
