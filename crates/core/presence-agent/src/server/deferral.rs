@@ -51,16 +51,18 @@ fn refreshed_subscription(
     is_same.then_some(subscription.expires_at)
 }
 
-/// Returns the expiry of the binding that the request refreshes over the same flow, with the same vouch.
+/// Returns the expiry of the binding that the request refreshes over the same flow, if no vouch begins or ends.
 fn refreshed_binding(shard: &Shard, request: &Message, register: &RegisterRequest) -> Option<Timestamp> {
     let RegisterAction::Bind(requested) = &register.action else { return None };
     let [v1::Binding { contact, expires: 1.., .. }] = requested.as_slice() else { return None };
+    // The nonce of a vouch changes with each challenge, but only `Shard::apply` reads it.
+    let is_vouched = PbxVouch::of(request).is_some_and(|vouch| vouch.flaw.is_none());
     let is_same = |binding: &&Binding| {
         binding.contact == *contact
             && binding.call_id == request.call_id()
             && *binding.route == *register.route
             && !binding.is_flow_dead
-            && binding.report.as_ref().and_then(|report| report.vouch) == PbxVouch::of(request)
+            && binding.vouch().is_some() == is_vouched
     };
     let binding = shard.presentity(&register.aor)?.bindings.iter().find(is_same)?;
     Some(binding.expires_at)
