@@ -5,6 +5,7 @@ mod operations;
 
 const FILES: &[&str] = &[
     "auth",
+    "auth_stream",
     "presence",
     "call_policy",
     "states",

@@ -15,6 +15,7 @@ use protox::prost_reflect::{DescriptorPool, MessageDescriptor, MethodDescriptor}
 const BETWEEN_SERVERS: &[&str] = &[
     "AccountList",
     "Auth",
+    "AuthStream",
     "BackupHealth",
     "BillingHealth",
     "Directory",

@@ -9,18 +9,20 @@ use futures_util::stream::{self, BoxStream};
 use proto::SupportReporter;
 use proto::v1::account_list_server::{AccountList, AccountListServer};
 use proto::v1::auth_server::{Auth, AuthServer};
+use proto::v1::auth_stream_server::{AuthStream, AuthStreamServer};
 use proto::v1::billing_health_server::{BillingHealth, BillingHealthServer};
 use proto::v1::support_server::{Support, SupportServer};
 use proto::v1::{
     AuthoriseRequest, AuthoriseResponse, BillingHealthRequest, CollectReportsRequest, CollectedReports,
-    Health, InvalidateAccountsRequest, InvalidatedAccounts, ListAccountsRequest,
+    Health, InvalidateAccountsRequest, InvalidatedAccounts, ListAccountsRequest, NumberedAuthoriseRequest,
+    NumberedAuthoriseResponse,
 };
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_stream::wrappers::BroadcastStream;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, Streaming};
 use tracing::warn;
 
 use crate::authoriser::Authoriser;
@@ -33,7 +35,7 @@ use crate::metrics;
 
 /// The longest request, in bytes.
 const MAX_QUESTION: usize = 16 * 1024;
-/// Concurrent requests of one manager; more wait in its HTTP/2 queue.
+/// Concurrent calls of one manager, and concurrent requests of one stream; more wait in its HTTP/2 queue.
 const MAX_OPEN: u32 = 1024;
 /// The interval of pings, which detect a manager that is gone.
 const PING_EVERY: Duration = Duration::from_secs(10);
@@ -117,6 +119,7 @@ impl AuthAdapter {
             .add_service(BillingHealthServer::new(service.clone()))
             .add_service(SupportServer::new(OwnReport(self.reporter)))
             .add_service(AccountListServer::new(Lister(self.backend)))
+            .add_service(AuthStreamServer::new(service.clone()).max_decoding_message_size(MAX_QUESTION))
             .add_service(AuthServer::new(service).max_decoding_message_size(MAX_QUESTION))
             .serve_with_incoming_shutdown(
                 self.internal_tls.accept(self.listener, tls::Protocol::Grpc),
@@ -228,4 +231,35 @@ impl Auth for Service {
         let response = first.chain(changes).map(Ok).take_until(self.shutdown.clone().cancelled_owned());
         Ok(Response::new(Box::pin(response)))
     }
+}
+
+#[tonic::async_trait]
+impl AuthStream for Service {
+    type AuthoriseEachStream = BoxStream<'static, Result<NumberedAuthoriseResponse, Status>>;
+
+    async fn authorise_each(
+        &self,
+        requests: Request<Streaming<NumberedAuthoriseRequest>>,
+    ) -> Result<Response<Self::AuthoriseEachStream>, Status> {
+        let authoriser = self.authoriser.clone();
+        let requests = requests.into_inner().take_until(self.shutdown.clone().cancelled_owned());
+        let responses = requests.map(move |received| authorise_numbered(authoriser.clone(), received));
+        // A request that waits for billing must not delay those that the cache answers.
+        Ok(Response::new(Box::pin(responses.buffer_unordered(MAX_OPEN as usize))))
+    }
+}
+
+/// Answers one request of a stream. An error ends the stream, so a failure of billing is a response.
+async fn authorise_numbered(
+    authoriser: Arc<Authoriser>,
+    received: Result<NumberedAuthoriseRequest, Status>,
+) -> Result<NumberedAuthoriseResponse, Status> {
+    let NumberedAuthoriseRequest { number, request } = received?;
+    let request = request.ok_or_else(|| Status::invalid_argument("the field `request` is missing"))?;
+    Ok(match authoriser.authorise(request).await {
+        Ok(response) => {
+            NumberedAuthoriseResponse { number, response: Some(response), failure: String::new() }
+        }
+        Err(failure) => NumberedAuthoriseResponse { number, response: None, failure: failure.to_string() },
+    })
 }

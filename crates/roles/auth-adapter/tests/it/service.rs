@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use auth_adapter::{AccountSource, AuthAdapter};
-use proto::v1::{AuthoriseRequest, Decision};
+use futures_util::{StreamExt, stream};
+use proto::v1::auth_stream_client::AuthStreamClient;
+use proto::v1::{AuthoriseRequest, Decision, NumberedAuthoriseRequest};
 use sip::digest::{Algorithm, ha1};
 use tokio_util::sync::CancellationToken;
 
@@ -44,6 +46,31 @@ async fn a_shutdown_ends_open_streams() {
     manager.shutdown.cancel();
 
     assert_eq!(next_change(&mut changes).await, None);
+    serving.await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn a_stream_answers_each_request_under_its_number_until_the_shutdown() {
+    let adapter = AuthAdapter::bind(config(fixed(&[ALICE]), rules())).await.unwrap();
+    let url = format!("http://{}", adapter.address());
+    let shutdown = CancellationToken::new();
+    let serving = tokio::spawn(adapter.serve(shutdown.clone()));
+    let mut client = AuthStreamClient::connect(url).await.unwrap();
+    let requests = [(7, "alice"), (8, "stranger")]
+        .map(|(number, account)| NumberedAuthoriseRequest { number, request: Some(subscribe(account)) });
+    let requests = stream::iter(requests).chain(stream::pending());
+
+    let mut responses = client.authorise_each(requests).await.unwrap().into_inner();
+    let mut decisions = Vec::new();
+    while decisions.len() < 2 {
+        let answer = responses.message().await.unwrap().unwrap();
+        decisions.push((answer.number, answer.response.unwrap().decision()));
+    }
+    shutdown.cancel();
+
+    decisions.sort_unstable();
+    assert_eq!(decisions, [(7, Decision::Verify), (8, Decision::Deny)]);
+    assert!(!matches!(responses.message().await, Ok(Some(_))), "the stream has ended");
     serving.await.unwrap().unwrap();
 }
 
