@@ -1,4 +1,4 @@
-//! The link to the auth-adapters: a call for each authorisation request, limited in number and time, and a stream
+//! The link to the auth-adapters: the authorisation requests, limited in number and time, and a stream
 //! from each adapter that reports changed accounts.
 //!
 //! Every adapter can answer every request. An adapter that fails or is slow delays a request but does not fail it
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use futures_util::StreamExt;
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use futures_util::stream::FuturesUnordered;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
@@ -42,6 +42,7 @@ use crate::routing::demux::Demux;
 use crate::routing::input::Input;
 
 mod adapters;
+mod request_stream;
 
 use adapters::{Adapter, AdapterUrl, Adapters};
 
@@ -241,7 +242,8 @@ impl AuthLink {
             for adapter in all {
                 if !followed.iter().any(|(known, _)| Arc::ptr_eq(known, &adapter)) {
                     let stream = self.clone().follow_one(adapter.clone(), demux.clone());
-                    followed.push((adapter, streams.spawn(stream)));
+                    let both = join(stream, adapter.clone().keep_stream_open());
+                    followed.push((adapter, streams.spawn(both)));
                 }
             }
             while streams.try_join_next().is_some() {}
@@ -352,9 +354,7 @@ impl AuthLink {
         let mut next: VecDeque<_> =
             self.adapters.in_turn().into_iter().map(|adapter| (adapter, true)).collect();
         let ask = async |(adapter, is_first): (Arc<Adapter>, bool)| {
-            let call = adapter.channel.call();
-            let answer = AuthClient::new(adapter.channel.channel()).authorise(request.clone()).await;
-            call.answered();
+            let answer = adapter.authorise(request).await;
             (answer, adapter, is_first)
         };
         let mut asked = FuturesUnordered::new();
@@ -374,7 +374,7 @@ impl AuthLink {
             let status = match answer {
                 Ok(response) => {
                     adapter.record_result(true);
-                    return Ok(response.into_inner());
+                    return Ok(response);
                 }
                 Err(status) => status,
             };

@@ -12,10 +12,15 @@ use std::time::Duration;
 
 use anyhow::Context;
 use parking_lot::{Mutex, RwLock};
+use proto::v1::auth_client::AuthClient;
+use proto::v1::{AuthoriseRequest, AuthoriseResponse};
 use tls::{GrpcChannel, InternalTls};
 use tokio::time::Instant;
 use tonic::transport::Endpoint;
+use tonic::{Response, Status};
 use tracing::debug;
+
+use super::request_stream::RequestStream;
 
 /// Some gRPC servers close a connection with GOAWAY "too many pings" if an idle client pings more often than every
 /// five minutes.
@@ -48,6 +53,7 @@ pub struct Adapter {
     /// `None` until the name is resolved; the connection then resolves it itself.
     address: Option<SocketAddr>,
     pub channel: GrpcChannel,
+    stream: RequestStream,
     /// When it last did not answer, unless it has answered since.
     failed: Mutex<Option<Instant>>,
 }
@@ -144,7 +150,32 @@ impl Adapter {
             None => connector,
         };
         let channel = GrpcChannel::new(urls[url].endpoint.clone(), connector);
-        Arc::new(Adapter { url, address, channel, failed: Mutex::new(None) })
+        Arc::new(Adapter {
+            url,
+            address,
+            channel,
+            stream: RequestStream::default(),
+            failed: Mutex::new(None),
+        })
+    }
+
+    /// Never returns.
+    pub async fn keep_stream_open(self: Arc<Self>) {
+        self.stream.keep_open(&self.channel).await;
+    }
+
+    /// Sends a request over the stream, or else as a single call. A request changes nothing, so it may take both ways.
+    pub async fn authorise(&self, request: &AuthoriseRequest) -> Result<AuthoriseResponse, Status> {
+        let call = self.channel.call();
+        let answer = match self.stream.authorise(request).await {
+            Some(answer) => answer,
+            None => {
+                let mut client = AuthClient::new(self.channel.channel());
+                client.authorise(request.clone()).await.map(Response::into_inner)
+            }
+        };
+        call.answered();
+        answer
     }
 
     pub fn record_result(&self, has_answered: bool) {
