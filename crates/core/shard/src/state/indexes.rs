@@ -2,6 +2,7 @@
 //! snapshot.
 
 mod division;
+mod paged_set;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +12,7 @@ use presence::repeat::IdempotencyKey;
 use presence::time::Timestamp;
 use sip::SourceNetwork;
 
+use self::paged_set::PagedSet;
 use super::Shard;
 use crate::records::presentity::{IndexChange, RecordCounts};
 use crate::records::{Subscription, SubscriptionId};
@@ -253,7 +255,7 @@ impl<K> Default for Tally<K> {
 /// By the hash of the account, which is much smaller than its name. Accounts with the same hash share their limit;
 /// the account itself is in the record.
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Watchers(BTreeSet<(u64, SubscriptionId)>);
+struct Watchers(PagedSet<(u64, SubscriptionId)>);
 
 impl Watchers {
     /// `records`: the subscription before and after a change. Returns the accounts that have lost and gained it.
@@ -269,15 +271,19 @@ impl Watchers {
         if before == after {
             return [None; 2];
         }
-        before.map(|before| self.0.remove(&before));
-        self.0.extend(after);
+        if let Some(before) = before {
+            self.0.remove(&before);
+        }
+        if let Some(after) = after {
+            self.0.insert(after);
+        }
         [before, after].map(|entry| entry.map(|(account, _)| account))
     }
 
     fn of(&self, watcher: &str) -> impl Iterator<Item = SubscriptionId> {
         let account = account_hash(watcher);
-        let entries = self.0.range((account, SubscriptionId(0))..=(account, SubscriptionId(u64::MAX)));
-        entries.map(|(_, id)| *id)
+        let entries = self.0.iter_from((account, SubscriptionId(0)));
+        entries.take_while(move |(hash, _)| *hash == account).map(|(_, id)| *id)
     }
 }
 
@@ -296,7 +302,7 @@ pub(super) struct Deadlines {
 
 /// Deadlines in order.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Due<T>(BTreeSet<(Timestamp, T)>);
+pub(super) struct Due<T>(PagedSet<(Timestamp, T)>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Deadline {
@@ -356,7 +362,7 @@ impl<T: Ord + Clone> Due<T> {
 
 impl<T> Default for Due<T> {
     fn default() -> Due<T> {
-        Due(BTreeSet::new())
+        Due(PagedSet::default())
     }
 }
 

@@ -1,9 +1,9 @@
 //! Divides the indexes at a split.
 //!
-//! Watchers wait for this. So each large index is read once in its order and both parts are built whole, which is many times faster than
-//! removing and inserting each record. Most of the remaining time is spent on cache misses, so each moved record is loaded only once.
+//! Watchers wait for this, and most of its time is spent on cache misses. So each index is read once in its order, and each moved
+//! subscription is loaded once.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::hint::black_box;
 use std::sync::Arc;
 
@@ -28,14 +28,12 @@ impl Indexes {
         let mut child = Indexes::default();
         let deadlines = &mut self.deadlines;
         child.deadlines.presentities.0 =
-            extract(&mut deadlines.presentities.0, |(_, key)| has_moved(Slot::of(key)));
-        child.deadlines.subscriptions.0 =
-            extract(&mut deadlines.subscriptions.0, |(_, id)| has_moved(id.slot()));
-        child.deadlines.tombstones.0 =
-            extract(&mut deadlines.tombstones.0, |(_, (slot, _))| has_moved(*slot));
-        child.watchers.0 = extract(&mut self.watchers.0, |(_, id)| has_moved(id.slot()));
-        child.waiting.0 = extract(&mut self.waiting.0, |(_, id)| has_moved(id.slot()));
-        child.lists = extract(&mut self.lists, |id| has_moved(id.slot()));
+            deadlines.presentities.0.extract(|(_, key)| has_moved(Slot::of(key)));
+        child.deadlines.subscriptions.0 = deadlines.subscriptions.0.extract(|(_, id)| has_moved(id.slot()));
+        child.deadlines.tombstones.0 = deadlines.tombstones.0.extract(|(_, (slot, _))| has_moved(*slot));
+        child.watchers.0 = self.watchers.0.extract(|(_, id)| has_moved(id.slot()));
+        child.waiting.0 = self.waiting.0.extract(|(_, id)| has_moved(id.slot()));
+        child.lists = self.lists.extract_if(.., |id| has_moved(id.slot())).collect();
         let told = self.told_of_watchers.0.extract_if(.., |key, _| has_moved(Slot::of(key)));
         child.told_of_watchers.0 = told.collect();
 
@@ -109,16 +107,4 @@ fn prefetch_subscriptions(slot: &SlotState) {
         ));
         black_box((subscription.dialog.numbers.is_vouched, subscription.dialog.route_lines()));
     }
-}
-
-fn extract<T: Ord>(set: &mut BTreeSet<T>, is_extracted: impl Fn(&T) -> bool) -> BTreeSet<T> {
-    // A vector that grows is copied to new pages, whereas unused capacity is never touched.
-    let mut extracted = Vec::with_capacity(set.len());
-    let mut kept = Vec::with_capacity(set.len());
-    for entry in std::mem::take(set) {
-        let part = if is_extracted(&entry) { &mut extracted } else { &mut kept };
-        part.push(entry);
-    }
-    *set = BTreeSet::from_iter(kept);
-    BTreeSet::from_iter(extracted)
 }
