@@ -4,7 +4,7 @@ use std::fs;
 use std::sync::LazyLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use metrics::{describe_counter, describe_gauge, gauge};
+use metrics::{counter, describe_counter, describe_gauge, gauge};
 use nix::sys::resource::{UsageWho, getrusage};
 
 use crate::{build_info, descriptors};
@@ -14,8 +14,10 @@ const BUILD_INFO: &str = "vedette_build_info";
 pub const RELOADS: &str = "vedette_settings_reloads_total";
 pub const SETTINGS_REFUSED: &str = "vedette_settings_refused";
 pub const AWAITING_RESTART: &str = "vedette_settings_awaiting_restart";
+pub const LOG_DROPPED: &str = "vedette_log_lines_dropped_total";
 
 pub fn describe() {
+    describe_counter!(LOG_DROPPED, "Lines of the log that were dropped because standard error was not read.");
     describe_counter!(
         RELOADS,
         "Readings of the settings after the start, by `outcome`: applied, unchanged or refused."
@@ -31,6 +33,7 @@ pub fn describe() {
 /// Records the start time of the process.
 pub fn start() {
     LazyLock::force(&STARTED);
+    counter!(LOG_DROPPED).increment(0);
     let level = cluster::LEVEL.to_string();
     gauge!(BUILD_INFO, "version" => build_info::VERSION, "commit" => build_info::COMMIT, "level" => level)
         .set(1.0);

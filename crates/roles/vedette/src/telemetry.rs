@@ -2,6 +2,7 @@
 
 mod json;
 mod masking;
+mod output;
 mod recent;
 
 use std::io::IsTerminal;
@@ -68,7 +69,7 @@ pub fn start(default: &'static str, settings: &mut Settings) -> anyhow::Result<T
     let recent = RecentLog::default();
     let layers = tracing_subscriber::registry().with(filter).with(recent.clone());
     // A failed write would be reported to standard error too, which panics on a full disk or a closed pipe.
-    let log = tracing_subscriber::fmt::layer().with_writer(std::io::stderr).log_internal_errors(false);
+    let log = tracing_subscriber::fmt::layer().with_writer(output::standard_error).log_internal_errors(false);
     match settings.log.format {
         LogFormat::Text => layers.with(log.with_ansi(std::io::stderr().is_terminal())).init(),
         LogFormat::Json => layers.with(log.event_format(Json)).init(),
