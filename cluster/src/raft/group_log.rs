@@ -149,6 +149,10 @@ impl GroupLog {
         self.0.writer.sync_time()
     }
 
+    pub fn waits_for_slow_disk(&self) -> bool {
+        self.0.writer.waits_for_slow_disk()
+    }
+
     /// Removes records that an interrupted purge has left.
     pub async fn sweep(&self) -> io::Result<()> {
         match self.purged() {

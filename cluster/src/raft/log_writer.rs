@@ -6,7 +6,7 @@
 use std::io;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use placement::GroupId;
@@ -23,12 +23,16 @@ use crate::metrics::{JOBS_PER_SYNC, ROUND_SECONDS};
 const QUEUE: usize = 1024;
 /// A batch takes no more jobs once it has this many bytes.
 const ROUND_BYTES: usize = 4 * 1024 * 1024;
+/// A disk is slow, and not just stalled, after this many rounds in a row that each took `SLOW_ROUND`.
+const SLOW_ROUNDS: u32 = 3;
+const SLOW_ROUND: Duration = Duration::from_millis(400);
 
 /// Sends jobs to the writer thread.
 #[derive(Clone)]
 pub struct LogWriter {
     jobs: mpsc::Sender<Job>,
     sync_time: Arc<SyncTime>,
+    waits_for_slow_disk: Arc<AtomicBool>,
 }
 
 /// How long a sync takes at present, in microseconds: the longest recent one, decreasing with each shorter one.
@@ -75,7 +79,10 @@ impl LogWriter {
     pub fn without_thread(disk: Arc<dyn Disk>, watermark: Watermark) -> (LogWriter, WriterLoop) {
         let (sender, jobs) = mpsc::channel(QUEUE);
         let sync_time = Arc::<SyncTime>::default();
+        let waits_for_slow_disk = Arc::<AtomicBool>::default();
         let rounds = WriterLoop {
+            slow_rounds: 0,
+            waits_for_slow_disk: waits_for_slow_disk.clone(),
             sync_time: sync_time.clone(),
             disk,
             watermark,
@@ -84,7 +91,7 @@ impl LogWriter {
             seconds: metrics::histogram!(ROUND_SECONDS),
             served: metrics::histogram!(JOBS_PER_SYNC),
         };
-        (LogWriter { jobs: sender, sync_time }, rounds)
+        (LogWriter { jobs: sender, sync_time, waits_for_slow_disk }, rounds)
     }
 
     /// Returns when the writes are on the disk.
@@ -107,6 +114,11 @@ impl LogWriter {
         self.sync_time.now()
     }
 
+    /// Returns whether a write is in progress on a disk whose last writes were all slow.
+    pub fn waits_for_slow_disk(&self) -> bool {
+        self.waits_for_slow_disk.load(Ordering::Relaxed)
+    }
+
     pub async fn send(&self, job: Job) -> io::Result<()> {
         self.jobs.send(job).await.map_err(|_| stopped())
     }
@@ -120,6 +132,8 @@ pub struct WriterLoop {
     /// A write failed, so the content of the disk is unknown and every later write fails.
     broken: bool,
     sync_time: Arc<SyncTime>,
+    slow_rounds: u32,
+    waits_for_slow_disk: Arc<AtomicBool>,
     seconds: metrics::Histogram,
     served: metrics::Histogram,
 }
@@ -180,13 +194,16 @@ impl WriterLoop {
 
     fn perform(&mut self, round: Round) {
         let started = Instant::now();
+        self.waits_for_slow_disk.store(self.slow_rounds >= SLOW_ROUNDS, Ordering::Relaxed);
         let result = self.write(round.writes, &round.marks);
+        self.waits_for_slow_disk.store(false, Ordering::Relaxed);
         if result.is_ok() {
             debug_assert!(!self.broken, "no write is acknowledged after a failed write");
             debug_assert!(self.watermark.has(&round.marks), "the watermark has each acknowledged write");
         }
         let took = started.elapsed();
         self.sync_time.note(took);
+        self.slow_rounds = if took >= SLOW_ROUND { self.slow_rounds.saturating_add(1) } else { 0 };
         self.seconds.record(took);
         self.served.record(round.done.len() as f64);
         for done in round.done {
