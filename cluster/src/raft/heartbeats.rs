@@ -66,6 +66,11 @@ pub async fn send_heartbeats(peers: Peers, open_groups: impl Fn() -> Vec<RaftGro
                 // A group with a full queue must not delay the others. The next tick asks again.
                 let _ = group.0.raft.trigger().heartbeat().now_or_never();
             }
+            // Heartbeats bridge a stall. A disk that stays slow delays every change, so its silences must cause an election.
+            if group.0.log.waits_for_slow_disk() {
+                debug!(group = %group.id(), "No heartbeat: the disk is slow");
+                continue;
+            }
             // The role follows a new vote with a delay.
             if group.has_stored_leader(leader_id) {
                 for target in due.heartbeats {
