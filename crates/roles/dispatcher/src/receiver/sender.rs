@@ -247,5 +247,5 @@ fn accepts_notify(response: &[u8]) -> bool {
     // CSeq follows the long lines.
     let mut lines = response.rsplit(|byte| *byte == b'\n');
     response.starts_with(b"SIP/2.0 200 ")
-        && lines.any(|line| line.starts_with(b"CSeq:") && line.ends_with(b" NOTIFY\r"))
+        && lines.any(|line| line.ends_with(b" NOTIFY\r") && line[..5].eq_ignore_ascii_case(b"CSeq:"))
 }
