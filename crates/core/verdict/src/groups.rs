@@ -163,6 +163,8 @@ impl<'a> GroupState<'a> {
         let remedy = if self.observations.is_switching_sites {
             "A switchover is in progress, and needs most managers of both sites: start them. If the sites are cut apart, the other \
              site may serve already. Only if a site is lost, run `vedette ctl site promote`."
+        } else if all == 1 && answering == 1 {
+            "Check the disk and the log of this manager."
         } else if answering >= self.majority() {
             "They cannot work together: check the network between them, their disks and their logs."
         } else if can_promote(self.observations) {
