@@ -153,6 +153,11 @@ impl GroupLog {
         self.0.writer.waits_for_slow_disk()
     }
 
+    /// See [`LogWriter::busy_for`].
+    pub fn disk_busy_for(&self) -> Option<Duration> {
+        self.0.writer.busy_for()
+    }
+
     /// Removes records that an interrupted purge has left.
     pub async fn sweep(&self) -> io::Result<()> {
         match self.purged() {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use placement::GroupId;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -31,6 +32,8 @@ const SLOW_ROUND: Duration = Duration::from_millis(400);
 #[derive(Clone)]
 pub struct LogWriter {
     jobs: mpsc::Sender<Job>,
+    /// The start of the round in progress.
+    busy_since: Arc<Mutex<Option<Instant>>>,
     sync_time: Arc<SyncTime>,
     waits_for_slow_disk: Arc<AtomicBool>,
 }
@@ -80,7 +83,9 @@ impl LogWriter {
         let (sender, jobs) = mpsc::channel(QUEUE);
         let sync_time = Arc::<SyncTime>::default();
         let waits_for_slow_disk = Arc::<AtomicBool>::default();
+        let busy_since = Arc::new(Mutex::new(None));
         let rounds = WriterLoop {
+            busy_since: busy_since.clone(),
             slow_rounds: 0,
             waits_for_slow_disk: waits_for_slow_disk.clone(),
             sync_time: sync_time.clone(),
@@ -91,7 +96,7 @@ impl LogWriter {
             seconds: metrics::histogram!(ROUND_SECONDS),
             served: metrics::histogram!(JOBS_PER_SYNC),
         };
-        (LogWriter { jobs: sender, sync_time, waits_for_slow_disk }, rounds)
+        (LogWriter { jobs: sender, busy_since, sync_time, waits_for_slow_disk }, rounds)
     }
 
     /// Returns when the writes are on the disk.
@@ -119,6 +124,11 @@ impl LogWriter {
         self.waits_for_slow_disk.load(Ordering::Relaxed)
     }
 
+    /// Returns how long the round in progress has taken; `None` while the thread waits for a job.
+    pub fn busy_for(&self) -> Option<Duration> {
+        self.busy_since.lock().map(|since| since.elapsed())
+    }
+
     pub async fn send(&self, job: Job) -> io::Result<()> {
         self.jobs.send(job).await.map_err(|_| stopped())
     }
@@ -129,6 +139,7 @@ pub struct WriterLoop {
     disk: Arc<dyn Disk>,
     watermark: Watermark,
     jobs: mpsc::Receiver<Job>,
+    busy_since: Arc<Mutex<Option<Instant>>>,
     /// A write failed, so the content of the disk is unknown and every later write fails.
     broken: bool,
     sync_time: Arc<SyncTime>,
@@ -182,6 +193,7 @@ impl WriterLoop {
             next = if has_room { self.jobs.try_recv().ok() } else { None };
         }
         let stop = round.stop;
+        *self.busy_since.lock() = Some(Instant::now());
         self.perform(round);
         if !self.broken
             && let Err(error) = self.watermark.note(stop)
@@ -189,6 +201,7 @@ impl WriterLoop {
             error!(%error, "The data folder was deleted; this node takes no further part");
             self.broken = true;
         }
+        *self.busy_since.lock() = None;
         if stop { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
@@ -298,6 +311,22 @@ mod tests {
         assert!(rounds.run_round(None).is_break());
         drop(rounds);
         assert!(save(100).now_or_never().unwrap().is_err());
+    }
+
+    #[test]
+    fn the_writer_is_busy_only_during_a_round() {
+        let folder = tempfile::tempdir().unwrap();
+        let watermark = Watermark::open(folder.path()).unwrap();
+        let (writer, mut rounds) = LogWriter::without_thread(CrashDisk::new(Fault::None), watermark);
+        let (sender, mut during) = oneshot::channel();
+        let observer = writer.clone();
+        let done: Done = Box::new(move |_| sender.send(observer.busy_for()).unwrap());
+
+        let job = Job::Write { group: GroupId(1), writes: Vec::new(), mark: Mark::default(), done };
+        assert!(rounds.run_round(Some(job)).is_continue());
+
+        assert!(during.try_recv().unwrap().is_some());
+        assert_eq!(writer.busy_for(), None);
     }
 
     #[test]

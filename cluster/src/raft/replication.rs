@@ -15,12 +15,16 @@ use crate::config::FAR_WAIT;
 use crate::leadership::raft_role::LeaderId;
 use crate::planted::Planted;
 
+/// A disk hangs if one write takes longer.
+const MAX_WRITE_TIME: Duration = Duration::from_secs(5);
+
 /// What one node knows about the replicas of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupReplication {
     pub group: GroupId,
     pub term: u64,
     /// `None` while this node has a lease, or as a standby receives appends. It counts from the start of this node at the earliest.
+    /// A node whose disk hangs counts as leaderless.
     pub leaderless_for: Option<Duration>,
     /// According to the log of this node; during a change of voters, those of both sets.
     pub voters: Vec<NodeId>,
@@ -58,7 +62,10 @@ impl RaftGroup {
         let members = self.members();
         let voters: BTreeSet<_> = members.voters.into_iter().flatten().collect();
         let is_led = self.is_led() || Planted::ReplicasNeverLag.is_on();
-        let leaderless_for = (!is_led).then(|| self.0.led_at.lock().elapsed());
+        let leaseless_for = (!is_led).then(|| self.0.led_at.lock().elapsed());
+        // The only voter keeps its lease while its disk hangs, but commits nothing.
+        let hangs_for = self.0.log.disk_busy_for().filter(|time| *time > MAX_WRITE_TIME);
+        let leaderless_for = leaseless_for.max(hangs_for);
         let mut replicas = Vec::new();
         if self.leader_state().role().is_leading() && leaderless_for.is_none() {
             let acknowledgements = self.0.network.acknowledgements.lock();
