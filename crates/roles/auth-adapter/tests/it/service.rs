@@ -8,6 +8,7 @@ use proto::v1::auth_stream_client::AuthStreamClient;
 use proto::v1::{AuthoriseRequest, Decision, NumberedAuthoriseRequest};
 use sip::digest::{Algorithm, ha1};
 use tokio_util::sync::CancellationToken;
+use tonic::transport::Endpoint;
 
 use super::{Manager, config, connect, fixed, next_change, rules, subscribe};
 
@@ -55,7 +56,7 @@ async fn a_stream_answers_each_request_under_its_number_until_the_shutdown() {
     let url = format!("http://{}", adapter.address());
     let shutdown = CancellationToken::new();
     let serving = tokio::spawn(adapter.serve(shutdown.clone()));
-    let mut client = AuthStreamClient::connect(url).await.unwrap();
+    let mut client = AuthStreamClient::new(Endpoint::new(url).unwrap().connect().await.unwrap());
     let requests = [(7, "alice"), (8, "stranger")]
         .map(|(number, account)| NumberedAuthoriseRequest { number, request: Some(subscribe(account)) });
     let requests = stream::iter(requests).chain(stream::pending());

@@ -244,8 +244,21 @@ impl Sender<'_> {
 
 /// Returns whether a response is a 200 to a NOTIFY, for which a manager seldom waits. An unusual spelling is only sent sooner.
 fn accepts_notify(response: &[u8]) -> bool {
+    let is_cseq = |line: &[u8]| line.get(..5).is_some_and(|name| name.eq_ignore_ascii_case(b"CSeq:"));
     // CSeq follows the long lines.
     let mut lines = response.rsplit(|byte| *byte == b'\n');
-    response.starts_with(b"SIP/2.0 200 ")
-        && lines.any(|line| line.ends_with(b" NOTIFY\r") && line[..5].eq_ignore_ascii_case(b"CSeq:"))
+    response.starts_with(b"SIP/2.0 200 ") && lines.any(|line| is_cseq(line) && line.ends_with(b" NOTIFY\r"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::accepts_notify;
+
+    #[test]
+    fn only_a_200_to_a_notify_may_wait_whatever_the_case_of_its_header_names() {
+        assert!(accepts_notify(b"SIP/2.0 200 OK\r\nCSeq: 1 NOTIFY\r\n\r\n"));
+        assert!(accepts_notify(b"SIP/2.0 200 OK\r\ncseq: 1 NOTIFY\r\n\r\n"));
+        assert!(!accepts_notify(b"SIP/2.0 481 Gone\r\nCSeq: 1 NOTIFY\r\n\r\n"));
+        assert!(!accepts_notify(b"SIP/2.0 200 OK\r\nCSeq: 1 BYE\r\nAllow: BYE, NOTIFY\r\n\r\n"));
+    }
 }
