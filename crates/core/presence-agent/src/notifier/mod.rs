@@ -90,13 +90,14 @@ pub(crate) enum NotifyTarget {
 const OVERTAKEN: Duration = Duration::from_secs(1);
 /// Subscriptions named in one Delivered command; the rest follows in the next.
 const MAX_NAMED: usize = 512;
-/// Subscriptions checked in one step of a scan. Few in tests, so that a scan has several steps.
+/// Subscriptions checked in one step of a scan, which takes about a millisecond. A step follows each batch of inputs, so a change waits for
+/// many steps on its way to a watcher. Few in tests, so that a scan has several steps.
 const SCANNED_PER_STEP: usize = if mutants::SIMULATED {
     3
 } else if cfg!(test) {
     20
 } else {
-    5_000
+    500
 };
 
 impl Notifier {
