@@ -62,6 +62,8 @@ struct OverloadBackoff {
     answer_time: Option<Duration>,
     /// The pause is random, between a half of this time and the whole.
     max_pause: Duration,
+    /// The limit of `max_pause`.
+    limit: Duration,
     until: Option<Instant>,
 }
 
@@ -76,6 +78,8 @@ struct PreVoteRound {
 /// Consecutive syncs of an election: three of the new leader, two of the voter that follows it.
 pub const SYNCS: u32 = 3 + 2;
 const LONGEST_SYNCS: Duration = Duration::from_secs(3);
+/// The pause also delays the election after an overload, so few groups get a short pause.
+const BACKOFF_PER_GROUP: Duration = Duration::from_millis(250);
 const MAX_BACKOFF: Duration = Duration::from_secs(8);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -177,8 +181,9 @@ impl ElectionTimer {
         self.ask(&role.voters, now)
     }
 
-    /// Records how long a majority took to answer a round, with pre-votes or refusals.
-    pub fn majority_answered(&mut self, answer_time: Duration) {
+    /// Records how long a majority took to answer a round, with pre-votes or refusals, in a cluster with this many groups.
+    pub fn majority_answered(&mut self, answer_time: Duration, groups: usize) {
+        self.backoff.limit = (BACKOFF_PER_GROUP * groups as u32).min(MAX_BACKOFF);
         self.backoff.answer_time = Some(answer_time);
     }
 
@@ -213,7 +218,9 @@ impl ElectionTimer {
     fn back_off(&mut self) {
         let before = self.backoff.max_pause;
         self.backoff.max_pause = match self.backoff.answer_time.take() {
-            Some(time) if time >= self.answer_wait() => (2 * before + self.answer_wait()).min(MAX_BACKOFF),
+            Some(time) if time >= self.answer_wait() => {
+                (2 * before + self.answer_wait()).min(self.backoff.limit)
+            }
             Some(_) => before / 2,
             None => before,
         };

@@ -374,8 +374,8 @@ impl LeaderState {
     }
 
     /// Records how long a majority took to answer a round of pre-votes.
-    pub fn majority_answered(&self, answer_time: Duration) {
-        self.known.lock().election_timer.majority_answered(answer_time);
+    pub fn majority_answered(&self, answer_time: Duration, groups: usize) {
+        self.known.lock().election_timer.majority_answered(answer_time, groups);
     }
 
     /// Records a granted pre-vote. Returns whether this node must start an election now.

@@ -159,6 +159,7 @@ impl Elections {
         let voters = self.leader_state.role().voters.all();
         // This node completes the majority.
         let needed_answers = voters.len() / 2;
+        let groups = self.network.peers.local.topology().slots.groups().len();
         let answers = Arc::new(AtomicUsize::new(0));
         for voter in voters {
             if voter == self.network.header.node {
@@ -173,7 +174,7 @@ impl Elections {
             tokio::spawn(async move {
                 let Some(reply) = link.request_pre_vote(last, wait).await else { return };
                 if answers.fetch_add(1, Ordering::Relaxed) + 1 == needed_answers {
-                    leader_state.majority_answered(asked.elapsed());
+                    leader_state.majority_answered(asked.elapsed(), groups);
                 }
                 has_seen_longer_log.fetch_or(reply.longer_log, Ordering::Relaxed);
                 if reply.leader || reply.longer_log {

@@ -258,6 +258,17 @@ fn an_earlier_overload_does_not_delay_the_replacement_of_a_leader() {
     assert!(matches!(election_timer.next_step(&role, now + ms(750)), ElectionStep::Ask { .. }));
 }
 
+#[test]
+fn late_answers_hardly_delay_the_election_of_a_single_group() {
+    let (mut election_timer, role, start) = follower();
+
+    for round in 2..20 {
+        let step = election_timer.next_step(&role, start + ms(700 * round));
+        assert!(matches!(step, ElectionStep::Ask { .. }));
+        election_timer.majority_answered(ms(300), 1);
+    }
+}
+
 /// Plays 20 rounds with this answer time, and advances `now` to the next round. Returns the last pause.
 fn pause_after_rounds(
     election_timer: &mut ElectionTimer,
@@ -269,7 +280,7 @@ fn pause_after_rounds(
     for _ in 0..20 {
         asked(election_timer, role, *now);
         if let Some(answer_time) = answer_time {
-            election_timer.majority_answered(answer_time);
+            election_timer.majority_answered(answer_time, 32);
         }
         let ElectionStep::Wait { until } = election_timer.next_step(role, *now) else { panic!("no pause") };
         pause = until - *now;
