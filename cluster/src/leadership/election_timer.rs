@@ -9,8 +9,8 @@
 //! leader to disturb. Both waits are random, so that two candidates do not keep splitting the votes.
 //!
 //! Late answers show that the managers are overloaded. The pre-votes of many groups can keep them overloaded, so that no answer is ever in
-//! time. So each round with late answers doubles a pause before the next round. A missing answer changes nothing, because an election
-//! must follow the end of a partition at once.
+//! time. So each round that begins late or has late answers doubles a pause before the next round. A missing answer alone adds no pause,
+//! because an election must follow the end of a partition at once.
 //!
 //! Raft decides who wins. The pre-vote also asks for the length of the log, because a node with a shorter log than a
 //! majority cannot win.
@@ -53,6 +53,7 @@ pub struct ElectionTimer {
     round: Option<PreVoteRound>,
     rounds: u64,
     backoff: OverloadBackoff,
+    max_backoff: Duration,
 }
 
 /// The pause between the rounds at overloaded managers. A message of a leader resets it.
@@ -62,8 +63,6 @@ struct OverloadBackoff {
     answer_time: Option<Duration>,
     /// The pause is random, between a half of this time and the whole.
     max_pause: Duration,
-    /// The limit of `max_pause`.
-    limit: Duration,
     until: Option<Instant>,
 }
 
@@ -108,6 +107,7 @@ impl ElectionTimer {
             distance: Duration::ZERO,
             round: None,
             rounds: 0,
+            max_backoff: BACKOFF_PER_GROUP,
             backoff: OverloadBackoff::default(),
         };
         election_timer.restart(now);
@@ -146,6 +146,10 @@ impl ElectionTimer {
         self.syncs = (SYNCS * sync).min(LONGEST_SYNCS);
     }
 
+    pub fn set_group_count(&mut self, groups: usize) {
+        self.max_backoff = (BACKOFF_PER_GROUP * groups as u32).min(MAX_BACKOFF);
+    }
+
     pub fn set_distance(&mut self, distance: Duration) {
         self.distance = distance;
     }
@@ -178,12 +182,13 @@ impl ElectionTimer {
         if now < due {
             return ElectionStep::Wait { until: due };
         }
-        self.ask(&role.voters, now)
+        // The first round is also late after a start or a pause of the process.
+        let delay = if self.round.is_some() { now - due } else { Duration::ZERO };
+        self.ask(&role.voters, delay, now)
     }
 
-    /// Records how long a majority took to answer a round, with pre-votes or refusals, in a cluster with this many groups.
-    pub fn majority_answered(&mut self, answer_time: Duration, groups: usize) {
-        self.backoff.limit = (BACKOFF_PER_GROUP * groups as u32).min(MAX_BACKOFF);
+    /// Records how long a majority took to answer a round, with pre-votes or refusals.
+    pub fn majority_answered(&mut self, answer_time: Duration) {
         self.backoff.answer_time = Some(answer_time);
     }
 
@@ -201,28 +206,29 @@ impl ElectionTimer {
         elect
     }
 
-    fn ask(&mut self, voters: &Voters, now: Instant) -> ElectionStep {
+    fn ask(&mut self, voters: &Voters, delay: Duration, now: Instant) -> ElectionStep {
         if voters.have_majority(|voter| voter == self.me) {
             self.election_started(now);
             return ElectionStep::Elect;
         }
         self.restart(now);
-        self.back_off();
+        self.back_off(delay);
         self.rounds += 1;
         let until = now + self.answer_wait();
         self.round = Some(PreVoteRound { number: self.rounds, until, agreed: BTreeSet::from([self.me]) });
         ElectionStep::Ask { round: self.rounds }
     }
 
-    /// Chooses the pause after a round that begins.
-    fn back_off(&mut self) {
+    /// Chooses the pause after a round that begins `delay` later than it was due.
+    fn back_off(&mut self, delay: Duration) {
         let before = self.backoff.max_pause;
+        let longer = (2 * before + delay.max(self.answer_wait())).min(self.max_backoff);
         self.backoff.max_pause = match self.backoff.answer_time.take() {
-            Some(time) if time >= self.answer_wait() => {
-                (2 * before + self.answer_wait()).min(self.backoff.limit)
-            }
+            Some(time) if time >= self.answer_wait() => longer,
             Some(_) => before / 2,
-            None => before,
+            // This node may be too busy to read any answer before its request times out.
+            None if delay >= self.timings.heartbeat => longer,
+            None => before * 3 / 4,
         };
         let half = self.backoff.max_pause.as_millis() as u64 / 2;
         if half > 0 {

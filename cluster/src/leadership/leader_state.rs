@@ -369,13 +369,17 @@ impl LeaderState {
         election_timer.next_step(role, Instant::now())
     }
 
+    pub fn set_group_count(&self, groups: usize) {
+        self.known.lock().election_timer.set_group_count(groups);
+    }
+
     pub fn set_voter_distance(&self, distance: Duration) {
         self.known.lock().election_timer.set_distance(distance);
     }
 
     /// Records how long a majority took to answer a round of pre-votes.
-    pub fn majority_answered(&self, answer_time: Duration, groups: usize) {
-        self.known.lock().election_timer.majority_answered(answer_time, groups);
+    pub fn majority_answered(&self, answer_time: Duration) {
+        self.known.lock().election_timer.majority_answered(answer_time);
     }
 
     /// Records a granted pre-vote. Returns whether this node must start an election now.

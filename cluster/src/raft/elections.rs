@@ -112,6 +112,7 @@ impl Elections {
         // A standby owns nothing and gets no lease, so it is left out of the members, once a switchover has taken its vote.
         role.members.retain(|node| role.voters.contains(*node) || !local.is_standby(*node));
         let leads_alone = role.is_leading() && role.voters.have_majority(|voter| voter == self.group.node());
+        self.leader_state.set_group_count(local.topology().slots.groups().len());
         self.leader_state.set_role(role);
         local.note_change();
         self.is_shown = false;
@@ -159,7 +160,6 @@ impl Elections {
         let voters = self.leader_state.role().voters.all();
         // This node completes the majority.
         let needed_answers = voters.len() / 2;
-        let groups = self.network.peers.local.topology().slots.groups().len();
         let answers = Arc::new(AtomicUsize::new(0));
         for voter in voters {
             if voter == self.network.header.node {
@@ -174,7 +174,7 @@ impl Elections {
             tokio::spawn(async move {
                 let Some(reply) = link.request_pre_vote(last, wait).await else { return };
                 if answers.fetch_add(1, Ordering::Relaxed) + 1 == needed_answers {
-                    leader_state.majority_answered(asked.elapsed(), groups);
+                    leader_state.majority_answered(asked.elapsed());
                 }
                 has_seen_longer_log.fetch_or(reply.longer_log, Ordering::Relaxed);
                 if reply.leader || reply.longer_log {

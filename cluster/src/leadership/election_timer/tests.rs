@@ -265,22 +265,34 @@ fn late_answers_hardly_delay_the_election_of_a_single_group() {
     for round in 2..20 {
         let step = election_timer.next_step(&role, start + ms(700 * round));
         assert!(matches!(step, ElectionStep::Ask { .. }));
-        election_timer.majority_answered(ms(300), 1);
+        election_timer.majority_answered(ms(300));
     }
 }
 
-/// Plays 20 rounds with this answer time, and advances `now` to the next round. Returns the last pause.
+#[test]
+fn a_node_whose_rounds_begin_late_asks_rarely_even_without_an_answer() {
+    let (mut election_timer, role, start) = follower();
+    election_timer.set_group_count(32);
+
+    let steps = (1..=60).map(|second| election_timer.next_step(&role, start + ms(1_000 * second)));
+    let rounds = steps.filter(|step| matches!(step, ElectionStep::Ask { .. })).count();
+
+    assert!((6..20).contains(&rounds), "{rounds}");
+}
+
+/// Plays 20 rounds of one of 32 groups with this answer time, and advances `now` to the next round. Returns the last pause.
 fn pause_after_rounds(
     election_timer: &mut ElectionTimer,
     role: &RaftRole,
     now: &mut Instant,
     answer_time: Option<Duration>,
 ) -> Duration {
+    election_timer.set_group_count(32);
     let mut pause = Duration::ZERO;
     for _ in 0..20 {
         asked(election_timer, role, *now);
         if let Some(answer_time) = answer_time {
-            election_timer.majority_answered(answer_time, 32);
+            election_timer.majority_answered(answer_time);
         }
         let ElectionStep::Wait { until } = election_timer.next_step(role, *now) else { panic!("no pause") };
         pause = until - *now;
