@@ -207,16 +207,15 @@ impl WriterLoop {
 
     fn perform(&mut self, round: Round) {
         let started = Instant::now();
-        self.waits_for_slow_disk.store(self.slow_rounds >= SLOW_ROUNDS, Ordering::Relaxed);
+        self.begin_write();
         let result = self.write(round.writes, &round.marks);
-        self.waits_for_slow_disk.store(false, Ordering::Relaxed);
         if result.is_ok() {
             debug_assert!(!self.broken, "no write is acknowledged after a failed write");
             debug_assert!(self.watermark.has(&round.marks), "the watermark has each acknowledged write");
         }
         let took = started.elapsed();
         self.sync_time.note(took);
-        self.slow_rounds = if took >= SLOW_ROUND { self.slow_rounds.saturating_add(1) } else { 0 };
+        self.end_write(took);
         self.seconds.record(took);
         self.served.record(round.done.len() as f64);
         for done in round.done {
@@ -232,6 +231,15 @@ impl WriterLoop {
             error!(%error, "Cannot write or shorten the log; this node takes no further part");
             self.broken = true;
         }
+    }
+
+    fn begin_write(&self) {
+        self.waits_for_slow_disk.store(self.slow_rounds >= SLOW_ROUNDS, Ordering::Relaxed);
+    }
+
+    fn end_write(&mut self, took: Duration) {
+        self.waits_for_slow_disk.store(false, Ordering::Relaxed);
+        self.slow_rounds = if took >= SLOW_ROUND { self.slow_rounds.saturating_add(1) } else { 0 };
     }
 
     fn write(&mut self, writes: Vec<Write>, marks: &[(GroupId, Mark)]) -> io::Result<()> {
@@ -311,6 +319,23 @@ mod tests {
         assert!(rounds.run_round(None).is_break());
         drop(rounds);
         assert!(save(100).now_or_never().unwrap().is_err());
+    }
+
+    #[test]
+    fn a_disk_is_slow_during_a_write_that_follows_three_slow_writes() {
+        let folder = tempfile::tempdir().unwrap();
+        let watermark = Watermark::open(folder.path()).unwrap();
+        let (writer, mut rounds) = LogWriter::without_thread(CrashDisk::new(Fault::None), watermark);
+
+        let was_slow = [1_000, 1, 600, 600, 600, 600, 1, 600].map(|took| {
+            rounds.begin_write();
+            let is_slow = writer.waits_for_slow_disk();
+            rounds.end_write(Duration::from_millis(took));
+            assert!(!writer.waits_for_slow_disk(), "an idle leader sends heartbeats");
+            is_slow
+        });
+
+        assert_eq!(was_slow, [false, false, false, false, false, true, true, false]);
     }
 
     #[test]
