@@ -22,6 +22,9 @@ pub struct Breaker {
     state: State,
     /// Counts how often the breaker opened. Results of calls from before the last time are ignored.
     openings: u64,
+    /// The numbers of the last admitted call, and of the latest call with a valid answer.
+    last_call: u64,
+    last_answered_call: u64,
     /// The bad answers since the last good one.
     bad: Option<BadResponses>,
 }
@@ -62,27 +65,37 @@ pub enum State {
 
 /// The permission for one call. The caller returns it with the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Permit(u64);
+pub struct Permit {
+    openings: u64,
+    call: u64,
+}
 
 impl Breaker {
     pub fn new(rules: BreakerRules) -> Breaker {
-        Breaker { rules, state: State::Closed { failures: 0 }, openings: 0, bad: None }
+        Breaker {
+            rules,
+            state: State::Closed { failures: 0 },
+            openings: 0,
+            last_call: 0,
+            last_answered_call: 0,
+            bad: None,
+        }
     }
 
     /// Returns a permit if a call may be made now.
     pub fn admit(&mut self, now: Instant) -> Option<Permit> {
         match self.state {
-            State::Closed { .. } => Some(Permit(self.openings)),
-            State::Open { until } if now >= until => {
-                self.state = State::Probing;
-                Some(Permit(self.openings))
-            }
-            State::Open { .. } | State::Probing => None,
+            State::Closed { .. } => {}
+            State::Open { until } if now >= until => self.state = State::Probing,
+            State::Open { .. } | State::Probing => return None,
         }
+        self.last_call += 1;
+        Some(Permit { openings: self.openings, call: self.last_call })
     }
 
     pub fn answered(&mut self, permit: Permit) {
         self.bad = None;
+        self.last_answered_call = self.last_answered_call.max(permit.call);
         self.close(permit);
     }
 
@@ -100,7 +113,7 @@ impl Breaker {
     }
 
     fn close(&mut self, permit: Permit) {
-        if permit.0 == self.openings {
+        if permit.openings == self.openings {
             self.state = State::Closed { failures: 0 };
         }
     }
@@ -118,7 +131,9 @@ impl Breaker {
     }
 
     pub fn unanswered(&mut self, permit: Permit, now: Instant) {
-        if permit.0 != self.openings {
+        // The calls for all keys of a phone time out together if only its account is slow. The answer to a later call shows that the
+        // back end works.
+        if permit.openings != self.openings || permit.call < self.last_answered_call {
             return;
         }
         match self.state {
@@ -171,6 +186,21 @@ mod tests {
 
         assert_eq!(breaker.admit(Instant(0)), None);
         assert_eq!(breaker.admit(Instant(999)), None);
+    }
+
+    #[test]
+    fn calls_without_an_answer_count_unless_a_later_call_was_answered() {
+        for (answered, opens) in [(0, true), (3, false)] {
+            let mut breaker = breaker();
+            let mut permits: Vec<_> = (0..4).map(|_| breaker.admit(Instant(0)).unwrap()).collect();
+
+            breaker.answered(permits.remove(answered));
+            for permit in permits {
+                breaker.unanswered(permit, Instant(300));
+            }
+
+            assert_eq!(breaker.is_down(Instant(300)), opens, "call {answered} was answered");
+        }
     }
 
     #[test]
