@@ -4,15 +4,21 @@
 //! is urgent everywhere, except refreshes and the changes that only cause NOTIFYs.
 
 use placement::{PresentityKey, Urgency};
+use presence::document_summary::summarize;
+use presence::package;
+use presence::status::Status;
 
 use super::Agent;
 use crate::context::pending::Waiting;
 use crate::requests::intent::Intent;
+use crate::requests::publish::PublishRequest;
 use crate::server::deferral;
 use crate::values::{Ticket, stored_call_rules};
 
 /// More watchers nearly always have all managers as owners, so their records are not read.
 const MAX_WATCHERS: usize = 8;
+/// Limits the documents that are parsed for one PUBLISH.
+const MAX_PUBLICATIONS: usize = 4;
 
 impl Agent {
     pub(super) fn urgency_of(&self, ticket: Ticket) -> Urgency {
@@ -20,8 +26,15 @@ impl Agent {
             Some(Waiting::Commit { client, intent }) if deferral::may_wait(&self.shard, client, intent) => {
                 Urgency::Deferred
             }
-            Some(Waiting::Commit { intent: intent @ (Intent::Publish(_) | Intent::Observe(_)), .. }) => {
-                self.urgency_of_change(intent.presentity())
+            Some(Waiting::Commit { intent: Intent::Publish(publish), .. }) => {
+                let urgency = self.urgency_of_change(&publish.presentity);
+                if urgency != Urgency::Everywhere && self.may_change_do_not_disturb(publish) {
+                    return Urgency::Everywhere;
+                }
+                urgency
+            }
+            Some(Waiting::Commit { intent: Intent::Observe(call), .. }) => {
+                self.urgency_of_change(&call.presentity)
             }
             Some(Waiting::Delivered) => Urgency::Deferred,
             _ => Urgency::Everywhere,
@@ -50,6 +63,22 @@ impl Agent {
             urgency = urgency.join(Urgency::at(owner, self.env.config.node));
         }
         urgency
+    }
+
+    /// Returns whether the request may begin or end do not disturb, for which any manager refuses calls even without call rules.
+    fn may_change_do_not_disturb(&self, publish: &PublishRequest) -> bool {
+        if publish.package.name != package::PRESENCE {
+            return false;
+        }
+        if publish.summary.status == Some(Status::DoNotDisturb) {
+            return true;
+        }
+        let Some(presentity) = self.shard.presentity(&publish.presentity) else { return false };
+        // A request without an entity-tag may replace a publication too.
+        let stored = presentity.publications.iter().filter(|(_, stored)| stored.event == package::PRESENCE);
+        stored.enumerate().any(|(count, (_, stored))| {
+            count == MAX_PUBLICATIONS || summarize(&stored.document).status == Some(Status::DoNotDisturb)
+        })
     }
 }
 
@@ -85,6 +114,24 @@ mod tests {
         assert_eq!(urgency("dave@lab.test"), Urgency::Local);
         assert_eq!(urgency("alice@lab.test"), Urgency::LocalAnd(NodeId(1)));
         assert_eq!(urgency("carol@lab.test"), Urgency::Everywhere);
+    }
+
+    #[test]
+    fn the_start_and_the_end_of_do_not_disturb_are_urgent_everywhere() {
+        let second = start(2, Some(&start(1, None)));
+        let mut third = start(3, Some(&second));
+        let mut headers = String::new();
+
+        let urgencies = [Status::Away, Status::DoNotDisturb, Status::Available, Status::Away].map(|status| {
+            let body =
+                String::from_utf8(Status::document(Some(status), "sip:bob@lab.test", None, &[])).unwrap();
+            third.urgencies.clear();
+            assert_eq!(third.request("PUBLISH sip:bob@lab.test", &headers, &body), 200);
+            headers = format!("SIP-If-Match: {}\r\n", third.header("SIP-ETag"));
+            third.urgencies[0]
+        });
+
+        assert_eq!(urgencies, [Urgency::Local, Urgency::Everywhere, Urgency::Everywhere, Urgency::Local]);
     }
 
     fn start(node: u64, state: Option<&Manager>) -> Manager {
