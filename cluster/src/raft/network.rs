@@ -230,7 +230,10 @@ impl GroupLink {
         let mut client = self.peer().ok()?.log();
         match tokio::time::timeout(wait, client.hears(within(message, wait))).await.ok()? {
             Ok(reply) => {
-                self.answer_received();
+                // A leader whose disk hangs still answers. If that ended its silence, the takeover would wait again after the election.
+                if self.network.leader_state.role().followed != Some(NodeId(self.to.target)) {
+                    self.answer_received();
+                }
                 Some(reply.into_inner())
             }
             Err(status) => {

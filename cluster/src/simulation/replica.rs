@@ -21,7 +21,7 @@ use super::host::Machine;
 use crate::{CommittedEntry, Group, GroupEvent, GroupEvents, LostGroup, SnapshotChunks};
 
 /// As in a manager: the silence after which an owner is replaced, and the longest silence of its successor.
-const SILENT: Duration = Duration::from_millis(750);
+pub const SILENT: Duration = Duration::from_millis(750);
 const ALIVE: Duration = Duration::from_millis(300);
 const LOOK: Duration = Duration::from_millis(50);
 /// The tickets of the leader's own commands begin here; those of clients are their numbers.

@@ -2,6 +2,7 @@
 
 use super::World;
 use crate::Group;
+use crate::simulation::replica::SILENT;
 
 /// A stall of a disk that changes no leader.
 const STALL: u64 = 1_000;
@@ -50,8 +51,14 @@ impl World {
         self.hosts[leader].stall_disk(end);
         self.swap_at(leader);
         self.run_until(end, World::step_with_clients)?;
-        if self.newest_leader()?.1 == term {
+        let (successor, new_term) = self.newest_leader()?;
+        if new_term == term {
             return Err("a leader without a disk is not replaced".to_owned());
+        }
+        let group = self.first_group_at(successor).ok_or("the successor has ended")?;
+        let leading = self.hosts[successor].enter(|| group.leading()).flatten();
+        if !leading.is_some_and(|leading| leading.silences.iter().any(|(_, silence)| *silence >= SILENT)) {
+            return Err("a leader without a disk keeps what it owns".to_owned());
         }
         Ok(())
     }
