@@ -43,7 +43,7 @@ pub struct Budget {
 const OVERHEAD: usize = 64;
 /// The longest delay of a message of [`Outbox::push_later`].
 const DELAY: Duration = Duration::from_millis(50);
-/// The same for `HURRY_TIME` after [`Outbox::hurry`].
+/// The same for `HURRY_TIME` after [`Outbox::hurry`], and before its first call: a manager of 0.3.0 never reports that it waits.
 const SHORT_DELAY: Duration = Duration::from_millis(5);
 const HURRY_TIME: Duration = Duration::from_millis(200);
 /// This many messages are worth a write of their own.
@@ -134,7 +134,7 @@ impl Outbox {
     }
 
     fn delay(&self) -> Duration {
-        let is_hurried = self.state.lock().hurried_at.is_some_and(|at| at.elapsed() < HURRY_TIME);
+        let is_hurried = self.state.lock().hurried_at.is_none_or(|at| at.elapsed() < HURRY_TIME);
         if is_hurried { SHORT_DELAY } else { DELAY }
     }
 
@@ -221,7 +221,7 @@ mod tests {
 
         outbox.push_later("alone".into()).unwrap();
         assert_eq!(concatenated(&outbox.take().await.0), "alone");
-        assert!(started.elapsed() >= DELAY);
+        assert!((SHORT_DELAY..DELAY).contains(&started.elapsed()), "the peer has never asked");
     }
 
     #[tokio::test(start_paused = true)]

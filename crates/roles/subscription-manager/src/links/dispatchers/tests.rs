@@ -14,6 +14,11 @@ async fn dispatcher(manager: SocketAddr, inner: &str, listener: &str) -> TcpStre
     let mut stream = TcpStream::connect(manager).await.unwrap();
     let listeners = UdpListeners { present: vec![listener.parse().unwrap()], absent: vec![] };
     ping(&mut stream, inner, &listeners).await;
+    assert_eq!(
+        &stream.read_u32().await.unwrap().to_be_bytes(),
+        b"\r\n\r\n",
+        "the first ping adds a keep-alive"
+    );
     stream
 }
 
