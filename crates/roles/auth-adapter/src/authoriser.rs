@@ -24,6 +24,8 @@ use crate::response::{CheckedResponse, Digests};
 
 /// Calls for one request if the account changes during each of them. After the last one the request fails.
 const MAX_CALLS: usize = 3;
+/// Calls whose tasks have not run yet. Further requests wait for the runtime, but never for billing.
+const MAX_UNSTARTED: usize = 16;
 /// Invalidations that a manager may lag behind. A manager that lags more is sent `all`.
 const INVALIDATION_QUEUE: usize = 64;
 /// Bad answers are logged once in this time; all are counted.
@@ -50,6 +52,7 @@ pub struct Authoriser {
     rules: Rules,
     state: Mutex<State>,
     invalidations: broadcast::Sender<InvalidatedAccounts>,
+    unstarted_calls: watch::Sender<usize>,
     started: Instant,
 }
 
@@ -112,7 +115,14 @@ impl Authoriser {
             badly_answered: None,
         };
         let (invalidations, _) = broadcast::channel(INVALIDATION_QUEUE);
-        Authoriser { backend, rules, state: Mutex::new(state), invalidations, started: Instant::now() }
+        Authoriser {
+            backend,
+            rules,
+            state: Mutex::new(state),
+            invalidations,
+            unstarted_calls: watch::Sender::new(0),
+            started: Instant::now(),
+        }
     }
 
     pub async fn authorise(
@@ -126,6 +136,7 @@ impl Authoriser {
                 return Ok(CheckedResponse::denial(&invalid.to_string()));
             }
         };
+        self.let_calls_start().await;
         let answer = match self.look_up(&request) {
             Lookup::Cached(answer) => Ok(answer),
             Lookup::Pending(call) => match Authoriser::wait(&request, call).await {
@@ -203,6 +214,15 @@ impl Authoriser {
         let _ = self.invalidations.send(invalidations);
     }
 
+    /// Waits until the tasks of most earlier calls have run. Otherwise a burst of requests would use up `auth.in_flight` before its first
+    /// call starts, however fast the back end is. A semaphore would leave its permits with the stream of a manager that does not read.
+    async fn let_calls_start(&self) {
+        let max = self.rules.in_flight.clamp(1, MAX_UNSTARTED);
+        let mut unstarted = self.unstarted_calls.subscribe();
+        // The sender lives as long as `self`.
+        drop(unstarted.wait_for(|count| *count < max).await);
+    }
+
     fn look_up(self: &Arc<Self>, request: &Arc<AuthorisationRequest>) -> Lookup {
         let now = self.now();
         let mut state = self.state.lock();
@@ -233,6 +253,7 @@ impl Authoriser {
         state.pending_calls.insert(key.clone(), PendingCall { result: result.clone(), outdated: false });
         state.update_metrics();
         let guard = CallGuard { authoriser: self.clone(), key, permit: Some(permit) };
+        self.unstarted_calls.send_modify(|count| *count += 1);
         tokio::spawn(guard.run(request.clone(), result_sender));
         Lookup::Pending(result)
     }
@@ -299,6 +320,7 @@ impl CallGuard {
         request: Arc<AuthorisationRequest>,
         result_sender: watch::Sender<Option<CheckedResponse>>,
     ) {
+        self.authoriser.unstarted_calls.send_modify(|count| *count -= 1);
         let until = Instant::now() + self.authoriser.rules.deadline;
         for _ in 0..MAX_CALLS {
             let called = self.call(&request, until).await;

@@ -7,6 +7,8 @@ use std::time::Duration;
 use proto::v1::Digest;
 
 use super::*;
+use crate::accounts::Accounts;
+use crate::backend::accounts_file::AccountsFile;
 use crate::config::WhenDown;
 
 /// A back end with scripted responses. The last one repeats.
@@ -349,6 +351,18 @@ async fn a_slow_call_does_not_block_the_cache_and_calls_are_limited() {
 
     assert!(slow.iter().all(|answer| answer == &Ok(verify(2))));
     assert_eq!(tested.ask("u5").await, Ok(verify(2)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_above_the_limit_of_calls_is_answered_from_an_accounts_file() {
+    let accounts = Accounts::from_pairs([("sip:alice@lab.test", "alicepw")]).unwrap();
+    let file = Arc::new(AccountsFile::fixed(accounts, Duration::from_secs(60)));
+    let authoriser = Arc::new(Authoriser::new(file, Rules::default()));
+
+    let burst = (0..900).map(|number| authoriser.authorise(message(&format!("u{number}"))));
+    let answers = futures_util::future::join_all(burst).await;
+
+    assert_eq!(answers.iter().filter(|answer| answer.is_err()).count(), 0);
 }
 
 #[tokio::test(start_paused = true)]
