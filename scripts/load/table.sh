@@ -181,7 +181,8 @@ takeover() {
 
 splits() {
   local TIMEFORMAT='  the split took %1R s' groups
-  begin_cluster open
+  # Otherwise a group of a million would split by itself, before the measurement.
+  VEDETTE_LIMITS__GROUP_SUBSCRIPTIONS=$((HELD + 1000000)) begin_cluster open
   REPEAT=1 run hold -s "$HELD" -p "$((HELD / 10))" -n 32 --settle 1 --sockets 64
   for groups in 2 3; do
     (
