@@ -95,7 +95,8 @@ async fn a_dispatcher_lags_with_those_that_it_replaces_until_it_reads_and_loses_
     tokio::spawn(links.clone().serve(listener, CancellationToken::new()));
     let mut lagging = dispatcher(manager, "10.0.0.2:7000", "192.0.2.1:5060").await;
     let _other = dispatcher(manager, "10.0.0.3:7000", "192.0.2.9:5060").await;
-    let (own, lost) = ("10.0.0.2:7000".parse().unwrap(), "127.0.0.1:1".parse().unwrap());
+    let own = "10.0.0.2:7000".parse().unwrap();
+    let lost = "127.0.0.1:1".parse().unwrap();
     let request = notify(Transport::Udp, 0, &Secret::new("lab"));
 
     let sent = (0..2 * LinkLimits::default().link_queue).take_while(|_| links.lagging().is_empty());
