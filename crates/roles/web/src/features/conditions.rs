@@ -55,6 +55,16 @@ impl Conditional {
         let headers = [(header::IF_NONE_MATCH, header::HeaderValue::from_static("*"))];
         Conditional(Precondition::read(&headers.into_iter().collect()))
     }
+
+    /// Returns the condition that the thing still has this revision. An empty revision gives no condition.
+    pub fn if_revision(revision: &str) -> Conditional {
+        if revision.is_empty() {
+            return Conditional::default();
+        }
+        let tag = Precondition::entity_tag(revision.escape_default());
+        let tag = header::HeaderValue::try_from(tag).expect("an escaped text is printable ASCII");
+        Conditional(Precondition::read(&[(header::IF_MATCH, tag)].into_iter().collect()))
+    }
 }
 
 impl<S: Sync> FromRequestParts<S> for Conditional {

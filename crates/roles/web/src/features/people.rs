@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::header::IF_MATCH;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::StatusCode;
 use people::Maker;
 use placement::PresentityKey;
 use proto::{Precondition, Right, op, v1};
@@ -16,6 +15,7 @@ use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
 use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
+use crate::features::conditions::Conditional;
 use crate::features::credentials::CredentialApi;
 use crate::features::documents::DocumentApi;
 use crate::gate::addresses::AddressReader;
@@ -275,16 +275,12 @@ impl PeopleApi {
 
     /// Returns the condition that a person still has the revision of a form. A form must work also during an upgrade.
     pub async fn unchanged_since(&self, revision: Option<u64>) -> Precondition {
-        let mut headers = HeaderMap::new();
         if let Some(revision) = revision
             && self.managers.check_level(LEVEL_OF_CONDITIONS).await.is_ok()
         {
-            headers.insert(
-                IF_MATCH,
-                Precondition::entity_tag(revision).parse().expect("quoted digits are a valid header"),
-            );
+            return Conditional::if_revision(&revision.to_string()).0;
         }
-        Precondition::read(&headers)
+        Precondition::default()
     }
 
     async fn stored_person(

@@ -4,9 +4,10 @@ use http_client::Method;
 use presence::format::resource_lists;
 use serde_json::json;
 
+use crate::connectors::allow_loopback;
 use crate::manager::Setup;
 use crate::pages::Browser;
-use crate::server::{Api, TENANT, TOKEN, until};
+use crate::server::{Api, TENANT, TOKEN, nowhere, until};
 
 /// Beginnings of the words that only the code and the API use.
 const DATA_MODEL: &str = "alias catalogue credential digest donotdisturb handling presentit publish roster scope sphere supplier tenant vouch watcher";
@@ -109,6 +110,54 @@ async fn parking_slots_get_no_warning_about_their_missing_accounts() {
         })
         .await;
     }
+}
+
+#[tokio::test]
+async fn an_outdated_form_neither_replaces_nor_removes_a_list_a_pbx_or_a_connector() {
+    let (_manager, api) = Api::with_setup(Setup { adjust: allow_loopback, ..Setup::default() }).await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TOKEN).await;
+    let server = nowhere().await;
+    let url = format!("http://{server}/");
+    let lists = ["alice", "bob"].map(|user| json!({ "entries": [user] }));
+    let pbxs = ["asterisk", "other"].map(|kind| json!({ "server": server, "kind": kind }));
+    let connectors = ["a", "b"].map(|path| json!({ "kind": "http", "url": format!("{url}{path}") }));
+
+    for (page, route, [first, second], typed) in [
+        ("/lists?list=team", "/v1/lists/team@vedette.test", lists, ("entries", "carol")),
+        ("/pbx?domain=vedette.test", "/v1/pbxs/vedette.test", pbxs, ("set.server", server.as_str())),
+        ("/connectors?name=doors", "/v1/connectors/doors", connectors, ("set.url", url.as_str())),
+    ] {
+        let path = format!("/admin{page}");
+        api.operate(Method::PUT, route, first).await;
+        let outdated = next_revision(&mut browser, page, "").await;
+        api.operate(Method::PUT, route, second).await;
+        let present = next_revision(&mut browser, page, &outdated).await;
+
+        for action in ["save", "remove"] {
+            let fields = [typed, ("revision", outdated.as_str()), ("do", action)];
+            let refused = browser.send(&path, &path, &fields).await;
+
+            assert_eq!(refused.status(), 412, "{page} {action}");
+            let html = refused.text().await.unwrap();
+            assert!(html.contains("since the page was opened") && html.contains(typed.1), "{html}");
+        }
+        let saved = browser.send(&path, &path, &[typed, ("revision", present.as_str())]).await;
+        assert!(saved.status().as_u16() < 400, "{page}: {:?}", saved.text().await);
+    }
+}
+
+/// Waits until the form of a page has another revision than `known`, and returns that revision.
+async fn next_revision(browser: &mut Browser, page: &str, known: &str) -> String {
+    let mut revision = String::new();
+    until(page, async || {
+        let html = browser.get(&format!("/admin{page}")).await.text().await.unwrap();
+        let rest = html.split("name=\"revision\" value=\"").nth(1).unwrap_or_default();
+        revision = rest.chars().take_while(|letter| *letter != '"').collect();
+        !revision.is_empty() && revision != known
+    })
+    .await;
+    revision
 }
 
 /// Returns the target of the link whose text begins with `label`.

@@ -2,7 +2,6 @@
 
 use askama::Template;
 use http_api::json::{self, DefinedIn};
-use proto::Precondition;
 use serde_json::Value;
 
 use super::form::{Done, Form, Outcome, answer};
@@ -10,6 +9,7 @@ use super::settings::Kind::{self, Json, List, Secret, Statuses, Text};
 use super::settings::{Section, Setting, Settings, changed, setting};
 use super::{Editor, Visit, missing, taken};
 use crate::error::ApiError;
+use crate::features::conditions::Conditional;
 use crate::pages::visitor::{Answer, Fields, Frame};
 
 const PATH: &str = "/admin/connectors";
@@ -68,6 +68,7 @@ struct ConnectorsPage<'a> {
     edited: &'a str,
     /// One section, or none if the page has no form.
     sections: Vec<Section>,
+    revision: String,
 }
 
 impl Editor for ConnectorsEditor {
@@ -76,6 +77,8 @@ impl Editor for ConnectorsEditor {
         let locked = listed.iter().filter(|connector| connector.is_locked);
         let locked =
             locked.map(|connector| json::Connector::from(connector.clone()).name().to_owned()).collect();
+        let opened = listed.iter().find(|connector| connector.name == visit.query.get("name"));
+        let revision = opened.map(|connector| connector.revision.clone()).unwrap_or_default();
         let connectors: Vec<json::Connector> = listed.into_iter().map(Into::into).collect();
         let settings = edited(visit, &connectors)?;
         let sections = kind_of(&settings).map(|(_, title, table)| Section::of(title, table, &settings));
@@ -88,14 +91,16 @@ impl Editor for ConnectorsEditor {
             is_operator: visit.is_operator(),
             edited,
             sections,
+            revision,
         })
     }
 
     async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
         let (service, caller) = (visit.service(), visit.caller());
         let name = fields.all("name").next().unwrap_or(visit.query.get("name"));
+        let Conditional(unchanged) = Conditional::if_revision(fields.get("revision"));
         if fields.get("do") == "remove" {
-            service.connectors.remove(caller, name, Precondition::NONE).await?;
+            service.connectors.remove(caller, name, &unchanged).await?;
             return Ok(Outcome::done(Done::Removed, PATH, &[]));
         }
         let connectors = connectors(visit).await?;
@@ -111,7 +116,7 @@ impl Editor for ConnectorsEditor {
         if had_headers && table.iter().any(|setting| setting.path == "headers") {
             settings.entry("headers").or_insert_with(|| Settings::new().into());
         }
-        service.connectors.set(caller, name, Value::Object(settings).to_string(), Precondition::NONE).await?;
+        service.connectors.set(caller, name, Value::Object(settings).to_string(), &unchanged).await?;
         Ok(Outcome::done(Done::Saved, PATH, &[]))
     }
 }

@@ -14,7 +14,7 @@ use super::{Editor, Scope, Visit, taken, texts};
 use crate::api::input::Presentity;
 use crate::api::policy;
 use crate::error::ApiError;
-use crate::features::conditions::Conditional;
+use crate::features::conditions::{self, Conditional};
 use crate::pages::view::short;
 use crate::pages::visitor::{Answer, Fields, Frame, explained};
 
@@ -39,6 +39,7 @@ struct ListsPage {
     /// The managers did not answer.
     is_unread: bool,
     edited: String,
+    revision: String,
     /// The name of a new list.
     proposed: String,
     /// An entry a line.
@@ -49,11 +50,13 @@ impl Editor for ListsEditor {
     async fn show(visit: &Visit, mut form: Form) -> Answer {
         let (service, scope) = (visit.service(), visit.scope().await);
         let (mut edited, mut entries) = (String::new(), String::new());
+        let mut revision = String::new();
         if !visit.query.get("list").is_empty() {
             let address = address(visit, visit.query.get("list"))?;
-            let document = service.documents.get(visit.caller(), &address, Fact::List).await?.document;
-            if !document.is_empty() {
-                let lines = resource_lists::parse_stored(&document).unwrap_or_else(|error| {
+            let list = service.documents.get(visit.caller(), &address, Fact::List).await?;
+            revision = conditions::revision(&list).unwrap_or_default();
+            if !list.document.is_empty() {
+                let lines = resource_lists::parse_stored(&list.document).unwrap_or_else(|error| {
                     form.warning = format!("The stored list cannot be read ({error}). Saving replaces it.");
                     Vec::new()
                 });
@@ -89,6 +92,7 @@ impl Editor for ListsEditor {
             gap,
             is_unread,
             edited,
+            revision,
             proposed: visit.query.get("list").to_owned(),
             entries,
         })
@@ -99,9 +103,9 @@ impl Editor for ListsEditor {
         let is_new = fields.has("address");
         let list = address(visit, if is_new { fields.get("address") } else { visit.query.get("list") })?;
         let domain = ("domain", list.domain());
+        let unchanged = Conditional::if_revision(fields.get("revision"));
         if fields.get("do") == "remove" {
-            policy::remove_list(visit.api(), caller, Conditional::default(), Presentity(list.clone()))
-                .await?;
+            policy::remove_list(visit.api(), caller, unchanged, Presentity(list.clone())).await?;
             visit.pages.service.streams.lists.forget(&list);
             return Ok(Outcome::done(Done::Removed, PATH, &[domain]));
         }
@@ -114,7 +118,7 @@ impl Editor for ListsEditor {
         }
         let sent = Ok(serde_json::json!(json::List { entries, ..json::List::default() }).to_string().into());
         let query = Query::try_from_uri(&Uri::from_static("/?warning=true"));
-        let condition = if is_new { Conditional::if_new() } else { Conditional::default() };
+        let condition = if is_new { Conditional::if_new() } else { unchanged };
         let warning = policy::set_list(visit.api(), caller, condition, Presentity(list.clone()), query, sent)
             .await?
             .0

@@ -92,6 +92,9 @@ fn editor<E: Editor>() -> MethodRouter<Arc<Pages>> {
         let mut form = match E::change(&visit, &fields).await {
             Ok(Outcome::SeeOther(path)) => return Ok(see_other(&visit.with_domain(path))),
             Ok(Outcome::Show(form)) => *form,
+            Err(error) if error.status() == StatusCode::PRECONDITION_FAILED => {
+                Form::refused(fields, outdated())
+            }
             Err(error) => Form::refused(fields, error),
         };
         form.domain = visit.query.get("domain").to_owned();
@@ -248,6 +251,12 @@ fn texts(typed: &str) -> Vec<String> {
 fn taken(what: &str, name: &str) -> ApiError {
     let error = format!("there is a {what} {name:?} already");
     ApiError::new(StatusCode::CONFLICT, error, format!("choose another name, or open that {what}"))
+}
+
+/// Returns the refusal of a form whose revision is outdated. The refusal of the API speaks of headers.
+fn outdated() -> ApiError {
+    let error = "nothing was saved, because this entry has been changed or removed since the page was opened";
+    ApiError::new(StatusCode::PRECONDITION_FAILED, error, "open the entry again, and repeat your change")
 }
 
 fn missing(what: &str, name: &str) -> ApiError {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use askama::Template;
 use http_api::json::{self, DefinedIn};
-use proto::{Precondition, v1};
+use proto::v1;
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -13,6 +13,7 @@ use super::settings::Kind::{self, Choice, Flag, LampStatuses, List, Secret, Text
 use super::settings::{Section, Setting, changed, setting};
 use super::{Editor, Scope, Visit};
 use crate::error::ApiError;
+use crate::features::conditions::Conditional;
 use crate::pages::visitor::{Answer, Fields, Frame};
 
 const PATH: &str = "/admin/pbx";
@@ -133,6 +134,7 @@ struct PbxPage {
     is_operator: bool,
     /// Empty if the PBX is in the settings file, or if only the operator may change it.
     sections: Vec<Section>,
+    revision: String,
 }
 
 impl Editor for PbxEditor {
@@ -141,6 +143,7 @@ impl Editor for PbxEditor {
         let is_of_operator =
             stored.as_ref().is_some_and(|(_, entry)| entry.by_operator) && !visit.is_operator();
         let is_locked = stored.as_ref().is_some_and(|(_, entry)| entry.is_locked);
+        let revision = stored.as_ref().map(|(_, entry)| entry.revision.clone()).unwrap_or_default();
         let (settings, state) = stored.map(|(pbx, _)| (pbx.settings, pbx.state)).unzip();
         let (settings, scope) = (settings.unwrap_or_default(), visit.scope().await);
         let is_editable = !is_locked && state.as_ref().is_none_or(|state| state.defined_in == DefinedIn::Api);
@@ -154,13 +157,15 @@ impl Editor for PbxEditor {
             is_of_operator,
             is_operator: visit.is_operator(),
             sections,
+            revision,
         })
     }
 
     async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
         let (service, caller, domain) = (visit.service(), visit.caller(), visit.domain());
+        let Conditional(unchanged) = Conditional::if_revision(fields.get("revision"));
         if fields.get("do") == "remove" {
-            service.pbxs.remove(caller, &domain, Precondition::NONE).await?;
+            service.pbxs.remove(caller, &domain, &unchanged).await?;
             return Ok(Outcome::done(Done::Removed, PATH, &[("domain", &domain)]));
         }
         if fields.get("do") == "check" {
@@ -177,7 +182,7 @@ impl Editor for PbxEditor {
         if let Some(socket) = settings.get_mut("event_socket").and_then(Value::as_object_mut) {
             socket.retain(|name, value| name != "calls" || value.get("allowed").is_some());
         }
-        service.pbxs.set(caller, &domain, Value::Object(settings).to_string(), Precondition::NONE).await?;
+        service.pbxs.set(caller, &domain, Value::Object(settings).to_string(), &unchanged).await?;
         // The entry is stored, so a check that is refused or late must not look like a refused form.
         Ok(match timeout(CHECK_AFTER_SAVING, service.pbxs.check(caller, &domain, None)).await {
             Ok(Ok(check)) => Outcome::checked("Saved.", check.into()),
