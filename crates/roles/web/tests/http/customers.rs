@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use subscription_manager::{Auth, ManagerConfig};
 
 use crate::connectors::allow_loopback;
+use crate::link::Fault;
 use crate::manager::Setup;
 use crate::pages::Browser;
 use crate::server::{ALICE, Api, TENANT, TOKEN, nowhere, until};
@@ -129,6 +130,20 @@ async fn invitations_name_the_users_who_have_no_account() {
             .is_some_and(|warning| warning.starts_with("stranger@vedette.test cannot log in"))
     })
     .await;
+}
+
+#[tokio::test]
+async fn the_list_of_customers_warns_while_the_pbxs_cannot_be_read() {
+    const WARNING: &str = "not known whether the phone systems work";
+    let (manager, api) = Api::with_manager().await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TOKEN).await;
+    assert!(!browser.text("/operator/customers").await.contains(WARNING));
+
+    manager.link.fail("Pbxs/List", Fault::Refuse(tonic::Status::internal("no entries")));
+
+    let page = browser.text("/operator/customers").await;
+    assert!(page.contains(WARNING) && page.contains("name=vedette.test"), "{page}");
 }
 
 fn setup() -> Setup {

@@ -93,10 +93,10 @@ pub fn has_level(visit: &Visit) -> bool {
     visit.service().managers.has_level(LEVEL_OF_CUSTOMERS)
 }
 
-/// Returns the domains whose PBXs fail; none if that cannot be read.
-pub async fn failing_pbxs(service: &Service, caller: &Caller) -> BTreeSet<String> {
-    let pbxs = service.pbxs.list(caller, "").await.unwrap_or_default().pbxs;
-    pbxs.into_iter().filter(|pbx| pbx_health(pbx).is_failing()).map(|pbx| pbx.domain).collect()
+/// Returns the domains whose PBXs fail.
+pub async fn failing_pbxs(service: &Service, caller: &Caller) -> Result<BTreeSet<String>, ApiError> {
+    let pbxs = service.pbxs.list(caller, "").await?.pbxs;
+    Ok(pbxs.into_iter().filter(|pbx| pbx_health(pbx).is_failing()).map(|pbx| pbx.domain).collect())
 }
 
 fn pbx_health(pbx: &v1::Pbx) -> v1::Health {

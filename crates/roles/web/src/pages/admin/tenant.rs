@@ -10,7 +10,7 @@ use super::{Editor, Visit, customer, link, missing, taken, texts};
 use crate::api::input::whole;
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::pages::visitor::{Answer, Fields, Frame};
+use crate::pages::visitor::{Answer, Fields, Frame, explained};
 
 const COMPANY: &str = "/admin/tenant";
 const CUSTOMERS: &str = "/operator/customers";
@@ -31,6 +31,8 @@ struct TenantsPage<'a> {
     /// Each with the query of its page, and with what fails.
     tenants: Vec<(json::Tenant, String, &'static str)>,
     left_out: usize,
+    /// Why the health of the PBXs is unknown; empty if it was read.
+    pbx_problem: String,
 }
 
 #[derive(Template)]
@@ -96,6 +98,8 @@ impl Editor for TenantEditor {
 
 async fn list(visit: &Visit, form: Form, mut all: Vec<json::Tenant>) -> Answer {
     let failing = customer::failing_pbxs(visit.service(), &for_all_tenants(visit)).await;
+    let pbx_problem = failing.as_ref().err().map(|error| explained(error).1).unwrap_or_default();
+    let failing = failing.unwrap_or_default();
     let search = visit.query.get("search");
     let word = search.to_lowercase();
     all.retain(|tenant| {
@@ -122,6 +126,7 @@ async fn list(visit: &Visit, form: Form, mut all: Vec<json::Tenant>) -> Answer {
         search,
         tenants,
         left_out,
+        pbx_problem,
     })
 }
 
