@@ -147,6 +147,20 @@ async fn an_outdated_form_neither_replaces_nor_removes_a_list_a_pbx_or_a_connect
     }
 }
 
+#[tokio::test]
+async fn the_page_of_the_pbx_leads_to_the_form_of_the_parking_slots() {
+    let (_manager, api) = Api::with_manager().await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TENANT).await;
+
+    let editor = link(&mut browser, "/admin/pbx", "Name the parking slots").await;
+    let form = browser.text(&editor).await;
+    browser.send(&editor, &editor, &[("address", "parking"), ("entries", "701..702")]).await;
+
+    assert!(form.contains("type=\"hidden\" name=\"address\" value=\"parking\""), "{form}");
+    assert!(browser.text("/reception/events?once=yes").await.contains("702@vedette.test"));
+}
+
 /// Waits until the form of a page has another revision than `known`, and returns that revision.
 async fn next_revision(browser: &mut Browser, page: &str, known: &str) -> String {
     let mut revision = String::new();

@@ -12,7 +12,7 @@ use proto::v1;
 use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Scope, Visit, taken, texts};
 use crate::api::input::Presentity;
-use crate::api::policy;
+use crate::api::policy::{self, PARKING};
 use crate::error::ApiError;
 use crate::features::conditions::{self, Conditional};
 use crate::pages::view::short;
@@ -40,6 +40,8 @@ struct ListsPage {
     is_unread: bool,
     edited: String,
     revision: String,
+    /// The form has the parking slots, which are no people.
+    is_parking: bool,
     /// The name of a new list.
     proposed: String,
     /// An entry a line.
@@ -93,6 +95,7 @@ impl Editor for ListsEditor {
             is_unread,
             edited,
             revision,
+            is_parking: visit.query.get("list").split('@').next() == Some(PARKING),
             proposed: visit.query.get("list").to_owned(),
             entries,
         })

@@ -12,6 +12,7 @@ use super::form::{Done, Form, Outcome, answer};
 use super::settings::Kind::{self, Choice, Flag, LampStatuses, List, Secret, Text};
 use super::settings::{Section, Setting, changed, setting};
 use super::{Editor, Scope, Visit};
+use crate::api::policy::PARKING;
 use crate::error::ApiError;
 use crate::features::conditions::Conditional;
 use crate::pages::visitor::{Answer, Fields, Frame};
