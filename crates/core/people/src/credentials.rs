@@ -26,7 +26,7 @@ impl Served {
         let holder =
             Holder { name: credential.name.clone(), role: credential.role, hides_notes, ..Holder::default() };
         match (kind, credential.role()) {
-            (PassKind::Token, Role::Operator) => Some(holder),
+            (PassKind::Token, Role::Operator | Role::Usage) => Some(holder),
             (PassKind::Token, Role::User) => {
                 person.filter(|person| !is_blocked(person)).map(|person| Holder {
                     address: person.address,
@@ -210,7 +210,18 @@ impl Editor<'_> {
                     "leave out the scope, or choose another role",
                 ));
             }
-            Role::Operator => {}
+            Role::Usage if !crate::covers_all(rights) => {
+                return Err(Forbidden.because(
+                    "a token for the usage reads that of all tenants",
+                    "make it as the operator, without choosing a tenant",
+                ));
+            }
+            Role::Usage if !scope.is_empty() => {
+                return Err(
+                    Invalid.because("a token for the usage reads that of all tenants", "leave out the scope")
+                );
+            }
+            Role::Operator | Role::Usage => {}
             Role::User if scope.is_empty() => {
                 return Err(Invalid
                     .because("the token of a user needs the address as its scope", "write the address"));
@@ -343,6 +354,7 @@ mod tests {
         assert_eq!(made(Role::Screen, ""), Ok("lab".into()));
         assert_eq!(made(Role::User, "102@lab.test"), Ok("bob@lab.test".into()));
         assert_eq!(made(Role::Operator, ""), Err(Forbidden));
+        assert_eq!(made(Role::Usage, ""), Err(Forbidden));
         assert_eq!(made(Role::Administrator, "other.test"), Err(Invalid));
         assert_eq!(made(Role::User, "eve@other.test"), Err(Forbidden));
     }

@@ -2,13 +2,14 @@
 
 use proto::v1::Role;
 
-const ROLES: [(Role, &str); 6] = [
+const ROLES: [(Role, &str); 7] = [
     (Role::User, "user"),
     (Role::Reception, "reception"),
     (Role::Administrator, "administrator"),
     (Role::Operator, "operator"),
     (Role::Screen, "screen"),
     (Role::Scim, "scim"),
+    (Role::Usage, "usage"),
 ];
 
 pub fn role_name(role: Role) -> &'static str {

@@ -35,7 +35,7 @@ enum Step {
     Add {
         /// The name in the audit log
         name: String,
-        /// What the token may do; a screen only reads, and scim lets an identity provider supply the people
+        /// What the token may do; a screen only reads, scim lets an identity provider supply the people, and usage reads the figures for invoices
         #[arg(long, value_parser = PossibleValuesParser::new(TokenRole::NAMES).map(TokenRole::from))]
         role: TokenRole,
         /// A tenant or a domain, which is not needed if there is only one; the person of a user's token
@@ -74,7 +74,7 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
             let scope = match (&role, scope) {
                 (TokenRole::User, Some(person)) => names::address(client, person).await?,
                 (_, Some(scope)) => scope,
-                (TokenRole::User | TokenRole::Operator, None) => String::new(),
+                (TokenRole::User | TokenRole::Operator | TokenRole::Usage, None) => String::new(),
                 (_, None) => match &client.call(routes::TENANTS).await?.tenants[..] {
                     [only] => only.name.clone(),
                     _ => String::new(),

@@ -125,8 +125,13 @@ struct Set {
 }
 
 pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
-    let all = client.call(routes::TENANTS).await?;
-    match args.step.unwrap_or(Step::List) {
+    let step = args.step.unwrap_or(Step::List);
+    let all = match step {
+        // A token with the role `usage` may not list the tenants.
+        Step::Usage(_) => Tenants::default(),
+        _ => client.call(routes::TENANTS).await?,
+    };
+    match step {
         Step::List => answer(out, as_json, &all, list),
         Step::Show { name } => answer(out, as_json, find(&all, &name)?, show),
         Step::Add(set) if find(&all, &set.name).is_ok_and(|tenant| tenant.defined_in != DefinedIn::File) => {

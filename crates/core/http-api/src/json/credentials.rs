@@ -18,7 +18,7 @@ pub struct StoredToken {
     pub id: String,
     pub name: String,
     pub role: TokenRole,
-    /// A tenant or a domain; the address of a user; empty for an operator.
+    /// A tenant or a domain; the address of a user; empty for the roles `operator` and `usage`.
     pub scope: String,
     /// As in the request that made the token.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -48,7 +48,7 @@ pub struct NewToken {
     /// 1 to 64 characters; the audit log shows it.
     pub name: String,
     pub role: TokenRole,
-    /// A tenant or a domain, which may be left out if the maker has only one; the address of a user; none for an operator.
+    /// A tenant or a domain, which may be left out if the maker has only one; the address of a user; none for `operator` and `usage`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub scope: String,
     /// For the role `user`: the token also reads the states of other people, as the phone of that user sees them.
@@ -136,6 +136,7 @@ text_enum! {
         Reception = "reception",
         Screen = "screen",
         Scim = "scim",
+        Usage = "usage",
         Administrator = "administrator",
         Operator = "operator",
     }

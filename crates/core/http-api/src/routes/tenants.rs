@@ -51,7 +51,7 @@ routes! {
 
     /// The usage of each tenant and day
     ///
-    /// For invoices: people, registered phones and subscriptions. Only the operator may.
+    /// For invoices: people, registered phones and subscriptions. Needs a token with the role `usage` or `operator`.
     USAGE: Get "/v1/usage", query UsageQuery, reply UsageReport {
         performs(op::GetUsage::INFO);
         returns_as(200, &[CSV], "Oldest first. The figures of a removed tenant stay.");

@@ -403,6 +403,7 @@ fn of_people() -> Vec<Door> {
         write("POST", "/v1/tokens", r#"{"name": "of alice", "role": "user", "scope": "alice@vedette.test"}"#)
             .about("a user"),
         operate("POST", "/v1/tokens", r#"{"name": "everything", "role": "operator"}"#).about("an operator"),
+        operate("POST", "/v1/tokens", r#"{"name": "invoices", "role": "usage"}"#).about("the usage"),
         write("DELETE", "/v1/tokens/{id=shared}", ""),
         write("PATCH", "/v1/tenants/{name=acme}", r#"{"forbidden_targets": ["900"]}"#),
         operate("PATCH", "/v1/tenants/{name=intrusion}", r#"{"domains": ["intrusion.test"]}"#),

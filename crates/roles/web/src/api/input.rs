@@ -56,7 +56,9 @@ impl FromRequestParts<Arc<Service>> for Caller {
         let is_ctl =
             parts.headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(CTL));
         let door = if is_ctl { Door::Ctl } else { Door::Api };
-        service.gate.identify(&parts.headers, Caller::guest(&parts.extensions)?.through(door)).await
+        let asks_for_usage = parts.method.is_safe() && parts.uri.path() == "/v1/usage";
+        let guest = Caller { door, asks_for_usage, ..Caller::guest(&parts.extensions)? };
+        service.gate.identify(&parts.headers, guest).await
     }
 }
 

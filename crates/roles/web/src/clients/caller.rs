@@ -33,6 +33,8 @@ pub struct Caller {
     /// The name in the audit log; empty for a guest.
     pub who: String,
     pub door: Door,
+    /// The request only reads the usage. A token with the role `usage` has no rights in any other request.
+    pub asks_for_usage: bool,
     /// The token of a user whose maker could not start that user's calls.
     pub starts_no_calls: bool,
     /// The token of a user that also reads what the user's phone sees of other people.
@@ -111,6 +113,7 @@ impl Caller {
             person: None,
             who,
             door,
+            asks_for_usage: false,
             starts_no_calls: false,
             sees_colleagues: false,
             hides_notes: false,
@@ -151,7 +154,8 @@ impl Caller {
             Role::Reception => Rights::Reception(domains?),
             Role::Screen => Rights::Screen(domains?),
             Role::Scim if self.door == Door::Scim => Rights::Domains(domains?),
-            Role::Scim => return None,
+            Role::Usage if self.asks_for_usage => Rights::Everything,
+            Role::Scim | Role::Usage => return None,
         };
         let who = person.as_ref().map_or_else(|| format!("token {}", holder.name), ToString::to_string);
         // A manager of version 0.3.0 sends no version.

@@ -51,7 +51,10 @@ impl CredentialApi {
     ) -> Result<(NewCredential, String), ApiError> {
         let v1::Pass { name, role, scope, ends, sees_colleagues, sees_notes, .. } = credential;
         // A manager of level 3 would store the token without this right.
-        if role == i32::from(v1::Role::Scim) || sees_colleagues || sees_notes {
+        if matches!(v1::Role::try_from(role), Ok(v1::Role::Scim | v1::Role::Usage))
+            || sees_colleagues
+            || sees_notes
+        {
             self.managers.check_level(COLLEAGUES_LEVEL).await?;
         }
         let credential = v1::Pass {

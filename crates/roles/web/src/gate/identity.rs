@@ -102,10 +102,15 @@ impl ApiGate {
     /// Identifies the holder of the stored token with this SHA-256; `None` if there is no such token.
     pub async fn identify_key(&self, key: [u8; 32], guest: Caller) -> Result<Option<Caller>, ApiError> {
         let Some(holder) = self.holder(PassKind::Token, key).await? else { return Ok(None) };
-        if holder.role() == v1::Role::Scim && guest.door != Door::Scim {
+        let only_path = match holder.role() {
+            v1::Role::Scim if guest.door != Door::Scim => Some("/scim/v2"),
+            v1::Role::Usage if !guest.asks_for_usage => Some("/v1/usage"),
+            _ => None,
+        };
+        if let Some(path) = only_path {
             refused("rights");
             return Err(ApiError::forbidden(
-                "this token opens only /scim/v2",
+                &format!("this token opens only {path}"),
                 "use a token with another role",
             ));
         }

@@ -95,7 +95,8 @@ impl Grpc {
         let client = guest.as_ref().ok().map(|guest| guest.peer);
         let answer = async {
             let (metadata, _, message) = request.into_parts();
-            let caller = self.0.gate.identify(&metadata.into_headers(), guest?.through(Door::Grpc)).await?;
+            let guest = Caller { door: Door::Grpc, asks_for_usage: method == "GetUsage", ..guest? };
+            let caller = self.0.gate.identify(&metadata.into_headers(), guest).await?;
             perform(caller, message).await
         };
         let answer = timeout(REQUEST_TIME, answer).await.unwrap_or_else(|_| Err(ApiError::timed_out()));

@@ -1,6 +1,8 @@
 //! What a provider does with its customers: limits, suspension, removal and usage.
 
 use http_client::{Method, StatusCode};
+use proto::v1::presence_client::PresenceClient;
+use proto::v1::usage_client::UsageClient;
 use serde_json::{Value, json};
 use subscription_manager::{Auth, ManagerConfig};
 
@@ -24,6 +26,7 @@ async fn in_a_new_cluster_a_customer_cannot_lift_what_the_operator_has_set() {
         (Method::PATCH, OWN, json!({ "max_people": 0 }), 403),
         (Method::PATCH, OWN, json!({ "forbidden_targets": [] }), 403),
         (Method::PATCH, OWN, json!({ "forbidden_targets": ["00*", "0900*"] }), 200),
+        (Method::DELETE, "/v1/tenants/vedette.test?erase=vedette.test", Value::Null, 403),
         (Method::DELETE, "/v1/tokens/lobby", Value::Null, 403),
         (Method::DELETE, "/v1/connectors/doors", Value::Null, 403),
         (Method::PUT, "/v1/connectors/doors", connector("vedette.test").await, 403),
@@ -144,6 +147,38 @@ async fn the_list_of_customers_warns_while_the_pbxs_cannot_be_read() {
 
     let page = browser.text("/operator/customers").await;
     assert!(page.contains(WARNING) && page.contains("name=vedette.test"), "{page}");
+}
+
+#[tokio::test]
+async fn the_token_of_a_billing_system_reads_the_usage_and_opens_nothing_else() {
+    let (_manager, api) = Api::with_manager().await;
+    let made = api.operate(Method::POST, "/v1/tokens", json!({ "name": "billing", "role": "usage" })).await;
+    let token = made["token"].as_str().unwrap();
+    let status = async |method: Method, path: &str| api.ask(method, path, token, &Value::Null).await.0;
+    let channel = tonic::transport::Endpoint::from_shared(api.url("")).unwrap().connect().await.unwrap();
+
+    until("the usage is read", async || status(Method::GET, "/v1/usage?format=csv").await == 200).await;
+    UsageClient::new(channel.clone()).get_usage(empty_call(token)).await.unwrap();
+
+    let refusal = PresenceClient::new(channel).get(empty_call(token)).await.unwrap_err();
+    assert_eq!(refusal.code(), tonic::Code::PermissionDenied);
+    assert!(Browser::new(&api).log_in_with(token).await.status().is_client_error());
+    for (method, path) in [
+        (Method::GET, "/v1/people"),
+        (Method::GET, "/v1/presence/alice@vedette.test"),
+        (Method::POST, "/v1/tokens"),
+        (Method::PATCH, OWN),
+        (Method::GET, "/scim/v2/Users"),
+        (Method::GET, "/xcap-root/pres-rules/users/sip:alice@vedette.test/index"),
+    ] {
+        assert_eq!(status(method, path).await, 403, "{path}");
+    }
+}
+
+fn empty_call<T: Default>(token: &str) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(T::default());
+    request.metadata_mut().insert("authorization", format!("Bearer {token}").parse().unwrap());
+    request
 }
 
 fn setup() -> Setup {

@@ -14,7 +14,7 @@ use crate::pages::visitor::{Answer, Fields, Frame};
 /// The tokens that the page shows, the newest first.
 const MAX_TOKENS: usize = 500;
 /// The least rights first.
-static PURPOSES: [Purpose; 6] = [
+static PURPOSES: [Purpose; 7] = [
     Purpose { role: Role::Screen, title: "Screen", rights: "Shows who is available, and changes nothing." },
     Purpose {
         role: Role::User,
@@ -30,6 +30,11 @@ static PURPOSES: [Purpose; 6] = [
         role: Role::Scim,
         title: "Directory sync",
         rights: "Adds, changes and blocks people, and does nothing else.",
+    },
+    Purpose {
+        role: Role::Usage,
+        title: "Invoices",
+        rights: "Reads the usage of all customers, and nothing else.",
     },
     Purpose {
         role: Role::Administrator,
@@ -119,7 +124,7 @@ async fn show(visit: &Visit, form: Form, scim_url: Option<String>) -> Answer {
     tokens.truncate(MAX_TOKENS);
     let is_offered = |purpose: &&Purpose| match purpose.role {
         Role::Scim => is_for_scim,
-        Role::Operator => !is_for_scim && visit.is_operator() && form.domain.is_empty(),
+        Role::Operator | Role::Usage => !is_for_scim && visit.is_operator() && form.domain.is_empty(),
         _ => !is_for_scim,
     };
     let offers: Vec<_> = PURPOSES.iter().filter(is_offered).collect();
