@@ -381,7 +381,7 @@ impl Browser {
         std::fs::write(folder.join(format!("{name}.png")), picture).expect("room for a picture");
     }
 
-    fn resize(&mut self, (width, height): (u32, u32)) {
+    pub fn resize(&mut self, (width, height): (u32, u32)) {
         let size = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
         self.call("Emulation.setDeviceMetricsOverride", size);
     }

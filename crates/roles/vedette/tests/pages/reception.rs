@@ -25,11 +25,12 @@ impl Site {
         Some(site)
     }
 
-    /// Calls the API with the operator's token.
+    /// Calls the API with the operator's token. A body that is a text is sent as a file.
     #[track_caller]
     fn call_api(&mut self, method: &str, path: &str, body: &Value) -> Value {
         let headers = json!({ "authorization": format!("Bearer {TOKEN}") });
-        let request = json!({ "method": method, "headers": headers, "body": body.to_string() });
+        let body = body.as_str().map_or_else(|| body.to_string(), str::to_owned);
+        let request = json!({ "method": method, "headers": headers, "body": body });
         let answer =
             self.browser.evaluate(&format!("fetch({}, {request}).then((it) => it.json())", json!(path)));
         assert_eq!(answer["error"], Value::Null, "{path}: {answer}");
@@ -82,6 +83,25 @@ fn reception_finds_a_person_and_sets_the_status_by_keyboard() {
     site.browser.shows(&["Sales", "Bob Müller", "People: 2"]);
     site.browser.open("/wall?of=everybody");
     site.browser.shows(&["Alice Adler", "People: 3"]);
+    site.ends();
+}
+
+#[test]
+fn the_compact_view_shows_100_people_on_a_laptop() {
+    let Some(mut site) = Site::with_people("reception") else { return };
+    let rows = (300..397).map(|number| format!("{number},Person {number},Team {}", number % 8));
+    let file = format!("extension,name,department\n{}", Vec::from_iter(rows).join("\n"));
+    site.call_api("POST", "/v1/people/import?domain=vedette.test", &json!(file));
+    site.log_in_at("/reception");
+
+    site.browser.resize((1366, 768));
+    site.browser.click("checkbox", "Compact");
+
+    site.waits_for_tiles(100);
+    site.browser.waits_until(
+        "[...document.querySelectorAll('#found .person')].map((tile) => tile.getBoundingClientRect())\
+         .every((box) => box.height > 0 && box.right <= 1366 && box.bottom + scrollY <= 768)",
+    );
     site.ends();
 }
 
