@@ -4,6 +4,7 @@
 //! (`absence`), and makes the records (`records`).
 
 mod absence;
+mod lines;
 mod matching;
 mod records;
 mod rows;

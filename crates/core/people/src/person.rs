@@ -66,20 +66,23 @@ impl Editor<'_> {
 
     /// Returns the stored record, if there is one, and the record after the change. `new_id` is for a new person.
     pub fn edit(&self, fields: &PersonFields, new_id: u64) -> Result<(Option<Person>, Person), BadChange> {
-        self.edit_after(&BTreeSet::new(), fields, new_id, Continuity::Unknown)
+        self.edit_after(&BTreeSet::new(), None, fields, new_id, Continuity::Unknown)
     }
 
-    /// The same for a change that is stored after the aliases in `freed` were removed from their users.
+    /// The same for a change that is stored after the aliases in `freed` were removed from their users. `known` is the
+    /// stored record, if the caller has read it already.
     pub(crate) fn edit_after(
         &self,
         freed: &BTreeSet<String>,
+        known: Option<Person>,
         fields: &PersonFields,
         new_id: u64,
         continuity: Continuity,
     ) -> Result<(Option<Person>, Person), BadChange> {
         let address = self.address(&fields.address)?;
-        let before =
-            self.served.catalogue.person(address.as_str()).filter(|_| !freed.contains(address.as_str()));
+        let before = known
+            .or_else(|| self.served.catalogue.person(address.as_str()))
+            .filter(|_| !freed.contains(address.as_str()));
         let mut person = match before.clone() {
             Some(owner) if owner.address != address.as_str() => return Err(taken(address.as_str(), &owner)),
             Some(owner) if owner.erasure > 0 => {

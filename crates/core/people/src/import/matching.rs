@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::{Person, RowChoice};
 
+use super::lines::Lines;
 use super::rows::{Match, MatchedBy, Outcome, Row};
 use super::{ImportOptions, ImportPlan, RowSource, limited};
 use crate::BadChangeKind::Conflict;
@@ -26,7 +27,7 @@ struct Matcher<'a> {
     /// For the domain of each row, the covered domains of its tenant.
     domains: BTreeMap<String, Vec<String>>,
     /// The line of the row that describes or may describe a person, by the person's main address before the import.
-    described: BTreeMap<String, u32>,
+    described: Lines,
     erased: BTreeMap<String, Person>,
     /// The tenant, the mail address and the folded name of each supplied account that has these.
     account_holders: BTreeSet<(Option<&'a str>, String, String)>,
@@ -45,7 +46,7 @@ pub(super) fn settle(
         catalogue: &served.catalogue,
         options,
         domains: BTreeMap::new(),
-        described: BTreeMap::new(),
+        described: Lines::default(),
         erased: BTreeMap::new(),
         account_holders: BTreeSet::new(),
     };
@@ -63,7 +64,7 @@ pub(super) fn settle(
     for row in
         rows.iter_mut().filter(|row| row.outcome == Outcome::Open && row.is_matched_by(MatchedBy::Address))
     {
-        if row.is_plain && !row.has_other_name && !matcher.described.contains_key(&row.address) {
+        if row.is_plain && !row.has_other_name && !matcher.described.contains(&row.address) {
             row.outcome = matcher.settle_by_address(row);
         }
     }
@@ -71,7 +72,7 @@ pub(super) fn settle(
     matcher.settle_by_keys(rows, |row| row.has_other_name);
     for row in rows.iter().filter(|row| row.outcome == Outcome::PassedOver) {
         if let Some(main) = row.main().filter(|main| *main != row.address) {
-            matcher.described.entry(main.to_owned()).or_insert(row.line);
+            matcher.described.insert_if_absent(main.to_owned(), row.line);
         }
     }
     for row in rows.iter_mut().filter(|row| row.outcome == Outcome::Open) {
@@ -85,7 +86,7 @@ pub(super) fn settle(
             _ => {}
         }
         if options.source != RowSource::Waiting && !(row.is_plain && row.describes()) {
-            let has_other_row = matcher.described.get(&row.address).is_some_and(|line| *line != row.line);
+            let has_other_row = matcher.described.get(&row.address).is_some_and(|line| line != row.line);
             row.needs_list = has_other_row || row.asks_about_other;
         }
     }
@@ -103,7 +104,7 @@ impl Matcher<'_> {
             let id = Some(&row.record.id).filter(|id| !id.is_empty())?;
             let scope =
                 if row.is_account { Some(row.domain.as_str()) } else { served.tenant_of(&row.domain) };
-            Some((id_key(&row.record.supplier, id), scope, row.fields.billing_tenant()))
+            Some((id_key(&row.record.supplier, id), (scope, row.fields.billing_tenant())))
         });
         let shared_mails = find_shared(rows, |row| {
             let mail = Some(row.fields.email()).filter(|mail| !mail.is_empty())?;
@@ -167,7 +168,7 @@ impl Matcher<'_> {
     /// Settles a row that is matched by id or mail address, unless a better row describes its person.
     fn settle_identified(&mut self, row: &mut Row) {
         let Some(Match { address: main, by }) = row.matched.clone() else { return };
-        if self.described.contains_key(&main) {
+        if self.described.contains(&main) {
             return;
         }
         if row.is_plain && !row.has_other_name {
@@ -262,7 +263,7 @@ impl Matcher<'_> {
         };
         let doubt = self.doubt(row, &holder, MatchedBy::Address);
         let is_renamed = is_other_name(&holder.name, row.fields.name());
-        let is_described = self.described.contains_key(&holder.address);
+        let is_described = self.described.contains(&holder.address);
         let matched = Some(Match { address: holder.address.clone(), by: MatchedBy::Address });
         if holder.address != row.address {
             if is_renamed || !is_described && doubt.is_some() {
@@ -307,7 +308,7 @@ impl Matcher<'_> {
 
     /// SCIM sends each row alone, so the stored record stands for the row. An inactive user shares no number.
     fn has_own_row(&self, person: &Person) -> bool {
-        self.described.contains_key(&person.address)
+        self.described.contains(&person.address)
             || self.options.source == RowSource::Scim
                 && supplier_record(person, SCIM).is_some()
                 && !is_blocked(person)
@@ -333,7 +334,7 @@ impl Matcher<'_> {
         let Some(person) = row.main().and_then(|main| self.holder(main)) else { return };
         let is_other =
             has_other_id(row, &person) || row.is_matched_by(MatchedBy::Address) && !self.agrees(row, &person);
-        if is_other || self.described.contains_key(&person.address) {
+        if is_other || self.described.contains(&person.address) {
             row.matched = None;
         }
     }
@@ -433,7 +434,7 @@ impl Matcher<'_> {
     /// Returns the outcome of a row whose address stays with the person of another row.
     fn at_kept_address(&self, row: &mut Row) -> Outcome {
         let holder = self.holder(&row.address).unwrap_or_default();
-        let line = self.described.get(&row.address).copied().unwrap_or_default();
+        let line = self.described.get(&row.address).unwrap_or_default();
         let reason = format!("of line {line} keeps this address");
         if row.is_extension {
             waits(row, &holder, &format!("{reason}; decide or correct that line first"))
@@ -462,16 +463,24 @@ impl Matcher<'_> {
     }
 }
 
-/// Returns for each row whether it is open, and another open row has the same value.
-fn find_shared<'a, V: Ord>(rows: &'a [Row], value_of: impl Fn(&'a Row) -> Option<V>) -> Vec<bool> {
-    let mut is_shared = vec![false; rows.len()];
-    let mut places = BTreeMap::new();
+/// Returns for each row whether it is open, and another open row has the same text in the same scope.
+fn find_shared<'a, Text: AsRef<str> + Ord, Scope: Ord>(
+    rows: &'a [Row],
+    value_of: impl Fn(&'a Row) -> Option<(Text, Scope)>,
+) -> Vec<bool> {
+    let mut values = Vec::with_capacity(rows.len());
     for (place, row) in rows.iter().enumerate().filter(|(_, row)| row.outcome == Outcome::Open) {
-        if let Some(value) = value_of(row)
-            && let Some(other) = places.insert(value, place)
-        {
-            is_shared[other] = true;
-            is_shared[place] = true;
+        if let Some((text, scope)) = value_of(row) {
+            // With the hash in front, the sort reads only the texts that are equal.
+            let hash = placement::hash(text.as_ref().as_bytes());
+            values.push(((hash, text, scope), place));
+        }
+    }
+    values.sort_unstable();
+    let mut is_shared = vec![false; rows.len()];
+    for equal in values.chunk_by(|one, next| one.0 == next.0).filter(|equal| equal.len() > 1) {
+        for (_, place) in equal {
+            is_shared[*place] = true;
         }
     }
     is_shared

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::{Addresses, Person, PersonFields, PlannedRow, Role, RowChoice, RowStanding, WaitingRow};
 
+use super::lines::Lines;
 use super::matching::has_other_id;
 use super::rows::{MatchedBy, Outcome, Row, repeated};
 use super::{ImportOptions, ImportPlan, RowAction, RowSource, limited, why_skipped};
@@ -25,7 +26,7 @@ struct Recorder<'a> {
     /// By main address.
     marks: BTreeMap<String, Mark>,
     /// The line of each address and login in the accepted rows.
-    lines: BTreeMap<String, u32>,
+    lines: Lines,
     renames: Vec<String>,
     doubts: Vec<String>,
     plan: &'a mut ImportPlan,
@@ -56,7 +57,7 @@ pub(super) fn make(
         freed: BTreeSet::new(),
         described: BTreeSet::new(),
         marks: marks(&editor.served.catalogue, &rows, options, plan),
-        lines: BTreeMap::new(),
+        lines: Lines::default(),
         renames: Vec::new(),
         doubts: Vec::new(),
         plan,
@@ -286,7 +287,8 @@ impl Recorder<'_> {
         }
         let continuity =
             if row.outcome == Outcome::Resets { Continuity::NewHolder } else { Continuity::SamePerson };
-        let (before, mut person) = self.editor.edit_after(&self.freed, &row.fields, new_id, continuity)?;
+        let (before, mut person) =
+            self.editor.edit_after(&self.freed, stored, &row.fields, new_id, continuity)?;
         self.add_supplier(&row, &mut person);
         if let Some(mark) = self.marks.get(&person.address) {
             mark.apply(&mut person);
@@ -294,11 +296,13 @@ impl Recorder<'_> {
         if before.as_ref() != Some(&person) {
             self.editor.check_role(&person)?;
         }
-        if let Some((name, line)) = names(&person).find_map(|name| Some((name, *self.lines.get(name)?))) {
+        if let Some((name, line)) = names(&person).find_map(|name| Some((name, self.lines.get(name)?))) {
             return Err(repeated(name, line));
         }
         self.marks.remove(&person.address);
-        self.lines.extend(names(&person).map(|name| (name.to_owned(), row.line)));
+        for name in names(&person) {
+            self.lines.insert(name.to_owned(), row.line);
+        }
 
         if let Some(doubt) = self.doubt(&row, before.as_ref(), &person) {
             self.doubts.push(format!("line {}: {doubt}", row.line));
@@ -372,7 +376,7 @@ impl Recorder<'_> {
         let returns = stored.is_missing && (self.editor.has_accounts || !stored.is_supplied);
         if returns && row.fields.addresses.is_none() && row.outcome != Outcome::Resets {
             let is_free =
-                |alias: &&String| self.catalogue.person(alias).is_none() && !self.lines.contains_key(*alias);
+                |alias: &&String| self.catalogue.person(alias).is_none() && !self.lines.contains(alias);
             let aliases = stored.former_addresses.iter().filter(is_free).chain(&stored.addresses);
             row.fields.addresses = Some(Addresses { addresses: aliases.cloned().collect() });
         }

@@ -289,7 +289,7 @@ fn refuse_repeated_extensions(rows: &mut [Row]) {
         if *is_extension
             && *outcome == Outcome::Open
             && !address.is_empty()
-            && let Some(other) = lines.insert(address.as_str(), *line)
+            && let Some(other) = lines.insert((placement::hash(address.as_bytes()), address.as_str()), *line)
         {
             *outcome = Outcome::Refused(repeated(address, other));
         }

@@ -32,7 +32,7 @@ impl<'a> Matcher<'a> {
         let mut claims = Vec::new();
         for row in rows.iter_mut().filter(|row| matches!(row.outcome, Outcome::Open | Outcome::PassedOver)) {
             let name = name_key(row.fields.name());
-            let is_unclaimed = |person: &Person| !self.described.contains_key(&person.address);
+            let is_unclaimed = |person: &Person| !self.described.contains(&person.address);
             let is_at_own_address = self.by_address(row).is_some_and(|holder| {
                 name_key(&holder.name) == name && (is_unclaimed(&holder) || holder.address != row.address)
             });
@@ -62,7 +62,7 @@ impl<'a> Matcher<'a> {
         }
         // Only after the loop, so that all rows with one name wait.
         for (main, line) in claims {
-            self.described.entry(main).or_insert(line);
+            self.described.insert_if_absent(main, line);
         }
     }
 
@@ -100,9 +100,7 @@ impl<'a> Matcher<'a> {
     /// Returns for each tenant the people without a row whose addresses have other names in the list.
     fn displaced(&self, rows: &[Row]) -> BTreeMap<Option<&'a str>, ByName> {
         let mut by_tenant = BTreeMap::<_, ByName>::new();
-        for row in
-            rows.iter().filter(|row| row.matched.is_some() && !self.described.contains_key(&row.address))
-        {
+        for row in rows.iter().filter(|row| row.matched.is_some() && !self.described.contains(&row.address)) {
             let Some(holder) = self.holder(&row.address) else { continue };
             let name = name_key(&holder.name);
             if is_name(&name) && name != name_key(row.fields.name()) {
@@ -126,10 +124,8 @@ impl<'a> Matcher<'a> {
         } else {
             self.catalogue.find(PeopleQuery { domains, ..PeopleQuery::default() }).collect()
         };
-        let people = all
-            .iter()
-            .filter(|found| !self.described.contains_key(found.address()))
-            .map(|found| found.person());
+        let people =
+            all.iter().filter(|found| !self.described.contains(found.address())).map(|found| found.person());
         let mut by_name = ByName::new();
         for person in people.filter(|person| is_name(&person.name)) {
             by_name.entry(name_key(&person.name)).or_default().push(person.address);
@@ -138,7 +134,7 @@ impl<'a> Matcher<'a> {
     }
 
     fn may_double(&self, row: &Row, person: &Person) -> bool {
-        let has_row = self.described.contains_key(&person.address)
+        let has_row = self.described.contains(&person.address)
             || self.erased.contains_key(&person.address)
             || row.record.supplier == SCIM && supplier_record(person, SCIM).is_some();
         // Two extensions with one name are usual at a PBX.

@@ -83,7 +83,7 @@ impl Matcher<'_> {
 
     /// Returns whether the holder of the row's address is erased.
     pub(super) fn is_successor(&self, row: &Row, holder: &Person) -> bool {
-        if row.asks_about_other || row.needs_list || self.described.contains_key(&holder.address) {
+        if row.asks_about_other || row.needs_list || self.described.contains(&holder.address) {
             return false;
         }
         if row.choice == RowChoice::Successor {
