@@ -359,7 +359,8 @@ fn changes_go_before_the_repeats_of_a_new_leader() {
 
 #[test]
 fn the_commands_of_a_large_group_wait_for_the_log_and_every_user_is_reported() {
-    let (mut leader, users) = (Leader::start(), 2 * super::SCANNED);
+    let mut leader = Leader::start();
+    let users = 2 * super::SCANNED;
     for number in 0..users {
         let user = format!("{number}@lab.test");
         leader.commit(None, encoded(source(&user, "portal", Some(Status::Away), leader.index)));
@@ -509,25 +510,25 @@ impl Leader {
     }
 
     fn after(former: Option<&Leader>, level: Level) -> Leader {
-        let (index, term, time) =
-            former.map_or((0, 1, 0), |former| (former.index, former.term + 1, former.time));
+        let index = former.map_or(0, |former| former.index);
+        let term = former.map_or(1, |former| former.term + 1);
+        let time = former.map_or(0, |former| former.time);
         let config = AgentConfig { level: level.number(), incarnation: term, ..config(true) };
         let mut agent = Agent::new(config, clocks(time, true));
         if let Some(former) = former {
             agent.restore(former.agent.snapshot().chunks().collect(), index, clocks(time, true));
         }
-        let (leads, has_lease, delayed, reports) = (true, true, None, Vec::new());
         let mut leader = Leader {
             agent,
             index,
             term,
             time,
-            leads,
-            has_lease,
-            delayed,
+            leads: true,
+            has_lease: true,
+            delayed: None,
             sources_set: 0,
             reads: Vec::new(),
-            reports,
+            reports: Vec::new(),
             catalogue: people::Catalogue::default(),
         };
         leader.wait(MOMENT);
@@ -600,10 +601,9 @@ impl Leader {
 
     fn set_document(&mut self, user: &str, fact: Fact, document: Bytes) {
         let replaces = self.agent.document(&PresentityKey::restored(user), fact).unwrap_or_default().1.0;
-        let (presentity, name) = (user.into(), fact.name().into());
         self.apply(Kind::SetDocument(v1::SetDocument {
-            presentity,
-            name,
+            presentity: user.into(),
+            name: fact.name().into(),
             document,
             replaces,
             ..Default::default()
@@ -664,8 +664,8 @@ impl Leader {
             bindings: vec![Default::default()],
             ..Default::default()
         };
-        (register.bindings[0].contact, register.bindings[0].expires) =
-            ("sip:phone@192.0.2.7".into(), expires);
+        register.bindings[0].contact = "sip:phone@192.0.2.7".into();
+        register.bindings[0].expires = expires;
         self.apply(Kind::Register(register));
     }
 
