@@ -39,7 +39,14 @@ impl Served {
     /// Returns the mail address of a person for connectors; `None` if its domain was given to another tenant. An administrator can enter
     /// any mail address, and would otherwise set the status of that tenant's person at a shared receiver.
     pub fn reported_email(&self, address: &str) -> Option<String> {
-        let email = self.catalogue.email_of(address)?;
+        self.reportable(address, self.catalogue.email_of(address)?)
+    }
+
+    /// Applies the rule of [`Self::reported_email`] to the mail address in any record, also of a person who is being erased.
+    pub fn reportable(&self, address: &str, email: String) -> Option<String> {
+        if email.is_empty() {
+            return None;
+        }
         let owner = self.tenant_of_mail_domain(domain_of(&email));
         (owner.is_none() || owner == self.tenant_of(domain_of(address))).then_some(email)
     }

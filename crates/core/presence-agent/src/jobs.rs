@@ -246,7 +246,7 @@ impl Jobs {
             JobInput::PbxUnreported(domain) => self.pbx.forget_reported(&domain),
             JobInput::PbxLogin { domain, permit } => self.pbx.set_permit(cx, &domain, permit),
             JobInput::SetConnector { name, domains } => {
-                self.reports.set_connector(name, domains);
+                self.reports.set_connector(cx, name, domains);
                 self.unscanned = Slot::new(0);
             }
             JobInput::RemoveConnector(name) => {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use facts::Fact;
-use people::Served;
+use people::{Catalogue, Served};
 use placement::PresentityKey;
 use presence::document_summary::summarize;
 use presence::package;
@@ -105,8 +105,17 @@ impl Job for Reports {
 }
 
 impl Reports {
-    pub fn set_connector(&mut self, name: String, domains: Vec<String>) {
-        self.connectors.insert(name, Connector { domains, ..Connector::default() });
+    /// Adds a connector, and repeats the reports of unfinished erasures and renumberings, which a former leader may not have delivered.
+    pub fn set_connector(&mut self, cx: &Context<'_>, name: String, domains: Vec<String>) {
+        let served = &cx.env.served;
+        let mut connector = Connector { domains, ..Connector::default() };
+        for (user, _) in unfinished(&served.catalogue) {
+            let person = served.catalogue.person(user.as_str());
+            if let Some(email) = person.and_then(|person| served.reportable(user.as_str(), person.email)) {
+                connector.handle_former_email(cx, Some(&email), &[user]);
+            }
+        }
+        self.connectors.insert(name, connector);
     }
 
     pub fn remove_connector(&mut self, name: &str) {
@@ -126,44 +135,26 @@ impl Reports {
         }
     }
 
-    /// Makes the reports due that changed mail addresses need. A user without a mark has no status at any receiver.
-    ///
-    /// A former mail address that another user has gets the state of that user and no last state, because the two requests could come
-    /// from two groups in any order.
+    /// Makes the reports due that changed mail addresses need.
     pub fn handle_people(&mut self, cx: &Context<'_>, before: &Served, users: &BTreeSet<PresentityKey>) {
         if self.connectors.is_empty() {
             return;
         }
         let served = &cx.env.served;
         let mut by_former_email = BTreeMap::<Option<String>, Vec<&PresentityKey>>::new();
+        let mut users: BTreeSet<_> = users.iter().collect();
+        // A snapshot, and a feed that begins again, do not name the changed users.
+        let begun = unfinished(&served.catalogue).filter(|(_, since)| *since > before.catalogue.version());
+        users.extend(begun.map(|(user, _)| user));
         for user in users {
             let former = before.reported_email(user.as_str());
             if former != served.reported_email(user.as_str()) {
                 by_former_email.entry(former).or_default().push(user);
             }
         }
-        for (former, mut changed) in by_former_email {
-            changed.retain(|user| cx.shard.presentity(user).is_some_and(is_marked));
-            let next_users: Vec<_> = former
-                .iter()
-                .flat_map(|email| served.catalogue.with_mail(email))
-                .filter(|person| served.reported_email(&person.address).is_some())
-                .map(|person| PresentityKey::restored(&person.address))
-                .collect();
+        for (former, changed) in by_former_email {
             for connector in self.connectors.values_mut() {
-                let next_users: Vec<_> = next_users.iter().filter(|user| connector.reports(user)).collect();
-                for &user in &changed {
-                    if !connector.reports(user) {
-                        continue;
-                    }
-                    connector.changes.insert(user.clone());
-                    if next_users.is_empty()
-                        && let Some(former) = &former
-                    {
-                        connector.former_emails.entry(user.clone()).or_default().push(former.clone());
-                    }
-                }
-                connector.changes.extend(next_users.into_iter().filter(|user| cx.env.holds(user)).cloned());
+                connector.handle_former_email(cx, former.as_deref(), &changed);
             }
         }
     }
@@ -225,6 +216,36 @@ impl Reports {
 }
 
 impl Connector {
+    /// Makes the reports due for users who had the mail address `former`.
+    ///
+    /// A mail address that a user still has gets the state of that user and no last state, because the two requests could come from
+    /// two groups in any order.
+    fn handle_former_email(&mut self, cx: &Context<'_>, former: Option<&str>, users: &[&PresentityKey]) {
+        if !users.iter().any(|user| self.reports(user)) {
+            return;
+        }
+        let served = &cx.env.served;
+        let next_users: Vec<_> = former
+            .into_iter()
+            .flat_map(|email| served.catalogue.with_mail(email))
+            .filter(|person| served.reported_email(&person.address).is_some())
+            .map(|person| PresentityKey::restored(&person.address))
+            .filter(|user| self.reports(user))
+            .collect();
+        for &user in users {
+            if !self.reports(user) || !may_be_shown(cx, user) {
+                continue;
+            }
+            self.changes.insert(user.clone());
+            if next_users.is_empty()
+                && let Some(former) = former
+            {
+                self.former_emails.entry(user.clone()).or_default().push(former.to_owned());
+            }
+        }
+        self.changes.extend(next_users.into_iter().filter(|user| cx.env.holds(user)));
+    }
+
     fn can_send(&self) -> bool {
         self.room.reports > 0 && (!self.changes.is_empty() || self.room.is_idle && !self.repeats.is_empty())
     }
@@ -266,6 +287,22 @@ fn report(
         at: recorded.map_or(cx.shard.calendar_time(cx.now.log), |last| last.at),
         origin: origin.map(|(name, _)| name.clone()),
     }
+}
+
+/// Returns the addresses of the unfinished erasures and renumberings, each with the version in which its present step began.
+fn unfinished(catalogue: &Catalogue) -> impl Iterator<Item = (&PresentityKey, u64)> {
+    let renumbered = catalogue.renumberings().flat_map(|one| [(&one.from, one.since), (&one.to, one.since)]);
+    catalogue.leaving().chain(renumbered)
+}
+
+/// Returns whether a user of this group has a status, or a receiver may still show an earlier status under the user's mail address.
+///
+/// The mark alone does not decide that. An `Erase` removes the mark and leaves [`Fact::HistoryDeleted`], and a renumbered person
+/// arrives without a mark, while the report that ends the former status may still wait.
+fn may_be_shown(cx: &Context<'_>, user: &PresentityKey) -> bool {
+    let is_known = cx.shard.presentity(user).is_some_and(|state| is_marked(state) || has_status(state));
+    let was_erased = cx.shard.document(user, Fact::HistoryDeleted).is_some();
+    cx.env.holds(user) && (is_known || was_erased || cx.env.served.catalogue.is_renumbering(user.as_str()))
 }
 
 fn has_status(presentity: &Presentity) -> bool {

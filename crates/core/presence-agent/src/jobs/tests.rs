@@ -458,6 +458,54 @@ fn the_mail_address_of_an_erased_or_hidden_person_is_reported_as_former() {
 }
 
 #[test]
+fn a_person_who_is_erased_while_the_report_of_a_move_waits_gets_a_last_state() {
+    let mut leader = Leader::with_mail_address();
+    leader.set_room(Room::default());
+    leader.renumber(&[(ANNA, BERT)]);
+
+    leader.erase(BERT);
+    leader.set_room(IDLE);
+
+    assert_eq!(leader.former_emails(), ["anna@mail.test"]);
+}
+
+/// In another group than the catalogue's, the `Erase` of a former leader can arrive before the catalogue.
+#[test]
+fn an_erased_person_gets_a_last_state_if_the_mark_is_removed_first() {
+    let mut leader = Leader::with_mail_address();
+    let upto = leader.catalogue.version() + 1;
+    leader.apply(Kind::Erase(v1::Erase { upto, addresses: vec![ANNA.into()], ..Default::default() }));
+
+    leader.erase(ANNA);
+
+    assert_eq!(leader.former_emails(), ["anna@mail.test"]);
+}
+
+#[test]
+fn a_new_leader_sends_the_last_state_of_an_unfinished_erasure() {
+    let mut leader = Leader::with_mail_address();
+    leader.leads = false;
+    leader.erase(ANNA);
+
+    leader.lead_again();
+
+    assert_eq!(leader.former_emails(), ["anna@mail.test"]);
+}
+
+#[test]
+fn a_new_leader_reports_the_new_extension_of_an_unfinished_move() {
+    let mut leader = Leader::with_mail_address();
+    leader.leads = false;
+    leader.renumber(&[(ANNA, BERT)]);
+
+    leader.lead_again();
+
+    let last = leader.reports.iter().rfind(|report| report.email.is_some()).unwrap();
+    assert_eq!((last.presentity.as_str(), last.status), (BERT, Status::Unreachable));
+    assert!(leader.former_emails().is_empty());
+}
+
+#[test]
 fn after_a_swap_each_mail_address_gets_the_state_of_its_new_extension_only() {
     let mut leader = Leader::with_mail_address();
     leader.set_email(BERT, "bert@mail.test");
@@ -615,6 +663,28 @@ impl Leader {
         let new = v1::Person { id: self.index, address: user.into(), ..Default::default() };
         let person = self.catalogue.person(user).unwrap_or(new);
         self.change_people(Change::SetPerson(v1::Person { email: email.into(), ..person }));
+    }
+
+    fn erase(&mut self, user: &str) {
+        let person = self.catalogue.person(user).unwrap();
+        self.change_people(Change::SetPerson(v1::Person { erasure: 1, ..person }));
+    }
+
+    /// Begins a term whose connector starts before its first command is committed, as in a manager.
+    fn lead_again(&mut self) {
+        self.term += 1;
+        self.leads = true;
+        self.delayed = Some(Vec::new());
+        self.wait(10 * MOMENT);
+        self.connect(IDLE);
+        for (ticket, command) in self.delayed.take().unwrap() {
+            self.commit(Some(ticket), command);
+        }
+        self.wait(100 * MOMENT);
+    }
+
+    fn former_emails(&self) -> Vec<&str> {
+        self.reports.iter().flat_map(|report| &report.former_emails).map(String::as_str).collect()
     }
 
     fn renumber(&mut self, moves: &[(&str, &str)]) {
