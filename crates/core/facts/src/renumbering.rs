@@ -2,6 +2,8 @@
 //!
 //! A swap that is applied to a document twice undoes itself. So each address first becomes a [`placeholder`], and the placeholder later
 //! becomes the new address. Each of the two steps can be repeated.
+//!
+//! A longer address can take a document beyond [`Fact::max_bytes`]. That is a limit of writes, and the parsers of stored documents accept more.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -195,6 +197,56 @@ mod tests {
         for target in ["*97", "*1102", "99102", "sip:*102@other.test"] {
             assert_eq!(Fact::CallRules.with_addresses(rules(target).as_bytes(), "lab.test", &step), None);
         }
+    }
+
+    #[test]
+    fn a_document_of_the_maximum_size_gets_the_new_address() {
+        let entries = ["sip:101@lab.test", "sip:a@lab.test;x=PAD"]
+            .map(|uri| ResourceEntry { uri: uri.into(), name: "Anna".into() });
+        let list = resource_lists::write(&entries);
+        let own = resource_lists::OwnList { address: "mine@lab.test".into(), entries: entries.to_vec() };
+        let own = resource_lists::write_own(&[own]);
+        let services = "<rls-services xmlns='urn:ietf:params:xml:ns:rls-services'><service uri='sip:101@lab.test'/><!--PAD--></rls-services>";
+        let status =
+            "<presence xmlns='urn:ietf:params:xml:ns:pidf' entity='sip:101@lab.test'><!--PAD--></presence>";
+        let call_rules = r#"{"ring_through":["101"],"forward":{"default":{"busy":[{"to":"101"},{"to":"sip:a@lab.test;x=PAD"}]}}}"#;
+
+        for (fact, document) in [
+            (Fact::CallRules, call_rules),
+            (Fact::List, list.as_str()),
+            (Fact::OwnLists, own.as_str()),
+            (Fact::ResourceLists, list.as_str()),
+            (Fact::RlsServices, services),
+            (Fact::PermanentStatus, status),
+            (Fact::Rules, RULES),
+        ] {
+            let document = filled(fact, document);
+
+            let is_replaced = swapped(fact, &document) == document.replace("101", "102");
+
+            assert!(is_replaced, "{fact:?}");
+        }
+    }
+
+    #[test]
+    fn rules_that_have_grown_beyond_their_limit_are_read_and_lose_an_erased_user() {
+        let former = PresentityKey::restored("101@lab.test");
+        let step = BTreeMap::from([(former, PresentityKey::restored("10001@lab.test"))]);
+        let rules = filled(Fact::Rules, RULES);
+
+        let grown = Fact::Rules.with_addresses(rules.as_bytes(), "lab.test", &step).unwrap();
+
+        assert!(grown.len() > Fact::Rules.max_bytes());
+        assert!(crate::rules_with_lists(&grown, b"").is_some());
+        assert!(Fact::Rules.without(&grown, "lab.test", |_| true).is_some());
+    }
+
+    const RULES: &str = "<ruleset xmlns='urn:ietf:params:xml:ns:common-policy'><rule id='a'><conditions><identity>\
+                         <one id='sip:101@lab.test'/></identity></conditions></rule><!--PAD--></ruleset>";
+
+    /// Replaces `PAD` so that the document has the maximum size.
+    fn filled(fact: Fact, document: &str) -> String {
+        document.replace("PAD", &"x".repeat(fact.max_bytes() + "PAD".len() - document.len()))
     }
 
     /// Applies both steps, and checks that a repeat of each step changes nothing.

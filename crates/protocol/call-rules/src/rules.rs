@@ -60,8 +60,10 @@ pub enum Decision {
 }
 
 impl CallRules {
-    /// The maximum size of a document, as it is sent and as it is stored.
+    /// The maximum size of a document, as a user sends it and in its full form.
     pub const MAX_BYTES: usize = bad_rules::MAX_BYTES;
+    /// Stored rules have room for a longer address in every forward and every caller, which a renumbering may write.
+    const MAX_STORED_BYTES: usize = 8 * CallRules::MAX_BYTES;
     pub const MAX_FORWARDS: usize = 64;
     /// Numbers, patterns and addresses in both lists.
     pub const MAX_CALLERS: usize = 256;
@@ -70,13 +72,13 @@ impl CallRules {
 
     /// Parses a stored document. For a new one use [`Self::parse_for`].
     pub fn parse(document: &[u8]) -> Result<CallRules, BadRules> {
-        CallRules::read_by(read, document)
+        CallRules::read_by(read, document, CallRules::MAX_STORED_BYTES)
     }
 
     /// Parses the settings as a user wrote them, and refuses targets that lead back to the user. `own_addresses` are URIs,
     /// `user@domain` or numbers. A stored document is not refused for them, because the user may get more addresses later.
     pub fn parse_for(document: &[u8], own_addresses: &[impl AsRef<str>]) -> Result<CallRules, BadRules> {
-        let rules = CallRules::read_by(typed::read, document)?;
+        let rules = CallRules::read_by(typed::read, document, CallRules::MAX_BYTES)?;
         let own: Vec<_> = own_addresses.iter().map(|address| Identity::parse(address.as_ref())).collect();
         let own_target = rules.document.forwards().map(|forward| &forward.to).find(|to| to.is_one_of(&own));
         match own_target.map(ForwardTarget::to_string) {
@@ -174,15 +176,16 @@ impl CallRules {
     fn read_by(
         read: fn(&[u8]) -> Result<Document, BadRules>,
         document: &[u8],
+        max_bytes: usize,
     ) -> Result<CallRules, BadRules> {
-        if document.len() > CallRules::MAX_BYTES {
+        if document.len() > max_bytes {
             return Err(BadRules::TooLarge(document.len()));
         }
         let rules = CallRules { document: read(document)? };
         rules.check()?;
         // The stored form has more characters than some short forms.
         match rules.to_json().len() {
-            ..=CallRules::MAX_BYTES => Ok(rules),
+            length if length <= max_bytes => Ok(rules),
             length => Err(BadRules::TooLarge(length)),
         }
     }

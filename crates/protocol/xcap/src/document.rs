@@ -39,6 +39,10 @@ pub fn to_text(bytes: &[u8]) -> Result<&str, XcapRefusal> {
     if bytes.len() > DOCUMENT_BYTES {
         return Err(XcapRefusal::TooLarge);
     }
+    utf8(bytes)
+}
+
+fn utf8(bytes: &[u8]) -> Result<&str, XcapRefusal> {
     // With a zero it is UTF-16.
     std::str::from_utf8(bytes).ok().filter(|text| !text.contains('\0')).ok_or(XcapRefusal::NotUtf8)
 }
@@ -48,6 +52,16 @@ impl<'a> Document<'a> {
         if text.len() > DOCUMENT_BYTES {
             return Err(XcapRefusal::TooLarge);
         }
+        Self::parse_any_size(text)
+    }
+
+    /// Returns a stored document with its text. It may exceed the limit of a write, because a renumbering may write longer addresses.
+    pub fn parse_stored(stored: &'a [u8]) -> Result<(&'a str, Document<'a>), XcapRefusal> {
+        let text = utf8(stored)?;
+        Ok((text, Self::parse_any_size(text)?))
+    }
+
+    fn parse_any_size(text: &'a str) -> Result<Document<'a>, XcapRefusal> {
         let is_utf8 =
             |label: &str| ["UTF-8", "UTF8", "US-ASCII"].iter().any(|one| one.eq_ignore_ascii_case(label));
         if !declared_encoding(text).is_none_or(is_utf8) {

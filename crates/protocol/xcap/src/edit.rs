@@ -117,8 +117,7 @@ pub fn remove(document: &[u8], target: &XcapTarget) -> Result<Option<Vec<u8>>, X
 }
 
 fn parse_stored(document: &[u8]) -> Result<(&str, Document<'_>), XcapRefusal> {
-    let parsed = to_text(document).and_then(|text| Ok((text, Document::parse(text)?)));
-    parsed.map_err(|refusal| XcapRefusal::Damaged(refusal.to_string()))
+    Document::parse_stored(document).map_err(|refusal| XcapRefusal::Damaged(refusal.to_string()))
 }
 
 fn check_writable(target: &XcapTarget) -> Result<(), XcapRefusal> {

@@ -3,7 +3,7 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 
-use crate::document::{Document, Element, to_text};
+use crate::document::{Document, Element};
 use crate::target::decoded;
 
 pub(crate) const LISTS: &str = "urn:ietf:params:xml:ns:resource-lists";
@@ -11,8 +11,8 @@ pub(crate) const POLICY: &str = "urn:ietf:params:xml:ns:common-policy";
 
 /// Returns a document without the entries, identities and exceptions whose URIs fulfil `is_removed`; `None` if it has none.
 pub fn without_users(stored: &[u8], is_removed: &dyn Fn(&str) -> bool) -> Option<Vec<u8>> {
-    let text = to_text(stored).ok()?;
-    let (document, mut edits) = (Document::parse(text).ok()?, Vec::new());
+    let (text, document) = Document::parse_stored(stored).ok()?;
+    let mut edits = Vec::new();
     collect(document.root(), &|uri| is_removed(&decoded(uri)), &mut edits);
     edited(text, edits)
 }

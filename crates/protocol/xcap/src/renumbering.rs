@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-use crate::document::{Document, Element, to_text};
+use crate::document::{Document, Element};
 use crate::erasure::{LISTS, POLICY, edited, other_id};
 use crate::target::decoded;
 use crate::text::escape;
@@ -21,8 +21,7 @@ type NewAddress<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// Returns a document with the new addresses; `None` if the document names no user who has a new address.
 pub fn with_users_replaced(stored: &[u8], new_address: NewAddress<'_>) -> Option<Vec<u8>> {
-    let text = to_text(stored).ok()?;
-    let document = Document::parse(text).ok()?;
+    let (text, document) = Document::parse_stored(stored).ok()?;
     let mut edits = Vec::new();
     collect(document.root(), new_address, &mut edits);
     edited(text, edits)

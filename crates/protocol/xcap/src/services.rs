@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::document::{Document, Element, to_text};
+use crate::document::{Document, Element};
 use crate::refusal::XcapRefusal;
 use crate::selector::Terminal;
 use crate::stored::Stored;
@@ -38,7 +38,7 @@ pub fn services_of(
     resource_lists: &[u8],
 ) -> Result<Vec<ListService>, XcapRefusal> {
     let is = |element: &Element, name| element.namespace() == RLS_SERVICES && element.local_name() == name;
-    let document = Document::parse(to_text(rls_services)?)?;
+    let (_, document) = Document::parse_stored(rls_services)?;
     let lists = Lists::parse(resource_lists)?;
     let services =
         || document.root().children().flat_map(Element::children).filter(|child| is(child, "service"));
@@ -67,7 +67,8 @@ struct Lists<'t> {
 
 impl<'t> Lists<'t> {
     fn parse(stored: &'t [u8]) -> Result<Lists<'t>, XcapRefusal> {
-        let document = (!stored.is_empty()).then(|| Document::parse(to_text(stored)?)).transpose()?;
+        let parsed = (!stored.is_empty()).then(|| Document::parse_stored(stored)).transpose()?;
+        let document = parsed.map(|(_, document)| document);
         Ok(Lists { stored: Stored::parse(stored), document })
     }
 }

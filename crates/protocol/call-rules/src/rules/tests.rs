@@ -385,8 +385,8 @@ fn the_parts_of_a_document_have_limits() {
         assert!(matches!(refusal, BadRules::TooMany { limit: named, .. } if named == limit), "{refusal}");
     }
     let padded = |length: usize| format!("{}{{}}", " ".repeat(length - 2));
-    assert!(CallRules::parse(padded(CallRules::MAX_BYTES).as_bytes()).is_ok());
-    let refusal = CallRules::parse(padded(CallRules::MAX_BYTES + 1).as_bytes()).unwrap_err();
+    assert!(CallRules::parse_for(padded(CallRules::MAX_BYTES).as_bytes(), &["100"]).is_ok());
+    let refusal = CallRules::parse_for(padded(CallRules::MAX_BYTES + 1).as_bytes(), &["100"]).unwrap_err();
     assert_eq!(refusal, BadRules::TooLarge(CallRules::MAX_BYTES + 1));
     // Deep documents do not exhaust the stack.
     assert!(CallRules::parse("[".repeat(30_000).as_bytes()).is_err());
@@ -399,7 +399,7 @@ fn what_is_accepted_can_be_stored_and_read_again() {
     let document = format!(r#"{{"ring_through": [{}]}}"#, vec![format!("{address:?}"); 180].join(","));
     assert!(document.len() < CallRules::MAX_BYTES);
 
-    let refusal = CallRules::parse(document.as_bytes()).unwrap_err();
+    let refusal = CallRules::parse_for(document.as_bytes(), &["100"]).unwrap_err();
 
     assert!(matches!(refusal, BadRules::TooLarge(_)), "{refusal}");
 }

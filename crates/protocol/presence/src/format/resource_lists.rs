@@ -14,7 +14,7 @@ pub const CONTENT_TYPE: &str = "application/resource-lists+xml";
 pub const MAX_ENTRIES: usize = 2_000;
 /// A longer display name is cut.
 pub const MAX_NAME_BYTES: usize = 128;
-/// The size of a document without compression.
+/// The size of a document without compression. A stored list is read at any size, because a renumbering may write longer addresses.
 pub const MAX_BYTES: usize = 1 << 20;
 
 const NAMESPACE: &str = "urn:ietf:params:xml:ns:resource-lists";
@@ -37,13 +37,13 @@ pub struct OwnList {
 
 /// Returns the entries of a document and of the lists within it, in their order.
 pub fn parse(document: &[u8]) -> Result<Vec<ResourceEntry>, BadDocument> {
-    Ok(entries_in(read(document)?.root()))
+    Ok(entries_in(read(document, MAX_BYTES)?.root()))
 }
 
 /// Returns the entries of a stored list.
 pub fn parse_stored(document: &[u8]) -> Result<Vec<ResourceEntry>, BadDocument> {
     match document.starts_with(b"<") {
-        true => parse(document),
+        true => Ok(entries_in(read(document, usize::MAX)?.root())),
         false => Ok(addresses(text(document)?)),
     }
 }
@@ -59,7 +59,7 @@ pub fn parse_own(document: &[u8]) -> Result<Vec<OwnList>, BadDocument> {
     let list = |node: Node<'_>| {
         Some(OwnList { address: node.attribute("name")?.into_owned(), entries: entries_in(node) })
     };
-    Ok(read(document)?.root().children().filter_map(list).collect())
+    Ok(read(document, usize::MAX)?.root().children().filter_map(list).collect())
 }
 
 /// Writes a document with one list.
@@ -85,8 +85,8 @@ pub fn inflate(body: &[u8], max_bytes: usize) -> Result<Vec<u8>, BadDocument> {
     })
 }
 
-fn read(document: &[u8]) -> Result<Markup<'_>, BadDocument> {
-    let markup = xml::read(document, &DocumentLimits { bytes: MAX_BYTES, ..DocumentLimits::default() })?;
+fn read(document: &[u8], max_bytes: usize) -> Result<Markup<'_>, BadDocument> {
+    let markup = xml::read(document, &DocumentLimits { bytes: max_bytes, ..DocumentLimits::default() })?;
     match markup.root().expanded_name() {
         (NAMESPACE, "resource-lists") => Ok(markup),
         _ => Err(BadDocument::NotResourceLists(quotable(markup.root().name()))),

@@ -29,7 +29,12 @@ pub(super) enum Unknown {
 }
 
 pub(super) fn rules(document: &[u8], unknown: Unknown) -> Result<Vec<Rule>, BadDocument> {
-    let markup = read(document, &Ruleset::LIMITS)?;
+    let mut limits = Ruleset::LIMITS;
+    if unknown == Unknown::NeverHolds {
+        // A renumbering may have written longer addresses into stored rules.
+        limits.bytes = usize::MAX;
+    }
+    let markup = read(document, &limits)?;
     let root = markup.root();
     if root.expanded_name() != (COMMON_POLICY, "ruleset") {
         return Err(BadDocument::NotRuleset(quotable(root.name())));

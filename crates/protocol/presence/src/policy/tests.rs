@@ -598,7 +598,8 @@ fn the_number_of_rules_and_identities_is_limited() {
     assert_eq!(ruleset(&identities(Ruleset::MAX_IDENTITIES)).rules().len(), 2);
     assert!(refusal(&identities(Ruleset::MAX_IDENTITIES + 1)).contains("more than 10000 addresses"));
     let large = "x".repeat(Ruleset::LIMITS.bytes);
-    assert!(refusal(&large).contains("larger than 2097152 bytes"));
+    let refused = Ruleset::check(document(&large).as_bytes()).unwrap_err();
+    assert!(refused.to_string().contains("larger than 2097152 bytes"));
 }
 
 proptest! {

@@ -1,6 +1,6 @@
 //! The gRPC services `Presence` and `CallPolicy`: states, sources and stored documents.
 
-use call_rules::CallRules;
+use call_rules::{BadRules, CallRules};
 use facts::Fact;
 use futures_util::stream::BoxStream;
 use placement::{GroupId, PresentityKey};
@@ -218,8 +218,10 @@ impl PresenceService {
             let saved =
                 if level.has(Capability::CallValues) { rules.saved() } else { rules.saved_at_level_3() };
             document = saved.to_json().into();
-            // The added field may exceed the size up to which stored rules are read.
-            CallRules::parse(&document).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+            // With the added field the rules may be too large to be written again.
+            if document.len() > CallRules::MAX_BYTES {
+                return Err(Status::invalid_argument(BadRules::TooLarge(document.len()).to_string()));
+            }
         }
         let replaces = codec::position(&replaces).map_err(Status::invalid_argument)?.unwrap_or_default();
 
