@@ -28,6 +28,10 @@ impl CallRules {
 
     /// Returns the rules after a key was pressed in a status. `own` are the URIs of the user.
     pub fn pressed(mut self, key: &Key, status: Status, own: &[String]) -> Result<CallRules, BadRules> {
+        // `forward` also reads stored keys, so it accepts addresses that a new key must not have.
+        if key.is_active && key.to.matches('@').count() > 1 {
+            ForwardTarget::read(&key.to).map_err(BadRules::Value)?;
+        }
         let forwards = &mut self.document.forward;
         let forwarding = forwards.by_status.get_mut(&status).unwrap_or(&mut forwards.default);
         let present = forwarding.without_hours(key.kind).cloned();
@@ -181,6 +185,13 @@ mod tests {
         let expected = r#"{"away": {"always": [{"to": "200", "hours": "Sat"}, "301"], "busy": "302"},
             "default": {"always": "301", "busy": "201"}}"#;
         assert_eq!(merged, rules(expected));
+    }
+
+    #[test]
+    fn a_key_with_a_mistyped_address_is_refused_but_stored_rules_with_it_are_read() {
+        let stored = rules(r#"{"default": {"always": "a@@b"}}"#);
+
+        assert!(stored.pressed(&on(Busy, "a@@b"), Available, &own()).is_err());
     }
 
     fn own() -> [String; 2] {

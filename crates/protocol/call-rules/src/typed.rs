@@ -172,6 +172,8 @@ mod tests {
             (r#"{"forward": {"away": {"busy": "sip:a@x,sip:b@x"}}}"#, "has several targets"),
             (r#"{"forward": {"away": {"busy": "sip:*@lab.test"}}}"#, "stands for many"),
             (r#"{"do_not_disturb": {"hours": "9-5"}}"#, r#"do_not_disturb.hours: "9-5" is ambiguous"#),
+            (r#"{"forward": {"away": {"busy": "a@@b"}}}"#, "has @ twice"),
+            (r#"{"ring_through": "100, a@@lab.test"}"#, "has @ twice"),
             (r#"{"ring_through": "100, bob"}"#, r#""bob" is neither"#),
             (r#"{"ring_through": "*.*"}"#, "nor a prefix"),
             (r#"{"ring_through": "tel:12*"}"#, "nor a prefix"),

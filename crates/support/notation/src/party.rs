@@ -84,6 +84,10 @@ fn with_domain(text: &str) -> Result<Party, BadInput> {
         Some((_, name)) if name.contains('*') => return Err(wildcard(text)),
         _ => {}
     }
+    // The name of a user may contain an @, as in `user@isp@example.com`, so this would pass for the user `a@` in `a@@b`.
+    if text.contains("@@") {
+        return Err(BadInput::new(text, "has @ twice in a row", "write for example alice@example.com"));
+    }
     let address = address(text)?;
     let user = address.user();
     let is_pattern =

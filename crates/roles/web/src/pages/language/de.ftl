@@ -620,6 +620,7 @@ refusal-write-address = schreiben Sie eine Adresse wie { $example }
 refusal-address-like = { $value } ist keine Adresse wie { $example }
 refusal-no-user = der Name vor dem @ fehlt
 refusal-no-at = nötig sind ein Name und eine Domain mit einem @ dazwischen
+refusal-double-at = { $value } enthält zwei @ hintereinander
 refusal-two-ats = sie enthält mehr als ein @
 refusal-bad-domain = die Domain fehlt oder enthält andere Zeichen als Buchstaben, Ziffern, Bindestriche und Punkte
 refusal-several-users = { $value } steht für mehrere Personen

@@ -662,6 +662,7 @@ refusal-write-address = write an address such as { $example }
 refusal-address-like = { $value } is not an address such as { $example }
 refusal-no-user = the user is missing
 refusal-no-at = it needs a user and a domain with an @ between them
+refusal-double-at = { $value } has @ twice in a row
 refusal-two-ats = it has more than one @, and one in the user is written %40
 refusal-bad-domain = the domain is missing or holds more than letters, digits, hyphens and dots
 refusal-several-users = { $value } stands for several users
