@@ -51,7 +51,7 @@ pub use backup::reading::{LostGroup, read_backup, read_survivor};
 pub use backup::restore::{
     Founded, Founder, GroupStart, NotRestored, RestorePurpose, restore, restore_folder,
 };
-pub use backup::take::{BackupInProgress, BackupOrder, Backups};
+pub use backup::take::{BackupInProgress, BackupOrder, BackupRepeats, Backups};
 pub use clocks::Stamp;
 pub use config::{
     BadNodeConfig, BadTimings, Declared, DeclaredMember, LEVEL, Levels, NodeConfig, NodeLimits, RaftTimings,

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::stream::{BoxStream, StreamExt};
 use placement::{GroupId, Topology};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
@@ -48,6 +49,8 @@ pub struct BackupOrder {
     /// The entry up to which the snapshot of each group must reach. `None` without a majority: then the backup has the present
     /// snapshots, and all entries after them.
     pub reached: Option<BTreeMap<GroupId, u64>>,
+    /// Is read whenever all snapshots are written, and ends if they fit together.
+    pub repeats: BackupRepeats,
     /// Names this build.
     pub release: String,
     /// What the history may lack.
@@ -55,6 +58,9 @@ pub struct BackupOrder {
     /// Opens the files of the history. It is called once the snapshots are written, and may block.
     pub open_history: Box<dyn FnOnce() -> io::Result<Vec<HistoryFile>> + Send>,
 }
+
+/// Each item has the entries that newer snapshots must reach, or the reason to give up the backup.
+pub type BackupRepeats = BoxStream<'static, Result<BTreeMap<GroupId, u64>, String>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this manager is taking another backup: wait until that is done")]
@@ -116,7 +122,7 @@ impl Backups {
 
     /// Returns what the backup may lack.
     async fn write(&self, order: BackupOrder, output: &mut Output) -> Result<Vec<String>, Ended> {
-        let BackupOrder { reached, release, mut lacks, open_history } = order;
+        let BackupOrder { mut reached, mut repeats, release, mut lacks, open_history } = order;
         let without_majority = reached.is_none();
         if without_majority && !Planted::BackupSkipsChild.is_on() {
             output.while_waiting(copies::first_snapshots(&self.groups)).await?.map_err(Ended::Failed)?;
@@ -146,9 +152,14 @@ impl Backups {
         output.part(BackupPart::Begin(begin)).await?;
 
         let mut groups = Vec::new();
-        for id in ids {
-            let reached = reached.as_ref().map(|reached| reached.get(&id).copied().unwrap_or_default());
-            groups.push(output.while_waiting(self.contents(id, reached)).await?.map_err(Ended::Failed)?);
+        loop {
+            for &id in &ids {
+                let reached = reached.as_ref().map(|reached| reached.get(&id).copied().unwrap_or_default());
+                groups.push(output.while_waiting(self.contents(id, reached)).await?.map_err(Ended::Failed)?);
+            }
+            let Some(later) = output.while_waiting(repeats.next()).await? else { break };
+            reached = Some(later.map_err(Ended::Failed)?);
+            groups.clear();
         }
         let contents = Contents { history: blocking(open_history).await?, groups };
         if let Some(child) = contents.missing_child(&self.peers.local.topology()) {

@@ -1,9 +1,12 @@
 //! Backup of a running cluster, and a restore as a new one.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use cluster::{Founder, GroupStart, LostGroup, SnapshotChunks, restore};
+use cluster::{
+    BackupDecoder, BackupOrder, BackupPart, Founder, GroupStart, LostGroup, SnapshotChunks, restore,
+};
 
 use crate::harness::{Cluster, GROUP, patient, until};
 
@@ -67,6 +70,46 @@ fn a_former_member_joins_a_founder_that_is_not_in_its_settings() {
     cluster.run(0);
 
     cluster.until_voters(&[0, undeclared]);
+}
+
+#[test]
+fn a_repeat_replaces_the_snapshots_of_a_backup() {
+    let cluster = Cluster::start(1, patient());
+    cluster.commit(0, GROUP, 0..1);
+    let (written, first_snapshots) = std::sync::mpsc::channel();
+    let (repeat, later) = tokio::sync::oneshot::channel::<u64>();
+    let repeats = futures_util::stream::once(async move {
+        written.send(()).unwrap();
+        Ok::<_, String>(BTreeMap::from([(GROUP, later.await.unwrap())]))
+    });
+    let order = BackupOrder {
+        reached: Some([(GROUP, 0)].into()),
+        repeats: Box::pin(repeats),
+        release: String::new(),
+        lacks: Vec::new(),
+        open_history: Box::new(|| Ok(Vec::new())),
+    };
+    let mut pieces = {
+        let _runtime = cluster.runtime(0).enter();
+        cluster.node(0).backups().begin(order, drop).unwrap()
+    };
+    first_snapshots.recv().unwrap();
+    cluster.commit(0, GROUP, 1..2);
+    let page = cluster.ledger(0, GROUP).until("the commands", |page| page.state.len() == 2);
+    let (reached, _) = *page.entries.last().unwrap();
+
+    repeat.send(reached).unwrap();
+
+    let mut decoder = BackupDecoder::default();
+    while let Some(piece) = pieces.blocking_recv() {
+        decoder.push(&piece);
+    }
+    while let Some(part) = decoder.next_part().unwrap() {
+        if let BackupPart::Group(group) = part {
+            assert!(group.index >= reached);
+        }
+    }
+    decoder.finish().unwrap();
 }
 
 #[test]

@@ -297,8 +297,13 @@ impl Cluster {
     pub fn begin_backup(&self, at: usize, reached: u64) -> Result<mpsc::Receiver<Bytes>, BackupInProgress> {
         let _runtime = self.runtime(at).enter();
         let (reached, open_history) = (Some([(GROUP, reached)].into()), Box::new(|| Ok(Vec::new())));
-        let order =
-            cluster::BackupOrder { reached, release: "0.1.0".into(), lacks: Vec::new(), open_history };
+        let order = cluster::BackupOrder {
+            reached,
+            repeats: Box::pin(futures_util::stream::empty()),
+            release: "0.1.0".into(),
+            lacks: Vec::new(),
+            open_history,
+        };
         self.node(at).backups().begin(order, drop)
     }
 

@@ -237,6 +237,7 @@ impl World {
         let order = BackupOrder {
             reached: (kind == BackupKind::WithMajority)
                 .then(|| groups.iter().map(|group| (group.id(), group.status().applied)).collect()),
+            repeats: Box::pin(futures_util::stream::empty()),
             release: String::new(),
             lacks: Vec::new(),
             open_history: Box::new(|| Ok(Vec::new())),

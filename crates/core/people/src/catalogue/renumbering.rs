@@ -35,11 +35,18 @@ pub enum RenumberingStage {
 pub(super) struct Renumberings {
     by_former_address: SharedMap<PresentityKey, Renumbering>,
     new_addresses: SharedMap<PresentityKey, ()>,
+    /// No renumbering has ended after this version. Snapshots lack the value, so it differs between replicas, and `apply` must not read it.
+    ended_by: u64,
 }
 
 impl Catalogue {
     pub fn has_renumberings(&self) -> bool {
         self.renumbering_count() > 0
+    }
+
+    /// Returns whether a renumbering may have been in progress at a version or later.
+    pub fn may_have_renumbered_since(&self, version: u64) -> bool {
+        self.has_renumberings() || self.renumberings.ended_by > version
     }
 
     pub fn renumbering_count(&self) -> usize {
@@ -53,7 +60,7 @@ impl Catalogue {
     /// Returns whether documents are on their way from or to a main address. Until they have arrived, the state of the address and the
     /// rules that name the address may be those of another person.
     pub fn is_renumbering(&self, main: &str) -> bool {
-        let Renumberings { by_former_address, new_addresses } = &self.renumberings;
+        let Renumberings { by_former_address, new_addresses, .. } = &self.renumberings;
         self.has_renumberings()
             && (by_former_address.get(main).is_some() || new_addresses.get(main).is_some())
     }
@@ -151,6 +158,7 @@ impl Catalogue {
                     RenumberingStage::Unpack => RenumberingStage::CleanUp,
                     RenumberingStage::CleanUp => {
                         self.renumberings.remove(renumbering);
+                        self.renumberings.ended_by = self.version;
                         news.people.extend([renumbering.from.clone(), renumbering.to.clone()]);
                         continue;
                     }
@@ -183,6 +191,7 @@ impl Catalogue {
     }
 
     pub(super) fn restore_renumberings(&mut self, records: Vec<v1::RenumberingRecord>) {
+        self.renumberings.ended_by = self.version;
         for record in records {
             let stage = match record.stage() {
                 Stage::Pack => RenumberingStage::Pack,

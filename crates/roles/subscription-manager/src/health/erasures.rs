@@ -17,7 +17,7 @@ struct Step {
 }
 
 /// Far above the time that a large group takes to read its documents.
-const MAX_STEP_TIME: Duration = Duration::from_secs(120);
+pub(crate) const MAX_STEP_TIME: Duration = Duration::from_secs(120);
 
 impl ErasureHealth {
     /// Returns what is stuck.
@@ -32,7 +32,7 @@ impl ErasureHealth {
     }
 }
 
-/// Returns the warning for a backup that begins now. Its groups are from different moments, so they may be in different stages.
+/// Returns the warning for a backup without a majority, which cannot wait for a renumbering. Its groups may be in different stages.
 pub(crate) fn backup_warning(catalogue: &Catalogue) -> Option<&'static str> {
     catalogue.has_renumberings().then_some("it was taken during the change of an extension, so the rules, lists and forwards about that person may be wrong; prefer another backup")
 }
@@ -60,6 +60,21 @@ mod tests {
     fn a_backup_has_a_warning_only_during_a_renumbering() {
         assert!(backup_warning(&renumbering()).is_some());
         assert_eq!(backup_warning(&Catalogue::default()), None);
+    }
+
+    #[test]
+    fn a_backup_notices_a_renumbering_that_began_and_ended_between_its_snapshots() {
+        let mut catalogue = renumbering();
+        let before = catalogue.version() - 1;
+
+        while catalogue.has_renumberings() {
+            assert!(catalogue.may_have_renumbered_since(catalogue.version()));
+            let finish = people::change(Kind::FinishErasures(catalogue.version()));
+            catalogue.apply(vec![finish], 0).unwrap();
+        }
+
+        assert!(catalogue.may_have_renumbered_since(before));
+        assert!(!catalogue.may_have_renumbered_since(catalogue.version()));
     }
 
     #[test]

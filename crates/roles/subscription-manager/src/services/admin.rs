@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use cluster::{BackupOrder, Backups, MemberAction, NotChanged, NotRaised, NotSwitched, Upgrade};
-use futures_util::StreamExt;
+use cluster::{
+    BackupOrder, BackupRepeats, Backups, MemberAction, NotChanged, NotRaised, NotSwitched, Upgrade,
+};
 use futures_util::future::{join_all, try_join_all};
-use futures_util::stream::BoxStream;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{StreamExt, TryStreamExt};
 use placement::{GroupId, NodeId};
 use presence_agent::api::AgentCounts;
 use proto::v1::admin_server::Admin;
@@ -26,7 +28,7 @@ use crate::groups::api_link::{ApiLink, OnceJoined};
 use crate::groups::restore::HISTORY_GAPS;
 use crate::groups::splits;
 use crate::health::backups::BackupHealth;
-use crate::health::erasures::backup_warning;
+use crate::health::erasures::{MAX_STEP_TIME, backup_warning};
 use crate::health::observer::Observer;
 use crate::health::vitals::Vitals;
 use crate::routing::input::Input;
@@ -37,6 +39,8 @@ use crate::services::verdicts::MemberChannels;
 /// How long a backup waits for leaders: longer than an election, and shorter than the HTTP role waits.
 const LEADER_WAIT: Duration = Duration::from_millis(2_500);
 const READ_AGAIN_AFTER: Duration = Duration::from_millis(100);
+/// How often a backup writes its snapshots again because of renumberings.
+const MAX_BACKUP_REPEATS: usize = 5;
 
 #[derive(Clone)]
 pub struct AdminService {
@@ -92,6 +96,57 @@ impl AdminService {
         }
     }
 
+    /// Repeats the snapshots of a backup until no renumbering has overlapped them. Groups from different stages would lose documents, or
+    /// give them to the next user of an address. `version` is that of the catalogue before [`Self::reach_all`].
+    fn backup_repeats(&self, version: u64) -> BackupRepeats {
+        let repeats = stream::try_unfold(
+            (self.clone(), version, 0),
+            |(service, version, count)| async move {
+                if !service.has_renumbered_since(version).await? {
+                    return Ok(None);
+                }
+                if count == MAX_BACKUP_REPEATS {
+                    return Err(Status::aborted(
+                        "extensions were changed during each attempt; take the backup again after those changes",
+                    ));
+                }
+                info!("A backup waits for the change of an extension, and then writes its snapshots again");
+                let version = service.wait_for_renumberings().await?;
+                let reached = service.reach_all_again().await?;
+                Ok(Some((reached, (service, version, count + 1))))
+            },
+        );
+        repeats.map_err(|status: Status| status.message().to_owned()).boxed()
+    }
+
+    async fn has_renumbered_since(&self, version: u64) -> Result<bool, Status> {
+        // The snapshot of another group may be ahead of this manager's catalogue.
+        self.reach_all_again().await?;
+        Ok(self.link.api()?.known_catalogue().catalogue.may_have_renumbered_since(version))
+    }
+
+    /// Returns the next version of the catalogue that has no renumberings.
+    async fn wait_for_renumberings(&self) -> Result<u64, Status> {
+        let deadline = Instant::now() + MAX_STEP_TIME;
+        while Instant::now() < deadline {
+            let catalogue = self.link.api()?.known_catalogue().catalogue;
+            if !catalogue.has_renumberings() {
+                return Ok(catalogue.version());
+            }
+            tokio::time::sleep(READ_AGAIN_AFTER).await;
+        }
+        Err(Status::aborted(
+            "the change of an extension has not ended in time; see `vedette ctl status`, and take the backup again",
+        ))
+    }
+
+    async fn reach_all_again(&self) -> Result<BTreeMap<GroupId, u64>, Status> {
+        let reached = self.reach_all().await?;
+        reached.ok_or_else(|| {
+            Status::unavailable("a group has lost its majority meanwhile; take the backup again")
+        })
+    }
+
     /// Brings the history up to date with the groups at other managers, as far as they answer.
     async fn flush_remote_histories(&self) {
         let remote = self.link.api().map(|api| api.demux.remote_groups());
@@ -110,6 +165,7 @@ impl Admin for AdminService {
         let controls = self.controls.get()?;
         let health = controls.backup_health.clone();
         let reader = self.history.reader.get()?.clone();
+        let version = self.link.api()?.known_catalogue().catalogue.version();
         let reached =
             self.reach_all().await.inspect_err(|status| health.record(Err(status.message().to_owned())))?;
         let lack = match &reader {
@@ -125,9 +181,14 @@ impl Admin for AdminService {
             runtime.block_on(service.flush_remote_histories());
             reader.map_or(Ok(Vec::new()), |reader| reader.open_files())
         };
-        let renumbering = backup_warning(&self.link.api()?.known_catalogue().catalogue);
+        let (repeats, renumbering) = if reached.is_some() {
+            (self.backup_repeats(version), None)
+        } else {
+            (stream::empty().boxed(), backup_warning(&self.link.api()?.known_catalogue().catalogue))
+        };
         let order = BackupOrder {
             reached,
+            repeats,
             release: env!("CARGO_PKG_VERSION").to_owned(),
             lacks: lack.into_iter().chain(renumbering).map(str::to_owned).collect(),
             open_history: Box::new(open_history),
