@@ -98,7 +98,9 @@ pub async fn set_list(
     if let Some(uri) = named.keys().next() {
         return Err(ApiError::bad_request(format!("{uri} has a name and is not in `entries`"), hint));
     }
-    if !doubts.is_empty() {
+    // Parking slots have no accounts.
+    let has_accounts = address.user() != PARKING;
+    if has_accounts && !doubts.is_empty() {
         service.documents.check_writer(&caller, &address).await?;
         accounts::settle_entries(&service, address.domain(), doubts).await?;
     }
@@ -106,8 +108,8 @@ pub async fn set_list(
     let stored =
         service.documents.overwrite(&caller, &address, Fact::List, document.into(), &condition).await?;
     let list = written(&address, &stored.document)?;
-    // Older clients refuse a field that they do not know. Parking slots have no accounts.
-    let warns = warning && address.user() != PARKING;
+    // Older clients refuse a field that they do not know.
+    let warns = warning && has_accounts;
     let checked = list.entries.iter().filter(|_| warns).filter_map(|uri| PresentityKey::read(uri).ok());
     let warning = accounts::entries_warning(&service, address.domain(), checked.collect()).await;
     Ok(Tagged(json::List { warning, ..list }, revision(&stored)))

@@ -155,10 +155,10 @@ async fn the_page_of_the_pbx_leads_to_the_form_of_the_parking_slots() {
 
     let editor = link(&mut browser, "/admin/pbx", "Name the parking slots").await;
     let form = browser.text(&editor).await;
-    browser.send(&editor, &editor, &[("address", "parking"), ("entries", "701..702")]).await;
+    browser.send(&editor, &editor, &[("address", "parking"), ("entries", "711..712\npark+*5901")]).await;
 
     assert!(form.contains("type=\"hidden\" name=\"address\" value=\"parking\""), "{form}");
-    assert!(browser.text("/reception/events?once=yes").await.contains("702@vedette.test"));
+    assert!(browser.text("/reception/events?once=yes").await.contains("712@vedette.test"));
 }
 
 /// Waits until the form of a page has another revision than `known`, and returns that revision.
