@@ -7,6 +7,7 @@ use tracing::debug;
 
 use super::Pages;
 use super::board::Board;
+use crate::api::policy::PARKING;
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::follow::selection::{BoardSection, IfUnknown, PeopleSelector, SelectedPeople};
@@ -40,6 +41,11 @@ pub async fn entries_of(pages: &Pages, caller: &Caller, name: &str) -> Vec<Prese
     }
 }
 
+fn slots_among(selected: &SelectedPeople) -> Vec<PresentityKey> {
+    let parking = selected.sections.iter().filter(|section| section.title == PARKING);
+    parking.flat_map(|section| &section.places).map(|place| selected.people[*place].clone()).collect()
+}
+
 impl Selection {
     pub async fn of(pages: &Pages, caller: &Caller, texts: &[&str]) -> Result<Selection, ApiError> {
         let selector = PeopleSelector { service: &pages.service, caller, max: MAX_PEOPLE };
@@ -53,7 +59,8 @@ impl Selection {
     }
 
     async fn open(pages: &Pages, caller: &Caller, selected: SelectedPeople) -> Result<Selection, ApiError> {
-        let board = Board::open(pages, caller, selected.people.as_slice().into()).await?;
+        let slots = slots_among(&selected);
+        let board = Board::with_slots(pages, caller, selected.people.as_slice().into(), slots).await?;
         selected.check_unread(&board.statuses)?;
         let unnamed = selected.unnamed();
         let SelectedPeople { people, mut sections, lists, .. } = selected;

@@ -16,6 +16,7 @@ use super::session::User;
 use super::tile::Shown;
 use super::visitor::{Answer, Fields, Frame, Refusal, Visitor, rendered};
 use super::{Pages, Shared};
+use crate::api::policy::PARKING;
 use crate::error::ApiError;
 
 pub(super) fn routes() -> Router<Arc<Pages>> {
@@ -139,6 +140,9 @@ pub fn groups(selection: &Selection, search: &str, status: &str) -> Vec<ShownGro
         let department = people.iter().map(|row| &row.shown.department).find(|name| !name.is_empty());
         let mut title =
             department.filter(|_| group.title.starts_with("department.")).unwrap_or(&group.title).clone();
+        if group.title == PARKING {
+            title = t("wall-parking").to_string();
+        }
         // Headings of departments would take the room of people.
         if group.title == "everybody" {
             title = t("colleagues-everybody").to_string();

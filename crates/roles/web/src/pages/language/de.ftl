@@ -520,6 +520,7 @@ tile-too-many = zu viele offene Anzeigen
 wall-title = Wandanzeige
 wall-search-hint = Name, Status oder Notiz suchen
 wall-people = Personen
+wall-parking = Parkpositionen
 wall-full = Vollbild
 wall-other = Andere Personen
 wall-hidden = Nicht angezeigt, weil Ihnen die Berechtigung fehlt:

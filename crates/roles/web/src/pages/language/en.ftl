@@ -546,6 +546,7 @@ tile-too-many = too many open boards
 wall-title = Wallboard
 wall-search-hint = Search names, statuses, notes
 wall-people = People
+wall-parking = Parking slots
 wall-full = Full screen
 wall-other = Other people
 wall-hidden = Not shown, because you may not see them:
