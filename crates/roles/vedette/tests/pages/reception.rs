@@ -106,6 +106,28 @@ fn the_compact_view_shows_100_people_on_a_laptop() {
 }
 
 #[test]
+fn the_strip_has_all_calls_in_view_and_a_call_to_a_group_once() {
+    let Some(mut site) = Site::with_people("reception") else { return };
+    site.log_in_at("/reception");
+    site.browser.resize((1366, 768));
+    site.browser.waits_until("followed.size > 0");
+    // The first eight have the same caller.
+    let people = (0..14).map(|place: u32| {
+        let caller = format!("Municipal utilities (+498923612{})", place.max(7));
+        let call = json!({ "caller": caller, "is_parked": place == 13, "since": 0 });
+        json!({ "who": format!("{place}@vedette.test"), "since": 0, "waiting": [call] })
+    });
+
+    site.browser.evaluate(&format!("receive(JSON.stringify({}))", Value::from_iter(people)));
+
+    site.browser.shows(&["Ringing at 0 +7", "Parked on 13"]);
+    assert_eq!(site.browser.evaluate("calls.querySelectorAll('a').length"), 7);
+    site.browser
+        .waits_until("calls.scrollWidth <= calls.clientWidth && calls.scrollHeight <= calls.clientHeight");
+    site.ends();
+}
+
+#[test]
 fn open_details_follow_a_new_name_and_an_outdated_form_changes_nothing() {
     let Some(mut site) = Site::with_people("reception") else { return };
     site.log_in_at("/reception");

@@ -95,23 +95,34 @@ function offerSeveral() {
 
 // The strip of waiting calls. A call keeps its element, and so its focus; a new call goes to the end.
 const callItems = new Map();
-function showCalls() {
-  const waiting = [...followed.values()].flatMap((person) => (person.waiting ?? []).map((call, place) =>
+// Returns the waiting calls, oldest first. A caller who began to ring at several people at once makes one call to a group.
+function waitingCalls() {
+  const legs = [...followed.values()].flatMap((person) => (person.waiting ?? []).map((call, place) =>
     ({ ...call, person, since: call.since || person.since, key: `${person.who} ${place}` })));
+  const waiting = [];
+  for (const leg of legs.sort((one, other) => one.since - other.since)) {
+    const isSame = (call) => !call.is_parked && call.caller === leg.caller && call.person !== leg.person && leg.since - call.since < 2_000;
+    const group = leg.caller && !leg.is_parked && waiting.find(isSame);
+    if (group) group.others++; else waiting.push({ ...leg, others: 0 });
+  }
+  return waiting;
+}
+function showCalls() {
+  const waiting = waitingCalls();
   for (const [key, item] of callItems) {
     if (waiting.some((call) => call.key === key)) continue;
     if (item.contains(document.activeElement)) finder.elements.search.focus();
     item.remove();
     callItems.delete(key);
   }
-  for (const { key, person, caller, since, is_parked } of waiting.sort((one, other) => one.since - other.since)) {
+  for (const { key, person, caller, since, is_parked, others } of waiting) {
     if (!callItems.has(key)) {
       const item = calls.querySelector("template").content.firstElementChild.cloneNode(true);
       callItems.set(key, calls.querySelector("ul").appendChild(item));
     }
     const link = callItems.get(key).firstElementChild;
     const status = is_parked ? "parked" : "ringing";
-    const name = person.name || person.who.split("@")[0];
+    const name = (person.name || person.who.split("@")[0]) + (others ? ` +${others}` : "");
     link.href = `${finder.action}/person?of=${encodeURIComponent(person.who)}`;
     Object.assign(link.dataset, { at: person.who, status, began: since });
     link.querySelector("use").setAttribute("href", "#s-" + status);
