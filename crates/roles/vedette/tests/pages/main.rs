@@ -295,7 +295,7 @@ fn an_operator_sets_several_statuses_and_finds_out_who_sees_what() {
     site.browser.click("link", LONG);
     site.browser.waits_for("Forwards and phones");
     site.browser.follow("link", "Forwards and phones");
-    site.browser.shows(&["What others see", "bob@vedette.test", "Subscriptions"]);
+    site.browser.shows(&["Present status", "bob@vedette.test", "Subscriptions"]);
     site.browser.look_at("person");
 
     site.browser.follow("link", "Telephony");

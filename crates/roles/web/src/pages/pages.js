@@ -74,7 +74,11 @@ async function load(address, options) {
 }
 
 document.addEventListener("change", ({ target }) => {
-  if (target.matches("select[name=for]")) target.form.querySelector("[data-time]").hidden = target.value !== "time";
+  if (target.matches("select[name=for]")) for (const field of all("[data-time]", target.form)) field.hidden = target.value !== "time";
+  if (target.matches("[data-time] [name=day]")) {
+    // Summer time may begin or end before that day.
+    target.form.elements.zone.value = new Date(target.value ? `${target.value}T12:00` : Date.now()).getTimezoneOffset();
+  }
   if (target.matches("select[data-submit]")) target.form.requestSubmit();
   if (target.matches("[data-all]")) for (const box of target.form.elements) if (box.name === "who") box.checked = target.checked;
 });

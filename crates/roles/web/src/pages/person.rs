@@ -21,7 +21,7 @@ use placement::PresentityKey;
 use presence::compositor::SourceOrigin;
 use presence::policy::Handling;
 use presence::position::Position;
-use presence::status::Status;
+use presence::status::{MAX_EXPIRES, Status};
 use proto::v1;
 
 use self::names::ColleagueNames;
@@ -262,7 +262,7 @@ async fn page(
     };
     let mut durations = durations(typed.get("for"));
     if typed.get("for") == "time"
-        && let Some(seconds) = self::until(typed.get("time"), typed.get("zone"), session::unix_now())
+        && let Some(seconds) = seconds_to_end(&typed, session::unix_now())
     {
         durations.push(Duration { seconds, text: span(seconds), is_chosen: true });
     }
@@ -322,7 +322,7 @@ async fn page(
             .collect(),
         programs: watchers.followers.len(),
         subscriptions: if is_own { Vec::new() } else { view::subscriptions(&watchers.watchers) },
-        devices: sources.sources.iter().map(device).collect(),
+        devices: devices(&sources.sources),
         history: history.changes.into_iter().rev().map(past).collect(),
         shown,
     })
@@ -388,6 +388,15 @@ fn shows_phone(source: &v1::Source) -> bool {
     let is_offline = source.basic == "closed" || Status::parse(&source.status) == Some(Status::Unreachable);
     source.source.starts_with("phone ")
         || SourceOrigin::of_source(&source.source) == SourceOrigin::Pbx && is_presence && !is_offline
+}
+
+/// Leaves out the calls. A PBX has a source for each link and event package, and is shown once, with its newest status.
+fn devices(sources: &[v1::Source]) -> Vec<Device> {
+    let is_pbx = |source: &&v1::Source| SourceOrigin::of_source(&source.source) == SourceOrigin::Pbx;
+    let of_pbx = sources.iter().filter(is_pbx);
+    let pbx = of_pbx.max_by_key(|source| (!source.status.is_empty(), Position::parse(&source.position)));
+    let others = sources.iter().filter(|source| !is_pbx(source) && !view::is_observed_call(&source.source));
+    others.chain(pbx).map(device).collect()
 }
 
 fn device(source: &v1::Source) -> Device {
@@ -501,8 +510,12 @@ impl StatusChange {
                 if !time.is_empty() {
                     notation::minute_of_day(time)?;
                 }
-                until(time, fields.get("zone"), session::unix_now()).ok_or_else(|| {
-                    ApiError::bad_request("the time is missing", "choose a time, or a duration")
+                seconds_to_end(fields, session::unix_now()).ok_or_else(|| {
+                    let error = match fields.get("day") {
+                        "" => "the time is missing",
+                        _ => "the end is not within the next twelve months",
+                    };
+                    ApiError::bad_request(error, "choose a time, or a duration")
                 })?
             }
             "" => 0,
@@ -544,6 +557,20 @@ impl StatusChange {
         }
         Ok(())
     }
+}
+
+/// Returns the seconds until the day and the time of a form. A day without a time is included.
+fn seconds_to_end(fields: &Fields, now: u64) -> Option<u64> {
+    let [day, time, zone] = ["day", "time", "zone"].map(|name| fields.get(name));
+    if day.is_empty() {
+        return until(time, zone, now);
+    }
+    let midnight: jiff::Timestamp = format!("{day}T00:00:00Z").parse().ok()?;
+    let minute = notation::minute_of_day(if time.is_empty() { "23:59" } else { time }).ok()?;
+    let zone: i16 = zone.parse().ok()?;
+    let end = midnight.as_second() + (i64::from(minute) + i64::from(zone)) * 60;
+    let left = u64::try_from(end).ok()?.checked_sub(now)?;
+    (1..=u64::from(MAX_EXPIRES)).contains(&left).then_some(left)
 }
 
 /// Returns the seconds until a time of day such as `17:30`. `zone` is the browser's offset: minutes from its time to
@@ -602,6 +629,32 @@ mod tests {
         }
         assert_eq!(until(&format!("{}:00", i64::MAX), "0", now), None);
         assert_eq!(until("10:30", &i64::MIN.to_string(), now), None);
+    }
+
+    #[test]
+    fn a_status_can_end_on_a_day_of_the_next_twelve_months() {
+        // The present is the beginning of 1970-01-02.
+        let left = |form: &str| seconds_to_end(&Fields::parse(form.as_bytes()), DAY);
+
+        assert_eq!(left("day=1970-01-22&time=08:00&zone=-60"), Some(20 * DAY + 7 * 3_600));
+        assert_eq!(left("day=1970-01-22&zone=0"), Some(21 * DAY - 60));
+        for day in ["1970-01-01", "1972-01-01", "soon"] {
+            assert_eq!(left(&format!("day={day}&zone=0")), None, "{day}");
+        }
+    }
+
+    #[test]
+    fn a_call_is_no_device_and_a_pbx_is_one_device() {
+        let sources = [("call:1", ""), ("vedette-pbx:a", "ringing"), ("vedette-pbx:b", "")];
+        let sources = sources.map(|(source, status)| v1::Source {
+            source: source.into(),
+            status: status.into(),
+            ..Default::default()
+        });
+
+        let states = Vec::from_iter(devices(&sources).into_iter().map(|device| device.says));
+
+        assert_eq!(states, [label(Status::Ringing)]);
     }
 
     #[test]

@@ -117,9 +117,15 @@ pub fn source_label(source: &str) -> String {
         _ if source == "feature-code" => t("source-code"),
         _ if source == "ctl" => t("source-ctl"),
         _ if source == "icalendar" => t("source-calendar"),
+        _ if is_observed_call(source) => t("source-call"),
         _ if SourceOrigin::of_source(source) == SourceOrigin::Pbx => t("source-pbx"),
         _ => return source.to_owned(),
     })
+}
+
+/// Returns whether a source is a call that a dispatcher relays.
+pub fn is_observed_call(source: &str) -> bool {
+    source.starts_with("call:")
 }
 
 /// Returns an address without `sip:`.

@@ -28,6 +28,7 @@ source-page = Webseite
 source-code = Tastencode oder Webseite
 source-ctl = Kommandozeile
 source-calendar = Kalender
+source-call = Anruf
 source-pbx = Telefonanlage
 
 ## Times
@@ -79,7 +80,7 @@ me-call-no-phone-forwarded = ist kein verbundenes Telefon bekannt, und unbeantwo
 ## My status: the status
 
 me-title = Mein Status
-me-seen = Was andere sehen
+me-seen = Aktueller Status
 me-status = Status
 me-save = Speichern
 me-note = Notiz
@@ -88,7 +89,8 @@ me-until = Endet
 me-until-changed = nicht von selbst
 me-until-span = in { $span }
 me-until-kept = wie bisher: in { $span }
-me-until-time = zu einer Uhrzeit …
+me-until-time = zu einem Zeitpunkt …
+me-day = Tag (optional)
 me-time = Uhrzeit
 me-ends = Dieser Status endet:
 me-not-saved = Es wurde nichts gespeichert. Korrigieren Sie das markierte Feld.
@@ -173,7 +175,7 @@ me-calendar-unread = Der Kalender wurde noch nicht gelesen.
 me-calendar-read = Zuletzt gelesen:
 me-calendar-link = Link zum Kalender
 me-calendar-quiet = Während Terminen nicht stören
-me-calendar-titles = Andere sehen die Titel nicht privater Termine
+me-calendar-titles = Titel meiner Termine für andere anzeigen (außer bei privaten)
 me-connect = Verbinden
 me-disconnect = Trennen
 me-devices = Telefone und Programme
@@ -229,6 +231,7 @@ refusal-choose-status = wählen Sie einen der sechs
 refusal-custom = für diesen Status fehlt der Text
 refusal-write-note = schreiben Sie ihn in die Notiz und wählen Sie dann „Eigener Text“
 refusal-no-time = die Uhrzeit fehlt
+refusal-far-day = das Ende liegt nicht in den nächsten zwölf Monaten
 refusal-choose-time = wählen Sie eine Uhrzeit oder eine Dauer
 refusal-status-ended = der Status ist schon abgelaufen
 refusal-choose-again = wählen Sie erneut einen Status

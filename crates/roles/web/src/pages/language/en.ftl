@@ -28,6 +28,7 @@ source-page = Web page
 source-code = Feature code or web page
 source-ctl = Command line
 source-calendar = Calendar
+source-call = Call
 source-pbx = Phone system
 
 ## Times. A duration follows the word "in".
@@ -72,7 +73,7 @@ me-call-no-phone-forwarded = no phone is known to be connected, and unanswered c
 ## My status: the status
 
 me-title = My status
-me-seen = What others see
+me-seen = Present status
 me-status = Status
 me-save = Save
 me-note = Note
@@ -81,7 +82,8 @@ me-until = Until
 me-until-changed = I change it
 me-until-span = in { $span }
 me-until-kept = as set: in { $span }
-me-until-time = a time …
+me-until-time = a time or a day …
+me-day = Day (optional)
 me-time = Time
 me-ends = This status ends:
 me-not-saved = Nothing was saved. Correct the marked field.
@@ -228,6 +230,7 @@ refusal-choose-status = choose one of the six
 refusal-custom = a custom status needs a text
 refusal-write-note = write it into the note, then choose Custom
 refusal-no-time = the time is missing
+refusal-far-day = the end is not within the next twelve months
 refusal-choose-time = choose a time, or a duration
 refusal-status-ended = the end of the status has passed
 refusal-choose-again = choose a status again
