@@ -22,7 +22,7 @@ use prost::Message as _;
 use proto::v1::roster_change::Kind;
 use proto::v1::{self, Identity, Pass, PassKind, Person, Tenant};
 
-use self::index::{IndexKey, PeopleIndex};
+use self::index::{PeopleIndex, SCIM_PEOPLE, USER_NAMES, WAITING_ROWS, id_hashes};
 use self::renumbering::Renumberings;
 pub use self::renumbering::{Renumbering, RenumberingStage};
 pub use self::rights::RightsVersion;
@@ -30,15 +30,10 @@ use self::search::sort_key;
 use crate::account::{is_blocked, stored_ha1s};
 use crate::documents::CatalogueDocuments;
 use crate::domain_of;
-use crate::succession::{SCIM, has_id, id_key, supplier_ids, supplier_record, waiting_key};
+use crate::succession::{SCIM, has_id, supplier_record, waiting_key};
 
 /// A change copies the chunks that it touches, with a cache miss for each record, so they are small.
 type SharedMap<K, V> = Map<K, V, 8>;
-
-/// Scopes of [`supplier_keys`].
-const USER_NAMES: u64 = 1;
-const SCIM_PEOPLE: u64 = 2;
-const WAITING_ROWS: u64 = 3;
 
 #[derive(Clone, Debug, Default)]
 pub struct Catalogue {
@@ -50,10 +45,7 @@ pub struct Catalogue {
     names: SharedMap<PresentityKey, Encoded>,
     /// By [`sort_key`].
     sorted: SharedMap<Arc<str>, Encoded>,
-    /// By what finds a person at a log-in; see [`login_keys`].
-    logins: PeopleIndex,
-    /// See [`supplier_keys`].
-    by_supplier: PeopleIndex,
+    index: PeopleIndex,
     /// The people who are being erased, with the version in which that began.
     leaving: SharedMap<PresentityKey, u64>,
     renumberings: Renumberings,
@@ -221,32 +213,30 @@ impl Catalogue {
     pub fn with_mail(&self, mail: &str) -> impl Iterator<Item = Person> {
         let domain = domain_of(mail);
         let is_whole = !mail.starts_with('@');
-        self.with_hashes(hash(domain), is_whole.then(|| hash(mail)))
+        self.index
+            .get(hash(domain), is_whole.then(|| hash(mail)))
             .filter(move |person| !person.email.is_empty() && domain_of(&person.email) == domain)
             .filter(move |person| !is_whole || person.email == mail)
     }
 
     pub fn with_identity(&self, identity: &Identity) -> Option<Person> {
         let subject = hash(&identity.subject);
-        self.with_hashes(hash(&identity.issuer), Some(subject))
+        self.index
+            .get(hash(&identity.issuer), Some(subject))
             .find(|person| person.identity.as_ref() == Some(identity))
     }
 
     /// Returns the people who are bound to the user of Entra ID with this `oid`, under any subject.
     pub fn with_oid(&self, issuer: &str, oid: &str) -> impl Iterator<Item = Person> {
-        self.with_hashes(hash(issuer), Some(hash(oid))).filter(move |person| {
+        self.index.get(hash(issuer), Some(hash(oid))).filter(move |person| {
             person.identity_oid == oid && person.identity.as_ref().is_some_and(|bound| bound.issuer == issuer)
         })
-    }
-
-    fn with_hashes(&self, scope: u64, value: Option<u64>) -> impl Iterator<Item = Person> + use<'_> {
-        self.logins.get(scope, value).map(Encoded::decoded)
     }
 
     /// Returns the people of a domain who have this id of a supplier.
     pub fn with_supplier_id(&self, domain: &str, supplier: &str, id: &str) -> impl Iterator<Item = Person> {
         let (scope, value) = id_hashes(domain, supplier, id);
-        let people = self.by_supplier.get(scope, Some(value)).map(Encoded::decoded);
+        let people = self.index.get(scope, Some(value));
         people.filter(move |person| {
             domain_of(&person.address) == domain && has_id(person, supplier, id) == Some(true)
         })
@@ -255,7 +245,7 @@ impl Catalogue {
     /// Returns the people of all tenants who have this user name of SCIM, without regard to case.
     pub fn with_user_name(&self, name: &str) -> impl Iterator<Item = Person> {
         let name = name.to_lowercase();
-        let people = self.by_supplier.get(USER_NAMES, Some(hash(&name))).map(Encoded::decoded);
+        let people = self.index.get(USER_NAMES, Some(hash(&name)));
         people.filter(move |person| {
             supplier_record(person, SCIM).is_some_and(|record| record.user_name.to_lowercase() == name)
         })
@@ -263,16 +253,16 @@ impl Catalogue {
 
     /// Returns the person with this `id`, if the person has a record of SCIM.
     pub fn with_scim_person(&self, id: u64) -> Option<Person> {
-        self.by_supplier.get(SCIM_PEOPLE, Some(id)).map(Encoded::decoded).next()
+        self.index.get(SCIM_PEOPLE, Some(id)).find(|person| person.id == id)
     }
 
     pub(crate) fn has_waiting_rows(&self) -> bool {
-        self.by_supplier.get(WAITING_ROWS, None).next().is_some()
+        self.index.get(WAITING_ROWS, None).next().is_some()
     }
 
     /// Returns the people of all tenants whose waiting rows have this [`waiting_key`].
     pub(crate) fn with_waiting_row(&self, key: &str) -> impl Iterator<Item = Person> {
-        let people = self.by_supplier.get(WAITING_ROWS, Some(hash(key))).map(Encoded::decoded);
+        let people = self.index.get(WAITING_ROWS, Some(hash(key)));
         people.filter(move |person| person.waiting.as_ref().and_then(waiting_key).as_deref() == Some(key))
     }
 
@@ -454,8 +444,7 @@ impl Catalogue {
         let encoded = Encoded(person.encode_to_vec().into());
         names(person)
             .for_each(|name| _ = self.names.insert_cow(PresentityKey::restored(name), encoded.clone()));
-        login_keys(person).for_each(|key| self.logins.insert(key, &encoded));
-        supplier_keys(person).for_each(|key| self.by_supplier.insert(key, &encoded));
+        self.index.insert(person, &encoded);
         self.sorted.insert_cow(sort_key(person).into(), encoded);
         if person.erasure > 0 {
             self.leaving.insert_cow(PresentityKey::restored(&person.address), person.erasure);
@@ -474,8 +463,7 @@ impl Catalogue {
 
     fn remove(&mut self, person: &Person) {
         names(person).for_each(|name| _ = self.names.remove_cow(&PresentityKey::restored(name)));
-        login_keys(person).for_each(|key| self.logins.remove(key));
-        supplier_keys(person).for_each(|key| self.by_supplier.remove(key));
+        self.index.remove(person);
         self.sorted.remove_cow(&Arc::<str>::from(sort_key(person)));
         self.leaving.remove_cow(&PresentityKey::restored(&person.address));
         self.blocked.remove_cow(&PresentityKey::restored(&person.address));
@@ -624,32 +612,6 @@ pub fn names(person: &Person) -> impl Iterator<Item = &str> {
 /// Returns the calendar time at which a tenant got a domain.
 pub(crate) fn since(tenant: &Tenant, domain: &str) -> Option<u64> {
     tenant.domains.iter().zip(&tenant.domains_since).find(|(own, _)| *own == domain).map(|(_, since)| *since)
-}
-
-/// Returns the hashes of the mail address and of the identity, each with the person.
-fn login_keys(person: &Person) -> impl Iterator<Item = IndexKey> {
-    let mail = (!person.email.is_empty()).then(|| (domain_of(&person.email), &person.email));
-    let identity = person.identity.as_ref().map(|identity| (&*identity.issuer, &identity.subject));
-    let oid = identity.map(|(issuer, _)| (issuer, &person.identity_oid)).filter(|(_, oid)| !oid.is_empty());
-    mail.into_iter()
-        .chain(identity)
-        .chain(oid)
-        .map(|(first, second)| [first, second, &person.address].map(hash))
-}
-
-/// Returns the hashes of the suppliers' ids, of the waiting row, and of the user name and the id by which SCIM names the person.
-fn supplier_keys(person: &Person) -> impl Iterator<Item = IndexKey> {
-    let ids = supplier_ids(person).map(|(supplier, id)| id_hashes(domain_of(&person.address), supplier, id));
-    let of_scim = supplier_record(person, SCIM)
-        .map(|record| [(USER_NAMES, hash(&record.user_name.to_lowercase())), (SCIM_PEOPLE, person.id)]);
-    let waiting = person.waiting.as_ref().and_then(waiting_key).map(|key| (WAITING_ROWS, hash(&key)));
-    ids.chain(waiting)
-        .chain(of_scim.into_iter().flatten())
-        .map(|(scope, value)| [scope, value, hash(&person.address)])
-}
-
-fn id_hashes(domain: &str, supplier: &str, id: &str) -> (u64, u64) {
-    (hash(domain) ^ hash(supplier).rotate_left(1), hash(&id_key(supplier, id)))
 }
 
 fn hash(text: &str) -> u64 {
