@@ -67,15 +67,6 @@ impl Served {
         self.catalogue.present(account).filter(|person| person.address == account)
     }
 
-    /// Returns the rights of a log-in with the SIP password. While a row waits, that password may be the successor's.
-    pub fn holder_by_sip_password(&self, person: &Person) -> Option<Holder> {
-        let mut holder = self.holder_of(person)?;
-        if person.waiting.is_some() {
-            holder.set_role(Role::User);
-        }
-        Some(holder)
-    }
-
     /// Returns the credentials of a kind that the rights cover, oldest first; with an address only those of that person.
     pub fn credentials(
         &self,

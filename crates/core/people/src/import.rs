@@ -1,10 +1,11 @@
 //! The reconciliation: what the rows of a file, of SCIM, of the accounts or of a PBX would change (decision 34).
 //!
 //! [`Editor::plan`] reads the rows (`rows`), finds the person of each row (`matching`), lists the people without an active row
-//! (`absence`), and makes the records (`records`).
+//! (`absence`), and makes the records (`marks`, `records`).
 
 mod absence;
 mod lines;
+mod marks;
 mod matching;
 mod records;
 mod rows;

@@ -17,7 +17,8 @@ impl Served {
         self.options_of(domain_of(address)).map_or(RequiredLogin::Any, required)
     }
 
-    /// Refuses a log-in that is weaker than the tenant requires. `how` is the name of the session.
+    /// Refuses a log-in that is weaker than the tenant requires, and a SIP password that another person may have.
+    /// `how` is the name of the session.
     pub fn check_login(&self, address: &str, how: &str) -> Result<(), BadChange> {
         match self.required_login(address) {
             RequiredLogin::Password if how == BY_SIP_PASSWORD => Err(Forbidden.because(
@@ -26,6 +27,14 @@ impl Served {
             )),
             RequiredLogin::SingleSignOn if how != BY_SINGLE_SIGN_ON => {
                 Err(Forbidden.because("your company accepts no passwords here", "use single sign-on"))
+            }
+            _ if how == BY_SIP_PASSWORD
+                && self.person_of_account(address).is_some_and(|person| person.is_sip_login_closed) =>
+            {
+                Err(Forbidden.because(
+                    "another person may have this extension, so its phone password is not accepted here",
+                    "use your password of these pages, or ask an administrator or your provider to allow it",
+                ))
             }
             _ => Ok(()),
         }

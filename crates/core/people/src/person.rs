@@ -173,6 +173,12 @@ impl Editor<'_> {
                 &PersonFields { is_blocked: fields.is_blocked, ..PersonFields::default() },
             )?;
         }
+        if person.is_sip_login_closed && matches!(continuity, Continuity::Unknown) {
+            let ha1s = account::stored_ha1s(&person);
+            let has_new_password =
+                !ha1s.is_empty() && before.as_ref().map(account::stored_ha1s) != Some(ha1s);
+            person.is_sip_login_closed = fields.role.is_none() && !has_new_password;
+        }
         let other = |name| {
             Some((name, self.served.catalogue.person(name).filter(|owner| owner.address != person.address)?))
         };
@@ -284,6 +290,15 @@ pub(crate) fn differences(before: &Person, after: &Person) -> Vec<&'static str> 
             if after.waiting.is_some() { "a row waits" } else { "no row waits" },
             before.waiting != after.waiting,
         ),
+        (
+            if after.is_sip_login_closed {
+                "log-in by SIP password closed"
+            } else {
+                "log-in by SIP password opened"
+            },
+            before.is_sip_login_closed != after.is_sip_login_closed,
+        ),
+        ("decision", before.confirmed_rows != after.confirmed_rows),
         ("tenant", before.billing_tenant != after.billing_tenant),
         (if after.is_missing { "hidden" } else { "shown again" }, before.is_missing != after.is_missing),
         ("id", supplier_ids(before).ne(supplier_ids(after))),

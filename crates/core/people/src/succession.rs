@@ -106,6 +106,8 @@ pub(crate) fn for_new_user(mut person: Person, fields: &PersonFields, new_id: u6
         vouching: None,
         suppliers: Vec::new(),
         waiting: None,
+        is_sip_login_closed: false,
+        confirmed_rows: Vec::new(),
         // Without a password it has only the former user's block.
         account: person.account.filter(|account| !account.ha1s.is_empty()),
         ..person

@@ -366,9 +366,14 @@ fn show(person: &Person) -> String {
         (!person.login.is_empty(), format!("login {}", person.login)),
         (person.publishes_for_domain, "publishes for its domain".into()),
     ]);
+    let closed = format!(
+        "not by the SIP password, which another person may have; change it, then run `vedette ctl people set {} --role {}`",
+        person.address, person.role
+    );
     let login = those(&[
         (person.has_password, "a password".into()),
         (!person.issuer.is_empty(), person.issuer.clone()),
+        (person.sip_login_closed, closed),
     ]);
     let phones =
         person.phones.iter().map(|phone| format!("{} for {}", phone.contact, span(phone.expires.into())));

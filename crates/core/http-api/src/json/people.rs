@@ -64,6 +64,9 @@ pub struct Person {
     pub login: String,
     #[serde(skip_serializing_if = "is_false")]
     pub has_sip_password: bool,
+    /// Another person may have the SIP password, so it does not open the pages. A PATCH with `role` or a new SIP password ends that.
+    #[serde(skip_serializing_if = "is_false")]
+    pub sip_login_closed: bool,
     /// The person has set a password for the pages.
     #[serde(skip_serializing_if = "is_false")]
     pub has_password: bool,
@@ -326,6 +329,7 @@ impl From<v1::ShownPerson> for Person {
             supplied: person.is_supplied,
             login: account.login,
             has_sip_password: shown.has_sip_password,
+            sip_login_closed: person.is_sip_login_closed,
             has_password: shown.has_password,
             issuer: person.identity.unwrap_or_default().issuer,
             blocked: account.is_blocked,

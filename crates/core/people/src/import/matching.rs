@@ -16,8 +16,7 @@ use super::rows::{Match, MatchedBy, Outcome, Row};
 use super::{ImportOptions, ImportPlan, RowSource, limited};
 use crate::BadChangeKind::Conflict;
 use crate::account::is_blocked;
-use crate::succession::{SCIM, has_id, id_key, is_name, is_other_name, supplier_record};
-use crate::words::fold;
+use crate::succession::{SCIM, UNNAMED, has_id, id_key, is_other_name, supplier_record};
 use crate::{Catalogue, Editor, Served, covers, domain_of};
 
 struct Matcher<'a> {
@@ -29,8 +28,8 @@ struct Matcher<'a> {
     /// The line of the row that describes or may describe a person, by the person's main address before the import.
     described: Lines,
     erased: BTreeMap<String, Person>,
-    /// The tenant, the mail address and the folded name of each supplied account that has these.
-    account_holders: BTreeSet<(Option<&'a str>, String, String)>,
+    /// The compared form of the id, the domain and billing's tenant of each supplied account.
+    listed_ids: BTreeSet<(String, String, String)>,
 }
 
 /// Gives every row its outcome, and the plan its erasures and renumberings. Returns the catalogue after these.
@@ -48,16 +47,15 @@ pub(super) fn settle(
         domains: BTreeMap::new(),
         described: Lines::default(),
         erased: BTreeMap::new(),
-        account_holders: BTreeSet::new(),
+        listed_ids: BTreeSet::new(),
     };
-    matcher.match_rows(rows, plan);
-    if options.source == RowSource::Supply && rows.iter().any(|row| row.matched.is_some() && !row.is_plain) {
-        let named = rows.iter().filter(|row| is_name(row.fields.name()) && !row.fields.email().is_empty());
-        let holder = |row: &Row| {
-            (served.tenant_of(&row.domain), row.fields.email().to_owned(), fold(row.fields.name()))
+    if options.source == RowSource::Supply {
+        let key = |row: &Row| {
+            (id_key(UNNAMED, &row.record.id), row.domain.clone(), row.fields.billing_tenant().to_owned())
         };
-        matcher.account_holders = named.map(holder).collect();
+        matcher.listed_ids = rows.iter().filter(|row| !row.record.id.is_empty()).map(key).collect();
     }
+    matcher.match_rows(rows, plan);
 
     // The better match wins, whatever the order of the lines. All rows claim their people before any row erases a holder.
     matcher.settle_by_keys(rows, |row| !row.has_other_name);
@@ -121,6 +119,7 @@ impl Matcher<'_> {
             }
             self.add_domain(&row.domain);
             self.drop_foreign_voicemail(row);
+            self.replace_public_number(row);
             if let Some(person) = self.match_row(row) {
                 let is_identified = row.outcome == Outcome::Open && row.is_matched_by(MatchedBy::Id);
                 if is_identified && is_other_name(&person.name, row.fields.name()) {
@@ -132,6 +131,7 @@ impl Matcher<'_> {
             }
         }
         plan.warnings.extend(limited(warnings, "share an id or a mail address"));
+        self.keep_second_extensions(rows);
         let misplaced = limited(self.drop_misplaced_ids(rows, &renamed), "have misplaced ids");
         plan.problems.extend_from_slice(&misplaced);
         plan.warnings.extend(misplaced);
@@ -201,7 +201,7 @@ impl Matcher<'_> {
     fn ask(&mut self, row: &mut Row, person: &Person, reason: &str) {
         row.asks_about_other |= row.address != person.address;
         let can_add = row.asks_about_other && self.options.source != RowSource::Scim;
-        let hint = if can_add { "; as a new person the row erases nobody" } else { "" };
+        let hint = if can_add { "; if you decide on a new person, both people are kept" } else { "" };
         let waiting = waits(row, person, &format!("{reason}{hint}"));
         row.outcome = match row.choice {
             RowChoice::Successor => return,
@@ -250,6 +250,7 @@ impl Matcher<'_> {
         if (is_shared || row.address.is_empty())
             && let Ok(other) = self.editor.address(&row.other_address)
         {
+            row.shared_number = is_shared.then(|| row.address.clone());
             row.address = other.to_string();
             holder = self.by_address(row);
         }

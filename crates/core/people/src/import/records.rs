@@ -2,18 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use proto::v1::{Addresses, Person, PersonFields, PlannedRow, Role, RowChoice, RowStanding, WaitingRow};
+use proto::v1::{Addresses, Person, PersonFields, PlannedRow, Role, RowChoice, RowStanding};
 
 use super::lines::Lines;
+use super::marks::{self, Mark};
 use super::matching::has_other_id;
 use super::rows::{MatchedBy, Outcome, Row, repeated};
 use super::{ImportOptions, ImportPlan, RowAction, RowSource, limited, why_skipped};
 use crate::account::stored_ha1s;
 use crate::catalogue::names;
 use crate::person::{Continuity, changed};
-use crate::succession::{SCIM, is_name, is_other_name, set_record, supplier_record, waiting_key};
+use crate::succession::{SCIM, is_name, is_other_name, set_record, supplier_record};
 use crate::vouching::HIDDEN_BY_LIST;
-use crate::{BadChange, Catalogue, Editor, covers, domain_of, is_blocked};
+use crate::{BadChange, Catalogue, Editor, is_blocked};
+
+/// The decisions that a person keeps. Above: the oldest is removed.
+const MAX_CONFIRMED_ROWS: usize = 4;
 
 struct Recorder<'a> {
     editor: Editor<'a>,
@@ -32,34 +36,25 @@ struct Recorder<'a> {
     plan: &'a mut ImportPlan,
 }
 
-/// What the import changes of a person apart from the fields of a row.
-#[derive(Default)]
-struct Mark {
-    hides: bool,
-    blocks: bool,
-    waiting: Option<WaitingRow>,
-    ends_waiting: bool,
-    /// Billing's tenant decides who sees the address, so it does not wait for a decision.
-    billing_tenant: Option<String>,
-}
-
 pub(super) fn make(
     editor: Editor<'_>,
-    rows: Vec<Row>,
+    mut rows: Vec<Row>,
     options: &ImportOptions,
     new_id: &mut impl FnMut() -> u64,
     plan: &mut ImportPlan,
 ) {
+    let mut doubts = Vec::new();
+    let marks = marks::list(editor, &mut rows, &plan.absent, options, &mut doubts);
     let mut recorder = Recorder {
         editor,
         catalogue: &editor.served.catalogue,
         options,
         freed: BTreeSet::new(),
         described: BTreeSet::new(),
-        marks: marks(&editor.served.catalogue, &rows, options, plan),
+        marks,
         lines: Lines::default(),
         renames: Vec::new(),
-        doubts: Vec::new(),
+        doubts,
         plan,
     };
     // The other accounts are stored although one is refused, so no account can rely on an alias that another account gives up.
@@ -70,9 +65,7 @@ pub(super) fn make(
         recorder.described =
             rows.iter().filter(|row| row.describes()).filter_map(Row::main).map(str::to_owned).collect();
     }
-    recorder.withdraw_waiting_rows(&rows);
-    recorder.pass_over_waiting_rows(&rows);
-    recorder.guard_roles(&rows);
+    recorder.plan.rows.reserve(rows.len());
     for row in rows {
         let planned = recorder.plan_row(row, new_id);
         recorder.plan.rows.push(planned);
@@ -80,108 +73,7 @@ pub(super) fn make(
     recorder.finish();
 }
 
-fn marks(
-    catalogue: &Catalogue,
-    rows: &[Row],
-    options: &ImportOptions,
-    plan: &ImportPlan,
-) -> BTreeMap<String, Mark> {
-    let mut marks = BTreeMap::<String, Mark>::new();
-    for absent in plan.absent.iter().filter(|absent| absent.is_changed) {
-        let mark = Mark { hides: !absent.is_disabled, blocks: absent.is_disabled, ..Mark::default() };
-        marks.insert(absent.address.clone(), mark);
-    }
-    for row in rows {
-        let has_holder = || {
-            catalogue
-                .person(&row.address)
-                .is_some_and(|holder| holder.address == row.address && holder.erasure == 0)
-        };
-        match row.outcome {
-            Outcome::Waits(_) if has_holder() => {
-                let mark = marks.entry(row.address.clone()).or_default();
-                mark.waiting = Some(row.to_waiting()).filter(|_| !options.is_before_level_4);
-                mark.billing_tenant =
-                    row.fields.billing_tenant.clone().filter(|_| options.source == RowSource::Supply);
-            }
-            _ => {}
-        }
-        // A person is blocked although the same row cannot move the person.
-        if matches!(row.outcome, Outcome::Waits(_) | Outcome::Skipped(_))
-            && row.fields.is_blocked()
-            && (row.is_matched_by(MatchedBy::Id) || row.is_matched_by(MatchedBy::Mail))
-            && let Some(main) = row.main()
-        {
-            marks.entry(main.to_owned()).or_default().blocks = true;
-        }
-    }
-    marks
-}
-
 impl Recorder<'_> {
-    /// Drops the stored rows that their supplier has corrected, which a decision would otherwise apply over newer data.
-    fn withdraw_waiting_rows(&mut self, rows: &[Row]) {
-        if !self.catalogue.has_waiting_rows() {
-            return;
-        }
-        let Editor { served, rights, .. } = self.editor;
-        // One person may have several accounts.
-        for row in
-            rows.iter().filter(|row| !row.is_account && (row.describes() || row.outcome == Outcome::Adds))
-        {
-            let Some(key) = waiting_key(&row.to_waiting()) else { continue };
-            for holder in served.catalogue.with_waiting_row(&key) {
-                let domain = domain_of(&holder.address);
-                if holder.erasure == 0
-                    && covers(rights, domain)
-                    && served.tenant_of(domain) == served.tenant_of(&row.domain)
-                {
-                    self.marks.entry(holder.address).or_default().ends_waiting = true;
-                }
-            }
-        }
-    }
-
-    /// Drops stored rows on request. The row of an account goes on guarding a role, because its person has the SIP password.
-    fn pass_over_waiting_rows(&mut self, rows: &[Row]) {
-        if self.options.source != RowSource::Waiting {
-            return;
-        }
-        for row in rows.iter().filter(|row| row.outcome == Outcome::PassedOver) {
-            let Row { line, address, .. } = row;
-            let has_role = self.catalogue.person(address).is_some_and(|holder| holder.role() != Role::User);
-            if has_role && row.is_account {
-                self.doubts.push(format!(
-                    "line {line}: the row stays, because the SIP password of {address} would open a role; decide the row, or correct the account"
-                ));
-                continue;
-            }
-            if has_role {
-                self.doubts.push(format!(
-                    "line {line}: the SIP password of {address} opens its holder's role again; if another person has that password, change it or remove the role"
-                ));
-            }
-            self.marks.entry(address.clone()).or_default().ends_waiting = true;
-        }
-    }
-
-    /// An address book moves nobody, but a colleague whom it shows at the number of a person with a role may have that SIP password.
-    fn guard_roles(&mut self, rows: &[Row]) {
-        if self.options.source != RowSource::File || self.options.is_before_level_4 {
-            return;
-        }
-        for row in rows.iter().filter(|row| row.describes() && row.main() != Some(row.address.as_str())) {
-            let holder = self.catalogue.present(&row.address);
-            if holder.is_some_and(|holder| holder.address == row.address && holder.role() != Role::User) {
-                self.marks.entry(row.address.clone()).or_default().waiting = Some(row.to_waiting());
-                self.doubts.push(format!(
-                    "line {}: the SIP password of {} opens no role until its holder has moved, or this line is passed over among the waiting rows",
-                    row.line, row.address
-                ));
-            }
-        }
-    }
-
     fn freed_by(&self, rows: &[Row]) -> BTreeSet<String> {
         let lost = |row: &Row| {
             let typed = &row.fields.addresses.as_ref()?.addresses;
@@ -290,6 +182,9 @@ impl Recorder<'_> {
         let (before, mut person) =
             self.editor.edit_after(&self.freed, stored, &row.fields, new_id, continuity)?;
         self.add_supplier(&row, &mut person);
+        if row.choice == RowChoice::SamePerson && !row.holder.is_empty() && row.address == person.address {
+            confirm(&row, &mut person);
+        }
         if let Some(mark) = self.marks.get(&person.address) {
             mark.apply(&mut person);
         }
@@ -419,14 +314,10 @@ impl Recorder<'_> {
     fn add_supplier(&self, row: &Row, person: &mut Person) {
         set_record(person, &row.record);
         // A later row of the same supplier replaces the waiting row, if the later row says who has the address.
-        let waiting_record = person.waiting.as_ref().and_then(|waiting| waiting.record.as_ref());
         let names_holder = is_name(row.fields.name())
             || !row.is_matched_by(MatchedBy::Address)
             || row.choice == RowChoice::SamePerson;
-        // SCIM sends each user alone, so a row of the holder does not withdraw the row of another user.
-        let is_replaced = waiting_record.is_some_and(|record| {
-            record.supplier == row.record.supplier && record.user_name == row.record.user_name
-        });
+        let is_replaced = person.waiting.as_ref().is_some_and(|stored| marks::replaces(&row.record, stored));
         if is_replaced && names_holder || self.options.source == RowSource::Waiting {
             person.waiting = None;
         }
@@ -534,27 +425,13 @@ impl Recorder<'_> {
     }
 }
 
-impl Mark {
-    fn apply(&self, person: &mut Person) {
-        if self.hides && !person.is_missing {
-            person.is_missing = true;
-            person.former_addresses = std::mem::take(&mut person.addresses);
-        }
-        if self.hides
-            && let Some(vouching) = &mut person.vouching
-        {
-            vouching.absent_since = HIDDEN_BY_LIST;
-        }
-        if self.blocks {
-            person.account.get_or_insert_default().is_blocked = true;
-        }
-        if self.waiting.is_some() || self.ends_waiting {
-            person.waiting.clone_from(&self.waiting);
-        }
-        if let Some(tenant) =
-            self.billing_tenant.as_ref().and_then(|typed| crate::texts::text("tenant", typed).ok())
-        {
-            person.billing_tenant = tenant;
-        }
+/// Records the decision that a row describes the holder of its address.
+fn confirm(row: &Row, holder: &mut Person) {
+    // The decision does not answer the stored row of another source.
+    holder.is_sip_login_closed &= holder.waiting.is_some();
+    let fingerprint = row.fingerprint();
+    if !holder.confirmed_rows.contains(&fingerprint) {
+        holder.confirmed_rows.insert(0, fingerprint);
+        holder.confirmed_rows.truncate(MAX_CONFIRMED_ROWS);
     }
 }

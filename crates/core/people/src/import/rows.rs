@@ -23,6 +23,8 @@ pub(super) struct Row {
     /// A key; empty if the row has no readable address.
     pub address: String,
     pub other_address: String,
+    /// The number that a colleague keeps, if the row has taken `other_address` for that reason.
+    pub shared_number: Option<String>,
     /// The row is matched in the tenant of this domain.
     pub domain: String,
     pub record: SupplierRecord,
@@ -103,6 +105,12 @@ impl Row {
 
     pub fn is_matched_by(&self, by: MatchedBy) -> bool {
         self.matched.as_ref().is_some_and(|matched| matched.by == by)
+    }
+
+    /// Returns the value for `Person.confirmed_rows`.
+    pub fn fingerprint(&self) -> u64 {
+        let texts = [self.address.as_str(), self.fields.name(), self.fields.email()];
+        placement::hash(texts.join("\n").as_bytes())
     }
 
     pub fn to_waiting(&self) -> WaitingRow {

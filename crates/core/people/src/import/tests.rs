@@ -33,7 +33,7 @@ fn a_company_follows_freepbx_and_then_two_lists_of_entra() {
             "104 Di Ebner administrator"
         ]
     );
-    assert_eq!(waiting.holder_by_sip_password(&person(&waiting, "104")).unwrap().role(), Role::User);
+    assert!(!opens_role(&waiting, "104"));
     assert_eq!(everybody(&served)[3..], ["104 Eva Falk user"]);
     assert_eq!(["102", "101"].map(|user| person(&served, user).id), former_ids[..2]);
     assert_ne!(person(&served, "104").id, former_ids[2]);
@@ -60,8 +60,8 @@ fn a_row_waits_if_it_contradicts_the_person() {
         ("205,Zoe,anna", ["waits"; 3]),
         ("205,Zoe,anna,1", ["change"; 3]),
         ("101,Zoe,,1", ["waits", "waits", "change"]),
-        ("101,Zoe,anna", ["waits"; 3]),
-        (",Zoe,anna", ["waits"; 3]),
+        ("101,Zoe,anna", ["waits", "waits", "change"]),
+        (",Zoe,anna", ["waits", "waits", "change"]),
         ("205,Anna,anna,2", ["waits"; 3]),
         ("101,Anna Berg,anna", ["change"; 3]),
         ("101,ANNA", ["change"; 3]),
@@ -80,21 +80,18 @@ fn a_stored_waiting_row_is_decided_without_its_file() {
     let served = administrator(&import(&empty(), &["101,Anna,anna"]), "101");
     let served = import(&served, &["101,Zoe,zoe"]);
 
-    for (choice, expected, role_by_sip_password) in [
-        (RowChoice::None, "101 Anna administrator", Role::User),
-        (RowChoice::PassOver, "101 Anna administrator", Role::Administrator),
-        (RowChoice::SamePerson, "101 Zoe administrator", Role::Administrator),
-        (RowChoice::Successor, "101 Zoe user", Role::User),
+    for (choice, expected, is_open) in [
+        (RowChoice::None, "101 Anna administrator", false),
+        (RowChoice::PassOver, "101 Anna administrator", false),
+        (RowChoice::SamePerson, "101 Zoe administrator", true),
+        (RowChoice::Successor, "101 Zoe user", false),
     ] {
         let options = ImportOptions { source: RowSource::Waiting, ..decision("101", choice) };
 
         let served = stored(&served, plan(&served, editor(&served).waiting_rows(""), &options));
 
         assert_eq!(everybody(&served), [expected]);
-        assert_eq!(
-            served.holder_by_sip_password(&person(&served, "101")).unwrap().role(),
-            role_by_sip_password
-        );
+        assert_eq!(opens_role(&served, "101"), is_open);
     }
 }
 
@@ -199,9 +196,11 @@ fn a_complete_list_hides_on_request_and_needs_a_confirmation_above_a_fifth() {
     assert_eq!((shown.absent.len(), shown.people().count(), shown.needs_confirmation), (2, 0, true));
     assert_eq!((one.absent.len(), one.needs_confirmation), (1, false));
     let hidden = stored(&served, one);
-    assert!(preview(&hidden, &all).warnings.concat().contains("shown again as administrator"));
+    assert!(preview(&hidden, &all).rows[0].waits);
+    let decided = plan(&hidden, rows(&all), &decision("101", RowChoice::SamePerson));
+    assert!(decided.warnings.concat().contains("shown again as administrator"));
     assert_eq!(everybody(&hidden), everybody(&served)[1..]);
-    assert_eq!(everybody(&import(&hidden, &all)), everybody(&served));
+    assert_eq!(everybody(&stored(&hidden, decided)), everybody(&served));
 }
 
 #[test]
@@ -436,7 +435,7 @@ fn a_swap_in_an_address_book_takes_the_role_from_the_sip_password() {
     let after = stored(&served, plan(&served, book, &ImportOptions::default()));
 
     assert_eq!(everybody(&after), everybody(&served));
-    assert_eq!(after.holder_by_sip_password(&person(&after, "101")).unwrap().role(), Role::User);
+    assert!(!opens_role(&after, "101"));
 }
 
 #[test]
@@ -557,13 +556,13 @@ fn a_row_with_only_the_id_of_an_administrator_is_decided_once() {
 }
 
 #[test]
-fn an_id_of_two_accounts_erases_no_person_when_it_appears_or_is_corrected() {
-    for (before, after) in [("2", "1"), ("1", "2")] {
+fn another_id_erases_no_person_whose_id_is_still_listed() {
+    for (before, after, action, erasures) in [("2", "1", "add", 1), ("1", "2", "waits", 0)] {
         let served = supplied(&empty(), &[account("101", "1"), account("102", before)]);
 
         let plan = editor(&served).supply(&[account("101", "1"), account("102", after)], complete(), || 9);
 
-        assert_eq!((actions(&plan), plan.erasures.len()), (vec!["same", "waits"], 0));
+        assert_eq!((actions(&plan), plan.erasures.len()), (vec!["same", action], erasures));
     }
 }
 
@@ -721,14 +720,14 @@ fn an_answer_about_one_person_erases_no_other_person() {
 }
 
 #[test]
-fn another_id_erases_no_person_whose_name_and_mail_address_an_account_has() {
+fn another_id_erases_the_holder_whatever_the_names_and_mail_addresses() {
     let options = ImportOptions { source: RowSource::Supply, ..complete() };
     let supply = |served: &Served, lines: &[&str]| editor(served).plan(rows(lines), &options, || 9);
     let served = stored(&empty(), supply(&empty(), &["101,Anna,anna,1"]));
 
-    assert_eq!(actions(&supply(&served, &["101,Anna,anna,E1"])), ["waits"]);
-    assert_eq!(actions(&supply(&served, &["101,Nina,nina,9", "105,Anna,anna"])), ["waits"; 2]);
-    let mut with_foreign = rows(&["101,Nina,anna,9", "7,Anna,anna"]);
+    assert_eq!(supply(&served, &["101,Anna,anna,E1"]).erasures.len(), 1);
+    assert_eq!(supply(&served, &["101,Nina,nina,9", "105,Anna,anna"]).erasures.len(), 1);
+    let mut with_foreign = rows(&["101,Nina,anna,9", "7,Anna,anna,1"]);
     with_foreign[1].fields.as_mut().unwrap().address = "7@other.test".into();
     assert_eq!(editor(&served).plan(with_foreign, &options, || 9).erasures.len(), 1);
 }
@@ -752,7 +751,7 @@ fn passing_over_an_account_opens_no_role_for_its_password() {
 
     let served = stored(&served, editor(&served).plan(editor(&served).waiting_rows(""), &options, || 9));
 
-    assert_eq!(served.holder_by_sip_password(&person(&served, "101")).unwrap().role(), Role::User);
+    assert!(!opens_role(&served, "101"));
 }
 
 #[test]
@@ -784,6 +783,106 @@ fn another_mail_domain_alone_needs_no_decision() {
     };
 
     assert_eq!(actions(&of_fields(&served, [row])), ["change"]);
+}
+
+#[test]
+fn only_a_role_or_a_new_password_by_hand_or_a_move_opens_the_sip_password_after_its_row_is_gone() {
+    let served = import(&administrator(&import(&empty(), &["101,Anna,anna"]), "101"), &["101,Nina,nina"]);
+    let served = import(&served, &["101,Anna,anna", "110,Nina,nina"]);
+
+    for (typed, opens) in [
+        (PersonFields { department: Some("Sales".into()), ..fields("101@lab.test") }, false),
+        (PersonFields { role: Some("administrator".into()), ..fields("101@lab.test") }, true),
+        (PersonFields { sip_password: Some("new".into()), ..fields("101@lab.test") }, true),
+    ] {
+        let (anna, _) = Editor { has_accounts: true, ..editor(&served) }.change(&typed, 9).unwrap().unwrap();
+
+        assert_eq!(opens_role(&applied(&served, Kind::SetPerson(anna)), "101"), opens);
+        assert!(!opens_role(&stored(&served, of_fields(&served, [typed])), "101"));
+    }
+    assert!(opens_role(&import(&served, &["105,Anna,anna"]), "105"));
+    assert_eq!(served.check_login("101@lab.test", "password"), Ok(()));
+}
+
+#[test]
+fn the_row_of_another_supplier_does_not_replace_a_waiting_row() {
+    let served = import(&import(&empty(), &["101,Anna,anna"]), &["101,Anna Lang,lang"]);
+    let scim = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+
+    let plan = plan(&served, rows(&["101,Nina,nina"]), &scim);
+
+    assert!(plan.rows[0].waits && plan.rows[0].detail.ends_with("decide that row first"));
+    assert_eq!(person(&stored(&served, plan), "101").waiting.unwrap().name, "Anna Lang");
+}
+
+#[test]
+fn a_move_by_a_file_gives_no_role_to_a_password_of_billing() {
+    let served = administrator(&import(&empty(), &["101,Anna,anna", "102,Ben,ben"]), "101");
+
+    let swap = editor(&served).plan(rows(&["102,Anna,anna", "101,Ben,ben"]), &ImportOptions::default(), || 9);
+
+    let served = stored(&served, swap);
+    assert!(person(&served, "102").name == "Anna" && !opens_role(&served, "102"));
+}
+
+#[test]
+fn a_hidden_administrator_returns_only_by_an_id() {
+    let served = administrator(&import(&empty(), &["101,Anna,anna,1"]), "101");
+    let served = applied(&served, Kind::SetPerson(Person { is_missing: true, ..person(&served, "101") }));
+    let scim = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+
+    assert_eq!(actions(&plan(&served, rows(&["300,Anna,anna,x"]), &scim)), ["waits"]);
+    assert_eq!(actions(&preview(&served, &["101,Anna,anna,1"])), ["change"]);
+}
+
+#[test]
+fn a_decided_row_does_not_wait_again_after_another_list() {
+    let staff = ["102,Bob Cole,bob,2"];
+    let served = administrator(&import(&empty(), &staff), "102");
+    let served = stored(&served, plan(&served, rows(&["102,Bob"]), &decision("102", RowChoice::SamePerson)));
+
+    let served = import(&served, &staff);
+
+    assert_eq!(actions(&preview(&served, &["102,Bob"])), ["change"]);
+    assert_eq!(actions(&preview(&served, &["102,Rob"])), ["waits"]);
+}
+
+#[test]
+fn the_voicemail_address_of_a_softphone_moves_no_person() {
+    let served = import(&empty(), &["101,Anna,anna"]);
+    let pbx = ImportOptions { supplier: "voicemail".into(), ..ImportOptions::default() };
+
+    assert_eq!(actions(&plan(&served, rows(&["901,Anna,anna", "101,Anna"]), &pbx)), ["add", "same"]);
+}
+
+#[test]
+fn a_direct_number_finds_a_person_with_a_short_name() {
+    let served = import(&empty(), &["105,Eva", "110,K. Lang", "111,Ida"]);
+    let mut book = rows(&["+431234105,Eva Fuchs", "+431234110,Karl Lang", "+431234111,Max Roth"]);
+    book.iter_mut().for_each(|row| row.is_extension = false);
+
+    assert_eq!(actions(&plan(&served, book, &ImportOptions::default())), ["change", "change", "add"]);
+}
+
+#[test]
+fn a_work_number_of_scim_finds_a_person_and_gives_no_role_to_a_colleague() {
+    let options = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+    let send = |served: &Served, number: &str, name: &str| {
+        let row = ImportRow {
+            record: Some(SupplierRecord { user_name: name.into(), ..SupplierRecord::default() }),
+            is_extension: false,
+            other_address: format!("{}@lab.test", name.to_lowercase()),
+            ..rows(&[&format!("{number},{name}")]).remove(0)
+        };
+        stored(served, plan(served, vec![row], &options))
+    };
+
+    let served = send(&import(&empty(), &["101,Anna"]), "+431234101", "Anna");
+    let served = send(&administrator(&served, "101"), "+431234102", "Ben");
+
+    assert_eq!(everybody(&served), ["101 Anna administrator", "ben Ben user"]);
+    assert!(opens_role(&served, "101"));
+    assert_eq!(["Ben", "Nina"].map(|name| opens_role(&send(&served, "101", name), "101")), [false; 2]);
 }
 
 proptest! {
@@ -881,6 +980,13 @@ fn person(served: &Served, user: &str) -> Person {
 
 fn administrator(served: &Served, user: &str) -> Served {
     applied(served, Kind::SetPerson(Person { role: Role::Administrator.into(), ..person(served, user) }))
+}
+
+/// Returns whether the SIP password of an extension opens the pages with a role.
+fn opens_role(served: &Served, user: &str) -> bool {
+    served.person_of_account(&format!("{user}@lab.test")).is_some_and(|holder| {
+        holder.role() != Role::User && served.check_login(&holder.address, crate::BY_SIP_PASSWORD).is_ok()
+    })
 }
 
 fn everybody(served: &Served) -> Vec<String> {

@@ -196,9 +196,8 @@ impl Readers for ReadersService {
                     self.account_of(&request.proof, served.catalogue.credential(&request.id, now)).await?;
                 served.check_login(account.as_str(), people::BY_SIP_PASSWORD).map_err(|_| has_ended())?;
                 let person = served.person_of_account(account.as_str());
-                let holder = person
-                    .map(|person| served.holder_by_sip_password(&person).ok_or_else(has_ended))
-                    .transpose()?;
+                let holder =
+                    person.map(|person| served.holder_of(&person).ok_or_else(has_ended)).transpose()?;
                 (account, holder)
             }
         };

@@ -185,7 +185,7 @@ impl Users {
             let address = self.service.addresses.presentity(&fields.address)?;
             let holder = self.service.people.get(&self.caller, &address).await?.person.map(Person::from);
             if holder.is_some_and(|holder| holder.state == PersonState::Present && !holder.blocked) {
-                fields.address.clone_from(&user.address);
+                row.is_extension = false;
             }
         }
         self.reconcile(row).await
@@ -289,7 +289,7 @@ impl StoredUser {
             ..Default::default()
         };
         let new_number = self.new_number(after)?;
-        if let Some(number) = &new_number {
+        if let Some(number) = &new_number.clone().or_else(|| self.reported_number(after)) {
             let domain = people::domain_of(&self.address);
             fields.address = if number.contains('@') { number.clone() } else { format!("{number}@{domain}") };
         }
@@ -310,6 +310,18 @@ impl StoredUser {
             record: Some(record),
             ..Default::default()
         })
+    }
+
+    /// Returns a work number that does not become the address. A public number may find the person of a new user, and a new extension
+    /// shows who has the SIP password of that desk.
+    fn reported_number(&self, after: &UserAttributes) -> Option<String> {
+        if after.is_active() == Some(false) || after.extension().is_some() {
+            None
+        } else if self.id == 0 {
+            after.work_number().filter(|number| number.starts_with('+'))
+        } else {
+            after.work_extension().filter(|_| self.attributes.work_extension() != after.work_extension())
+        }
     }
 
     /// Returns the number that the change gives the user. A repeated number undoes no change by an administrator.
@@ -380,8 +392,12 @@ impl UserAttributes {
 
     /// Returns the extension in a work number such as `101`, `+1 555 0100 x101` or `tel:+1-555-0100;ext=101`.
     fn work_extension(&self) -> Option<String> {
+        self.work_number().filter(|number| (1..=MAX_EXTENSION_DIGITS).contains(&number.len()))
+    }
+
+    fn work_number(&self) -> Option<String> {
         let typed = self.entry("phoneNumbers", "work")?["value"].as_str()?;
-        sheets::business_phone(typed).ok().filter(|number| (1..=MAX_EXTENSION_DIGITS).contains(&number.len()))
+        sheets::business_phone(typed).ok()
     }
 
     fn entry(&self, name: &str, kind: &str) -> Option<&Value> {
@@ -427,7 +443,6 @@ mod tests {
             ("anna", "extension", "-101", "101"),
             ("anna", "extension", "101@acme.test", "101"),
             ("anna", "mobile", "101", "anna"),
-            ("100", "work", "101", "100"),
             ("100", "extension", "101", "101"),
         ] {
             let after = attributes(json!({ "phoneNumbers": [{ "type": kind, "value": number }] }));
@@ -437,6 +452,16 @@ mod tests {
             assert_eq!(row.is_extension, present != expected, "{number}");
             assert_eq!(row.fields.unwrap().address, format!("{expected}@acme.test"));
         }
+    }
+
+    #[test]
+    fn a_later_work_number_is_in_the_row_and_moves_no_person() {
+        let after = attributes(json!({ "phoneNumbers": [{ "type": "work", "value": "101" }] }));
+
+        let row = user("100", json!({})).row(&after).unwrap();
+
+        assert!(!row.is_extension);
+        assert_eq!(row.fields.unwrap().address, "101@acme.test");
     }
 
     #[test]

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::Person;
 
-use super::rule::has_same_name;
-use super::{Matcher, is_extension};
+use super::namesakes::name_key;
+use super::rule::{has_other_mail, has_same_name};
+use super::{Matcher, has_other_id, is_extension};
 use crate::import::RowSource;
 use crate::import::rows::{MatchedBy, Outcome, Row};
-use crate::succession::is_other_name;
+use crate::succession::{is_name, is_other_name};
 
 /// The supplier of a PBX's export that has no ids, and has the mail addresses to which voicemail is sent.
 const VOICEMAIL: &str = "voicemail";
@@ -28,6 +29,34 @@ impl Matcher<'_> {
                 && (owner.address != row.address || is_other_name(&owner.name, row.fields.name()))
         }) {
             row.fields.email = None;
+        }
+    }
+
+    /// The public number of a new user of SCIM only finds a stored extension. It is no address, because colleagues may share it.
+    pub(super) fn replace_public_number(&self, row: &mut Row) {
+        let is_new_user = self.options.source == RowSource::Scim && row.person_id == 0;
+        if !is_new_user || row.is_extension || !row.address.starts_with('+') {
+            return;
+        }
+        if let Some(person) = self.with_direct_number(row) {
+            row.address = person.address;
+        } else if let Ok(other) = self.editor.address(&row.other_address) {
+            row.address = other.to_string();
+        }
+    }
+
+    /// The voicemail address of a softphone does not move a person whose desk phone is listed too.
+    pub(super) fn keep_second_extensions(&self, rows: &mut [Row]) {
+        if self.options.supplier != VOICEMAIL {
+            return;
+        }
+        let stays = |row: &&Row| row.is_plain && !row.has_other_name && is_name(row.fields.name());
+        let desks: BTreeSet<_> = rows.iter().filter(stays).map(|row| row.address.clone()).collect();
+        for row in rows {
+            if row.main().is_some_and(|main| main != row.address && desks.contains(main)) {
+                row.shares_mail = true;
+                self.match_row(row);
+            }
         }
     }
 
@@ -81,7 +110,7 @@ impl Matcher<'_> {
             if let Some(person) = self.with_leading_zeros(row) {
                 meant.insert(person.address, (place, "spreadsheets drop leading zeros"));
             } else if let Some(person) = self.with_direct_number(row) {
-                meant.insert(person.address, (place, "it is a direct number with the same name"));
+                meant.insert(person.address, (place, "it is a direct number of that person"));
             }
         }
         for row in rows.iter() {
@@ -137,7 +166,20 @@ impl Matcher<'_> {
         let ends = (MIN_TRUNK_DIGITS..row.address.find('@')?).filter_map(|start| row.address.get(start..));
         let mut people = ends.filter(|end| is_extension(end)).filter_map(|end| self.holder(end));
         people.find(|person| {
-            has_same_name(row, person) && self.agrees(row, person) && !self.has_role_or_login(person)
+            // A PBX often has a short name. Another name goes on to the rule, which guards a role.
+            let fits = if has_same_name(row, person) {
+                !self.has_role_or_login(person)
+            } else {
+                is_short_for(&person.name, row.fields.name())
+            };
+            fits && !has_other_id(row, person) && !has_other_mail(row, person)
         })
     }
+}
+
+/// Returns whether each word of `short` begins a word of `name`, as in `K. Lang` and `Karl Lang`.
+fn is_short_for(short: &str, name: &str) -> bool {
+    let words = name_key(name);
+    is_name(short)
+        && name_key(short).split(' ').all(|start| words.split(' ').any(|word| word.starts_with(start)))
 }

@@ -103,7 +103,7 @@ impl<'a> Matcher<'a> {
         for row in rows.iter().filter(|row| row.matched.is_some() && !self.described.contains(&row.address)) {
             let Some(holder) = self.holder(&row.address) else { continue };
             let name = name_key(&holder.name);
-            if is_name(&name) && name != name_key(row.fields.name()) {
+            if is_name(&name) && name != name_key(row.fields.name()) && !self.erases_by_id(row, &holder) {
                 let by_name = by_tenant.entry(self.editor.served.tenant_of(&row.domain)).or_default();
                 by_name.entry(name).or_default().push(holder.address);
             }
@@ -148,7 +148,7 @@ impl<'a> Matcher<'a> {
 }
 
 /// Returns a text that is equal for `Müller, Anna` and `Dr. Anna Mueller`.
-fn name_key(name: &str) -> String {
+pub(super) fn name_key(name: &str) -> String {
     let plain = fold(name).replace("ae", "a").replace("oe", "o").replace("ue", "u");
     let words = plain.split(|letter: char| !letter.is_alphanumeric());
     let mut words: Vec<_> = words.filter(|word| !["", "dr", "prof"].contains(word)).collect();

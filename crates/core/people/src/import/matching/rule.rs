@@ -7,9 +7,8 @@ use super::{Matcher, has_other_id};
 use crate::account::is_blocked;
 use crate::domain_of;
 use crate::import::RowSource;
-use crate::import::rows::{MatchedBy, Outcome, Row};
-use crate::succession::{SCIM, UNNAMED, has_id, is_name, is_other_name};
-use crate::words::fold;
+use crate::import::rows::{MatchedBy, Row};
+use crate::succession::{SCIM, UNNAMED, has_id, id_key, is_name, is_other_name};
 
 /// The people with one id or mail address who are compared with a row.
 pub(super) const MAX_CANDIDATES: usize = 8;
@@ -48,9 +47,14 @@ impl Matcher<'_> {
         let is_managed = is_blocked(person)
             || person.suppliers.iter().any(|record| by != MatchedBy::Id || record.supplier != supplier);
 
-        // A PBX lists a leaver for longer than the company's directory does.
-        if has_left && is_managed && !person.is_supplied && by != MatchedBy::Id && supplier != SCIM {
-            return Some("has left according to another system");
+        if has_left && !person.is_supplied {
+            if self.has_own_access(person) {
+                return Some("has left with a role or a log-in");
+            }
+            // A PBX lists a leaver for longer than the company's directory does.
+            if is_managed && by != MatchedBy::Id && supplier != SCIM {
+                return Some("has left according to another system");
+            }
         }
         if has_other_id(row, person) {
             return Some("has another id");
@@ -71,13 +75,14 @@ impl Matcher<'_> {
         }
         // SCIM has no preview that warns of the forwards which the next user of a desk would get.
         let is_unwarned = supplier == SCIM && by == MatchedBy::Address;
-        // With a leaver's id or mail address, later lists would take the next user for the leaver.
-        let keeps_key = by != MatchedBy::Id
+        // With a leaver's mail address, later lists would take the next user for the leaver.
+        let keeps_mail = by != MatchedBy::Id
             && self.editor.has_accounts
             && !self.options.is_before_level_4
-            && (!person.supplier_id.is_empty() || !person.email.is_empty() && row.fields.email().is_empty());
+            && !person.email.is_empty()
+            && row.fields.email().is_empty();
         let has_inheritance =
-            has_left || keeps_key || is_managed || is_unwarned || self.has_role_or_login(person);
+            has_left || keeps_mail || is_managed || is_unwarned || self.has_role_or_login(person);
         has_inheritance.then_some("has a role, a log-in or data that another person must not inherit")
     }
 
@@ -86,20 +91,17 @@ impl Matcher<'_> {
         if row.asks_about_other || row.needs_list || self.described.contains(&holder.address) {
             return false;
         }
-        if row.choice == RowChoice::Successor {
-            return true;
-        }
+        row.choice == RowChoice::Successor || self.erases_by_id(row, holder)
+    }
+
+    /// Returns whether an account has another id than the holder of its address, and no account has the holder's id.
+    pub(super) fn erases_by_id(&self, row: &Row, holder: &Person) -> bool {
         if self.options.source != RowSource::Supply || !has_other_id(row, holder) {
             return false;
         }
-        // An id that two accounts have is a copied line, or one person with two numbers. Below level 4 the row cannot wait.
-        let movers = usize::from(row.outcome == Outcome::Moves);
-        let is_shared = row.shares_id
-            || self.with_id(row, &row.record.id).len() > movers
-            || self.with_id(row, &holder.supplier_id).len() > 1;
-        let tenant = self.editor.served.tenant_of(&row.domain);
-        let has_account = self.account_holders.contains(&(tenant, holder.email.clone(), fold(&holder.name)));
-        !(is_shared || has_account) || self.options.is_before_level_4
+        let key = (id_key(UNNAMED, &holder.supplier_id), row.domain.clone(), holder.billing_tenant.clone());
+        // Below level 4 the holder cannot move, and the row cannot wait.
+        !self.listed_ids.contains(&key) || self.options.is_before_level_4
     }
 
     fn by_id(&self, row: &Row) -> Option<Person> {
@@ -213,16 +215,26 @@ impl Matcher<'_> {
     pub(super) fn has_role_or_login(&self, person: &Person) -> bool {
         // Single sign-on finds a person by the mail address.
         let tenant = self.editor.served.options_of(domain_of(&person.address));
+        self.has_own_access(person)
+            || !person.email.is_empty() && tenant.is_some_and(|tenant| tenant.issuer.is_some())
+    }
+
+    fn has_own_access(&self, person: &Person) -> bool {
         person.role() != Role::User
             || !person.password_hash.is_empty()
             || person.identity.is_some()
-            || !person.email.is_empty() && tenant.is_some_and(|tenant| tenant.issuer.is_some())
             || self.catalogue.credentials_of(&person.address).next().is_some()
     }
 }
 
-/// An id that a clerk types may be copied or reused, so it needs the mail address or the name too.
+/// Returns whether an earlier decision or an id proves a match.
 pub(super) fn is_proved(row: &Row, person: &Person, by: MatchedBy) -> bool {
+    let is_confirmed =
+        !person.confirmed_rows.is_empty() && person.confirmed_rows.contains(&row.fingerprint());
+    if is_confirmed && row.address == person.address && !person.is_missing && !has_other_id(row, person) {
+        return true;
+    }
+    // An id that a clerk types may be copied or reused, so it needs the mail address or the name too.
     let is_issued = [SCIM, ENTRA].contains(&row.record.supplier.as_str());
     by == MatchedBy::Id
         && (is_issued || !row.shares_mail && has_same_mail(row, person) || has_same_name(row, person))

@@ -8,6 +8,7 @@ const DESKS: usize = 6;
 struct Company {
     desks: [Option<Employee>; DESKS],
     hired: usize,
+    hides_missing: bool,
     /// The mail addresses of leavers.
     free_mails: Vec<String>,
 }
@@ -38,8 +39,9 @@ proptest! {
     #[test]
     fn true_answers_pass_no_role_on_and_erase_no_person_who_stays(
         months in prop::collection::vec((prop::collection::vec((0..DESKS, event()), 0..5), 2..=4_usize), 1..6),
+        hides_missing in any::<bool>(),
     ) {
-        let mut company = Company::default();
+        let mut company = Company { hides_missing, ..Company::default() };
         for desk in 0..DESKS - 2 {
             company.apply(desk, Event::IsSucceeded { reuses_mail: false });
         }
@@ -96,7 +98,8 @@ impl Company {
         };
         let lines: Vec<_> = self.seats().map(line).collect();
         let lines: Vec<_> = lines.iter().map(String::as_str).collect();
-        let mut options = complete();
+        self.check_without_answers(&served, &lines);
+        let mut options = ImportOptions { hides_missing: self.hides_missing, ..complete() };
         for _ in 0..4 * DESKS {
             let plan = plan(&served, rows(&lines), &options);
             let waiting: Vec<_> = plan.rows.iter().filter(|row| row.waits).cloned().collect();
@@ -129,7 +132,45 @@ impl Company {
         panic!("no answers settle {lines:?} with {:?}", everybody(&served));
     }
 
+    /// Checks the ways in which waiting rows end without an answer: they are passed over, replaced or withdrawn.
+    fn check_without_answers(&self, before: &Served, lines: &[&str]) {
+        let first = preview(before, lines);
+        let waiting = first.rows.iter().filter(|row| row.waits);
+        let decisions =
+            waiting.flat_map(|row| decision(&row.address, RowChoice::PassOver).decisions).collect();
+        let mut passing = ImportOptions { decisions, ..ImportOptions::default() };
+        self.check_passwords(&stored(before, plan(before, rows(lines), &passing)));
+
+        let served = stored(before, first);
+        let waiting = editor(&served).waiting_rows("");
+        passing.source = RowSource::Waiting;
+        self.check_passwords(&stored(&served, plan(&served, waiting, &passing)));
+
+        for holder in
+            served.catalogue.people().filter(|holder| holder.waiting.is_some() && holder.role() != Role::User)
+        {
+            let desk = crate::number(&holder);
+            let replaced = import(&served, &[&format!("{desk},Visitor,visitor")]);
+            self.check_passwords(&replaced);
+            self.check_passwords(&import(&replaced, &["900,Visitor,visitor"]));
+            // An outdated list has the former holder, who may be hidden by now.
+            self.check_passwords(&import(
+                &served,
+                &[&format!("{desk},{},,{}", holder.name, holder.supplier_id)],
+            ));
+        }
+    }
+
+    /// Each employee has the SIP password of the own desk.
+    fn check_passwords(&self, served: &Served) {
+        for (desk, employee) in self.seats().filter(|(desk, _)| opens_role(served, &desk.to_string())) {
+            let holder = person(served, &desk.to_string());
+            assert_eq!(employee_of(&holder.name), employee.id, "a stranger's SIP password opens a role");
+        }
+    }
+
     fn check(&self, before: &Served, after: &Served) {
+        self.check_passwords(after);
         for former in before.catalogue.people() {
             let record = after.catalogue.people().find(|person| person.id == former.id);
             let is_kept =

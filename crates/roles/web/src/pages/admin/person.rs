@@ -204,7 +204,8 @@ async fn save(
     let text = |name| typed.all(name).next().map(str::to_owned);
     let mut fields = v1::PersonFields {
         address: address.to_string(),
-        role: text("role"),
+        // The form repeats the role, which must not allow a SIP password that another person may have.
+        role: text("role").filter(|role| Some(role) != text("closed_role").as_ref()),
         addresses: text("addresses").map(|typed| v1::Addresses { addresses: texts(&typed) }),
         login: text("login"),
         sip_password: text("sip_password").filter(|password| !password.is_empty()),

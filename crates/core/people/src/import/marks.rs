@@ -1,0 +1,154 @@
+//! What an import changes of people apart from the fields of their rows: hiding, blocks, waiting rows and doubts about SIP passwords.
+
+use std::collections::BTreeMap;
+
+use proto::v1::{AbsentPerson, Person, Role, SupplierRecord, WaitingRow};
+
+use super::rows::{MatchedBy, Outcome, Row};
+use super::{ImportOptions, RowSource};
+use crate::succession::waiting_key;
+use crate::vouching::HIDDEN_BY_LIST;
+use crate::{Editor, covers, domain_of};
+
+#[derive(Default)]
+pub(super) struct Mark {
+    pub hides: bool,
+    pub blocks: bool,
+    pub closes_sip_login: bool,
+    pub waiting: Option<WaitingRow>,
+    pub ends_waiting: bool,
+    /// Billing's tenant decides who sees the address, so it does not wait for a decision.
+    pub billing_tenant: Option<String>,
+}
+
+/// Returns the marks by main address.
+pub(super) fn list(
+    editor: Editor<'_>,
+    rows: &mut [Row],
+    absent: &[AbsentPerson],
+    options: &ImportOptions,
+    warnings: &mut Vec<String>,
+) -> BTreeMap<String, Mark> {
+    let mut marks = BTreeMap::<String, Mark>::new();
+    for absent in absent.iter().filter(|absent| absent.is_changed) {
+        let mark = Mark { hides: !absent.is_disabled, blocks: absent.is_disabled, ..Mark::default() };
+        marks.insert(absent.address.clone(), mark);
+    }
+    for address in withdrawn(editor, rows, options.source) {
+        marks.entry(address).or_default().ends_waiting = true;
+    }
+    let holder_of = |address: &str| {
+        editor
+            .served
+            .catalogue
+            .person(address)
+            .filter(|holder| holder.address == address && holder.erasure == 0)
+    };
+    for row in rows {
+        // A person is blocked although the same row cannot move the person.
+        if matches!(row.outcome, Outcome::Waits(_) | Outcome::Skipped(_))
+            && row.fields.is_blocked()
+            && (row.is_matched_by(MatchedBy::Id) || row.is_matched_by(MatchedBy::Mail))
+            && let Some(main) = row.main()
+        {
+            marks.entry(main.to_owned()).or_default().blocks = true;
+        }
+        let own_number = doubts_password(editor, row, options.source).then_some(&row.address);
+        let doubted = row.shared_number.iter().chain(own_number).filter_map(|address| holder_of(address));
+        for holder in doubted.filter(|holder| holder.role() != Role::User && !options.is_before_level_4) {
+            warnings.push(format!(
+                "line {}: another person may have the SIP password of {}, so it does not open the pages until an administrator or the operator sets the role again",
+                row.line, holder.address
+            ));
+            marks.entry(holder.address).or_default().closes_sip_login = true;
+        }
+        let Outcome::Waits(reason) = &mut row.outcome else { continue };
+        let Some(holder) = holder_of(&row.address) else { continue };
+        let mark = marks.entry(row.address.clone()).or_default();
+        mark.billing_tenant =
+            row.fields.billing_tenant.clone().filter(|_| options.source == RowSource::Supply);
+        // A decision names only the address, so it must find the row that the administrator has seen.
+        let earlier = holder.waiting.filter(|stored| !mark.ends_waiting && !replaces(&row.record, stored));
+        if earlier.is_some() {
+            reason.push_str("; another row for this address is stored as waiting, so decide that row first");
+        } else if !options.is_before_level_4 {
+            mark.waiting = Some(row.to_waiting());
+        }
+    }
+    marks
+}
+
+/// Returns whether a row is a later version of a stored row for its address. SCIM sends each user alone, so the user counts too.
+pub(super) fn replaces(record: &SupplierRecord, stored: &WaitingRow) -> bool {
+    stored
+        .record
+        .as_ref()
+        .is_some_and(|own| own.supplier == record.supplier && own.user_name == record.user_name)
+}
+
+/// Returns the addresses whose stored rows are passed over or corrected. A decision would apply such a row over newer data.
+fn withdrawn(editor: Editor<'_>, rows: &[Row], source: RowSource) -> Vec<String> {
+    let Editor { served, rights, .. } = editor;
+    let passed_over =
+        rows.iter().filter(|row| source == RowSource::Waiting && row.outcome == Outcome::PassedOver);
+    let mut addresses: Vec<_> = passed_over.map(|row| row.address.clone()).collect();
+    if !served.catalogue.has_waiting_rows() {
+        return addresses;
+    }
+    // One person may have several accounts.
+    for row in rows.iter().filter(|row| !row.is_account && (row.describes() || row.outcome == Outcome::Adds))
+    {
+        let Some(key) = waiting_key(&row.to_waiting()) else { continue };
+        for holder in served.catalogue.with_waiting_row(&key) {
+            let domain = domain_of(&holder.address);
+            if holder.erasure == 0
+                && covers(rights, domain)
+                && served.tenant_of(domain) == served.tenant_of(&row.domain)
+            {
+                addresses.push(holder.address);
+            }
+        }
+    }
+    addresses
+}
+
+/// Returns whether a row shows that another person than the holder may have the SIP password of its address.
+fn doubts_password(editor: Editor<'_>, row: &Row, source: RowSource) -> bool {
+    match row.outcome {
+        // Billing or the accounts file still has the password of the desk's former user.
+        Outcome::Moves => !editor.has_accounts && !row.is_account,
+        // A stored row has had this effect already, and an administrator may have ended the doubt since.
+        _ if source == RowSource::Waiting => false,
+        Outcome::Waits(_) => true,
+        Outcome::PassedOver | Outcome::Skipped(_) => !row.is_plain,
+        // A telephone number moves no person, but shows a colleague at the desk.
+        Outcome::Describes => row.main() != Some(row.address.as_str()),
+        _ => false,
+    }
+}
+
+impl Mark {
+    pub fn apply(&self, person: &mut Person) {
+        if self.hides && !person.is_missing {
+            person.is_missing = true;
+            person.former_addresses = std::mem::take(&mut person.addresses);
+        }
+        if self.hides
+            && let Some(vouching) = &mut person.vouching
+        {
+            vouching.absent_since = HIDDEN_BY_LIST;
+        }
+        if self.blocks {
+            person.account.get_or_insert_default().is_blocked = true;
+        }
+        person.is_sip_login_closed |= self.closes_sip_login;
+        if self.waiting.is_some() || self.ends_waiting {
+            person.waiting.clone_from(&self.waiting);
+        }
+        if let Some(tenant) =
+            self.billing_tenant.as_ref().and_then(|typed| crate::texts::text("tenant", typed).ok())
+        {
+            person.billing_tenant = tenant;
+        }
+    }
+}
