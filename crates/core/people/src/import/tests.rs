@@ -885,6 +885,21 @@ fn a_work_number_of_scim_finds_a_person_and_gives_no_role_to_a_colleague() {
     assert_eq!(["Ben", "Nina"].map(|name| opens_role(&send(&served, "101", name), "101")), [false; 2]);
 }
 
+#[test]
+fn scim_gives_a_blocked_leaver_no_other_name_and_id() {
+    let options = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+
+    for (is_blocked, action) in [(true, "waits"), (false, "change")] {
+        let mut first = rows(&["103,Clara Diaz,cdiaz,a"]);
+        first[0].fields.as_mut().unwrap().is_blocked = Some(is_blocked);
+        let served = stored(&empty(), plan(&empty(), first, &options));
+        let next =
+            ImportRow { person: person(&served, "103").id, ..rows(&["103,Carl Diaz,cdiaz,b"]).remove(0) };
+
+        assert_eq!(actions(&plan(&served, vec![next], &options)), [action]);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 

@@ -177,13 +177,15 @@ impl Users {
 
     async fn update(&self, user: &StoredUser, attributes: &UserAttributes) -> Result<u64, ScimError> {
         let mut row = user.row(attributes)?;
-        // A work number that an active colleague has is a shared number, and moves no person.
+        // A work number that another active user has is a shared number, and moves no person.
         if row.is_extension
             && attributes.extension().is_none()
-            && let Some(fields) = &mut row.fields
+            && let Some(fields) = &row.fields
         {
             let address = self.service.addresses.presentity(&fields.address)?;
-            let holder = self.service.people.get(&self.caller, &address).await?.person.map(Person::from);
+            let details = self.service.people.get(&self.caller, &address).await?;
+            let is_user = record(&details).and_then(StoredUser::of).is_some();
+            let holder = details.person.filter(|_| is_user).map(Person::from);
             if holder.is_some_and(|holder| holder.state == PersonState::Present && !holder.blocked) {
                 row.is_extension = false;
             }

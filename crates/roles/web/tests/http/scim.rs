@@ -62,6 +62,20 @@ async fn a_user_is_matched_renumbered_blocked_deleted_and_returns_under_one_id()
     }
 }
 
+#[tokio::test]
+async fn a_later_work_number_that_a_person_of_another_source_has_needs_a_decision() {
+    let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
+    let token = new_token(&api, "scim").await;
+    api.add_person("130", "Paul").await;
+    let mut paul = json!({ "userName": "rau@example.com", "displayName": "Paul Rau" });
+    repeated(&api, &token, Method::POST, USERS, paul.clone()).await;
+    let (_, users) = repeated(&api, &token, Method::GET, USERS, Value::Null).await;
+    let path = format!("{USERS}/{}", users["Resources"][0]["id"].as_str().unwrap());
+    paul["phoneNumbers"] = json!([{ "type": "work", "value": "130" }]);
+
+    assert_eq!(repeated(&api, &token, Method::PUT, &path, paul).await.0, 409);
+}
+
 /// Repeats a request until its result is known. A repeated POST or DELETE has another status than the first, so the test checks their effects.
 async fn repeated(api: &Api, token: &str, method: Method, path: &str, body: Value) -> (StatusCode, Value) {
     let mut answer = (StatusCode::OK, Value::Null);

@@ -234,6 +234,10 @@ pub(super) fn is_proved(row: &Row, person: &Person, by: MatchedBy) -> bool {
     if is_confirmed && row.address == person.address && !person.is_missing && !has_other_id(row, person) {
         return true;
     }
+    // An identity provider finds its users by `userName`, so it sends a newcomer with a leaver's `userName` as a change of the leaver.
+    if is_blocked(person) && has_other_id(row, person) && is_other_name(&person.name, row.fields.name()) {
+        return false;
+    }
     // An id that a clerk types may be copied or reused, so it needs the mail address or the name too.
     let is_issued = [SCIM, ENTRA].contains(&row.record.supplier.as_str());
     by == MatchedBy::Id
