@@ -6,7 +6,7 @@ use proto::v1::{AbsentPerson, Person, Role, SupplierRecord, WaitingRow};
 
 use super::rows::{MatchedBy, Outcome, Row};
 use super::{ImportOptions, RowSource};
-use crate::succession::waiting_key;
+use crate::succession::{SCIM, supplier_record, waiting_key};
 use crate::vouching::HIDDEN_BY_LIST;
 use crate::{Editor, covers, domain_of};
 
@@ -98,7 +98,13 @@ fn withdrawn(editor: Editor<'_>, rows: &[Row], source: RowSource) -> Vec<String>
     // One person may have several accounts.
     for row in rows.iter().filter(|row| !row.is_account && (row.describes() || row.outcome == Outcome::Adds))
     {
-        let Some(key) = waiting_key(&row.to_waiting()) else { continue };
+        let mut waiting = row.to_waiting();
+        if row.is_removal
+            && let Some(person) = served.catalogue.with_scim_person(row.person_id)
+        {
+            waiting.record = supplier_record(&person, SCIM).cloned();
+        }
+        let Some(key) = waiting_key(&waiting) else { continue };
         for holder in served.catalogue.with_waiting_row(&key) {
             let domain = domain_of(&holder.address);
             if holder.erasure == 0

@@ -900,6 +900,38 @@ fn scim_gives_a_blocked_leaver_no_other_name_and_id() {
     }
 }
 
+#[test]
+fn a_successor_with_a_direct_number_waits_if_colleagues_show_the_trunk_number() {
+    let served = import(&empty(), &["101,Anna,anna", "102,Ben", "103,Cy,cy", "104,Di,di"]);
+    let mut book =
+        rows(&["+431234101,Anna,anna", "+431234102,Ben", "+431234103,Cy,cy", "+431234104,Nora,nora"]);
+    book.iter_mut().for_each(|row| row.is_extension = false);
+
+    assert_eq!(actions(&plan(&served, book, &ImportOptions::default())), ["same", "same", "same", "waits"]);
+}
+
+#[test]
+fn a_move_in_the_export_of_a_pbx_doubles_no_person() {
+    let pbx = ImportOptions { supplier: "voicemail".into(), ..ImportOptions::default() };
+
+    assert_eq!(actions(&plan(&import(&empty(), &["103,Cy"]), rows(&["150,Cy"]), &pbx)), ["waits"]);
+}
+
+#[test]
+fn the_removal_of_a_user_of_scim_withdraws_its_waiting_move() {
+    let scim = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+    let mut served = import(&empty(), &["102,Ben"]);
+    for line in ["101,Anna,anna,a", "102,Anna,anna,a"] {
+        served = stored(&served, plan(&served, rows(&[line]), &scim));
+    }
+    let removal =
+        ImportRow { person: person(&served, "101").id, is_removal: true, ..rows(&["101"]).remove(0) };
+
+    let after = stored(&served, plan(&served, vec![removal], &scim));
+
+    assert!(person(&served, "102").waiting.is_some() && person(&after, "102").waiting.is_none());
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 

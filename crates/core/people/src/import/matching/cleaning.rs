@@ -13,9 +13,11 @@ use crate::import::rows::{MatchedBy, Outcome, Row};
 use crate::succession::{is_name, is_other_name};
 
 /// The supplier of a PBX's export that has no ids, and has the mail addresses to which voicemail is sent.
-const VOICEMAIL: &str = "voicemail";
+pub(super) const VOICEMAIL: &str = "voicemail";
 /// The digits before the extension in a direct number. `1101` is another extension than `101`.
 const MIN_TRUNK_DIGITS: usize = 4;
+/// So many direct numbers of known people show that their first digits are the company's trunk number.
+const MIN_TRUNK_ROWS: usize = 3;
 
 impl Matcher<'_> {
     /// The voicemail of a hotline or of a successor may go to a colleague, whose mail address then says nothing about the row.
@@ -113,6 +115,7 @@ impl Matcher<'_> {
                 meant.insert(person.address, (place, "it is a direct number of that person"));
             }
         }
+        self.add_numbers_of_trunks(rows, &mut meant);
         for row in rows.iter() {
             meant.remove(&row.address);
         }
@@ -125,6 +128,34 @@ impl Matcher<'_> {
             self.match_row(row);
         }
         warnings
+    }
+
+    /// Adds the stored extensions that follow a trunk number, whatever the names in their rows: the desk may have a new user.
+    fn add_numbers_of_trunks(&self, rows: &[Row], meant: &mut BTreeMap<String, (usize, &'static str)>) {
+        let by_name = meant.iter().map(|(main, (place, _))| (&rows[*place], main.as_str()));
+        let by_key = rows.iter().filter_map(|row| Some((row, row.main()?)));
+        let mut trunks = BTreeMap::<&str, usize>::new();
+        for (row, main) in by_name.chain(by_key) {
+            if let Some(trunk) =
+                row.address.strip_suffix(main).filter(|trunk| trunk.len() >= MIN_TRUNK_DIGITS)
+            {
+                *trunks.entry(trunk).or_default() += 1;
+            }
+        }
+        trunks.retain(|_, count| *count >= MIN_TRUNK_ROWS);
+        for (place, row) in rows.iter().enumerate().filter(|(_, row)| !row.is_extension && !trunks.is_empty())
+        {
+            let mut parts =
+                (MIN_TRUNK_DIGITS..row.address.len()).filter_map(|at| row.address.split_at_checked(at));
+            if let Some((_, extension)) = parts.find(|(trunk, _)| trunks.contains_key(trunk))
+                && row.main().is_none_or(|main| !row.address.ends_with(main))
+                && self.holder(extension).is_some()
+            {
+                meant
+                    .entry(extension.to_owned())
+                    .or_insert((place, "it begins like the direct numbers of colleagues"));
+            }
+        }
     }
 
     /// Returns whether the address of a row is a new main address for its person.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use proto::v1::{Person, RowChoice};
 
+use super::cleaning::VOICEMAIL;
 use super::rule::{MAX_CANDIDATES, has_other_mail, has_same_mail};
 use super::{Matcher, has_other_id, is_extension};
 use crate::import::RowSource;
@@ -137,9 +138,10 @@ impl<'a> Matcher<'a> {
         let has_row = self.described.contains(&person.address)
             || self.erased.contains_key(&person.address)
             || row.record.supplier == SCIM && supplier_record(person, SCIM).is_some();
-        // Two extensions with one name are usual at a PBX.
+        // Two extensions with one name are usual at a PBX, but its export has a row for each.
         let is_second_extension = row.is_extension
             && row.record.supplier != SCIM
+            && self.options.supplier != VOICEMAIL
             && (is_extension(&person.address) || !is_extension(&row.address));
         let is_other = has_other_id(row, person)
             || is_second_extension && !has_same_mail(row, person) && row.choice != RowChoice::SamePerson;
