@@ -105,6 +105,12 @@ impl<'a> CallReports<'a> {
                 call.since = exact.since.or(call.since);
                 call.dialog.state = exact.dialog.state;
                 call.dialog.is_held = exact.dialog.is_held;
+                // Asterisk sends no NOTIFY when the first of two callers hangs up, because the phone goes on ringing.
+                let has_other_party =
+                    party(&exact.dialog).is_some_and(|seen| Some(seen) != party(&call.dialog));
+                if exact.rings() && has_other_party {
+                    call.dialog.remote.identity = None;
+                }
                 call.complete(exact);
             }
             calls.push(call);
@@ -164,11 +170,13 @@ impl<'a> ReportedDialog<'a> {
         self.dialog.state == DialogState::Early && self.dialog.direction == Some(Direction::Initiator)
     }
 
+    fn rings(&self) -> bool {
+        self.dialog.state == DialogState::Early && !self.is_dialling()
+    }
+
     /// Returns whether both dialogs are one call that rings at two phones.
     fn rings_with(&self, other: &ReportedDialog<'_>) -> bool {
-        let rings =
-            |call: &ReportedDialog<'_>| call.dialog.state == DialogState::Early && !call.is_dialling();
-        rings(self) && rings(other) && party(&self.dialog) == party(&other.dialog)
+        self.rings() && other.rings() && party(&self.dialog) == party(&other.dialog)
     }
 
     fn complete(&mut self, other: ReportedDialog<'a>) {

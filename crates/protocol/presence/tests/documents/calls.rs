@@ -71,6 +71,19 @@ fn observed_calls_itemise_the_summary_of_a_pbx() {
 }
 
 #[test]
+fn the_observed_caller_replaces_a_caller_whom_only_the_summary_of_a_pbx_still_names() {
+    let summary = info(&dialog("101", "early", BOB));
+    let seen =
+        info(&dialog("o", "early", "<remote><identity display='Carol'>sip:103@pbx</identity></remote>"));
+
+    let [call]: [LiveCall; 1] =
+        calls(&[source("vedette-pbx:a", &summary), observed(&seen)]).try_into().unwrap();
+
+    let party = call.other_party.unwrap();
+    assert_eq!((party.number(), &*party.name), ("103", "Carol"));
+}
+
+#[test]
 fn a_call_keeps_its_time_until_its_own_state_changes() {
     let talking = dialog("a", "confirmed", "");
     let mut stored = Vec::<u8>::new();
