@@ -304,6 +304,8 @@ pub struct Glance {
     pub calls: Vec<LiveCall>,
     /// A call goes to another number at once.
     pub is_forwarded: bool,
+    /// A phone has registered through a dispatcher. No reader gets this value.
+    pub has_phone: bool,
 }
 
 impl Glance {
@@ -316,6 +318,7 @@ impl Glance {
             until: None,
             calls: Vec::new(),
             is_forwarded: false,
+            has_phone: false,
         }
     }
 }

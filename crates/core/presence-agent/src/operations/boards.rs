@@ -123,6 +123,7 @@ pub(crate) fn glance(
                     until,
                     calls,
                     is_forwarded,
+                    has_phone: !state.bindings.is_empty(),
                     ..nothing
                 }
             }

@@ -26,12 +26,14 @@ const ALL: &str = "*";
 const MAX_DOMAINS: usize = 100_000;
 
 impl RuledDomains {
-    /// Returns whether a PBX handles the calls of a user without the call rules. An upstream sends a call through a dispatcher only to
-    /// a phone that has registered through a dispatcher.
+    /// Returns whether a PBX handles the calls of a user without the call rules.
     pub fn are_bypassed(&self, domain: &str, pbx: Option<&PbxSettings>, has_phone: bool) -> bool {
-        if self.asking.has(domain) {
-            return false;
-        }
+        !self.asking.has(domain) && self.is_called_directly(domain, pbx, has_phone)
+    }
+
+    /// Returns whether the calls of a user pass no dispatcher. An upstream sends a call through a dispatcher only to a phone that has
+    /// registered through a dispatcher.
+    pub fn is_called_directly(&self, domain: &str, pbx: Option<&PbxSettings>, has_phone: bool) -> bool {
         let is_relayed = pbx.is_some_and(|pbx| pbx.upstream) || self.relayed.has(domain);
         if is_relayed { !has_phone } else { pbx.is_some() }
     }

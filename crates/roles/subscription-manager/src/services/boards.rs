@@ -328,10 +328,8 @@ impl Board {
                 let domain = place.watch.main.domain();
                 let pbx = api.integrations.entries().pbx(domain);
                 let settings = pbx.as_ref().map(|pbx| &pbx.settings);
-                // A glance has no registrations, so the status stands for them.
-                let has_phone = glance.status != Some(presence::status::Status::Unreachable);
                 glance.is_forwarded =
-                    !self.views.link.ruled_domains().are_bypassed(domain, settings, has_phone);
+                    !self.views.link.ruled_domains().are_bypassed(domain, settings, glance.has_phone);
             }
             let is_unchanged = has_names && place.shows(&glance);
             (!is_unchanged).then(|| place.status_tile(&self.views.reader, &served, glance, now))

@@ -226,6 +226,7 @@ async fn page(
         after_hours: calls.target_after_hours().map(|target| target.uri(who.domain())),
         is_do_not_disturb: Status::parse(&state.status) == Some(Status::DoNotDisturb),
         is_ignored: ignored.is_some(),
+        is_direct: details.as_ref().is_some_and(|details| details.pbx_calls_directly),
         lacks_phone: details.as_ref().is_some_and(|details| details.phones.is_empty())
             && !sources.sources.iter().any(shows_phone),
         has_exceptions: calls.has_exceptions(Status::parse(&state.status).unwrap_or(Status::Unreachable)),

@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::link::Fault;
 use crate::manager::{PASSWORD, Setup};
 use crate::pages::{Browser, next};
-use crate::server::{Api, TENANT, until};
+use crate::server::{Api, TENANT, nowhere, until};
 
 #[tokio::test]
 async fn every_open_wallboard_gets_a_change() {
@@ -70,6 +70,27 @@ async fn the_tiles_of_an_existing_cluster_show_ends_and_forwards_only_by_a_setti
         assert_eq!(page.contains("class=\"forwarded\">"), is_shown, "{page}");
         assert_ne!(page.contains("data-until=\"0\""), is_shown, "{page}");
     }
+}
+
+#[tokio::test]
+async fn behind_an_upstream_the_pages_promise_no_forward_that_needs_a_registered_phone() {
+    const MARK: &str = "class=\"forwarded\">";
+    let (manager, api) = Api::with_manager().await;
+    let mut browser = Browser::new(&api);
+    browser.log_in(PASSWORD).await;
+    manager.show("bob", "away", "").await;
+    for (user, cause) in [("bob", "always"), ("alice", "no_answer")] {
+        let rules = json!({ "forward": { "default": { cause: [{ "to": "600" }] } } });
+        api.operate(Method::PUT, &format!("/v1/call-rules/{user}@vedette.test"), rules).await;
+    }
+    let pbx = json!({ "server": nowhere().await, "upstream": true });
+
+    api.operate(Method::PUT, "/v1/pbxs/vedette.test", pbx).await;
+    until("the mark is gone", async || !browser.text("/reception?of=bob").await.contains(MARK)).await;
+    api.operate(Method::GET, "/v1/call-decision?called=bob@vedette.test", json!(null)).await;
+
+    until("the PBX has asked", async || browser.text("/reception?of=bob").await.contains(MARK)).await;
+    assert!(browser.text("/me").await.contains("may ignore the forwards"));
 }
 
 #[tokio::test]

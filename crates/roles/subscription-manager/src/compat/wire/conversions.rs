@@ -144,7 +144,7 @@ variants! { SourceEventKind, frozen::SourceEventKind {
 }}
 
 fields! { api::Glance, frozen::Glance { granted, status, notes, since } local {
-    until: None, calls: Vec::new(), is_forwarded: false
+    until: None, calls: Vec::new(), is_forwarded: false, has_phone: false
 }}
 fields! { api::AddressUser, frozen::Owner { main, addresses, is_account, is_denied, is_blocked } }
 fields! { api::Explanation, frozen::Explanation {

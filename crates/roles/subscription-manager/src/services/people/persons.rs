@@ -126,14 +126,13 @@ pub async fn details(link: &ApiLink, request: v1::GetPersonRequest) -> Result<v1
     let pbx = api.integrations.entries().pbx(main.domain());
     let person = served.catalogue.person(main.as_str()).or_else(|| served.catalogue.person(address.as_str()));
     let options = served.options_of(main.domain()).cloned().unwrap_or_default();
+    let settings = pbx.as_ref().map(|pbx| &pbx.settings);
+    let has_phone = !phones.is_empty();
     Ok(v1::PersonDetails {
         forbidden_targets: options.forbidden_targets,
         allowed_targets: options.allowed_targets,
-        pbx_ignores_rules: link.ruled_domains().are_bypassed(
-            main.domain(),
-            pbx.as_ref().map(|pbx| &pbx.settings),
-            !phones.is_empty(),
-        ),
+        pbx_ignores_rules: link.ruled_domains().are_bypassed(main.domain(), settings, has_phone),
+        pbx_calls_directly: link.ruled_domains().is_called_directly(main.domain(), settings, has_phone),
         person: person.filter(|person| people::covers(&rights, people::domain_of(&person.address))).map(
             |person| people::shown(Person { is_supplied: person.is_supplied && !api.has_accounts, ..person }),
         ),

@@ -65,6 +65,7 @@ time-sun = So
 me-call-rings = Im Moment klingelt das Telefon, wenn jemand anruft.
 me-call-no-phone = Im Moment werden Anrufe durchgestellt, aber es ist kein verbundenes Telefon bekannt.
 me-call-ignored = Im Moment entscheidet allein die Telefonanlage, was mit einem Anruf geschieht.
+me-call-direct = Im Moment werden Anrufe durchgestellt. Ohne Antwort oder bei besetzt entscheidet die Telefonanlage; die Weiterleitungen unten gelten dann möglicherweise nicht.
 me-call-not-quiet = { $sentence } „Nicht stören“ hält Anrufe nur während der Ruhezeiten unten ab.
 me-call-unknown = Was mit einem Anruf geschieht, lässt sich im Moment nicht prüfen.
 me-call-now = Im Moment { $outcome }.

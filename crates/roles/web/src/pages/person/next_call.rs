@@ -16,6 +16,8 @@ pub struct NextCall {
     pub after_hours: Option<String>,
     /// The PBX does not ask for decisions.
     pub is_ignored: bool,
+    /// Calls pass no dispatcher. A PBX that asks may still ignore the targets for busy and unanswered calls.
+    pub is_direct: bool,
     /// No phone is registered or reports a status.
     pub lacks_phone: bool,
     /// The decision does not apply to some listed callers.
@@ -44,6 +46,7 @@ impl NextCall {
             ("forward", _) if self.after_hours.as_ref() == Some(&decision.target) => t("me-call-after-hours"),
             ("forward", _) => t("me-call-forwarded"),
             ("ring", (false, _)) if self.lacks_phone => return t("me-call-no-phone"),
+            ("ring", (true, _) | (_, true)) if self.is_direct => return t("me-call-direct"),
             ("ring", (true, _)) if self.lacks_phone => t("me-call-no-phone-forwarded"),
             ("ring", (false, false)) => return t("me-call-rings"),
             ("ring", (true, false)) => t("me-call-unanswered"),
