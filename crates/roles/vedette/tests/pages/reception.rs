@@ -87,7 +87,7 @@ fn reception_finds_a_person_and_sets_the_status_by_keyboard() {
 }
 
 #[test]
-fn the_compact_view_shows_100_people_on_a_laptop() {
+fn the_compact_view_shows_100_people_on_a_laptop_and_a_small_wallboard_turns_its_pages() {
     let Some(mut site) = Site::with_people("reception") else { return };
     let rows = (300..397).map(|number| format!("{number},Person {number},Team {}", number % 8));
     let file = format!("extension,name,department\n{}", Vec::from_iter(rows).join("\n"));
@@ -102,6 +102,9 @@ fn the_compact_view_shows_100_people_on_a_laptop() {
         "[...document.querySelectorAll('#found .person')].map((tile) => tile.getBoundingClientRect())\
          .every((box) => box.height > 0 && box.right <= 1366 && box.bottom + scrollY <= 768)",
     );
+    site.browser.resize((800, 400));
+    site.browser.open("/wall?of=everybody");
+    site.browser.waits_until("(usedAt = 0, turnPage(), scrollY > 0)");
     site.ends();
 }
 

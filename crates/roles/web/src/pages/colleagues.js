@@ -131,6 +131,8 @@ function showCalls() {
   }
   calls.querySelector("p").hidden = waiting.length > 0;
   showWaits();
+  // "Pick up" goes away with its call. The focus goes to "Close", because a late Enter must not start a call.
+  if (dialog.open && !document.activeElement.getClientRects().length) dialog.querySelector("form[method=dialog] button").focus();
 }
 function showWaits() {
   for (const link of all("a", calls)) {
@@ -175,6 +177,12 @@ if (finder) {
   finder.addEventListener("input", () => { clearTimeout(typing); typing = setTimeout(search, 120); });
   finder.addEventListener("submit", (event) => event.preventDefault());
   words.addEventListener("keydown", async (event) => {
+    // A slash begins a new search, unless it is a part of a telephone number.
+    if (event.key === "/" && !/^[+0(]/.test(words.value.slice(0, words.selectionStart))) {
+      event.preventDefault();
+      words.select();
+    }
+    if (event.key === "ArrowUp" && !event.isComposing) calls.querySelector("a")?.focus();
     if (event.isComposing || !["Enter", "ArrowDown"].includes(event.key)) return;
     event.preventDefault();
     await search();
@@ -186,7 +194,7 @@ if (finder) {
     if (dialog.open || event.target.matches("input:not([type=checkbox]), select") || event.ctrlKey || event.metaKey || event.altKey) return;
     const tiles = all(".person", found);
     const place = tiles.indexOf(event.target);
-    const moves = place < 0 ? {} : {
+    const moves = place < 0 ? { Escape: () => words } : {
       ArrowLeft: () => dense.checked ? neighbour(event.target, -1) : tiles[place - 1],
       ArrowRight: () => dense.checked ? neighbour(event.target, 1) : tiles[place + 1],
       ArrowUp: () => (dense.checked ? tiles[place - 1] : neighbour(event.target, -1)) || words,
@@ -206,8 +214,12 @@ if (finder) {
     opener = tile.dataset.who ?? tile.dataset.at;
     if (showDetails(await loadDetails(tile.href))) firstAction()?.focus();
   });
-  // The Enter that opens the details must not start a call if it is held down.
-  dialog.addEventListener("keydown", (event) => { if (event.key === "Enter" && event.repeat) event.preventDefault(); });
+  dialog.addEventListener("keydown", (event) => {
+    if (event.key !== "Enter" || event.isComposing) return;
+    // The Enter that opens the details must not start a call if it is held down.
+    if (event.repeat || event.target.name === "note") event.preventDefault();
+    if (event.target.name === "note") dialog.querySelector(".clicks button").focus();
+  });
   dialog.addEventListener("submit", async (event) => {
     const form = event.target;
     if (form.method === "dialog") return;

@@ -155,6 +155,17 @@ function widenColumns() {
   wall.style.setProperty("--column", Math.min(Math.max(whole, word) + lampAndPadding, 16) + "em");
 }
 addEventListener("resize", fit);
+// An unattended board that does not fit shows its parts in turn.
+let usedAt = 0;
+function turnPage() {
+  if (innerWidth < 640 || Date.now() - usedAt < 60_000) return;
+  const hasMore = wall.getBoundingClientRect().bottom > innerHeight + 1;
+  scrollTo(0, hasMore ? scrollY + innerHeight * 0.8 : 0);
+}
+if (wall) {
+  for (const use of ["pointermove", "pointerdown", "wheel", "keydown"]) addEventListener(use, () => { usedAt = Date.now(); });
+  setInterval(turnPage, 10_000);
+}
 
 // Live statuses. The first event has everybody, so the page is right after each reconnection.
 function update(person) {
@@ -343,6 +354,13 @@ if (main.dataset.reload) {
     stops()[focused]?.focus({ preventScroll: true });
     all(".scroll", main).forEach((part, place) => { part.scrollLeft = scrolled[place] ?? 0; });
   }, main.dataset.reload * 1000);
+}
+
+// A reload must not repeat the notice about a change.
+const ownAddress = new URL(location);
+if (ownAddress.searchParams.has("done")) {
+  ownAddress.searchParams.delete("done");
+  history.replaceState(null, "", ownAddress);
 }
 
 prepare(document);

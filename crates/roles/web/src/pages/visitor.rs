@@ -280,7 +280,9 @@ pub async fn identify(
             caller.holding(&holder).map(|caller| SessionHolder { caller, name: holder.name })
         }
         (SessionCheck::Lasts(None), User::Person(_)) => None,
-        (_, User::StoredToken(_)) => Some(SessionHolder { name: caller.who.clone(), caller }),
+        (_, User::StoredToken(_)) => {
+            Some(SessionHolder { name: caller.who.replacen("token ", "", 1), caller })
+        }
         _ => Some(SessionHolder::unnamed(caller)),
     })
 }

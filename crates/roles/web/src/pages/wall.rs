@@ -51,6 +51,15 @@ pub struct Row {
     pub is_found: bool,
 }
 
+impl WallPage {
+    /// Returns the extension of a person whose name another person on the board has too; else an empty text.
+    fn distinction<'s>(&self, shown: &'s Shown) -> &'s str {
+        let mut rows = self.groups.iter().flat_map(|group| &group.people);
+        let has_namesake = rows.any(|row| row.shown.name == shown.name && row.shown.who != shown.who);
+        if has_namesake && !shown.name.is_empty() { shown.extension() } else { "" }
+    }
+}
+
 impl ShownGroup {
     /// Returns whether anybody matches the search.
     pub fn is_found(&self) -> bool {

@@ -493,6 +493,7 @@ colleagues-note-hint = gilt mit dem Status
 colleagues-note-example = Beim Kunden
 colleagues-saved = Gespeichert. Kollegen sehen den Status oben; ein Gespräch und „Nicht stören“ haben Vorrang.
 colleagues-calling = Die Telefonanlage ruft Ihr Telefon an, sofern es verbunden ist. Nehmen Sie ab, dann wird gewählt.
+colleagues-several-ring = Hier klingeln mehrere Anrufe. Die Telefonanlage bestimmt, welchen Sie heranholen.
 colleagues-picking-up = Die Telefonanlage ruft Ihr Telefon an, sofern es verbunden ist. Nehmen Sie ab, um den Anruf zu übernehmen.
 refusal-colleague-hidden = { $who } gehört nicht zu den Personen, die Sie sehen dürfen
 refusal-colleague-search = suchen Sie unter „Kollegen“

@@ -519,6 +519,7 @@ colleagues-note-hint = is saved with a status
 colleagues-note-example = At a customer
 colleagues-saved = Saved. Colleagues see the status above; a call and do not disturb come first.
 colleagues-calling = The phone system calls your phone, if that is connected. Answer it, and the number is dialled.
+colleagues-several-ring = Several calls ring here. The phone system chooses which call you pick up.
 colleagues-picking-up = The phone system calls your phone, if that is connected. Answer it to take the call.
 refusal-colleague-hidden = { $who } is not among the people whom you may see
 refusal-colleague-search = search among the colleagues
