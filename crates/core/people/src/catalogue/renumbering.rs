@@ -227,6 +227,7 @@ fn at_address(mut person: Person, address: &str) -> Person {
     // The HA1s contain the username, and the phone on the former desk has the password.
     person.account = is_blocked(&person).then(|| SipAccount { is_blocked: true, ..SipAccount::default() });
     person.waiting = None;
+    person.is_sip_login_closed = false;
     if let Some(vouching) = &mut person.vouching {
         // What the PBX has listed or missed was the former extension.
         *vouching = v1::Vouching::default();
