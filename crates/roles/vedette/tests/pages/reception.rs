@@ -79,7 +79,8 @@ fn reception_finds_a_person_and_sets_the_status_by_keyboard() {
     site.browser.waits_for("Alice Adler");
     site.browser.choose("Department", "Front");
     site.waits_for_tiles(1);
-    site.browser.open("/wall?of=department.sales");
+    site.browser.open("/wall?choose=yes");
+    site.browser.follow("link", "Sales");
     site.browser.shows(&["Sales", "Bob Müller", "People: 2"]);
     site.browser.open("/wall?of=everybody");
     site.browser.shows(&["Alice Adler", "People: 3"]);

@@ -194,6 +194,10 @@ if (finder) {
     if (dialog.open || event.target.matches("input:not([type=checkbox]), select") || event.ctrlKey || event.metaKey || event.altKey) return;
     const tiles = all(".person", found);
     const place = tiles.indexOf(event.target);
+    if (event.key === " " && place >= 0 && document.getElementById("several")?.open) {
+      event.preventDefault();
+      return event.target.previousElementSibling.click();
+    }
     const moves = place < 0 ? { Escape: () => words } : {
       ArrowLeft: () => dense.checked ? neighbour(event.target, -1) : tiles[place - 1],
       ArrowRight: () => dense.checked ? neighbour(event.target, 1) : tiles[place + 1],

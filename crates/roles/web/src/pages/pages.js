@@ -41,7 +41,7 @@ function showSince(element) {
   const until = Number(element.dataset.until);
   // The clocks of servers differ a little, and an end at 17:30 must not become 17:29.
   const at = new Date(until ? until + 2_000 : Number(element.dataset.since));
-  const isNear = at.toDateString() === new Date().toDateString() || until && until - Date.now() < 12 * 3_600_000;
+  const isNear = at.toDateString() === new Date().toDateString() || until && until - Date.now() < 24 * 3_600_000;
   const time = (isNear ? formats.time : formats.day).format(at);
   show(element, at.getTime() ? t(until ? "script-until" : "script-since", { time }) : "");
 }

@@ -20,11 +20,9 @@ async function renewMyStatus() {
 if (statusForm()) {
   document.addEventListener("status", renewMyStatus);
   document.addEventListener("visibilitychange", renewMyStatus);
-  // Hours begin and end at full minutes. The random part spreads the requests of many browsers.
+  // Hours begin and end at full minutes, and a new target causes no event. The random part spreads the requests of many browsers.
   const eachMinute = () => setTimeout(() => {
-    const sentence = document.getElementById("next-call");
-    const mayHaveHours = document.querySelector("[name=was-time_zone]").value;
-    if (mayHaveHours || sentence.textContent === sentence.dataset.unknown) renewMyStatus();
+    renewMyStatus();
     eachMinute();
   }, 61_000 - Date.now() % 60_000 + Math.random() * 15_000);
   eachMinute();

@@ -9,14 +9,16 @@ use axum::Router;
 use axum::response::IntoResponse;
 use axum::routing::get;
 use placement::PresentityKey;
+use proto::v1;
 
 use super::language::t;
-use super::selection::Selection;
+use super::selection::{MAX_PEOPLE, Selection};
 use super::session::User;
 use super::tile::Shown;
 use super::visitor::{Answer, Fields, Frame, Refusal, Visitor, rendered};
 use super::{Pages, Shared};
 use crate::api::policy::PARKING;
+use crate::clients::rights::Rights;
 use crate::error::ApiError;
 
 pub(super) fn routes() -> Router<Arc<Pages>> {
@@ -37,6 +39,8 @@ struct WallPage {
     search: String,
     hidden: Vec<String>,
     example: String,
+    /// The form offers them as links, because it splits a typed name at its spaces.
+    departments: Vec<v1::Department>,
 }
 
 /// People with a heading, as pages show them.
@@ -116,7 +120,9 @@ pub async fn page(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     let groups = groups(&selection, search, "");
     let count = if query.get("choose").is_empty() { selection.people.len() } else { 0 };
     let events = if count == 0 { String::new() } else { events_path(of.iter().copied()) };
+    let departments = if count == 0 { departments(&pages, &visitor).await } else { Vec::new() };
     let page = WallPage {
+        departments,
         frame: Frame { events, ..visitor.frame() },
         found: found(&groups),
         groups,
@@ -128,6 +134,18 @@ pub async fn page(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
         example: pages.service.addresses.example(&visitor.caller, "alice"),
     };
     Ok(rendered(&page).into_response())
+}
+
+/// Returns the departments of the visitor's tenant that fit on a board.
+async fn departments(pages: &Pages, visitor: &Visitor) -> Vec<v1::Department> {
+    if matches!(visitor.caller.rights, None | Some(Rights::Everything)) {
+        return Vec::new();
+    }
+    let request = v1::FindPeopleRequest { limit: 1, ..Default::default() };
+    // The form works also without a directory.
+    let mut all = pages.service.people.find(&visitor.caller, request).await.unwrap_or_default().departments;
+    all.retain(|department| !department.slug.is_empty() && department.people as usize <= MAX_PEOPLE);
+    all
 }
 
 /// Where reading needs no token, the wallboard needs no log-in.

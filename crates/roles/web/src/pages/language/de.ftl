@@ -533,7 +533,7 @@ wall-other = Andere Personen
 wall-hidden = Nicht angezeigt, weil Ihnen die Berechtigung fehlt:
 wall-choose = Wer soll angezeigt werden?
 wall-lists = Personen und Listen
-wall-hint = Nennen Sie Durchwahlen, Abteilungen oder Listen, getrennt durch Leerzeichen. Speichern Sie die Anzeige als Lesezeichen.
+wall-hint = Nennen Sie Durchwahlen oder Listen, getrennt durch Leerzeichen, oder wählen Sie eine Abteilung. Speichern Sie die Anzeige als Lesezeichen.
 wall-show = Anzeigen
 wall-everybody = Alle anzeigen
 

@@ -559,7 +559,7 @@ wall-other = Other people
 wall-hidden = Not shown, because you may not see them:
 wall-choose = Choose who is on the board
 wall-lists = People and lists
-wall-hint = Write extensions, departments or lists, separated by spaces. Keep the board as a bookmark.
+wall-hint = Write extensions or lists, separated by spaces, or choose a department. Keep the board as a bookmark.
 wall-show = Show the board
 wall-everybody = Show everybody
 
