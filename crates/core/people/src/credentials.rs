@@ -6,6 +6,7 @@ use proto::v1::{ConnectorRights, Holder, Pass, PassKind, Person, RequiredLogin, 
 
 use crate::BadChangeKind::{Conflict, Forbidden, Invalid, Missing};
 use crate::account::is_blocked;
+use crate::succession::{UNNAMED, has_id};
 use crate::{BadChange, Editor, Maker, Served, covers, domain_of};
 
 const MAX_NAME: usize = 64;
@@ -65,6 +66,17 @@ impl Served {
     /// the directory learns later or never.
     pub fn person_of_account(&self, account: &str) -> Option<Person> {
         self.catalogue.present(account).filter(|person| person.address == account)
+    }
+
+    /// Returns whether billing names another user of an account than the stored person, who has a role. The directory follows only
+    /// with the next list of accounts, which may fail.
+    pub fn has_role_of_former_holder(&self, account: &str, person_id: &str) -> bool {
+        notation::is_id(person_id)
+            && self.person_of_account(account).is_some_and(|person| {
+                person.is_supplied
+                    && person.role() != Role::User
+                    && has_id(&person, UNNAMED, person_id) == Some(false)
+            })
     }
 
     /// Returns the credentials of a kind that the rights cover, oldest first; with an address only those of that person.

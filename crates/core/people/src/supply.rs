@@ -221,6 +221,16 @@ mod tests {
         assert_eq!((&*next.supplier_id, &*next.name, next.role()), ("2", "", Role::User));
     }
 
+    #[test]
+    fn another_id_in_an_answer_shows_that_the_role_is_the_former_holders() {
+        let served = with_administrator("1");
+
+        let are_other =
+            ["2", "001", "", "tbd"].map(|id| served.has_role_of_former_holder("zoe@lab.test", id));
+
+        assert_eq!(are_other, [true, false, false, false]);
+    }
+
     fn named(name: &str, id: &str) -> v1::ListedAccount {
         let holder = v1::AccountHolder { name: name.into(), person_id: id.into(), ..Default::default() };
         v1::ListedAccount { holder: Some(holder), ..account("zoe", "") }

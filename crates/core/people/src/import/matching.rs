@@ -413,7 +413,12 @@ impl Matcher<'_> {
                                     "has this address, and is not the same person as {from}, who moves here; move or replace the holder"
                                 ),
                             };
-                            waits(row, &holder, &reason)
+                            if row.asks_about_other {
+                                // The decision stays that about the mover.
+                                Outcome::Waits(format!("{} {reason}", label(&holder)))
+                            } else {
+                                waits(row, &holder, &reason)
+                            }
                         }
                         (Some(bad), _) => Outcome::Skipped(format!("{from} cannot move here: {bad}")),
                     }

@@ -932,6 +932,26 @@ fn the_removal_of_a_user_of_scim_withdraws_its_waiting_move() {
     assert!(person(&served, "102").waiting.is_some() && person(&after, "102").waiting.is_none());
 }
 
+#[test]
+fn a_new_account_finds_a_user_of_scim_who_has_no_number_and_no_role() {
+    let scim = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+    let supply = ImportOptions { source: RowSource::Supply, ..complete() };
+    let user = stored(&empty(), plan(&empty(), rows(&["paul,Paul,paul,p"]), &scim));
+
+    for (served, action) in [(administrator(&user, "paul"), "add"), (user, "change")] {
+        assert_eq!(actions(&editor(&served).plan(rows(&["130,Paul,paul,7"]), &supply, || 9)), [action]);
+    }
+}
+
+#[test]
+fn the_question_about_a_mover_stays_the_same_while_a_leaver_has_the_desk() {
+    let served = import(&empty(), &["103,Cy", "104,Di"]);
+
+    let plan = plan(&served, rows(&["103,Di", "104,Nora"]), &decision("103", RowChoice::SamePerson));
+
+    assert!(plan.rows[0].holder == "Di" && plan.rows[0].detail.starts_with("Cy has this address"));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 

@@ -112,6 +112,8 @@ pub struct Authorisation {
     pub presentity_tenant: String,
     /// The presentity approves its watchers.
     pub approves_watchers: bool,
+    /// Billing's id of the account's user; empty if billing names no id.
+    pub person_id: Box<str>,
 }
 
 /// A refused digest. The response is the same for every reason; this is for the operator.

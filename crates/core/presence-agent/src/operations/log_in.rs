@@ -53,6 +53,10 @@ pub(crate) fn handle_log_in(
     {
         return cx.outbox.reply(ticket, ApiReply::Denied(suspended.to_string()));
     }
+    if checked.is_ok() && cx.env.served.has_role_of_former_holder(account, &authorisation.person_id) {
+        let reason = "another person may have this extension, so its phone password is not accepted here";
+        return cx.outbox.reply(ticket, ApiReply::Denied(reason.to_owned()));
+    }
     let reply = checked.map_or_else(
         |refusal| refused_password(cx, refusal),
         |()| ApiReply::LoggedIn(PresentityKey::restored(account)),

@@ -212,8 +212,8 @@ impl AuthLink {
     }
 
     /// `account` is the one in the question, which may be a login.
-    fn note_account(&self, account: String, answer: &mut AuthoriseResponse) {
-        let Some(holder) = answer.holder.take().filter(|_| !answer.unknown_account) else { return };
+    fn note_account(&self, account: String, answer: &AuthoriseResponse) {
+        let Some(holder) = answer.holder.clone().filter(|_| !answer.unknown_account) else { return };
         let address = if answer.identity.is_empty() { account } else { answer.identity.clone() };
         let mut named_accounts = self.named_accounts.lock();
         let addresses = answer.addresses.clone();
@@ -333,8 +333,8 @@ impl AuthLink {
             .context("the limit of pending authorisation requests is reached (`limits.questions`)")?;
         let request = billing_codec::question(question, source, self.timeout);
         let answer = tokio::time::timeout(self.timeout, self.first_answer(&request)).await;
-        let mut answer = answer.context("the auth-adapter did not answer in time")??;
-        self.note_account(request.account, &mut answer);
+        let answer = answer.context("the auth-adapter did not answer in time")??;
+        self.note_account(request.account, &answer);
         Ok(billing_codec::authorisation(answer))
     }
 

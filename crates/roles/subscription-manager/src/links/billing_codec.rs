@@ -103,6 +103,7 @@ pub fn authorisation(response: v1::AuthoriseResponse) -> Authorisation {
         tenant: tenant(response.tenant),
         presentity_tenant: tenant(response.presentity_tenant),
         approves_watchers: response.approves_watchers,
+        person_id: response.holder.unwrap_or_default().person_id.into(),
     }
 }
 

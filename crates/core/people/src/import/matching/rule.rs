@@ -3,12 +3,12 @@
 
 use proto::v1::{Person, Role, RowChoice};
 
-use super::{Matcher, has_other_id};
+use super::{Matcher, has_other_id, is_extension};
 use crate::account::is_blocked;
 use crate::domain_of;
 use crate::import::RowSource;
 use crate::import::rows::{MatchedBy, Row};
-use crate::succession::{SCIM, UNNAMED, has_id, id_key, is_name, is_other_name};
+use crate::succession::{SCIM, UNNAMED, has_id, id_key, is_name, is_other_name, supplier_record};
 
 /// The people with one id or mail address who are compared with a row.
 pub(super) const MAX_CANDIDATES: usize = 8;
@@ -176,9 +176,21 @@ impl Matcher<'_> {
         let is_reused = is_other_name(&person.name, row.fields.name())
             && (has_other_id(row, &person)
                 || self.by_address(row).is_some_and(|holder| has_same_name(row, &holder)));
-        // Customers change their mail addresses in billing themselves, so the mail address of an account moves no person.
-        let is_other_account = row.is_account && (!is_holder || has_other_id(row, &person));
+        // Customers change their mail addresses in billing themselves, so the mail address of an account moves no person
+        // who has anything to lose.
+        let is_other_account = row.is_account
+            && (!is_holder && !self.awaits_account(row, &person) || has_other_id(row, &person));
         (!is_reused && !is_other_account).then_some(person)
+    }
+
+    /// Returns whether SCIM has sent the user of a new account ahead, without a number.
+    fn awaits_account(&self, row: &Row, person: &Person) -> bool {
+        let has_nothing =
+            !person.is_supplied && !is_extension(&person.address) && !self.has_own_access(person);
+        has_nothing
+            && supplier_record(person, SCIM).is_some()
+            && has_same_name(row, person)
+            && self.holder(&row.address).is_none()
     }
 
     /// Returns the people of the row's tenant who have its mail address.
