@@ -132,6 +132,19 @@ fn the_strip_has_all_calls_in_view_and_a_call_to_a_group_once() {
 }
 
 #[test]
+fn a_ticked_person_outlasts_a_new_search() {
+    let Some(mut site) = Site::with_people("reception") else { return };
+    site.log_in_at("/reception");
+    site.browser.evaluate("found.querySelector('[value^=bob]').click()");
+
+    site.browser.fill("searchbox", "Search", "adler");
+
+    site.waits_for_tiles(1);
+    assert_eq!(site.browser.evaluate("new FormData(several).getAll('who')"), json!(["bob@vedette.test"]));
+    site.ends();
+}
+
+#[test]
 fn open_details_follow_a_new_name_and_an_outdated_form_changes_nothing() {
     let Some(mut site) = Site::with_people("reception") else { return };
     site.log_in_at("/reception");

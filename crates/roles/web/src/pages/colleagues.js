@@ -24,9 +24,9 @@ async function refresh() {
   const isFollowed = people.every(Boolean);
   if (outline(fresh) === outline(found) && (isFollowed || page.body.dataset.events === document.body.dataset.events)) return;
   const focused = found.contains(document.activeElement) && document.activeElement.dataset.who;
-  const ticked = all(":checked", found).map((box) => box.value);
+  const ticked = all(":checked", found);
   found.replaceChildren(...fresh.childNodes);
-  for (const box of all("[name=who]", found)) box.checked = ticked.includes(box.value);
+  ticked.forEach(keepTicked);
   offerSeveral();
   prepare(found);
   if (focused) focusPerson(focused);
@@ -35,6 +35,16 @@ async function refresh() {
   document.body.dataset.events = page.body.dataset.events;
   release();
   tick();
+}
+// A ticked person whom a new search does not find stays in view, below the results.
+function keepTicked(box) {
+  const fresh = all(`[name=who][value="${CSS.escape(box.value)}"]`, found);
+  for (const other of fresh) other.checked = true;
+  if (fresh.length) return;
+  const name = (box.parentElement.querySelector(".name") ?? box.parentElement).textContent;
+  const label = Object.assign(document.createElement("label"), { className: "flag" });
+  label.append(box, name);
+  found.append(label);
 }
 const problemOf = (page) => page?.querySelector("main p")?.textContent || t("script-retry");
 const focusPerson = (who) => (found.querySelector(`[data-who="${CSS.escape(who)}"]`) || finder.elements.search).focus();
