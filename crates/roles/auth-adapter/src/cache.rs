@@ -1,6 +1,7 @@
 //! A cache of answers, of limited size.
 //!
-//! An answer is *fresh* for the time that billing set, then *stale*: used only while billing fails.
+//! An answer is *fresh* for the time that billing set, then *stale*: used only while billing fails. The answer to a SUBSCRIBE
+//! is also a stale answer to its first refresh, about which billing has not been asked yet.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -29,6 +30,8 @@ struct Entry {
     expiry_count: u64,
     gap_count: u64,
     fresh_until: Instant,
+    /// Billing gave the answer to another request, so it is never fresh.
+    is_inferred: bool,
 }
 
 #[derive(Debug, PartialEq)]
@@ -65,7 +68,12 @@ impl Answers {
         if let Some(key) = key.filter(|_| !answer.lifetime().is_zero()) {
             let fresh_until = now + answer.lifetime();
             let Answers { expiry_count, gap_count, .. } = *self;
-            self.entries.insert(key, Entry { answer: answer.clone(), expiry_count, gap_count, fresh_until });
+            let entry =
+                |answer, is_inferred| Entry { answer, expiry_count, gap_count, fresh_until, is_inferred };
+            if let Some((refresh, inferred)) = answer.for_refresh(request) {
+                self.entries.insert(refresh.key(), entry(inferred, true));
+            }
+            self.entries.insert(key, entry(answer.clone(), false));
         }
     }
 
@@ -97,7 +105,7 @@ impl Answers {
     fn find_key(&mut self, key: &CacheKey, now: Instant) -> Option<Found> {
         let entry = self.entries.get(key)?;
         let (answer, left) = (entry.answer.clone(), entry.fresh_until - now);
-        if entry.expiry_count == self.expiry_count && !left.is_zero() {
+        if entry.expiry_count == self.expiry_count && !left.is_zero() && !entry.is_inferred {
             let is_doubtful = entry.gap_count != self.gap_count;
             return Some(if is_doubtful {
                 Found::Unconfirmed(answer, left)

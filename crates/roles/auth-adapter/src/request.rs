@@ -71,6 +71,25 @@ impl AuthorisationRequest {
         self.message.proof()
     }
 
+    /// Returns the request that a refresh of this SUBSCRIBE causes; `None` for a refresh, and for other methods. The dialog belongs
+    /// to the main address `identity`, which is empty if it is the account.
+    pub fn refresh(&self, identity: &str) -> Option<AuthorisationRequest> {
+        if self.method != Method::Subscribe || self.proof() == Proof::Dialog {
+            return None;
+        }
+        let account = self.account.uri();
+        let main = if identity.is_empty() { account.as_str() } else { identity };
+        let mut message = self.message.clone();
+        message.set_proof(Proof::Dialog);
+        message.asserted_identity.clear();
+        message.account = main.to_owned();
+        // The request for a list names the account as its presentity.
+        if message.presentity == account {
+            message.presentity = main.to_owned();
+        }
+        AuthorisationRequest::of(message).ok()
+    }
+
     /// Returns the key of answers that are valid for every digest.
     pub fn key(&self) -> CacheKey {
         self.key_over(None)

@@ -92,6 +92,21 @@ impl CheckedResponse {
         }
     }
 
+    /// Returns the refresh of a SUBSCRIBE, and what this answer to the SUBSCRIBE means for the refresh.
+    pub fn for_refresh(
+        &self,
+        request: &AuthorisationRequest,
+    ) -> Option<(AuthorisationRequest, CheckedResponse)> {
+        // Such a denial may be for a stranger's wrong password or login name, which must not end the dialogs of the account.
+        if !self.is_grant() && request.proof() == Proof::Digest && is_bare(&self.response) {
+            return None;
+        }
+        let refresh = request.refresh(&self.response.identity)?;
+        let answer =
+            CheckedResponse::check(self.repeated(self.lifetime()), &refresh, Digests::Ignored).ok()?;
+        Some((refresh, answer))
+    }
+
     pub fn is_grant(&self) -> bool {
         self.response.decision() != Decision::Deny
     }

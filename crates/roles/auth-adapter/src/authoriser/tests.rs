@@ -80,6 +80,10 @@ impl Tested {
         self.authoriser.authorise(message(account)).await
     }
 
+    async fn refresh(&self, account: &str) -> Result<AuthoriseResponse, Unavailable> {
+        self.authoriser.authorise(AuthoriseRequest { proof: Proof::Dialog.into(), ..message(account) }).await
+    }
+
     fn calls(&self) -> usize {
         self.backend.calls.lock().unwrap().len()
     }
@@ -172,6 +176,42 @@ async fn while_billing_fails_the_last_answer_is_used_and_must_not_be_cached() {
 
         assert_eq!(answer, AuthoriseResponse { cache_seconds: 0, ..verify(1) });
         assert_eq!(tested.calls(), 2);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn while_billing_fails_a_first_refresh_gets_the_answer_to_its_subscribe() {
+    let pending = AuthoriseResponse { decision: Decision::Pending.into(), ..verify(1) };
+    let checked = AuthoriseResponse { decision: Decision::Allow.into(), ha1_md5: String::new(), ..verify(1) };
+    for (first, expected) in
+        [(verify(1), Decision::Allow), (pending, Decision::Pending), (checked, Decision::Allow)]
+    {
+        let tested = Tested::new([Step::CheckedResponse(0, first), dead()]);
+        tested.ask("alice").await.unwrap();
+
+        let answer = tested.refresh("secretary").await.unwrap();
+
+        assert_eq!((answer.decision(), answer.max_expires, answer.cache_seconds), (expected, 1, 0));
+        assert_eq!(tested.calls(), 2, "billing is asked first");
+        assert_eq!(tested.ask("secretary").await, Err(Unavailable), "the answer admits no digest");
+        tested.change("secretary");
+        assert_eq!(tested.refresh("secretary").await, Err(Unavailable));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_later_block_applies_to_a_first_refresh_but_a_wrong_password_does_not() {
+    let blocked = AuthoriseResponse { decision: Decision::Deny.into(), ..verify(1) };
+    let wrong_password = AuthoriseResponse { ha1_md5: String::new(), ..blocked.clone() };
+    for (denial, expected) in [(blocked, Decision::Deny), (wrong_password, Decision::Allow)] {
+        let tested =
+            Tested::new([Step::CheckedResponse(0, verify(1)), Step::CheckedResponse(0, denial), dead()]);
+        tested.ask("alice").await.unwrap();
+        pass(60_000).await;
+
+        tested.ask("alice").await.unwrap();
+
+        assert_eq!(tested.refresh("secretary").await.unwrap().decision(), expected);
     }
 }
 
