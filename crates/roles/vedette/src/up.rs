@@ -66,6 +66,10 @@ impl Args {
             settings.warnings.push(warning.to_owned());
         }
         settings.listing.record("secret", json!(""), "up.toml in the data folder");
+        if self.is_drill() {
+            // A drill takes production's settings, whose certificates are for the connections between machines.
+            settings.tls = Default::default();
+        }
         if let Some(upstream) = &self.upstream {
             settings.dispatcher.upstream = Some(upstream.clone());
             settings.listing.record("dispatcher.upstream", json!(upstream), "--upstream");
@@ -98,6 +102,11 @@ impl Args {
         Ok(settings)
     }
 
+    fn is_drill(&self) -> bool {
+        let Some(data) = &self.data else { return false };
+        (1..=self.managers).any(|number| cluster::holds_a_drill(&data.join(format!("manager-{number}"))))
+    }
+
     /// Returns whether a source of accounts is given.
     fn has_accounts(&self, settings: &Settings) -> bool {
         self.auth.is_some() || self.accounts.is_some() || settings.auth.named()
@@ -126,7 +135,7 @@ const START: Duration = Duration::from_secs(30);
 const LOG: &str = "warn,openraft=off,sled=error,h2=error,subscription_manager::links::refusals=info,\
     subscription_manager::links::billing=info,web::refusals=info,vedette::up=info,vedette::reload=info";
 
-pub async fn run(args: Args) -> anyhow::Result<()> {
+pub async fn run(mut args: Args) -> anyhow::Result<()> {
     let (mut process, mut settings) = Process::start(args.config.as_deref(), LOG, || args.load())?;
     let shutdown = process.shutdown.clone();
     refuse_tls(&settings)?;
@@ -145,6 +154,11 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         accounts = None;
         settings.manager.auth = vec![DIRECTORY.to_owned()];
     }
+    // The demo accounts would open production's data to public passwords, and their list would hide production's people.
+    if args.is_drill() && accounts.take_if(is_demo).is_some() {
+        args.auth = Some(DIRECTORY.to_owned());
+        settings.manager.auth = vec![DIRECTORY.to_owned()];
+    }
     let has_company =
         accounts.take_if(|source| is_demo(source) && demo::is_in_directory(folder.path())).is_some();
     if has_company {
@@ -159,8 +173,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let (managers, edge) = (CancellationToken::new(), CancellationToken::new());
     let (mut tasks, auth) = (JoinSet::new(), CancellationToken::new());
     let mut config = settings.connect_dispatcher().await?;
-    config.starts_held = (1..=args.managers)
-        .any(|number| cluster::holds_a_drill(&folder.path().join(format!("manager-{number}"))));
+    config.starts_held = args.is_drill();
     warn_of_own_upstreams(&settings, &config.listeners);
     let dispatcher = process.bind_dispatcher(config).await?;
     let ready = shutdown::ready_until(&shutdown, roles::cluster_ready(&dispatcher));

@@ -33,6 +33,25 @@ fn a_copy_of_production_has_no_effect_outside_and_a_restore_names_what_it_undoes
     assert!(!report.contains(ALICE), "{report}");
 }
 
+#[test]
+fn a_drill_with_the_settings_of_a_manager_has_the_real_people_and_no_demo_accounts() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+    let has_dora = |server: &Server| done(server, &["--json", "people", "search", "dora"]).contains("dora@");
+    std::fs::write(path("accounts.csv"), "user,password,domain\ndora,secret,vedette.test\n").unwrap();
+    let production = Server::up(&["--managers", "1", "--accounts", &path("accounts.csv")]);
+    until("the person", || has_dora(&production));
+    done(&production, &["backup", &path("backup")]);
+    run(folder.path(), &["restore", "backup", "--drill", "--data", "drill/manager-1"]);
+    std::fs::write(path("manager.toml"), "[tls]\ncert = 'tls.crt'\nkey = 'tls.key'\nca = 'ca.crt'\n")
+        .unwrap();
+
+    let drill = Server::up(&["--managers", "1", "--data", &path("drill"), "--config", &path("manager.toml")]);
+
+    assert_eq!(Phone::new("bob", drill.sip).register(3600).status(), Some(403));
+    assert!(has_dora(&drill));
+}
+
 /// Revokes a token, suspends a tenant and erases a person after the backup.
 fn back_up_production(folder: &Path) {
     std::fs::write(folder.join("key"), PRIVATE).unwrap();
