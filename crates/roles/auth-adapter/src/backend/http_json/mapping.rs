@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use placement::PresentityKey;
-use proto::v1::{AuthoriseResponse, Proof};
+use proto::v1::{AccountHolder, AuthoriseResponse, Proof};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -44,6 +44,11 @@ pub struct Mapping {
     pub presentity_tenant: Option<String>,
     /// True if the account may publish for `{presentity}`.
     pub is_delegate: Option<String>,
+    /// With a value at one of these four pointers, the account gets a person in the directory.
+    pub name: Option<String>,
+    pub department: Option<String>,
+    pub email: Option<String>,
+    pub person_id: Option<String>,
     /// HTTP statuses that mean that the account is unknown.
     pub unknown_status: Vec<u16>,
 }
@@ -100,6 +105,10 @@ impl Mapping {
             &self.presentity_found,
             &self.presentity_tenant,
             &self.is_delegate,
+            &self.name,
+            &self.department,
+            &self.email,
+            &self.person_id,
         ];
         self.secrets().into_iter().chain(others).flatten().chain(self.deny.iter().map(|deny| &deny.at))
     }
@@ -149,6 +158,7 @@ impl Mapping {
             max_subscriptions: count(json, self.max_subscriptions.as_ref())?,
             publishes_for_domain: is_true(json, self.publishes_for_domain.as_ref()),
             publishes_for: requested.clone().filter(|_| is_delegate).into_iter().collect(),
+            holder: self.holder(json).map(Box::new),
             ..described?
         };
         let tenant = tenant(json, self.presentity_tenant.as_ref());
@@ -190,6 +200,16 @@ impl Mapping {
             addresses,
             tenant: tenant(json, self.tenant.as_ref()),
             ..Account::with(secret)
+        })
+    }
+
+    fn holder(&self, json: &Value) -> Option<AccountHolder> {
+        let field = |pointer: &Option<String>| text(json, pointer.as_ref()).unwrap_or_default();
+        sheets::checked_holder(AccountHolder {
+            name: field(&self.name),
+            department: field(&self.department),
+            email: field(&self.email),
+            person_id: field(&self.person_id),
         })
     }
 
@@ -281,6 +301,8 @@ mod tests {
             presentity_found = "/presentity"
             presentity_tenant = "/presentity/customer"
             is_delegate = "/presentity/secretary"
+            name = "/account_info/name"
+            person_id = "/account_info/i_account"
             "#,
         )
         .unwrap();
@@ -315,6 +337,16 @@ mod tests {
         let ha1 = Secret::Ha1s { md5: "ab".into(), sha256: String::new(), sha512_256: String::new() };
         let json = json!({ "account_info": { "ha1": "ab" } });
         assert_eq!(read(json, Proof::Digest), Ok(Read::Account(Account::with(ha1), None)));
+    }
+
+    #[test]
+    fn the_holder_is_read_by_its_pointers() {
+        let json = json!({ "account_info": { "password": "pw", "name": "Anna Berg", "i_account": 4711 } });
+
+        let Ok(Read::Account(account, _)) = read(json, Proof::Digest) else { panic!("no account") };
+
+        let holder = account.holder.unwrap();
+        assert_eq!([holder.name, holder.person_id], ["Anna Berg", "4711"]);
     }
 
     #[test]

@@ -78,6 +78,7 @@ tenant = "/account_info/customer_name"       # also max_expires, max_subscriptio
 # The main addresses of the account and of {presentity}, if a user has several, and true if the account may publish for {presentity}:
 identity = "/account_info/id"                # also presentity, is_delegate
 addresses = "/account_info/aliases"          # aliases of the account; also presentity_found, presentity_tenant
+person_id = "/account_info/i_account"        # also name, department, email; any of them enters the account's person
 # A number or a boolean equals its text; letter case and surrounding spaces are ignored: "Y" also matches "y ", and 1 also matches
 # true. An answer with a value that cannot be compared (a list with a text) counts as a failure, and the log has its pointer.
 deny = [{ at = "/account_info/blocked", equals = "Y", status = 403, reason = "Account Blocked" }]
@@ -123,6 +124,10 @@ const ANSWER: &[Setting] = rows! {
     "presentity_found": Text;
     "presentity_tenant": Text;
     "is_delegate": Text;
+    "name": Text;
+    "department": Text;
+    "email": Text;
+    "person_id": Text;
     "unknown_status": List(&Count);
     "deny": List(&Table(DENY));
 };
