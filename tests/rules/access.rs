@@ -413,6 +413,29 @@ fn an_explanation_includes_the_decision_of_billing() {
 }
 
 #[test]
+fn the_explanation_of_a_lamp_has_the_status_that_the_lamp_shows() {
+    for (status, expected) in [
+        (Status::Away, Status::Available),
+        (Status::Ringing, Status::Ringing),
+        (Status::OnThePhone, Status::OnThePhone),
+    ] {
+        let mut server = Server::with_digest();
+        set_status(&mut server, status, Write::internal());
+        let package = presence::package::find("dialog").unwrap();
+
+        let reply = server.ask(ApiRequest::Explain {
+            watcher: key("bob"),
+            presentity: key("alice"),
+            package,
+            is_owner: false,
+        });
+
+        let Some(ApiReply::Explained(explained)) = reply else { panic!("{reply:?}") };
+        assert_eq!(explained.status, expected);
+    }
+}
+
+#[test]
 fn no_decision_is_explained_while_billing_does_not_answer() {
     let mut server = Server::with_digest();
     server.billing = Box::new(|_, answer| answer.decision = Billing::Unavailable);

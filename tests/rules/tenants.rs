@@ -48,6 +48,19 @@ fn the_forwards_of_a_suspended_tenant_do_not_apply() {
 }
 
 #[test]
+fn an_explanation_names_the_suspension() {
+    let mut server = Server::open();
+    set_standing(&mut server, TenantStanding::Suspended);
+    let [watcher, presentity] = ["bob@lab.test", "anna@lab.test"].map(PresentityKey::restored);
+    let package = presence::package::presence();
+
+    let reply = server.ask(ApiRequest::Explain { watcher, presentity, package, is_owner: false });
+
+    let Some(ApiReply::Explained(explained)) = reply else { panic!("{reply:?}") };
+    assert_eq!((&*explained.decided_by, &*explained.handling), ("suspended", "block"));
+}
+
+#[test]
 fn a_count_has_the_phones_and_the_live_subscriptions_of_its_slots() {
     let mut server = Server::open();
     server.receive(&udp(PHONE), &register(1, "r", &contact(600)));

@@ -413,6 +413,9 @@ fn view_explanation(found: &Explanation) -> String {
     let because = match found.decided_by {
         ExplainedCause::OwnState => "everybody sees their own state".to_owned(),
         ExplainedCause::Tenant => "the two belong to different tenants".to_owned(),
+        ExplainedCause::Suspended => {
+            "the tenant of one or both is suspended; see `vedette ctl tenant`".to_owned()
+        }
         ExplainedCause::Billing if found.handling == RuleHandling::Confirm => {
             "billing requires that a rule of the presentity allows it".to_owned()
         }

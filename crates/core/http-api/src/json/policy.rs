@@ -87,13 +87,13 @@ pub struct Rule {
 pub struct Explanation {
     pub watcher: String,
     pub presentity: String,
-    #[schema(value_type = String, pattern = "self|tenant|billing|rule|default-rule|no-rule")]
+    #[schema(value_type = String, pattern = "self|tenant|suspended|billing|rule|default-rule|no-rule")]
     pub decided_by: ExplainedCause,
     /// The ids of the rules that matched.
     pub rules: Vec<String>,
     #[schema(value_type = String, pattern = "allow|polite-block|confirm|block")]
     pub handling: RuleHandling,
-    /// The status that the watcher sees.
+    /// The status that the watcher sees. A lamp (`dialog`) is `ringing`, `on-the-phone`, or `available` while it is idle.
     pub status: String,
     pub position: String,
     pub subscriptions: Vec<ExplainedSubscription>,
@@ -118,6 +118,7 @@ text_enum! {
     ExplainedCause {
         OwnState = "self",
         Tenant = "tenant",
+        Suspended = "suspended",
         Billing = "billing",
         Rule = "rule",
         DefaultRule = "default-rule",

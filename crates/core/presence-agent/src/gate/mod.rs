@@ -284,7 +284,13 @@ impl Gate<'_> {
         let granted = self.billing_state(billing).filter(|_| !billing.is_unknown);
         let waits = granted == Some(WatcherStatus::Pending)
             && permit.as_ref().is_none_or(|permit| permit.is_default && permit.handling > Handling::Confirm);
+        let is_suspended =
+            self.env.served.is_user_suspended(watcher) || self.env.served.is_user_suspended(presentity);
         let (decided_by, handling) = match &permit {
+            // An unrelated tenant must not learn of the suspension.
+            _ if is_suspended && self.env.tenants.may_watch(domain_of(watcher), domain_of(presentity)) => {
+                ("suspended", Handling::Block)
+            }
             _ if !self.may_reach(watcher, domain_of(presentity)) || self.is_other_tenant(billing) => {
                 ("tenant", Handling::Block)
             }

@@ -4,11 +4,12 @@ use facts::Fact;
 use placement::PresentityKey;
 use presence::call::LiveCall;
 use presence::compositor::Composed;
-use presence::format::pidf::Basic;
+use presence::format::dialog_info::{DialogInfo, DialogState};
+use presence::format::pidf::{Basic, DocumentLimits};
 use presence::package::{self, Package};
 use presence::policy::Handling;
 use presence::position::Position;
-use presence::status::PHONE;
+use presence::status::{PHONE, Status};
 use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
@@ -79,18 +80,30 @@ pub(crate) fn explain(
         true => cx.gate.show(Reader::User(watcher.as_str()), presentity.as_str(), package),
         false => cx.gate.show_without_location(watcher.as_str(), presentity.as_str(), package),
     };
+    let shows_lamp = package.name == package::DIALOG && handling == Handling::Allow;
     Explanation {
         decided_by: decided_by.into(),
         rules,
         handling: handling.as_str().into(),
         document: shown.document.clone(),
-        status: shown.status,
+        status: if shows_lamp { status_of_lamp(&shown.document) } else { shown.status },
         position: cx
             .shard
             .presentity(presentity)
             .map(|state| state.position_of(package.name))
             .unwrap_or_default(),
         subscriptions: notifier.explain(cx, watcher, presentity, package),
+    }
+}
+
+/// Returns the status that a composed dialog-info document shows; `Available` for an idle lamp.
+fn status_of_lamp(document: &[u8]) -> Status {
+    let Ok(lamp) = DialogInfo::parse(document, &DocumentLimits::COMPOSED) else { return Status::Unreachable };
+    let state = lamp.dialogs().map(|dialog| dialog.state).find(|state| *state != DialogState::Terminated);
+    match state {
+        Some(DialogState::Early) => Status::Ringing,
+        Some(_) => Status::OnThePhone,
+        None => Status::Available,
     }
 }
 

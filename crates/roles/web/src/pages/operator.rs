@@ -150,6 +150,7 @@ fn explanation(watcher: &PresentityKey, presentity: &PresentityKey, found: v1::E
         ExplainedCause::Billing => "billing refuses it",
         ExplainedCause::OwnState => "users always see themselves",
         ExplainedCause::Tenant => "the two belong to different tenants, and `watched_by` does not allow it",
+        ExplainedCause::Suspended => "the tenant of one or both is suspended",
         ExplainedCause::Rule => "a rule of the user decides it",
         ExplainedCause::DefaultRule => "no rule of the user matches, and one of the domain decides it",
         _ if handling == RuleHandling::Confirm => {
