@@ -136,11 +136,16 @@ impl Users {
                 return Err(refusal);
             }
             let Ok(newest) = self.stored(id).await else { return Err(refusal) };
-            if newest.revision == user.revision {
+            // A row that waits at the user's own address changes the revision, and would do so in each attempt.
+            let waits = refusal.error.status() == StatusCode::CONFLICT
+                && refusal.scim_type.is_none()
+                && newest.address == user.address
+                && newest.attributes.encoded() == user.attributes.encoded();
+            if waits || newest.revision == user.revision {
                 // A leaver must lose the access even if another attribute of the request is refused.
                 if attributes.is_active() == Some(false) && user.attributes.is_active() != Some(false) {
                     let inactive = user.attributes.deactivated().dated(&user.attributes, clock::now().0);
-                    self.update(&user, &inactive).await?;
+                    self.update(&newest, &inactive).await?;
                 }
                 return Err(refusal);
             }

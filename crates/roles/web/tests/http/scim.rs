@@ -42,6 +42,10 @@ async fn a_user_is_matched_renumbered_blocked_deleted_and_returns_under_one_id()
     let person = read("/v1/people").await["people"][0].take();
     assert!(person["id"] == id && person["number"] == "205" && person["blocked"] == true, "{person}");
 
+    let other =
+        json!({ "userName": "Anna@Example.com", "externalId": "z9", "displayName": "Zoe", "active": true });
+    assert_eq!(send(Method::PUT, &path, other).await.0, 409);
+
     send(Method::DELETE, &path, Value::Null).await;
 
     assert_eq!(send(Method::GET, &path, Value::Null).await.0, 404);
