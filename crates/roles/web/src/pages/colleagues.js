@@ -255,8 +255,8 @@ if (finder) {
     dialog.lastElementChild.replaceChildren();
     if (document.activeElement === document.body || dialog.contains(document.activeElement)) focusPerson(opener);
   });
-  // People enter and leave the filter of a status all the time, and the directory seldom.
+  // People enter and leave the filter of a status all the time, and the directory seldom. A failed PBX causes no event.
   setInterval(() => {
-    if (!document.hidden && !dialog.open && Date.now() - refreshed > (finder.elements.status.value ? 3_000 : 300_000)) refresh();
+    if (!document.hidden && !dialog.open && Date.now() - refreshed > (finder.elements.status.value ? 3_000 : 60_000)) refresh();
   }, TICK);
 }

@@ -71,6 +71,7 @@ struct ColleaguesPage {
     screen: String,
     /// The strip lacks the calls of some people.
     is_partial: bool,
+    is_pbx_down: bool,
     can_set_statuses: bool,
     can_change_lists: bool,
     is_saved: bool,
@@ -137,6 +138,9 @@ async fn page(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fields
     };
     visitor.log_exception("reception");
     let is_partial = !search.of.is_empty() || exceeds_strip(&pages, caller, &listing).await?;
+    let example = pages.service.addresses.example(caller, "user");
+    let domain = people::domain_of(&example);
+    let is_pbx_down = pages.pbx_outages.affect(&pages.service, domain).await;
     let at = |offset| Search { offset, ..search.clone() }.query();
     let end = search.offset.saturating_add(PAGE);
     let before = search.offset.min(listing.count.next_multiple_of(PAGE)).saturating_sub(PAGE);
@@ -147,10 +151,11 @@ async fn page(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fields
             .filter_map(Status::parse)
             .map(|status| (status.name(), label(status)))
             .collect(),
-        screen: search.screen(&listing, people::domain_of(&pages.service.addresses.example(caller, "user"))),
+        screen: search.screen(&listing, domain),
         can_set_statuses: visitor.is_operator() || matches!(caller.rights, Some(Rights::Reception(_))),
         can_change_lists: visitor.is_operator(),
         is_partial,
+        is_pbx_down,
         is_saved: !query.get("done").is_empty(),
         choices: choices(None),
         durations: durations(""),

@@ -15,6 +15,7 @@
 //! | `selection` | the people of a wallboard, from addresses and stored lists, and what the visitor sees of them |
 //! | `colleagues` | the people with their statuses, and what a visitor can do about them |
 //! | `board`, `tile` | what a visitor sees of some people, and of one person |
+//! | `pbx_outages` | the domains whose PBX is not reached |
 //! | `language` | the texts in each language |
 //! | `wall` | the wallboard, and the event stream of all live pages |
 //! | `operator` | subscriptions, the cluster, and why a watcher sees what it sees |
@@ -30,6 +31,7 @@ mod login;
 mod menu;
 mod operator;
 mod own_calendar;
+mod pbx_outages;
 mod person;
 mod selection;
 mod session;
@@ -49,6 +51,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use pbx_outages::PbxOutages;
 use session::unix_now;
 use visitor::{Refusal, Visitor};
 
@@ -76,12 +79,18 @@ struct Pages {
     sessions: Sessions,
     /// How many tenants have single sign-on.
     issuers: Recent<(), usize>,
+    pbx_outages: PbxOutages,
 }
 
 type Shared = State<Arc<Pages>>;
 
 pub fn router(service: Arc<Service>, sessions: Sessions) -> Router {
-    let pages = Arc::new(Pages { service, sessions, issuers: Recent::new(login::ISSUERS_AGE) });
+    let pages = Arc::new(Pages {
+        service,
+        sessions,
+        issuers: Recent::new(login::ISSUERS_AGE),
+        pbx_outages: PbxOutages::default(),
+    });
     Router::new()
         .merge(login::routes())
         .merge(person::routes())

@@ -216,15 +216,17 @@ async fn page(
     addresses.extend(named.keys().map(PresentityKey::uri));
     addresses.extend(watchers.watchers.iter().map(|watcher| watcher.watcher.clone()));
     // The decision comes after the reading of the rules, for which the manager has caught up with the log.
-    let (decision, names) = tokio::join!(
+    let (decision, names, is_pbx_down) = tokio::join!(
         service.statuses.decide(caller, who, String::new()),
         ColleagueNames::read(service, caller, who, &addresses),
+        pages.pbx_outages.affect(service, who.domain()),
     );
     calls.names = names;
     let next_call = NextCall {
         decision: decision.ok(),
         after_hours: calls.target_after_hours().map(|target| target.uri(who.domain())),
         is_do_not_disturb: Status::parse(&state.status) == Some(Status::DoNotDisturb),
+        is_pbx_down,
         is_ignored: ignored.is_some(),
         is_direct: details.as_ref().is_some_and(|details| details.pbx_calls_directly),
         lacks_phone: details.as_ref().is_some_and(|details| details.phones.is_empty())

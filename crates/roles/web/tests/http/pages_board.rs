@@ -133,6 +133,24 @@ async fn a_refused_value_is_shown_at_its_field_with_the_rest_of_the_form() {
 }
 
 #[tokio::test]
+async fn the_pages_of_a_user_say_that_the_pbx_is_not_reached() {
+    let (_manager, api) = Api::with_manager().await;
+    let mut browser = Browser::new(&api);
+    browser.log_in(PASSWORD).await;
+    let pbx = json!({ "ami": { "server": nowhere().await, "user": "vedette", "password": "secret" } });
+
+    api.operate(Method::PUT, "/v1/pbxs/vedette.test", pbx).await;
+    until("the link has failed", async || {
+        api.operate(Method::GET, "/v1/pbxs/vedette.test", json!(null)).await.to_string().contains("failing")
+    })
+    .await;
+
+    for path in ["/me", "/reception"] {
+        assert!(browser.text(path).await.contains("no connection to the phone system"), "{path}");
+    }
+}
+
+#[tokio::test]
 async fn a_calendar_is_connected_shown_with_its_health_and_disconnected() {
     let (manager, api) = Api::with_manager().await;
     let mut browser = Browser::new(&api);

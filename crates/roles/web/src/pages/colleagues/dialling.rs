@@ -1,16 +1,12 @@
 //! Finds out whether the PBX would dial a number, so that a page offers no call that is certain to fail.
 
-use std::time::Duration;
-
 use control_link::Numbers;
 use proto::v1;
 use serde_json::Value;
 use tokio::time::timeout;
 
+use crate::pages::pbx_outages::STATE_TIMEOUT;
 use crate::service::Service;
-
-/// The state of a link comes from all managers, and a silent manager must not delay the page.
-const STATE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Returns false also if the state of the PBX is unknown; the call itself is checked again.
 pub async fn is_refused(service: &Service, domain: &str, number: &str) -> bool {

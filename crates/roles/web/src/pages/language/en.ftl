@@ -59,6 +59,7 @@ me-call-no-phone = Right now, calls are put through, but no phone is known to be
 me-call-ignored = Right now, the phone system alone decides what happens to a call.
 me-call-direct = Right now, calls are put through. If they are not answered or the line is busy, the phone system decides, and may ignore the forwards below.
 me-call-not-quiet = { $sentence } “Do not disturb” stops calls only during the quiet hours below.
+me-call-pbx-down = Right now, there is no connection to the phone system, so calls may not arrive.
 me-call-unknown = What happens to a call cannot be checked right now.
 # The outcome is one of the seven texts after these two.
 me-call-now = Right now, { $outcome }.
@@ -476,6 +477,7 @@ colleagues-range = { $first } to { $last } of { $count } people
 colleagues-dense = Compact
 colleagues-calls = Waiting calls
 colleagues-no-calls = Calls that ring or are parked appear here.
+colleagues-pbx-down = There is no connection to the phone system. Calls may be missing here, and statuses may be wrong.
 colleagues-partial = Calls of people who are not on this page may be missing.
 colleagues-all-ringing = Show everybody whose phone rings
 colleagues-favourites = Favourites

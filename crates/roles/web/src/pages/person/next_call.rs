@@ -14,6 +14,7 @@ pub struct NextCall {
     pub decision: Option<v1::CallDecision>,
     /// The URI of the target of the office hours, while the office is closed.
     pub after_hours: Option<String>,
+    pub is_pbx_down: bool,
     /// The PBX does not ask for decisions.
     pub is_ignored: bool,
     /// Calls pass no dispatcher. A PBX that asks may still ignore the targets for busy and unanswered calls.
@@ -27,6 +28,9 @@ pub struct NextCall {
 
 impl NextCall {
     pub fn sentence(&self, names: &ColleagueNames) -> Phrase {
+        if self.is_pbx_down {
+            return t("me-call-pbx-down");
+        }
         let sentence = self.outcome(names);
         let rings = self.decision.as_ref().is_some_and(|decision| decision.action == "ring");
         if self.is_do_not_disturb && rings && !self.is_ignored {
