@@ -16,7 +16,8 @@ use placement::PresentityKey;
 use proto::v1;
 use serde_json::Value;
 
-use self::change::{BadField, changed};
+pub use self::change::BadField;
+use self::change::{bad_values, changed, check};
 pub use self::fields::{CallFields, Field};
 use self::values::{DND_HOURS, OFFICE_HOURS, edit, edited_week, is_target, parsed, values};
 use super::Shared;
@@ -29,15 +30,18 @@ use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::service::Service;
 
+/// The names in one list of callers. Each costs a search.
+const MAX_NAMES: usize = 20;
+
 /// Why a form changes nothing.
 enum BadForm {
-    Field(BadField),
+    Fields(Vec<BadField>),
     Api(ApiError),
 }
 
 impl From<BadField> for BadForm {
     fn from(field: BadField) -> BadForm {
-        BadForm::Field(field)
+        BadForm::Fields(vec![field])
     }
 }
 
@@ -61,18 +65,20 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
         };
         pages.service.documents.change(caller, &who, Fact::CallRules, change).await
     };
-    let (field, error) = match save.await {
+    let (fields, error) = match save.await {
         Ok(_) => return Ok(see_other(&back(caller, &who, "forwards"))),
-        Err(BadForm::Field(field)) => {
-            let error = ApiError::bad_request(field.problem.clone(), "");
-            (Some(field), error)
+        Err(BadForm::Fields(fields)) => {
+            let problems = Vec::from_iter(fields.iter().map(|field| field.problem.as_str())).join(" ");
+            (fields, ApiError::bad_request(problems, ""))
         }
-        Err(BadForm::Api(error)) => (forbidden(&sent, &error), error),
+        Err(BadForm::Api(error)) => (Vec::from_iter(forbidden(&sent, &error)), error),
     };
-    let refused = match field {
-        Some(BadField { name, problem }) => Refused { typed, field: name, problem },
-        None if error.status() == StatusCode::BAD_REQUEST => Refused::by(typed, &error),
-        None => return Err(error.into()),
+    let refused = if !fields.is_empty() {
+        Refused::at(typed, fields)
+    } else if error.status() == StatusCode::BAD_REQUEST {
+        Refused::by(typed, &error)
+    } else {
+        return Err(error.into());
     };
     refused.show(&pages, &visitor, &who, error).await
 }
@@ -85,7 +91,7 @@ pub async fn warning(service: &Service, caller: &Caller, who: &PresentityKey) ->
     }
 }
 
-/// Returns the form with its grids and names replaced by the notation of the call rules.
+/// Returns the form with its grids and names replaced by the notation of the call rules, or else all fields with a wrong value.
 async fn in_notation(
     service: &Service,
     caller: &Caller,
@@ -93,24 +99,39 @@ async fn in_notation(
     typed: &Fields,
 ) -> Result<Fields, BadForm> {
     let mut plain = typed.clone();
+    let mut bad = Vec::new();
     for name in [OFFICE_HOURS, DND_HOURS] {
-        let hours = match edited_week(typed, name) {
-            Some(week) => week
-                .to_notation()
-                .map_err(|BadDay { day, reason }| BadField::new(&row_name(name, day), reason))?,
-            None => typed.get(&format!("was-{name}")).to_owned(),
-        };
-        plain.set(name, &hours);
-    }
-    for field in values(&Value::Null).into_keys() {
-        let Some(name) = edit(typed, &field) else { continue };
-        if is_target(&field) && is_name(name) {
-            let found = ColleagueNames::search(service, caller, who, name).await?;
-            let target = found.target_named(name).map_err(|problem| BadField::new(&field, problem))?;
-            plain.set(&field, &target);
+        match edited_week(typed, name).map(|week| week.to_notation()) {
+            Some(Ok(hours)) => plain.set(name, &hours),
+            Some(Err(BadDay { day, reason })) => bad.push(BadField::new(&row_name(name, day), reason)),
+            None => plain.set(name, typed.get(&format!("was-{name}"))),
         }
     }
-    Ok(plain)
+    for field in values(&Value::Null).into_keys() {
+        let Some(value) = edit(typed, &field) else { continue };
+        let mut parts = vec![value.to_owned()];
+        if field.ends_with("ring_through") && check(&field, value, who).is_err() {
+            parts = value.split([',', ';']).map(|part| part.trim().to_owned()).collect();
+        } else if !is_target(&field) {
+            continue;
+        }
+        let mut searches = 0;
+        for part in &mut parts {
+            // A pattern of callers, such as `_1XX`, has letters too.
+            let is_pattern = !is_target(&field) && !part.starts_with(char::is_alphabetic);
+            if is_pattern || !is_name(part) || searches == MAX_NAMES {
+                continue;
+            }
+            searches += 1;
+            match ColleagueNames::search(service, caller, who, part).await?.target_named(part) {
+                Ok(target) => *part = target,
+                Err(problem) => bad.push(BadField::new(&field, problem)),
+            }
+        }
+        plain.set(&field, &parts.join(", "));
+    }
+    bad.extend(bad_values(&plain, who));
+    if bad.is_empty() { Ok(plain) } else { Err(BadForm::Fields(bad)) }
 }
 
 /// Returns the field with the target that a manager has refused because the tenant forbids it.

@@ -10,7 +10,7 @@ use presence::time::Timestamp;
 use proto::v1;
 
 use super::Shared;
-use super::forwarding::Field;
+use super::forwarding::{BadField, Field};
 use super::person::{Refused, back, user_of_form};
 use super::session::unix_now;
 use super::view::Moment;
@@ -53,10 +53,11 @@ impl CalendarFields {
     }
 
     /// Shows a refused form again.
-    pub fn restore(&mut self, Refused { typed, field, problem }: &Refused) {
-        if field == URL {
-            (self.url.value, self.url.problem) = (typed.get(URL).to_owned(), problem.clone());
-            (self.do_not_disturb, self.shows_titles) = options(typed);
+    pub fn restore(&mut self, refused: &Refused) {
+        if let Some(problem) = refused.problem_of(URL) {
+            self.url.value = refused.typed.get(URL).to_owned();
+            self.url.problem = problem;
+            (self.do_not_disturb, self.shows_titles) = options(&refused.typed);
         }
     }
 
@@ -100,7 +101,7 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
             } else {
                 sentence(&error.to_string())
             };
-            Refused { typed, field: URL.to_owned(), problem }.show(&pages, &visitor, &who, error).await
+            Refused::at(typed, vec![BadField::new(URL, problem)]).show(&pages, &visitor, &who, error).await
         }
         Err(error) => Err(error.into()),
     }

@@ -27,7 +27,7 @@ use proto::v1;
 use self::names::ColleagueNames;
 use self::next_call::NextCall;
 use super::approval::{self, Approval};
-use super::forwarding::{self, CallFields};
+use super::forwarding::{self, BadField, CallFields};
 use super::language::{Phrase, t};
 use super::own_calendar::{self, CalendarFields};
 use super::tile::own_words;
@@ -97,7 +97,11 @@ struct PersonPage {
     details: Option<v1::PersonDetails>,
     /// A message after a change.
     done: Option<Phrase>,
+    /// That message is a warning.
+    is_outweighed: bool,
     problem: String,
+    /// Why saved targets may not ring.
+    doubts: Vec<Phrase>,
     waiting: Vec<String>,
     watching: Vec<Watching>,
     blocked: Vec<(String, Phrase)>,
@@ -120,9 +124,9 @@ struct End {
 #[derive(Clone, Default)]
 pub struct Refused {
     pub typed: Fields,
-    /// The name of the field at which the problem is shown; empty for the top of the page.
-    pub field: String,
-    pub problem: String,
+    fields: Vec<BadField>,
+    /// For the top of the page.
+    problem: String,
 }
 
 /// One of the six statuses.
@@ -235,16 +239,18 @@ async fn page(
     };
     calls.restore(&refused);
     calendar.restore(&refused);
-    let Refused { typed, field, problem } = refused;
-    let problem = if field.is_empty() { problem } else { t("me-not-saved").into() };
+    let Refused { typed, problem, .. } = refused;
     let warning =
         if done == "forwards" { forwarding::warning(service, caller, who).await? } else { String::new() };
     let problem = if warning.is_empty() { problem } else { sentence(&warning) };
+    let doubts =
+        if done == "forwards" { calls.names.doubts(service, calls.targets()).await } else { Vec::new() };
     let shown = Shown::of(&state);
     let chosen = chosen(&sources.sources);
     let status = chosen.and_then(|source| Status::parse(&source.status)).unwrap_or(Status::Available);
-    let is_outweighed = Status::parse(shown.status)
-        .is_some_and(|seen| seen != status && ![Status::Unreachable, Status::Custom].contains(&seen));
+    let is_outweighed = matches!(done, "available" | "status")
+        && Status::parse(shown.status)
+            .is_some_and(|seen| seen != status && ![Status::Unreachable, Status::Custom].contains(&seen));
     let stored_note = own_note(status, chosen.map_or("", |source| &source.note));
     let is_typed = typed.has("note");
     let note = if is_typed { typed.get("note").to_owned() } else { stored_note.clone() };
@@ -280,6 +286,12 @@ async fn page(
     let watching =
         watching.into_iter().map(|who| Watching { is_named: handling(&who) == Some(Handling::Allow), who });
     let blocked = named.iter().filter(|(_, handling)| **handling != Handling::Allow);
+    let mut choices = choices(Some(status));
+    for choice in choices.iter_mut().filter(|choice| choice.name == Status::DoNotDisturb.name()) {
+        if calls.has_quiet_hours() {
+            choice.hint = t("me-quiet-only");
+        }
+    }
     let is_own = caller.own_address() == Some(who);
     Ok(PersonPage {
         frame: Frame { events: events_path([who.as_str()]), ..visitor.frame() },
@@ -293,7 +305,7 @@ async fn page(
         chosen_at: chosen.map(|source| source.position.clone()).unwrap_or_default(),
         until,
         keeps_end: !is_typed || typed.get("for").starts_with(ENDS),
-        choices: choices(Some(status)),
+        choices,
         note,
         stored_note,
         durations,
@@ -301,7 +313,7 @@ async fn page(
         calendar,
         details,
         done: match done {
-            "available" | "status" if is_outweighed => Some(t("me-done-outweighed")),
+            _ if is_outweighed => Some(t("me-done-outweighed")),
             "available" => Some(t("me-done-available")),
             "status" => Some(t("me-done-status")),
             "forwards" => Some(t("me-done-forwards")),
@@ -311,6 +323,8 @@ async fn page(
             _ => None,
         },
         problem,
+        is_outweighed,
+        doubts,
         waiting,
         watching: watching.collect(),
         blocked: blocked
@@ -465,7 +479,16 @@ pub async fn set_status(pages: Shared, visitor: Visitor, body: Bytes) -> Answer 
 
 impl Refused {
     pub fn by(typed: Fields, error: &ApiError) -> Refused {
-        Refused { typed, field: String::new(), problem: explained(error).1 }
+        Refused { typed, fields: Vec::new(), problem: explained(error).1 }
+    }
+
+    pub fn at(typed: Fields, fields: Vec<BadField>) -> Refused {
+        Refused { typed, fields, problem: t("me-not-saved").into() }
+    }
+
+    /// Returns the first problem of a field.
+    pub fn problem_of(&self, name: &str) -> Option<String> {
+        self.fields.iter().find(|field| field.name == name).map(|field| field.problem.clone())
     }
 
     /// Shows the page with the problem, and with what was typed.

@@ -151,6 +151,46 @@ async fn the_pages_of_a_user_say_that_the_pbx_is_not_reached() {
 }
 
 #[tokio::test]
+async fn all_wrong_fields_of_a_form_are_marked() {
+    let (_manager, api) = Api::with_manager().await;
+    let mut browser = Browser::new(&api);
+    browser.log_in(PASSWORD).await;
+
+    let form = [("office-hours.Mon", "soon"), ("default-busy", "Zoe"), ("time_zone", "Mars/Olympus")];
+    let page = browser.send("/me", "/me/forwards", &form).await.text().await.unwrap();
+
+    for (name, _) in form {
+        assert!(page.contains(&format!("id=\"wrong-{name}\"")), "{name}: {page}");
+    }
+}
+
+#[tokio::test]
+async fn my_status_takes_callers_by_name_and_warns_of_doubtful_targets_and_of_quiet_hours() {
+    let (manager, api) = Api::with_manager().await;
+    api.add_person("201", "Anna Berg").await;
+    let mut browser = Browser::new(&api);
+    browser.log_in(PASSWORD).await;
+    let form = [
+        ("do_not_disturb.ring_through", "Anna Berg, _3XX"),
+        ("do_not_disturb.hours.Mon", "22-23"),
+        ("time_zone", "UTC"),
+        ("default-always", "201"),
+        ("default-busy", "2011"),
+        ("default-no_answer", "101@globex.test"),
+    ];
+
+    browser.send("/me", "/me/forwards", &form).await;
+
+    let rules = manager.document("alice", "call-rules").await;
+    assert!(rules.contains(r#""ring_through":["201","_3XX"]"#), "{rules}");
+    let page = browser.text("/me?done=forwards").await;
+    for words in ["2011 is not in the list", "101@globex.test is in another", "only in the quiet hours"] {
+        assert!(page.contains(words), "{words}: {page}");
+    }
+    assert_eq!(page.matches("class=\"caution\"").count(), 2, "{page}");
+}
+
+#[tokio::test]
 async fn a_calendar_is_connected_shown_with_its_health_and_disconnected() {
     let (manager, api) = Api::with_manager().await;
     let mut browser = Browser::new(&api);

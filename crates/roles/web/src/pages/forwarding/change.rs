@@ -21,6 +21,7 @@ const OTHER_CARD: &str = "other-card";
 type Wanted = BTreeMap<String, String>;
 
 /// A field whose value is refused.
+#[derive(Clone)]
 pub struct BadField {
     pub name: String,
     /// In the language of the request.
@@ -33,12 +34,21 @@ impl BadField {
     }
 }
 
+/// Returns the edited fields whose values are wrong whatever the other fields have.
+pub fn bad_values(typed: &Fields, who: &PresentityKey) -> Vec<BadField> {
+    let refused = |name: String| {
+        let reason = check(&name, edit(typed, &name)?, who).err()?;
+        Some(BadField::new(&name, sentence(&reason)))
+    };
+    values(&Value::Null).into_keys().filter_map(refused).collect()
+}
+
+/// Takes a form without [`bad_values`].
 pub fn changed(rules: Value, typed: &Fields, who: &PresentityKey) -> Result<Value, BadField> {
     let mut rules = if rules.is_object() { rules } else { json!({}) };
     let mut wanted = values(&rules);
     for (name, value) in &mut wanted {
         if let Some(new) = edit(typed, name) {
-            check(name, new, who).map_err(|reason| BadField::new(name, sentence(&reason)))?;
             new.clone_into(value);
         }
     }
@@ -60,7 +70,7 @@ pub fn changed(rules: Value, typed: &Fields, who: &PresentityKey) -> Result<Valu
 }
 
 /// Checks one value in rules that have nothing else, so that the problem belongs to its field.
-fn check(name: &str, value: &str, who: &PresentityKey) -> Result<(), String> {
+pub fn check(name: &str, value: &str, who: &PresentityKey) -> Result<(), String> {
     let rules = match name.rsplit(['.', '-']).next().unwrap_or_default() {
         _ if value.is_empty() => return Ok(()),
         _ if is_target(name) => json!({ "forward": { DEFAULT: { "always": value } } }),
@@ -307,7 +317,11 @@ mod tests {
     /// Returns the rules that a form stores, or the refused field.
     fn stored(rules: &Value, form: &str) -> Result<Value, String> {
         let who = PresentityKey::restored("alice@vedette.test");
-        let rules = changed(rules.clone(), &Fields::parse(form.as_bytes()), &who).map_err(|bad| bad.name)?;
+        let typed = Fields::parse(form.as_bytes());
+        if let Some(bad) = bad_values(&typed, &who).pop() {
+            return Err(bad.name);
+        }
+        let rules = changed(rules.clone(), &typed, &who).map_err(|bad| bad.name)?;
         Ok(serde_json::from_str(&checked(rules.to_string().as_bytes(), &who).unwrap().to_json()).unwrap())
     }
 }

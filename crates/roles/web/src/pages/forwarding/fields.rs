@@ -9,8 +9,8 @@ use presence::status::Status;
 use serde_json::{Value, json};
 
 use super::values::{
-    CAUSES, DEFAULT, DND_TARGET, edit, edited_week, has_hours, is_target, list, office_forward, parsed,
-    ringing_statuses, text, values,
+    CAUSES, DEFAULT, DND_EXCEPT, DND_HOURS, DND_TARGET, edit, edited_week, has_hours, is_target, list,
+    office_forward, parsed, ringing_statuses, text, values,
 };
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
@@ -94,7 +94,7 @@ impl CallFields {
             name: name.to_owned(),
             value: edit(&self.refused.typed, name).unwrap_or(&stored).to_owned(),
             stored,
-            problem: if self.refused.field == name { self.refused.problem.clone() } else { String::new() },
+            problem: self.refused.problem_of(name).unwrap_or_default(),
             is_forbidden,
             is_target,
             is_required: false,
@@ -143,12 +143,17 @@ impl CallFields {
 
     /// Returns whether a field has a value or a problem.
     pub fn is_used(&self, name: &str) -> bool {
-        self.refused.field == name || !self.field(name).value.is_empty()
+        self.refused.problem_of(name).is_some() || !self.field(name).value.is_empty()
     }
 
     /// Returns whether do not disturb has a target, and refuses calls nevertheless.
     pub fn has_idle_redirection(&self) -> bool {
         !self.field(DND_TARGET).stored.is_empty() && self.rules["do_not_disturb"]["redirects"] != true
+    }
+
+    /// Returns whether do not disturb stops calls only at some times.
+    pub fn has_quiet_hours(&self) -> bool {
+        !self.stored[DND_HOURS].is_empty() || !self.stored[DND_EXCEPT].is_empty()
     }
 
     pub fn default_forwards(&self) -> Forwards {

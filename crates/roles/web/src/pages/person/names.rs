@@ -8,7 +8,7 @@ use proto::v1;
 use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
 use crate::error::ApiError;
-use crate::pages::language::t;
+use crate::pages::language::{Phrase, t};
 use crate::pages::view::{is_number, short};
 use crate::service::Service;
 
@@ -16,6 +16,8 @@ use crate::service::Service;
 const MAX_SUGGESTED: u32 = 500;
 /// The colleagues that a refusal lists.
 const MAX_LISTED: usize = 5;
+/// A longer number is taken for an outside number.
+const MAX_EXTENSION_DIGITS: usize = 5;
 
 /// Some colleagues of one person, as far as the visitor may find them.
 #[derive(Default)]
@@ -113,6 +115,30 @@ impl ColleagueNames {
         let mut labels: Vec<_> = allowed.map(|(person, target)| labelled(person, target.as_str())).collect();
         labels.sort();
         labels
+    }
+
+    /// Returns why some targets may not ring. They are not refused, because a mailbox or a group of the PBX is no colleague either.
+    pub async fn doubts(&self, service: &Service, targets: Vec<String>) -> Vec<Phrase> {
+        let mut doubts = Vec::new();
+        for target in targets {
+            let doubt = self.doubt(service, &target).await;
+            doubts.extend(doubt.map(|doubt| doubt.with("target", short(&self.label(&target)).to_owned())));
+        }
+        doubts
+    }
+
+    async fn doubt(&self, service: &Service, target: &str) -> Option<Phrase> {
+        if let Some(person) = self.person(target) {
+            let details = service.people.details_or_default(&PresentityKey::restored(&person.address)).await;
+            return people::is_blocked(&details.person?.person?).then(|| t("me-target-blocked"));
+        }
+        // The warning is the same for all other domains, so it does not reveal which of them are customers.
+        if target.contains('@') && people::domain_of(&self.address(target)?) != self.domain {
+            return Some(t("me-target-foreign"));
+        }
+        let is_extension =
+            target.len() <= MAX_EXTENSION_DIGITS && target.bytes().all(|byte| byte.is_ascii_digit());
+        (is_extension && !self.people.is_empty()).then(|| t("me-target-unknown"))
     }
 
     async fn find(
