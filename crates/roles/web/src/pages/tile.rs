@@ -177,6 +177,11 @@ fn call_in_words(call: &v1::PresentCall) -> String {
 
 fn other_party(call: &v1::PresentCall) -> Option<String> {
     let v1::PresentParty { uri, number, name } = call.other_party.as_ref()?;
+    // RFC 3323 section 4.1.1.3.
+    let is_withheld = |text: &str| text.eq_ignore_ascii_case("anonymous");
+    if is_withheld(number) && (name.is_empty() || is_withheld(name)) {
+        return Some(t("tile-withheld").to_string());
+    }
     let number = if number.is_empty() { uri } else { number };
     Some(if name.is_empty() || name == number { number.clone() } else { format!("{name} ({number})") })
 }
@@ -274,6 +279,15 @@ mod tests {
         );
         assert_eq!(Shown::of_tile(&who, busy).note, "On hold: Bob (102) · Lunch");
         assert!(Shown::of_tile(&who, off).is_forwarded);
+    }
+
+    #[test]
+    fn an_anonymous_caller_is_shown_in_the_words_of_the_page() {
+        let party =
+            v1::PresentParty { number: "anonymous".into(), name: "Anonymous".into(), ..Default::default() };
+        let call = v1::PresentCall { other_party: Some(party), ..Default::default() };
+
+        assert_eq!(call_in_words(&call), "Number withheld");
     }
 
     #[test]

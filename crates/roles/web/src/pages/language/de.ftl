@@ -519,6 +519,7 @@ refusal-colleague-fewer = nennen Sie weniger Personen, oder öffnen Sie „Kolle
 ## Tiles
 
 tile-forwarded = weitergeleitet
+tile-withheld = Nummer unterdrückt
 tile-held = Gehalten
 tile-free = Frei
 tile-unknown = Unbekannt

@@ -545,6 +545,7 @@ refusal-colleague-fewer = name fewer people, or use the page of colleagues, whic
 ## Tiles
 
 tile-forwarded = forwarded
+tile-withheld = Number withheld
 tile-held = On hold
 tile-free = Free
 tile-unknown = Unknown
