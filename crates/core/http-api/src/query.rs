@@ -186,7 +186,7 @@ pub struct ImportQuery {
     pub encoding: Option<String>,
     /// The rows to pass over, with commas between them: lines of the file, or addresses with their domain.
     pub skip: Option<String>,
-    /// The waiting rows that describe the person who has their address.
+    /// The waiting rows that describe the person whom the preview names. With `replace`, that person moves and the holder is erased.
     pub same: Option<String>,
     /// The waiting rows that describe a new person. The person who has their address is erased.
     pub replace: Option<String>,

@@ -19,6 +19,10 @@ use crate::account::is_blocked;
 use crate::succession::{SCIM, UNNAMED, has_id, id_key, is_other_name, supplier_record};
 use crate::{Catalogue, Editor, Served, covers, domain_of};
 
+const NEEDS_LIST: &str =
+    "has this address, and other rows of the list matter; decide the row with its file, or with the accounts";
+const BOTH_DECISIONS: &str = "decide both: the same person, and replace the holder";
+
 struct Matcher<'a> {
     editor: Editor<'a>,
     catalogue: &'a Catalogue,
@@ -80,6 +84,7 @@ pub(super) fn settle(
     for row in rows.iter_mut() {
         match row.outcome {
             Outcome::Moves => matcher.clear_target(row),
+            Outcome::Waits(_) if row.is_matched_by(MatchedBy::Proposal) => matcher.name_holder(row),
             Outcome::Inactive => matcher.settle_inactive(row),
             _ => {}
         }
@@ -200,7 +205,9 @@ impl Matcher<'_> {
     /// Applies the decision whether a row describes a person, or lets the row wait. The outcome for a new person stays as it is.
     fn ask(&mut self, row: &mut Row, person: &Person, reason: &str) {
         row.asks_about_other |= row.address != person.address;
-        let can_add = row.asks_about_other && self.options.source != RowSource::Scim;
+        let can_add = row.asks_about_other
+            && self.options.source != RowSource::Scim
+            && self.holder(&row.address).is_none();
         let hint = if can_add { "; if you decide on a new person, both people are kept" } else { "" };
         let waiting = waits(row, person, &format!("{reason}{hint}"));
         row.outcome = match row.choice {
@@ -277,14 +284,14 @@ impl Matcher<'_> {
             return Outcome::Open;
         }
         if row.needs_list {
-            return waits(
-                row,
-                &holder,
-                "has this address, and other rows of the list matter; decide the row with its file, or with the accounts",
-            );
+            return waits_without_question(row, &holder, NEEDS_LIST);
         }
         if row.asks_about_other && (doubt.is_some() || is_renamed) {
-            return waits(row, &holder, "has this address; move or erase that person first");
+            let reason = format!(
+                "has this address; if {} moves here, {BOTH_DECISIONS}; otherwise move or erase the holder first",
+                row.holder
+            );
+            return waits_without_question(row, &holder, &reason);
         }
         // A repeated import finds the successor at the address, and must not erase that person too.
         if (doubt.is_some() || is_renamed) && self.is_successor(row, &holder) {
@@ -322,11 +329,27 @@ impl Matcher<'_> {
             row.outcome = Outcome::Refused(
                 Conflict.because(fault, "choose another extension, or remove the list first"),
             );
-        } else if let Some(holder) = self.holder(&row.address)
-            && self.is_successor(row, &holder)
-            && let Some(refusal) = self.erase(row, holder)
+        } else if let Some(holder) = self.holder_without_row(&row.address).filter(|_| !row.needs_list) {
+            row.displaces = true;
+            if (row.replaces_holder || self.is_successor(row, &holder))
+                && let Some(refusal) = self.erase(row, holder)
+            {
+                row.outcome = refusal;
+            }
+        }
+    }
+
+    /// Adds the holder of the new address to the question whether a person moves.
+    fn name_holder(&self, row: &mut Row) {
+        let Some(holder) = self.holder_without_row(&row.address).filter(|_| row.is_extension) else { return };
+        if row.needs_list {
+            row.outcome = waits_without_question(row, &holder, NEEDS_LIST);
+        } else if is_other_name(&holder.name, row.fields.name())
+            && let Outcome::Waits(reason) = &mut row.outcome
         {
-            row.outcome = refusal;
+            row.displaces = true;
+            *reason +=
+                &format!("; {} has this address and no row, so a second question follows", holder.name);
         }
     }
 
@@ -406,18 +429,21 @@ impl Matcher<'_> {
                                 Some(of_holder) => {
                                     format!("has this address, and cannot move away: {of_holder}")
                                 }
-                                None if row.asks_about_other || row.needs_list => format!(
+                                None if !row.displaces => format!(
                                     "has this address, to which {from} moves; decide the holder's row, or move or erase the holder first"
+                                ),
+                                None if row.asks_about_other => format!(
+                                    "has this address, to which {from} moves; to erase the holder, {BOTH_DECISIONS}"
                                 ),
                                 None => format!(
                                     "has this address, and is not the same person as {from}, who moves here; move or replace the holder"
                                 ),
                             };
-                            if row.asks_about_other {
-                                // The decision stays that about the mover.
-                                Outcome::Waits(format!("{} {reason}", label(&holder)))
-                            } else {
+                            if row.displaces {
                                 waits(row, &holder, &reason)
+                            } else {
+                                // A question stays that about the mover.
+                                Outcome::Waits(format!("{} {reason}", label(&holder)))
                             }
                         }
                         (Some(bad), _) => Outcome::Skipped(format!("{from} cannot move here: {bad}")),
@@ -438,12 +464,12 @@ impl Matcher<'_> {
     }
 
     /// Returns the outcome of a row whose address stays with the person of another row.
-    fn at_kept_address(&self, row: &mut Row) -> Outcome {
+    fn at_kept_address(&self, row: &Row) -> Outcome {
         let holder = self.holder(&row.address).unwrap_or_default();
         let line = self.described.get(&row.address).unwrap_or_default();
         let reason = format!("of line {line} keeps this address");
         if row.is_extension {
-            waits(row, &holder, &format!("{reason}; decide or correct that line first"))
+            Outcome::Waits(format!("{} {reason}; decide or correct that line first", label(&holder)))
         } else {
             Outcome::Skipped(format!("{} {reason}", label(&holder)))
         }
@@ -452,6 +478,10 @@ impl Matcher<'_> {
     /// Returns the person with this main address, unless the person is being erased.
     fn holder(&self, address: &str) -> Option<Person> {
         self.catalogue.person(address).filter(|person| person.address == address && person.erasure == 0)
+    }
+
+    fn holder_without_row(&self, address: &str) -> Option<Person> {
+        self.holder(address).filter(|_| !self.described.contains(address))
     }
 
     fn domains_of(&self, row: &Row) -> &[String] {
@@ -503,6 +533,12 @@ fn is_extension(address: &str) -> bool {
 fn waits(row: &mut Row, holder: &Person, reason: &str) -> Outcome {
     row.holder = label(holder).to_owned();
     Outcome::Waits(format!("{} {reason}", row.holder))
+}
+
+/// Returns the outcome of a row that no decision can settle.
+fn waits_without_question(row: &mut Row, holder: &Person, reason: &str) -> Outcome {
+    row.holder.clear();
+    Outcome::Waits(format!("{} {reason}", label(holder)))
 }
 
 fn label(person: &Person) -> &str {

@@ -9,6 +9,7 @@ use super::marks::{self, Mark};
 use super::matching::has_other_id;
 use super::rows::{MatchedBy, Outcome, Row, repeated};
 use super::{ImportOptions, ImportPlan, RowAction, RowSource, limited, why_skipped};
+use crate::BadChangeKind::Invalid;
 use crate::account::stored_ha1s;
 use crate::catalogue::names;
 use crate::person::{Continuity, changed};
@@ -104,16 +105,25 @@ impl Recorder<'_> {
             name: row.fields.name().to_owned(),
             waits: matches!(row.outcome, Outcome::Waits(_)),
             holder: row.holder.clone(),
-            spares_holder: row.asks_about_other || row.needs_list,
+            spares_holder: !row.displaces && (row.asks_about_other || row.needs_list),
             matched_by: row.matched.as_ref().map_or("", |matched| matched.by.name()).to_owned(),
             ..PlannedRow::default()
         };
-        if matches!(row.choice, RowChoice::SamePerson | RowChoice::Successor) && row.holder.is_empty() {
+        if planned.waits {
+            // The person whom the decision "the same person" would name.
+            let is_asked = row.is_matched_by(MatchedBy::Address) || row.is_matched_by(MatchedBy::Proposal);
+            let asked = row.main().filter(|_| is_asked).and_then(|main| self.catalogue.person(main));
+            planned.person = asked.map_or(0, |person| person.id);
+        } else if matches!(row.choice, RowChoice::SamePerson | RowChoice::Successor) && row.holder.is_empty()
+        {
             self.doubts
                 .push(format!("line {}: the decision has no effect, because the row needs none", row.line));
         }
         let result = match row.outcome.clone() {
             Outcome::Refused(bad) => Err(bad),
+            Outcome::Describes if row.replaces_holder && !row.holder.is_empty() => {
+                Err(Invalid.because("the row has two decisions, and moves no person", "keep one"))
+            }
             Outcome::Unreadable(problem) => Ok((RowAction::Refused, problem)),
             Outcome::Waits(reason) | Outcome::Skipped(reason) => Ok((RowAction::Skipped, reason)),
             Outcome::PassedOver => Ok((RowAction::Skipped, "it is passed over on request".to_owned())),

@@ -36,6 +36,8 @@ pub(super) struct Row {
     pub is_account: bool,
     pub standing: RowStanding,
     pub choice: RowChoice,
+    /// The row has both decisions: its person is the same, and succeeds the holder of the new address.
+    pub replaces_holder: bool,
     pub person_id: u64,
     pub is_removal: bool,
     pub matched: Option<Match>,
@@ -45,10 +47,12 @@ pub(super) struct Row {
     pub has_other_name: bool,
     /// The question is about a person at another address, so its answer does not apply to the holder of the row's address.
     pub asks_about_other: bool,
+    /// The row's person would move to the address of a holder who has no row.
+    pub displaces: bool,
     /// As in `WaitingRow`.
     pub needs_list: bool,
     pub outcome: Outcome,
-    /// The name of the person because of whom the row waits, or about whom it is decided.
+    /// The name of the person about whom the row is decided or can be decided; empty if no decision has an effect.
     pub holder: String,
     pub erases: bool,
 }
@@ -283,9 +287,13 @@ fn add_decisions(rows: &mut [Row], options: &ImportOptions) -> Vec<String> {
             ));
             continue;
         };
-        rows[place].choice = decision.choice();
+        let row = &mut rows[place];
+        let choices = [row.choice, decision.choice()];
+        row.replaces_holder |=
+            choices.contains(&RowChoice::SamePerson) && choices.contains(&RowChoice::Successor);
+        row.choice = if row.replaces_holder { RowChoice::SamePerson } else { decision.choice() };
         if decision.choice() == RowChoice::PassOver {
-            rows[place].outcome = Outcome::PassedOver;
+            row.outcome = Outcome::PassedOver;
         }
     }
     warnings

@@ -944,12 +944,23 @@ fn a_new_account_finds_a_user_of_scim_who_has_no_number_and_no_role() {
 }
 
 #[test]
-fn the_question_about_a_mover_stays_the_same_while_a_leaver_has_the_desk() {
-    let served = import(&empty(), &["103,Cy", "104,Di"]);
+fn a_colleague_gets_the_desk_of_a_leaver_after_a_question_about_each() {
+    for (former, list) in [("104", &["103,Di", "104,Nora"][..]), ("104", &["103,Di"]), ("di", &["103,Di"])] {
+        let before = import(&empty(), &["103,Cy", &format!("{former},Di")]);
+        let mut options = decision("103", RowChoice::SamePerson);
 
-    let plan = plan(&served, rows(&["103,Di", "104,Nora"]), &decision("103", RowChoice::SamePerson));
+        let first = preview(&before, list);
+        let second = plan(&before, rows(list), &options);
+        options.decisions.extend(decision("103", RowChoice::Successor).decisions);
+        let after = stored(&before, plan(&before, rows(list), &options));
 
-    assert!(plan.rows[0].holder == "Di" && plan.rows[0].detail.starts_with("Cy has this address"));
+        assert_eq!([&first.rows[0].holder, &second.rows[0].holder], ["Di", "Cy"]);
+        assert!(second.erasures.is_empty() && first.rows[1..].iter().all(|row| row.holder.is_empty()));
+        assert_eq!(person(&after, "103").id, person(&before, former).id);
+        assert_eq!(after.catalogue.len(), list.len());
+        assert!(plan(&before, rows(&["103,Di", "150,Cy"]), &options).erasures.is_empty());
+        assert_eq!(actions(&plan(&before, rows(&["103,Zoe"]), &options)), ["refused"]);
+    }
 }
 
 proptest! {

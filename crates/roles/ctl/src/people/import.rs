@@ -54,10 +54,10 @@ pub struct Args {
     /// Pass over these rows
     #[arg(long, value_name = "ROWS")]
     skip: Vec<String>,
-    /// These waiting rows describe the person who has their address
+    /// These waiting rows describe the person whom the preview names
     #[arg(long, value_name = "ROWS")]
     same: Vec<String>,
-    /// These waiting rows describe a new person: erase the person who has their address
+    /// These waiting rows describe a successor: erase the person who has their address. With --same: a colleague moves there
     #[arg(long, value_name = "ROWS")]
     replace: Vec<String>,
     /// The list has everybody: show who is missing

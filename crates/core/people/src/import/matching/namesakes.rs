@@ -19,7 +19,7 @@ const NAMESAKE: &str = "has this name or mail address, and may be this person";
 type ByName = BTreeMap<String, Vec<String>>;
 
 impl<'a> Matcher<'a> {
-    /// Settles the rows with the name of a person whose own address has another name in the list, or is not in a complete list.
+    /// Settles the rows with the name of a person whose own address has another name in the list, or is not in the list.
     pub(super) fn propose_moves(&mut self, rows: &mut [Row]) {
         if self.options.source == RowSource::Scim || !self.can_propose() || self.catalogue.is_empty() {
             return;
@@ -42,7 +42,9 @@ impl<'a> Matcher<'a> {
             }
             let tenant = served.tenant_of(&row.domain);
             let mut people = self.holders(displaced.get(&tenant).and_then(|by_name| by_name.get(&name)));
-            if self.options.is_complete && row.is_extension && !row.is_account {
+            // At a free address the row of a partial list may be a second extension, which `settle_namesakes` checks.
+            let takes_desk = row.has_other_name && self.options.source != RowSource::Waiting;
+            if (self.options.is_complete || takes_desk) && row.is_extension && !row.is_account {
                 let by_name = by_tenant.entry(tenant).or_insert_with(|| self.without_rows(row));
                 let unlisted = self.holders(by_name.get(&name)).into_iter();
                 people.extend(unlisted.filter(|person| {

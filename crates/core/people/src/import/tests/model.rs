@@ -109,8 +109,9 @@ impl Company {
             if waiting.is_empty() {
                 return served;
             }
-            let is_open =
-                |row: &&PlannedRow| options.decisions.iter().all(|decision| decision.line != row.line);
+            let is_open = |row: &&PlannedRow| {
+                !row.holder.is_empty() && options.decisions.iter().all(|decision| decision.line != row.line)
+            };
             if let Some(row) = waiting.iter().find(is_open) {
                 let is_same = employee_of(&row.name) == employee_of(&row.holder);
                 let choice = if is_same { RowChoice::SamePerson } else { RowChoice::Successor };

@@ -72,7 +72,11 @@ pub async fn import(
         return Err(refusal(bad));
     }
     if is_new_at_scim
-        && let Some(person) = plan.rows.iter().find_map(|row| served.catalogue.with_scim_person(row.person))
+        && let Some(person) = plan
+            .rows
+            .iter()
+            .filter(|row| !row.waits)
+            .find_map(|row| served.catalogue.with_scim_person(row.person))
     {
         return Err(exists(format!("the user {} has this id, mail address or number", person.address)));
     }

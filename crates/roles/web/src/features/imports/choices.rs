@@ -1,6 +1,6 @@
 //! Reads what an administrator has chosen for an import. The API, `ctl` and the page all state it as an [`ImportQuery`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use http_api::query::{ImportOrigin, ImportQuery};
 use proto::v1::{self, ImportSource, RowChoice};
@@ -90,7 +90,7 @@ pub fn check_rows(request: &v1::ImportRequest) -> Result<(), ApiError> {
 }
 
 fn decisions(query: &ImportQuery) -> Result<Vec<v1::RowDecision>, ApiError> {
-    let mut choices = BTreeMap::new();
+    let mut choices = BTreeSet::new();
     for (rows, choice) in [
         (&query.skip, RowChoice::PassOver),
         (&query.same, RowChoice::SamePerson),
@@ -102,9 +102,11 @@ fn decisions(query: &ImportQuery) -> Result<Vec<v1::RowDecision>, ApiError> {
                 Ok(line @ 1..) if query.source.is_none() => (line, String::new()),
                 _ => (0, address(item)?),
             };
-            if choices.insert(row, choice).is_some_and(|other| other != choice) {
+            // The other two decisions together move a person to the address of a leaver.
+            if choice != RowChoice::PassOver && choices.contains(&(row.clone(), RowChoice::PassOver)) {
                 return Err(ApiError::bad_request(format!("the row {item} has two decisions"), "keep one"));
             }
+            choices.insert((row, choice));
         }
     }
     Ok(choices
