@@ -137,6 +137,16 @@ impl Editor<'_> {
                     .to_owned(),
             );
         }
+        if let Some(own) =
+            plan.rows.iter().find(|row| !options.actor.is_empty() && row.former_address == options.actor)
+        {
+            let warning = format!(
+                "{} to {}, which ends your session, and your present SIP password may stop working; if you have no other log-in, first invite yourself on your page under People",
+                ImportPlan::OWN_MOVE,
+                own.address
+            );
+            plan.warnings.insert(0, warning);
+        }
         if options.source != RowSource::Scim {
             let warnings = absence::emptied_departments(&served, &plan);
             plan.warnings.extend(limited(warnings, "empty a department"));
@@ -151,6 +161,9 @@ impl ImportOptions {
 }
 
 impl ImportPlan {
+    /// The beginning of the warning for an administrator whom the own import moves.
+    pub const OWN_MOVE: &str = "you move yourself";
+
     /// Returns all records that are stored.
     pub fn people(&self) -> impl Iterator<Item = &Person> {
         self.erasures.iter().chain(&self.marks).chain(&self.changes).map(|(person, _)| person)

@@ -963,6 +963,15 @@ fn a_colleague_gets_the_desk_of_a_leaver_after_a_question_about_each() {
     }
 }
 
+#[test]
+fn the_first_warning_is_about_the_move_of_the_administrator_who_imports() {
+    let own = ImportOptions { actor: "101@lab.test".into(), ..ImportOptions::default() };
+
+    let plan = plan(&import(&empty(), &["101,Anna,anna"]), rows(&["105,Anna,anna"]), &own);
+
+    assert!(plan.warnings[0].starts_with("you move yourself to 105@lab.test"));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 

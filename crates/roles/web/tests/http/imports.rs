@@ -86,7 +86,35 @@ async fn many_people_move_only_after_a_confirmation() {
 
     assert_eq!(import(&api, "preview=true", &moved).await.1["needs_confirmation"], true);
     assert_eq!(import(&api, "", &moved).await.0, 409);
+    import(&api, "", "extension\n400\n").await;
+    let refusal = import(&api, "hide_missing=true", &moved).await.1.to_string();
+    assert!(refusal.contains("would hide") && refusal.contains("also move"), "{refusal}");
     assert_eq!(import(&api, "confirm=true", &moved).await.1["changed"], 3);
+}
+
+#[tokio::test]
+async fn the_page_erases_and_hides_only_the_people_whom_it_has_named() {
+    let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
+    import(&api, "", "extension,name\n203,Cy\n204,Di\n").await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TENANT).await;
+    let start = browser.text("/admin/import").await;
+
+    let first = send(&api, &browser, &start, &[("file", "extension,name\n203,Di\n")]).await;
+    assert!(first.contains("The same person as Di") && !first.contains("replace:2"), "{first}");
+    let second = send(&api, &browser, &first, &[("do", "apply"), ("row", "same:2")]).await;
+    assert!(second.contains("\"both:2\">Move Di here, and erase Cy"), "{second}");
+
+    import(&api, "", "extension,name\n203,Eva\n").await;
+    let fields =
+        [("do", "apply"), ("row", "both:2"), ("complete", "on"), ("hide_missing", "on"), ("confirm", "on")];
+    let other_holder = send(&api, &browser, &second, &fields).await;
+    assert!(other_holder.contains("\"both:2\">Move Di here, and erase Eva"), "{other_holder}");
+
+    import(&api, "", "extension,name\n230,Paul\n").await;
+    let listed = send(&api, &browser, &other_holder, &fields).await;
+    assert!(listed.contains("Nothing is imported yet") && listed.contains("Paul"), "{listed}");
+    assert!(listed.contains("\"both:2\" selected"), "{listed}");
 }
 
 async fn import(api: &Api, query: &str, file: &str) -> (u16, Value) {

@@ -94,18 +94,8 @@ pub async fn import(
     warnings.extend(without_passwords(&plan).filter(|_| has_accounts));
 
     let stores = !request.is_preview && plan.refused == 0;
-    if stores && request.hides_missing && plan.needs_confirmation && !request.is_confirmed {
-        let count = plan.absent.iter().filter(|absent| absent.is_changed && !absent.is_disabled).count();
-        return Err(refusal(BadChangeKind::Conflict.because(
-            format!("the import would hide {count} of the people, more than a fifth"),
-            "check in the preview that the list is complete, and confirm; nothing was changed",
-        )));
-    }
-    if stores && plan.moves_many && !request.is_confirmed {
-        return Err(refusal(BadChangeKind::Conflict.because(
-            "the import would move more than a fifth of the people, and delete their histories",
-            "check the extensions in the preview, and confirm; nothing was changed",
-        )));
+    if stores && !request.is_confirmed {
+        refuse_large_changes(&plan, request.hides_missing)?;
     }
     let first = ImportPiece {
         rows: std::mem::take(&mut plan.rows),
@@ -158,6 +148,25 @@ async fn options(
         options.is_complete = false;
     }
     Ok(options)
+}
+
+/// Names all changes that need the confirmation, because one confirmation allows them all.
+fn refuse_large_changes(plan: &ImportPlan, hides_missing: bool) -> Result<(), Status> {
+    let mut changes = Vec::new();
+    if hides_missing && plan.needs_confirmation {
+        let count = plan.absent.iter().filter(|absent| absent.is_changed && !absent.is_disabled).count();
+        changes.push(format!("hide {count} of the people, more than a fifth"));
+    }
+    if plan.moves_many {
+        changes.push("move more than a fifth of the people, and delete their histories".to_owned());
+    }
+    if changes.is_empty() {
+        return Ok(());
+    }
+    Err(refusal(BadChangeKind::Conflict.because(
+        format!("the import would {}", changes.join("; it would also ")),
+        "check the list in the preview, and confirm; nothing was changed",
+    )))
 }
 
 /// Returns the first piece, followed by the progress.

@@ -170,7 +170,8 @@ async fn import(visit: &Visit, fields: &Fields, upload: Upload) -> Result<(Form,
     Ok((form, Some(Preview { kept, hash, ..Preview::new(fields, columns, import) })))
 }
 
-/// Returns whether the preview has shown the effect of the choices. Since then an extension may have got another holder.
+/// Returns whether the preview has shown the effect of the choices. Since then an extension may have got another holder, and
+/// other people may be missing.
 async fn was_shown(
     visit: &Visit,
     fields: &Fields,
@@ -180,7 +181,7 @@ async fn was_shown(
     if fingerprint(query) != fields.get("seen") {
         return Ok(false);
     }
-    if query.same.is_none() && query.replace.is_none() {
+    if query.same.is_none() && query.replace.is_none() && !query.hide_missing && !query.block_disabled {
         return Ok(true);
     }
     let import = begin(visit, query, file, &mut Vec::new()).await?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use http_api::query::{ImportOrigin, ImportQuery};
-use people::RowAction;
+use people::{ImportPlan, RowAction};
 use proto::v1;
 use sha2::{Digest, Sha256};
 use sheets::{COLUMN_MEANINGS, ColumnMeaning, MAX_CHOICES, SheetColumn};
@@ -61,6 +61,8 @@ pub struct Preview {
     pub replaced: Vec<String>,
     pub absent: Vec<AbsentGroup>,
     pub needs_confirmation: bool,
+    /// The import moves the administrator who sends it.
+    pub moves_sender: bool,
 }
 
 pub struct SelectOption {
@@ -84,12 +86,16 @@ pub struct PreviewRow {
     pub is_skipped: bool,
     pub is_same: bool,
     pub replaces: bool,
+    /// The form has asked about the same people. Otherwise its decision is not selected again.
+    was_asked: bool,
 }
 
 /// The people who are missing, or those with disabled accounts.
 pub struct AbsentGroup {
     pub is_disabled: bool,
     pub count: usize,
+    /// A hash of all these people.
+    pub question: String,
     pub people: Vec<AbsentRow>,
 }
 
@@ -101,8 +107,11 @@ pub struct AbsentRow {
 /// Returns the choices in a form, as a preview.
 pub fn query_of(fields: &Fields) -> ImportQuery {
     let text = |name: &str| Some(fields.get(name).to_owned()).filter(|text| !text.is_empty());
-    let list = |name: &str, prefix: &str| {
-        let items: Vec<_> = fields.all(name).filter_map(|item| item.strip_prefix(prefix)).collect();
+    let list = |name: &str, prefixes: &[&str]| {
+        let items: Vec<_> = fields
+            .all(name)
+            .filter_map(|item| prefixes.iter().find_map(|prefix| item.strip_prefix(*prefix)))
+            .collect();
         (!items.is_empty()).then(|| items.join(","))
     };
     let complete = text("complete").is_some();
@@ -115,16 +124,16 @@ pub fn query_of(fields: &Fields) -> ImportQuery {
         },
         preview: true,
         domain: text("domain"),
-        columns: list("column", ""),
+        columns: list("column", &[""]),
         encoding: text("encoding"),
-        skip: list("row", "skip:"),
-        same: list("row", "same:"),
-        replace: list("row", "replace:"),
+        skip: list("row", &["skip:"]),
+        same: list("row", &["same:", "both:"]),
+        replace: list("row", &["replace:", "both:"]),
         complete,
         hide_missing: complete && text("hide_missing").is_some(),
         confirm: text("confirm").is_some(),
         block_disabled: text("block_disabled").is_some(),
-        keep: list("keep", ""),
+        keep: list("keep", &[""]),
     }
 }
 
@@ -173,9 +182,13 @@ impl Preview {
 
     /// Returns whether the form has shown the people whom its decisions affect in this preview.
     pub fn was_asked_by(&self, fields: &Fields) -> bool {
-        let asked: BTreeSet<_> = fields.all("question").collect();
         let mut decided = self.questions.iter().filter(|row| row.is_same || row.replaces);
-        decided.all(|row| asked.contains(row.question().as_str()))
+        let mut changed = self.absent.iter().filter(|group| {
+            if group.is_disabled { self.query.block_disabled } else { self.query.hide_missing }
+        });
+        decided.all(|row| row.was_asked)
+            && changed.all(|group| fields.all("question").any(|asked| asked == group.question))
+            && (!self.moves_sender || !fields.get("moves_sender").is_empty())
     }
 
     fn add_plan(&mut self, fields: &Fields, import: Import) {
@@ -183,17 +196,19 @@ impl Preview {
         self.summary = import.counts(true).summary();
         self.refused = import.count(RowAction::Refused);
         self.needs_confirmation = import.needs_confirmation;
+        self.moves_sender = import.warnings.iter().any(|warning| warning.starts_with(ImportPlan::OWN_MOVE));
         self.warnings = import.warnings.iter().map(|warning| sentence(warning).replace('`', "\"")).collect();
 
         let kept: BTreeSet<_> = fields.all("keep").collect();
         for is_disabled in [false, true] {
             let all = import.absent.iter().filter(|person| person.is_disabled == is_disabled);
             let count = all.clone().count();
+            let question = short_hash(all.clone().flat_map(|person| [&person.address, &person.name]));
             let shown = all.take(MAX_ABSENT).cloned();
             let people =
                 shown.map(|person| AbsentRow { is_kept: kept.contains(person.address.as_str()), person });
             if count > 0 {
-                self.absent.push(AbsentGroup { is_disabled, count, people: people.collect() });
+                self.absent.push(AbsentGroup { is_disabled, count, question, people: people.collect() });
             }
         }
 
@@ -208,10 +223,16 @@ impl Preview {
         });
         self.left_out = rows.len().saturating_sub(MAX_ROWS);
         rows.truncate(MAX_ROWS);
+        let asked: BTreeSet<_> = fields.all("question").collect();
+        for row in &mut rows {
+            row.was_asked = asked.contains(row.question().as_str());
+        }
         self.has_work =
             !self.absent.is_empty() || self.seen != fields.get("seen") || rows.iter().any(|row| row.can_skip);
-        let replacing =
-            rows.iter().filter(|row| row.replaces && !row.planned.spares_holder).map(|row| &row.planned);
+        let replacing = rows
+            .iter()
+            .filter(|row| row.replaces && row.was_asked && !row.planned.spares_holder)
+            .map(|row| &row.planned);
         self.replaced = replacing.map(|row| format!("{} ({})", row.holder, row.address)).collect();
         (self.questions, self.rows) =
             rows.into_iter().partition(|row| row.planned.waits || row.is_same || row.replaces);
@@ -241,17 +262,46 @@ impl PreviewColumn {
 impl PreviewRow {
     /// Returns a hash of the two people between whom the administrator decides.
     pub fn question(&self) -> String {
-        let v1::PlannedRow { address, name, holder, .. } = &self.planned;
-        // A row that is decided as the same person names the holder only if the name changes.
-        let holder = if holder.is_empty() { name } else { holder };
-        sip::hex(&Sha256::digest(format!("{address}\n{name}\n{holder}"))[..8])
+        short_hash([&self.key, &self.planned.name, &self.planned.holder])
+    }
+
+    /// Returns the decisions that have an effect on the row.
+    pub fn decisions(&self) -> Vec<SelectOption> {
+        let v1::PlannedRow { name, holder, matched_by, spares_holder, waits, person, .. } = &self.planned;
+        if holder.is_empty() {
+            return Vec::new();
+        }
+        let option = |choice: &str, label: String, is_chosen: bool| SelectOption {
+            value: format!("{choice}:{}", self.key),
+            label,
+            is_selected: is_chosen && self.was_asked,
+        };
+        let moving = format!("Move {name} here, and erase {holder}");
+        if !["", "address"].contains(&matched_by.as_str()) {
+            // An id or a mail address has found the mover.
+            return vec![option("replace", moving, self.replaces)];
+        }
+        let same = option("same", format!("The same person as {holder}"), self.is_same);
+        let effect = if *spares_holder { "keep both people".to_owned() } else { format!("erase {holder}") };
+        let new = option("replace", format!("A new person: {effect}"), self.replaces);
+        let may_be_same = self.is_same || *waits && *person != 0;
+        if !may_be_same {
+            vec![new]
+        } else if *spares_holder || !matched_by.is_empty() {
+            vec![same, new]
+        } else if self.is_same {
+            vec![option("both", moving, self.replaces)]
+        } else {
+            // A colleague may move to the desk of a leaver. The question about the leaver follows.
+            vec![same]
+        }
     }
 
     /// `decisions` has each choice with the key of its row.
     fn of(planned: v1::PlannedRow, is_file: bool, decisions: &BTreeSet<(&str, &str)>) -> PreviewRow {
         let key = if is_file { planned.line.to_string() } else { planned.address.clone() };
-        let [is_skipped, is_same, replaces] =
-            ["skip", "same", "replace"].map(|choice| decisions.contains(&(choice, key.as_str())));
+        let [is_skipped, is_same, replaces, has_both] =
+            ["skip", "same", "replace", "both"].map(|choice| decisions.contains(&(choice, key.as_str())));
         let (outcome, has_effect) = match RowAction::named(&planned.action) {
             Some(RowAction::Add) => ("New", true),
             Some(RowAction::Change) => ("Changes", true),
@@ -265,8 +315,18 @@ impl PreviewRow {
             outcome,
             can_skip: has_effect || is_skipped,
             is_skipped,
-            is_same,
-            replaces,
+            is_same: is_same || has_both,
+            replaces: replaces || has_both,
+            was_asked: false,
         }
     }
+}
+
+fn short_hash<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
+    let mut hash = Sha256::new();
+    for text in texts {
+        hash.update(text);
+        hash.update("\n");
+    }
+    sip::hex(&hash.finalize()[..8])
 }
