@@ -57,6 +57,8 @@ use crate::history::reader::HistoryReader;
 
 /// The imports of people at one manager at a time.
 const IMPORTS: usize = 2;
+/// So many that two tenants rarely share a lock.
+const IMPORT_LOCKS: usize = 256;
 
 /// All services of a manager. They answer UNAVAILABLE until the manager is a member of a cluster.
 pub struct ManagerServices {
@@ -91,6 +93,7 @@ impl ManagerServices {
                 history: history.clone(),
                 issuers: issuers.cloned(),
                 imports: Arc::new(Semaphore::new(IMPORTS)),
+                import_locks: (0..IMPORT_LOCKS).map(|_| Arc::default()).collect(),
             },
             admin: AdminService {
                 link: link.clone(),

@@ -15,7 +15,7 @@ use connectors::guard::GuardedClient;
 use futures_util::stream::BoxStream;
 use proto::v1::people_server::People;
 use proto::v1::{self, AuditEntry, ConnectorRights, RosterChanged};
-use tokio::sync::Semaphore;
+use tokio::sync::{Mutex, Semaphore};
 use tonic::{Request, Response, Status};
 
 use crate::groups::api_link::ApiLink;
@@ -38,6 +38,8 @@ pub struct PeopleService {
     pub(super) issuers: Option<GuardedClient>,
     /// Limits the imports at a time.
     pub(super) imports: Arc<Semaphore>,
+    /// By the hash of a tenant's name.
+    pub(super) import_locks: Arc<[Arc<Mutex<()>>]>,
 }
 
 #[tonic::async_trait]

@@ -266,7 +266,9 @@ impl Managers {
     ) -> Result<T, Status> {
         let mut failures = Failures::default();
         let mut is_unknown = false;
-        for manager in self.in_turn().iter().take_while(|_| Instant::now() < stamp.deadline) {
+        let order =
+            stamp.affinity.map_or_else(|| self.in_turn(), |affinity| self.beginning_at(affinity as usize));
+        for manager in order.iter().take_while(|_| Instant::now() < stamp.deadline) {
             let answer = attempt(manager.channel.clone());
             let answer = match kind {
                 // The plan may take longer than the deadline. The caller limits that time.
@@ -306,8 +308,12 @@ impl Managers {
     }
 
     fn in_turn(&self) -> Vec<Arc<Manager>> {
+        self.beginning_at(self.turn.fetch_add(1, Ordering::Relaxed))
+    }
+
+    fn beginning_at(&self, turn: usize) -> Vec<Arc<Manager>> {
         let used = self.used();
-        let first = self.turn.fetch_add(1, Ordering::Relaxed) % used.len().max(1);
+        let first = turn % used.len().max(1);
         let (before, from) = used.split_at(first);
         let mut order: Vec<_> =
             from.iter().chain(before).filter(|manager| !manager.is_foreign()).cloned().collect();

@@ -35,6 +35,8 @@ pub struct Stamp {
     pub metadata: WriteMetadata,
     /// The deadline on the clock of this process.
     pub deadline: Instant,
+    /// Selects the manager for a series. The imports of a tenant go to one manager, which plans them one at a time.
+    pub affinity: Option<u64>,
 }
 
 /// The log time of the system group, as a manager reported it. The time that the report travelled is missing, so
@@ -71,7 +73,9 @@ impl Stamp {
     /// Returns the stamp of a series of writes, whose request has so many bytes.
     pub fn of_series(bytes: usize, clock: LogClock, caller: &Caller) -> Stamp {
         let transfer = Duration::from_millis((bytes / BYTES_PER_MILLISECOND) as u64);
-        Stamp::until(Instant::now() + WRITE_TIME + transfer, clock, caller)
+        let domain = caller.rights.as_ref().and_then(|rights| rights.domains().first().cloned());
+        let affinity = Some(placement::hash(domain.unwrap_or_default().as_bytes()));
+        Stamp { affinity, ..Stamp::until(Instant::now() + WRITE_TIME + transfer, clock, caller) }
     }
 
     fn until(deadline: Instant, clock: LogClock, caller: &Caller) -> Stamp {
@@ -82,7 +86,7 @@ impl Stamp {
             admitted_at: caller.admitted_at,
             ..WriteMetadata::default()
         };
-        Stamp { metadata, deadline }
+        Stamp { metadata, deadline, affinity: None }
     }
 
     /// Returns the moment from which the client may be told that the result is unknown.

@@ -117,6 +117,16 @@ async fn the_page_erases_and_hides_only_the_people_whom_it_has_named() {
     assert!(listed.contains("\"both:2\" selected"), "{listed}");
 }
 
+#[tokio::test]
+async fn two_imports_at_once_add_a_person_once() {
+    let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
+    let files = [230, 231].map(|number| format!("name,email,phone\nPaul,paul@mail.test,{number}\n"));
+
+    let (first, second) = tokio::join!(import(&api, "", &files[0]), import(&api, "", &files[1]));
+
+    assert_eq!([first, second].iter().filter(|(_, answer)| answer["added"] == 1).count(), 1);
+}
+
 async fn import(api: &Api, query: &str, file: &str) -> (u16, Value) {
     let request = api.http.post(api.url(&format!("/v1/people/import?{query}"))).bearer_auth(TENANT);
     let answer = request.body(file.to_owned()).send().await.unwrap();

@@ -10,7 +10,7 @@ use placement::PresentityKey;
 use presence_agent::api::{ApiReply, Write};
 use presence_agent::shard::{Capability, CommandRefusal};
 use proto::v1::{self, ConnectorRights, ImportPiece, ImportRow, ImportSource, PersonFields};
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, mpsc};
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Code, Status};
@@ -40,6 +40,11 @@ pub async fn import(
     // The one row of SCIM costs no more than the change of a person.
     let turn = (source != ImportSource::Scim).then(|| service.imports.clone().try_acquire_owned());
     let turn = turn.transpose().map_err(busy)?;
+    let lock = if turn.is_some() && !request.is_preview {
+        Some(lock_tenant(service, api, &request, &rights).await)
+    } else {
+        None
+    };
     let served = link.catalogue().newest().await?;
     // Every planned record names its revision in this catalogue. If that was read before the deadline, the import replaces no later write.
     if time_left(&write, api).is_some_and(|left| left.is_zero()) {
@@ -107,7 +112,7 @@ pub async fn import(
     };
     match turn {
         _ if !stores => Ok(stream::iter([Ok(first)]).boxed()),
-        Some(turn) => Ok(store_in_task(link.clone(), served, plan, write, first, turn)),
+        Some(turn) => Ok(store_in_task(link.clone(), served, plan, write, first, (turn, lock))),
         None => {
             import_plans::store(link, served, plan, &write, |_, _| {}, || true).await?;
             let version = api.known_catalogue().catalogue.version();
@@ -115,6 +120,23 @@ pub async fn import(
             Ok(stream::iter([Ok(piece)]).boxed())
         }
     }
+}
+
+/// Waits for the end of another import of the tenant. Two plans from one catalogue would both add a person who is new in both lists.
+async fn lock_tenant(
+    service: &PeopleService,
+    api: &Api,
+    request: &v1::ImportRequest,
+    rights: &ConnectorRights,
+) -> OwnedMutexGuard<()> {
+    let served = api.known_catalogue();
+    let first_row = request.rows.first().and_then(|row| row.fields.as_ref());
+    let tenant = first_row
+        .and_then(|fields| served.tenant_of(domain_of(&fields.address)))
+        .or_else(|| served.tenant_of(&request.domain))
+        .or_else(|| served.tenant_of(rights.domains.first()?));
+    let place = placement::hash(tenant.unwrap_or_default().as_bytes()) as usize % service.import_locks.len();
+    service.import_locks[place].clone().lock_owned().await
 }
 
 async fn options(
@@ -176,7 +198,7 @@ fn store_in_task(
     plan: ImportPlan,
     write: Write,
     first: ImportPiece,
-    turn: OwnedSemaphorePermit,
+    turn: (OwnedSemaphorePermit, Option<OwnedMutexGuard<()>>),
 ) -> Pieces<ImportPiece> {
     let all = rows_to_store(&first);
     // There is a piece for each command, so the queue is shorter than the rows.
