@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use proto::v1::{AbsentPerson, Person, Role, SupplierRecord, WaitingRow};
 
+use super::matching::is_extension;
 use super::rows::{MatchedBy, Outcome, Row};
 use super::{ImportOptions, RowSource};
 use crate::succession::{SCIM, supplier_record, waiting_key};
@@ -62,6 +63,19 @@ pub(super) fn list(
             ));
             marks.entry(holder.address).or_default().closes_sip_login = true;
         }
+        if options.source == RowSource::Scim && lacks_extension(row) {
+            // The provider sends a successor's number only once, so the question stays until a decision, with the newest attributes.
+            let number = row.shared_number.as_ref().unwrap_or(&row.address);
+            if !is_extension(number) {
+                for (_, mark) in
+                    marks.iter_mut().filter(|(address, mark)| mark.ends_waiting && is_extension(address))
+                {
+                    mark.waiting = Some(row.to_waiting());
+                }
+            } else if holder_of(number).is_some_and(|holder| holder.waiting.is_none()) {
+                marks.entry(number.clone()).or_default().waiting = Some(row.to_waiting());
+            }
+        }
         let Outcome::Waits(reason) = &mut row.outcome else { continue };
         let Some(holder) = holder_of(&row.address) else { continue };
         let mark = marks.entry(row.address.clone()).or_default();
@@ -116,6 +130,14 @@ fn withdrawn(editor: Editor<'_>, rows: &[Row], source: RowSource) -> Vec<String>
         }
     }
     addresses
+}
+
+/// Returns whether a row stores an active person under a name.
+fn lacks_extension(row: &Row) -> bool {
+    let is_active = !row.is_removal && !row.fields.is_blocked();
+    is_active
+        && matches!(row.outcome, Outcome::Adds | Outcome::Describes)
+        && !is_extension(row.main().unwrap_or(&row.address))
 }
 
 /// Returns whether a row shows that another person than the holder may have the SIP password of its address.

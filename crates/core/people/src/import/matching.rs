@@ -124,7 +124,7 @@ impl Matcher<'_> {
             }
             self.add_domain(&row.domain);
             self.drop_foreign_voicemail(row);
-            self.replace_public_number(row);
+            self.replace_reported_number(row);
             if let Some(person) = self.match_row(row) {
                 let is_identified = row.outcome == Outcome::Open && row.is_matched_by(MatchedBy::Id);
                 if is_identified && is_other_name(&person.name, row.fields.name()) {
@@ -526,7 +526,7 @@ pub(super) fn has_other_id(row: &Row, person: &Person) -> bool {
     has_id(person, &row.record.supplier, &row.record.id) == Some(false)
 }
 
-fn is_extension(address: &str) -> bool {
+pub(super) fn is_extension(address: &str) -> bool {
     address.split_once('@').is_some_and(|(user, _)| user.bytes().all(|byte| byte.is_ascii_digit()))
 }
 

@@ -278,7 +278,8 @@ impl Recorder<'_> {
         if self.options.source == RowSource::Scim && row.person_id == 0 && stored.is_missing {
             row.fields.is_blocked.get_or_insert(false);
         }
-        let returns = stored.is_missing && (self.editor.has_accounts || !stored.is_supplied);
+        let returns =
+            stored.is_missing && row.shows_person() && (self.editor.has_accounts || !stored.is_supplied);
         if returns && row.fields.addresses.is_none() && row.outcome != Outcome::Resets {
             let is_free =
                 |alias: &&String| self.catalogue.person(alias).is_none() && !self.lines.contains(alias);
@@ -331,7 +332,7 @@ impl Recorder<'_> {
         if is_replaced && names_holder || self.options.source == RowSource::Waiting {
             person.waiting = None;
         }
-        if row.is_account || !person.is_supplied {
+        if row.is_account || !person.is_supplied && row.shows_person() {
             person.is_missing = false;
             person.former_addresses.clear();
             if let Some(vouching) = &mut person.vouching

@@ -107,6 +107,11 @@ impl Row {
         matches!(self.outcome, Outcome::Describes | Outcome::Moves | Outcome::Resets)
     }
 
+    /// Returns whether the row brings a hidden person back. SCIM also sends changes of leavers, so only their activation counts.
+    pub fn shows_person(&self) -> bool {
+        self.person_id == 0 || self.fields.is_blocked == Some(false)
+    }
+
     pub fn is_matched_by(&self, by: MatchedBy) -> bool {
         self.matched.as_ref().is_some_and(|matched| matched.by == by)
     }

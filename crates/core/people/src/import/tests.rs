@@ -866,16 +866,8 @@ fn a_direct_number_finds_a_person_with_a_short_name() {
 
 #[test]
 fn a_work_number_of_scim_finds_a_person_and_gives_no_role_to_a_colleague() {
-    let options = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
-    let send = |served: &Served, number: &str, name: &str| {
-        let row = ImportRow {
-            record: Some(SupplierRecord { user_name: name.into(), ..SupplierRecord::default() }),
-            is_extension: false,
-            other_address: format!("{}@lab.test", name.to_lowercase()),
-            ..rows(&[&format!("{number},{name}")]).remove(0)
-        };
-        stored(served, plan(served, vec![row], &options))
-    };
+    let send =
+        |served: &Served, number: &str, name: &str| send_user(served, &format!("{number},{name}"), 0, None);
 
     let served = send(&import(&empty(), &["101,Anna"]), "+431234101", "Anna");
     let served = send(&administrator(&served, "101"), "+431234102", "Ben");
@@ -972,6 +964,40 @@ fn the_first_warning_is_about_the_move_of_the_administrator_who_imports() {
     assert!(plan.warnings[0].starts_with("you move yourself to 105@lab.test"));
 }
 
+#[test]
+fn scim_shows_a_hidden_user_again_only_by_an_activation() {
+    let served = send_user(&empty(), "101,Anna", 0, None);
+    let anna = Person { is_missing: true, ..person(&served, "101") };
+    let served = applied(&served, Kind::SetPerson(anna.clone()));
+
+    let results = [None, Some(true), Some(false)].map(|block| send_user(&served, "101,Anna", anna.id, block));
+
+    assert_eq!(results.map(|served| person(&served, "101").is_missing), [true, true, false]);
+}
+
+#[test]
+fn a_new_inactive_user_of_scim_blocks_the_holder_only_with_the_same_name() {
+    let before = administrator(&import(&empty(), &["101,Anna"]), "101");
+
+    let [same, other] = ["101,Anna", "101,Zoe"].map(|line| send_user(&before, line, 0, Some(true)));
+
+    assert!(is_blocked(&person(&same, "101")) && is_blocked(&person(&other, "zoe")));
+    assert_eq!(person(&other, "101"), person(&before, "101"));
+}
+
+#[test]
+fn a_successor_whom_scim_sends_before_the_leaver_gets_the_extension_by_a_decision() {
+    let served = send_user(&send_user(&empty(), "110,Karl", 0, None), "110,Rita", 0, None);
+    let [karl, rita] = ["110", "rita"].map(|user| person(&served, user).id);
+    let served = send_user(&send_user(&served, "110,Karl", karl, Some(true)), "rita,Rita,sand", rita, None);
+    let options = ImportOptions { source: RowSource::Waiting, ..decision("110", RowChoice::Successor) };
+
+    let served = stored(&served, plan(&served, editor(&served).waiting_rows(""), &options));
+
+    assert_eq!(everybody(&served), ["110 Rita user"]);
+    assert_eq!(person(&served, "110").id, rita);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
@@ -1050,6 +1076,18 @@ fn preview(served: &Served, lines: &[&str]) -> ImportPlan {
 
 fn import(served: &Served, lines: &[&str]) -> Served {
     stored(served, preview(served, lines))
+}
+
+/// Stores a user of SCIM with a work number.
+fn send_user(served: &Served, line: &str, person: u64, is_blocked: Option<bool>) -> Served {
+    let mut row = ImportRow { person, is_extension: false, ..rows(&[line]).remove(0) };
+    let fields = row.fields.as_mut().unwrap();
+    fields.is_blocked = is_blocked;
+    let user_name = fields.name().to_lowercase();
+    row.other_address = format!("{user_name}@lab.test");
+    row.record = Some(SupplierRecord { user_name, ..SupplierRecord::default() });
+    let options = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+    stored(served, plan(served, vec![row], &options))
 }
 
 fn decision(address: &str, choice: RowChoice) -> ImportOptions {

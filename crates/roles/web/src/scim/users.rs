@@ -311,7 +311,11 @@ impl StoredUser {
             fields: Some(fields),
             // A new user may match a person who has a number, and a work number must not move that person.
             is_extension: new_number.is_some() && (self.id != 0 || after.extension().is_some()),
-            other_address: if after.extension().is_none() { self.address.clone() } else { String::new() },
+            other_address: if after.extension().is_none() || new_number.is_none() {
+                self.address.clone()
+            } else {
+                String::new()
+            },
             person: self.id,
             revision: self.revision,
             record: Some(record),
@@ -319,10 +323,13 @@ impl StoredUser {
         })
     }
 
-    /// Returns a work number that does not become the address. A public number may find the person of a new user, and a new extension
-    /// shows who has the SIP password of that desk.
+    /// Returns a number that does not become the address. A public number or the number of a leaver may find the person of a new user,
+    /// and a new extension shows who has the SIP password of that desk.
     fn reported_number(&self, after: &UserAttributes) -> Option<String> {
-        if after.is_active() == Some(false) || after.extension().is_some() {
+        if after.is_active() == Some(false) {
+            let extension = after.extension().and_then(|typed| sheets::typed_extension(typed).ok());
+            extension.or_else(|| after.work_number()).filter(|number| self.id == 0 && !number.contains('@'))
+        } else if after.extension().is_some() {
             None
         } else if self.id == 0 {
             after.work_number().filter(|number| number.starts_with('+'))
@@ -492,12 +499,15 @@ mod tests {
     }
 
     #[test]
-    fn a_new_inactive_user_does_not_describe_the_holder_of_its_extension() {
+    fn a_new_inactive_user_only_reports_its_extension() {
         let new = StoredUser { address: "anna@acme.test".into(), ..StoredUser::default() };
         let leaver =
             attributes(json!({ "active": false, "phoneNumbers": [{ "type": "extension", "value": "101" }] }));
 
-        assert_eq!(new.row(&leaver).unwrap().fields.unwrap().address, new.address);
+        let row = new.row(&leaver).unwrap();
+
+        assert!(!row.is_extension && row.other_address == new.address);
+        assert_eq!(row.fields.unwrap().address, "101@acme.test");
     }
 
     #[test]

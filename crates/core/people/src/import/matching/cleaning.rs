@@ -34,13 +34,22 @@ impl Matcher<'_> {
         }
     }
 
-    /// The public number of a new user of SCIM only finds a stored extension. It is no address, because colleagues may share it.
-    pub(super) fn replace_public_number(&self, row: &mut Row) {
+    /// Two numbers of a new user of SCIM only find a stored person, and are no address: a public number, which colleagues may share,
+    /// and the number of an inactive user, which a successor may have.
+    pub(super) fn replace_reported_number(&self, row: &mut Row) {
         let is_new_user = self.options.source == RowSource::Scim && row.person_id == 0;
-        if !is_new_user || row.is_extension || !row.address.starts_with('+') {
+        let is_public = row.address.starts_with('+');
+        if !is_new_user || row.is_extension || !is_public && !row.fields.is_blocked() {
             return;
         }
-        if let Some(person) = self.with_direct_number(row) {
+        let person = if is_public {
+            self.with_direct_number(row)
+        } else {
+            self.holder(&row.address).filter(|holder| {
+                has_same_name(row, holder) && self.agrees(row, holder) && !self.has_own_row(holder)
+            })
+        };
+        if let Some(person) = person {
             row.address = person.address;
         } else if let Ok(other) = self.editor.address(&row.other_address) {
             row.address = other.to_string();
