@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proto::v1::{self, ImportRow, PersonFields};
 
 use crate::succession::{UNNAMED, has_id};
-use crate::{Editor, ImportOptions, ImportPlan, RowAction, RowSource};
+use crate::{Editor, ImportOptions, ImportPlan, RowAction, RowSource, domain_of};
 
 impl Editor<'_> {
     /// Compares accounts with the directory. A refused account does not prevent the others. If the list is complete, the people who were
@@ -29,6 +29,10 @@ impl Editor<'_> {
             } else if matches!(RowAction::named(&row.action), Some(RowAction::Refused | RowAction::Skipped)) {
                 plan.problems.push(format!("{}: {}", row.address, row.detail));
             }
+        }
+        if options.has_no_account_list {
+            let added = plan.changes.iter().filter(|(person, _)| person.revision == 0);
+            plan.problems.extend(added.filter_map(|(person, _)| self.second_account(person)));
         }
         plan
     }
@@ -66,6 +70,17 @@ impl Editor<'_> {
         if let Some(person) = known.filter(|person| has_id(person, UNNAMED, id) != Some(false)) {
             account.addresses.splice(..0, person.addresses);
         }
+    }
+
+    /// Returns the problem of a new person who has the id of a stored person.
+    fn second_account(&self, new: &v1::Person) -> Option<String> {
+        let mut people =
+            self.served.catalogue.with_supplier_id(domain_of(&new.address), UNNAMED, &new.supplier_id);
+        let known = people.find(|person| person.billing_tenant == new.billing_tenant)?;
+        Some(format!(
+            "{} has the person id of {}, and is a second person, because only `AccountList` shows a move; if the person has moved, set the role anew and erase the former address",
+            new.address, known.address
+        ))
     }
 
     /// Returns what an account says about its user. An empty text leaves what an administrator has entered.
@@ -229,6 +244,19 @@ mod tests {
             ["2", "001", "", "tbd"].map(|id| served.has_role_of_former_holder("zoe@lab.test", id));
 
         assert_eq!(are_other, [true, false, false, false]);
+    }
+
+    #[test]
+    fn without_a_list_an_id_at_two_addresses_is_a_problem_and_prevents_the_erasure() {
+        let options = ImportOptions { has_no_account_list: true, ..ImportOptions::default() };
+        let served = with_administrator("1");
+
+        let moved = editor(&served).supply(&[account("150", "1")], options.clone(), || 9);
+        let problems = moved.problems.concat();
+        let succeeded = editor(&stored(&served, moved)).supply(&[account("zoe", "2")], options, || 10);
+
+        assert!(problems.starts_with("150@lab.test has the person id of zoe@lab.test"), "{problems}");
+        assert!(succeeded.erasures.is_empty() && succeeded.rows[0].waits);
     }
 
     fn named(name: &str, id: &str) -> v1::ListedAccount {

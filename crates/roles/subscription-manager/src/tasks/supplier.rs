@@ -28,6 +28,8 @@ const AFTER_FAILURE: Duration = Duration::from_secs(10);
 const PAUSE_FACTOR: u32 = 10;
 /// The accounts that the health names as passed over.
 const MAX_PROBLEMS: usize = 10;
+/// How long the health names the problem of an answer. No list shows that it has ended.
+const PROBLEM_TIME: Duration = Duration::from_secs(24 * 3600);
 
 /// Which accounts are compared.
 #[derive(Clone, Copy, PartialEq)]
@@ -44,12 +46,14 @@ struct LastList {
     not_before: Instant,
     /// The first addresses whose accounts wait. A decision causes the next list, which completes the person and corrects the health.
     waiting: Vec<String>,
+    /// Of a billing system without a list: the newest problems of the accounts that answers have named, each with its time.
+    problems: Vec<(Instant, String)>,
 }
 
 /// Never returns while the manager is a member. `health` is `None` while this manager does not compare lists.
 pub async fn run(link: ApiLink, auth: AuthLink, health: watch::Sender<Option<Health>>) {
     let mut due = Instant::now();
-    let mut last = LastList { not_before: Instant::now(), waiting: Vec::new() };
+    let mut last = LastList { not_before: Instant::now(), waiting: Vec::new(), problems: Vec::new() };
     let mut had_closed = false;
     while let Ok(api) = link.api() {
         threads::tick(STEP).await;
@@ -84,8 +88,12 @@ pub async fn run(link: ApiLink, auth: AuthLink, health: watch::Sender<Option<Hea
         let result = compare(&link, &auth, &mut last).await;
         had_closed |= api.catalogue().is_ok_and(|after| has_closed_addresses(&after.served));
         due = began + if result.is_ok() { EVERY } else { AFTER_FAILURE };
+        last.problems.retain(|(since, _)| since.elapsed() < PROBLEM_TIME);
         health.send_modify(|health| match result {
-            Ok(None) => *health = None,
+            Ok(None) if last.problems.is_empty() => *health = None,
+            Ok(None) => health
+                .get_or_insert_default()
+                .succeeded(now(), last.problems.iter().map(|(_, problem)| problem.clone())),
             Ok(Some(problems)) => {
                 health.get_or_insert_default().succeeded(now(), problems.into_iter().take(MAX_PROBLEMS))
             }
@@ -141,6 +149,16 @@ async fn enter_named(
         return Ok(());
     }
     let (served, planned) = plan(link, accounts, Extent::NamedWithoutList).await?;
+    // A waiting row is stored, and is shown until its decision.
+    if !planned.changes.is_empty() && !planned.problems.is_empty() {
+        tracing::warn!(
+            problems = planned.problems.len(),
+            "An account may double a person; billing needs AccountList to move people"
+        );
+        last.problems.splice(..0, planned.problems.iter().map(|problem| (Instant::now(), problem.clone())));
+        last.problems.truncate(MAX_PROBLEMS);
+        auth.has_changes.store(true, Ordering::Relaxed);
+    }
     store(link, served, planned).await
 }
 

@@ -100,8 +100,12 @@ impl Matcher<'_> {
             return false;
         }
         let key = (id_key(UNNAMED, &holder.supplier_id), row.domain.clone(), holder.billing_tenant.clone());
+        // Without a list, the stored people show which accounts exist.
+        let has_other_account = self.listed_ids.contains(&key)
+            || self.options.has_no_account_list
+                && self.with_id(row, &holder.supplier_id).iter().any(|other| other.address != holder.address);
         // Below level 4 the holder cannot move, and the row cannot wait.
-        !self.listed_ids.contains(&key) || self.options.is_before_level_4
+        !has_other_account || self.options.is_before_level_4
     }
 
     fn by_id(&self, row: &Row) -> Option<Person> {
