@@ -236,8 +236,8 @@ impl PbxLink {
             self.gauged.keys().map(|label| (label.clone(), [0.0; 5])).collect();
         let mut down_entries = BTreeSet::new();
         for (domain, used) in &mut self.used {
+            used.record_history(self.controls.get(domain));
             let [sip, control] = used.health(self.controls.get(domain));
-            used.history = [&sip, &control].map(|link| link.health.clone().unwrap_or_default());
             let pbx = &used.pbx.checked;
             let is_first_down = sip.down > 0 && down_entries.insert(pbx.settings.domain.clone());
             let (ami, event_socket) = if pbx.has_ami() { (control.down, 0) } else { (0, control.down) };
@@ -269,6 +269,7 @@ impl PbxLink {
 
     fn set_sip_health(&mut self, domain: &str, health: &RemoteHealth) {
         let Some(used) = self.used.get_mut(domain) else { return };
+        used.record_history(self.controls.get(domain));
         let before = used.sip_health();
         used.sip = health.clone();
         let mut after = used.sip_health();
@@ -327,6 +328,9 @@ impl PbxLink {
         if let Some(health) = update.health {
             let link = if checked.has_ami() { "ami" } else { "event_socket" };
             log_change(&self.group, &update.entry, link, &control.health, &health);
+            if let Some(used) = self.used.get_mut(&update.entry) {
+                used.record_history(Some(control));
+            }
             control.health = health;
         }
         inputs
@@ -443,6 +447,11 @@ impl Used {
             link.health = Some(health);
         }
         links
+    }
+
+    /// Call it before a link changes, so that a short success or failure is not forgotten.
+    fn record_history(&mut self, control: Option<&Followed>) {
+        self.history = self.health(control).map(|link| link.health.unwrap_or_default());
     }
 
     fn sip_health(&self) -> v1::PbxLink {
