@@ -126,6 +126,7 @@ fn the_strip_has_all_calls_in_view_and_a_call_to_a_group_once() {
 
     site.browser.shows(&["Ringing at 0 +7", "Parked on 13"]);
     assert_eq!(site.browser.evaluate("calls.querySelectorAll('a').length"), 7);
+    assert_eq!(site.browser.evaluate("calls.querySelector('a').dataset.status"), "parked");
     site.browser
         .waits_until("calls.scrollWidth <= calls.clientWidth && calls.scrollHeight <= calls.clientHeight");
     site.ends();

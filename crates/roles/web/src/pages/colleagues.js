@@ -103,12 +103,12 @@ function offerSeveral() {
   several.elements.note.required = several.elements.status.value === "custom";
 }
 
-// The strip of waiting calls. A call keeps its element, and so its focus; a new call goes to the end.
+// The strip of waiting calls. A call keeps its element, and so its focus; a new call follows those of its kind, and parked calls stand first.
 const callItems = new Map();
 // Returns the waiting calls, oldest first. A caller who began to ring at several people at once makes one call to a group.
 function waitingCalls() {
   const legs = [...followed.values()].flatMap((person) => (person.waiting ?? []).map((call, place) =>
-    ({ ...call, person, since: call.since || person.since, key: `${person.who} ${place}` })));
+    ({ ...call, person, since: call.since || person.since, key: `${person.who} ${place} ${call.is_parked}` })));
   const waiting = [];
   for (const leg of legs.sort((one, other) => one.since - other.since)) {
     const isSame = (call) => !call.is_parked && call.caller === leg.caller && call.person !== leg.person && leg.since - call.since < 2_000;
@@ -128,7 +128,8 @@ function showCalls() {
   for (const { key, person, caller, since, is_parked, others } of waiting) {
     if (!callItems.has(key)) {
       const item = calls.querySelector("template").content.firstElementChild.cloneNode(true);
-      callItems.set(key, calls.querySelector("ul").appendChild(item));
+      const firstRinging = calls.querySelector("li:has([data-status=ringing])");
+      callItems.set(key, calls.querySelector("ul").insertBefore(item, is_parked ? firstRinging : null));
     }
     const link = callItems.get(key).firstElementChild;
     const status = is_parked ? "parked" : "ringing";

@@ -56,6 +56,7 @@ time-sun = Sun
 
 me-call-rings = Right now, the phone rings when somebody calls.
 me-call-no-phone = Right now, calls are put through, but no phone is known to be connected.
+me-call-no-phone-direct = Right now, no phone is known to be connected. The phone system decides what happens to a call, and may ignore the forwards below.
 me-call-ignored = Right now, the phone system alone decides what happens to a call.
 me-call-direct = Right now, calls are put through. If they are not answered or the line is busy, the phone system decides, and may ignore the forwards below.
 me-call-not-quiet = { $sentence } “Do not disturb” stops calls only during the quiet hours below.
