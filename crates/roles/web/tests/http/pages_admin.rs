@@ -80,6 +80,25 @@ async fn an_operator_keeps_the_list_of_extensions_by_links_also_without_a_direct
 }
 
 #[tokio::test]
+async fn a_person_is_added_in_the_domain_of_the_page_and_listed_by_name() {
+    let (manager, api) = Api::with_setup(Setup::without_billing()).await;
+    let tenant = json!({ "domains": ["a.test", "b.test"] });
+    api.operate(Method::PATCH, "/v1/tenants/acme", tenant).await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TOKEN).await;
+    let person = "/admin/person?domain=b.test";
+    let lists = "/admin/lists?domain=b.test";
+
+    browser.send(person, person, &[("address", "201"), ("name", "Anna Berg"), ("role", "user")]).await;
+    let refused = browser.send(lists, lists, &[("address", "team"), ("entries", "Anna Burg")]).await;
+    browser.send(lists, lists, &[("address", "team"), ("entries", "Anna Berg")]).await;
+
+    assert!(refused.text().await.unwrap().contains("not the name of exactly one person"));
+    let list = manager.document("sip:team@b.test", "list").await;
+    assert!(list.contains("201@b.test"), "{list}");
+}
+
+#[tokio::test]
 async fn a_form_of_the_table_of_extensions_leads_to_an_editor_that_keeps_the_names_of_entries() {
     let (manager, api) = Api::with_manager().await;
     let mut browser = Browser::new(&api);

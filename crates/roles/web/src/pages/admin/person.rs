@@ -105,8 +105,16 @@ impl Editor for PersonEditor {
     async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
         let (service, caller) = (visit.service(), visit.caller());
         if visit.query.get("of").is_empty() {
-            return save(visit, &service.addresses.new_address(caller, fields.get("address"))?, fields, true)
-                .await;
+            let mut typed = fields.get("address").to_owned();
+            // Among several domains, an extension is in the domain that the page names.
+            if service.addresses.only_domain(caller).is_none()
+                && !visit.query.get("domain").is_empty()
+                && let Ok(extension) = sheets::typed_extension(&typed)
+                && !extension.contains('@')
+            {
+                typed = format!("{extension}@{}", visit.domain());
+            }
+            return save(visit, &service.addresses.new_address(caller, &typed)?, fields, true).await;
         }
         let address = holder(visit, fields).await?;
         let page = [("of", address.as_str())];
