@@ -96,6 +96,13 @@ async fn a_person_is_added_in_the_domain_of_the_page_and_listed_by_name() {
     assert!(refused.text().await.unwrap().contains("not the name of exactly one person"));
     let list = manager.document("sip:team@b.test", "list").await;
     assert!(list.contains("201@b.test"), "{list}");
+
+    let rules = "/admin/rules?domain=b.test";
+    browser.send(rules, rules, &[("watchers", "202, Anna Berg"), ("effect", "block")]).await;
+
+    let page = browser.text(rules).await;
+    assert!(page.contains("201@b.test") && page.contains("<small>rule-"), "{page}");
+    assert!(browser.text("/operator/customers?name=acme").await.contains("#mail-domains"));
 }
 
 #[tokio::test]

@@ -10,12 +10,11 @@ use presence::format::resource_lists::{self, MAX_ENTRIES, ResourceEntry};
 use proto::v1;
 
 use super::form::{Done, Form, Outcome, answer};
-use super::{Editor, Scope, Visit, taken, texts};
+use super::{Editor, Scope, Visit, taken};
 use crate::api::input::Presentity;
 use crate::api::policy::{self, PARKING};
 use crate::error::ApiError;
 use crate::features::conditions::{self, Conditional};
-use crate::pages::person::names::ColleagueNames;
 use crate::pages::view::short;
 use crate::pages::visitor::{Answer, Fields, Frame, explained};
 
@@ -116,17 +115,7 @@ impl Editor for ListsEditor {
         if is_new && !visit.service().documents.get(&caller, &list, Fact::List).await?.document.is_empty() {
             return Err(taken("list", list.as_str()));
         }
-        let mut entries = texts(fields.get("entries"));
-        for entry in entries.iter_mut().take(MAX_ENTRIES) {
-            if is_full_name(entry) {
-                let found = ColleagueNames::search(visit.service(), &caller, &list, entry).await?;
-                let target = found.target_named(entry).map_err(|_| {
-                    let error = format!("{} is not the name of exactly one person", notation::quoted(entry));
-                    ApiError::bad_request(error, "write the extension or the address")
-                })?;
-                *entry = target;
-            }
-        }
+        let entries = visit.with_names_resolved(list.domain(), fields.get("entries")).await?;
         if entries.is_empty() {
             return Err(ApiError::bad_request("the list has no entries", "write some, or remove the list"));
         }
@@ -148,12 +137,6 @@ fn address(visit: &Visit, typed: &str) -> Result<PresentityKey, ApiError> {
         true => visit.service().addresses.presentity(typed),
         false => visit.service().addresses.presentity(&format!("{typed}@{}", visit.domain())),
     }
-}
-
-/// Returns whether a line is like `Anna Berg`. A single word is the name of an account or of a list.
-fn is_full_name(line: &str) -> bool {
-    let has_only_words = line.chars().all(|letter| letter.is_alphabetic() || " -.'’".contains(letter));
-    line.contains(' ') && has_only_words
 }
 
 /// Writes an entry as it can be typed. A typed name has no escape for a quotation mark.

@@ -43,9 +43,12 @@ use facts::Fact;
 use form::{Form, Outcome};
 use jiff::civil::Date;
 use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
+use placement::PresentityKey;
+use presence::format::resource_lists::MAX_ENTRIES;
 use proto::Right;
 
 use super::Pages;
+use super::person::names::ColleagueNames;
 use super::visitor::{Answer, Fields, Refusal, Visitor, see_other};
 use crate::api::input::Shared;
 use crate::clients::caller::Caller;
@@ -198,6 +201,31 @@ impl Visit {
         Scope { domain, domains, caller }
     }
 
+    /// Returns the lines of a field, with the extension or the address in place of each full name.
+    async fn with_names_resolved(&self, domain: &str, typed: &str) -> Result<Vec<String>, ApiError> {
+        let owner = PresentityKey::of_domain(domain);
+        let mut lines = texts(typed);
+        let mut searches = 0;
+        for line in &mut lines {
+            let mut entries: Vec<String> = line.split(',').map(str::to_owned).collect();
+            for entry in &mut entries {
+                let name = entry.trim();
+                if !is_full_name(name) || searches == MAX_ENTRIES {
+                    continue;
+                }
+                searches += 1;
+                let found = ColleagueNames::search(self.service(), self.caller(), &owner, name).await?;
+                let target = found.target_named(name).map_err(|_| {
+                    let error = format!("{} is not the name of exactly one person", notation::quoted(name));
+                    ApiError::bad_request(error, "write the extension or the address")
+                })?;
+                *entry = target;
+            }
+            *line = entries.join(",");
+        }
+        Ok(lines)
+    }
+
     /// Returns the time zone of the query, and its name: the typed zone, else the offset that the script has set, else UTC.
     fn zone(&self) -> Result<(TimeZone, String), ApiError> {
         let (name, minutes_behind) =
@@ -245,6 +273,12 @@ fn link(path: &str, parameters: &[(&str, &str)]) -> String {
 /// Returns a typed text as the list of texts that the checks take; an empty list for an empty text.
 fn texts(typed: &str) -> Vec<String> {
     typed.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect()
+}
+
+/// Returns whether an entry is like `Anna Berg`. A single word is the name of an account or of a list.
+fn is_full_name(entry: &str) -> bool {
+    let has_only_words = entry.chars().all(|letter| letter.is_alphabetic() || " -.'’".contains(letter));
+    entry.contains(' ') && has_only_words
 }
 
 /// Returns the refusal of a new thing whose name is taken. The API would replace the other thing.

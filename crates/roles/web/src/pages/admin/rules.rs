@@ -80,7 +80,7 @@ impl Editor for RulesEditor {
         let watchers = match fields.get("who") {
             "colleagues" => vec![format!("*@{domain}")],
             "everybody" => vec!["*".to_owned()],
-            _ => texts(fields.get("watchers")),
+            _ => visit.with_names_resolved(&domain, fields.get("watchers")).await?,
         };
         if watchers.is_empty() {
             return Err(ApiError::bad_request(
@@ -94,7 +94,7 @@ impl Editor for RulesEditor {
         let spheres = fields.get("spheres").split([',', ' ']).flat_map(texts).collect();
         let rule = json::Rule {
             watchers,
-            except: texts(fields.get("except")),
+            except: visit.with_names_resolved(&domain, fields.get("except")).await?,
             handling,
             shows,
             spheres,
