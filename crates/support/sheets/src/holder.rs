@@ -85,6 +85,12 @@ pub fn checked_holder(holder: AccountHolder) -> Option<AccountHolder> {
 /// Guesses the columns of the holder in a list of people, the preferred column of each meaning first.
 pub fn meanings_of_people(names: &Names) -> Vec<(usize, ColumnMeaning)> {
     let mut meanings = common_meanings(names);
+    // In the export of Microsoft 365 the principal name may be no mail address.
+    if let Some(at) = names.first(&["proxyaddresses"])
+        && names.first(&EMAIL) == names.first(&["userprincipalname"])
+    {
+        meanings.insert(0, (at, ColumnMeaning::Email));
+    }
     meanings.extend(names.each(&VOICEMAIL_EMAIL).into_iter().map(|at| (at, ColumnMeaning::VoicemailEmail)));
     // One column for all rows, because ids of two kinds are not comparable. The `id` of FreePBX is the extension.
     let of_entra = names.first(&["id"]).filter(|_| names.has(&["userprincipalname"]));
@@ -241,6 +247,16 @@ impl HolderColumns {
     }
 }
 
+/// Returns the primary mail address in a list of Exchange, such as `smtp:ab@example.com+SMTP:anna@example.com`. Other texts stay.
+fn primary_address(text: &str) -> &str {
+    let Some((_, rest)) = text.split_once("SMTP:") else {
+        let is_list = ["smtp:", "SIP:", "SPO:", "X500:", "[]"].iter().any(|start| text.starts_with(start));
+        return if is_list { "" } else { text };
+    };
+    let at = rest.find('@').unwrap_or_default();
+    rest[at..].find(['+', ';', ',', '"', ' ']).map_or(rest, |end| &rest[..at + end])
+}
+
 fn has_words(text: &str, words: &str) -> bool {
     let spaced = |text: &str| format!(" {} ", text.to_lowercase().replace(',', " "));
     words.is_empty() || spaced(text).contains(&spaced(words))
@@ -254,7 +270,7 @@ fn first_text(row: &Row, columns: &[usize], field: HolderField) -> Result<String
         if let Some(damage) = damage(text).filter(|_| !text.contains(char::is_control)) {
             return Err(damaged(damage));
         }
-        let text = unguarded(text);
+        let text = unguarded(if field == HolderField::Email { primary_address(text) } else { text });
         if !is_placeholder(&text) {
             return Ok(text);
         }

@@ -182,9 +182,11 @@ fn replace_shared_phones(rows: &mut [ImportRow]) -> Vec<String> {
 /// Names the system whose ids a file has after the column of these ids.
 fn supplier(header: &PeopleHeader) -> String {
     let column = header.first(ColumnMeaning::PersonId).and_then(|at| header.columns.get(&at));
+    let is_of_pbx = header.first(ColumnMeaning::VoicemailEmail).is_some()
+        || !header.holder.has_email() && header.names.has(&guess::FOREIGN);
     match column.map_or("", |column| column.key.as_str()) {
-        // The reconciliation knows this name, and trusts the mail addresses less.
-        "" if header.first(ColumnMeaning::VoicemailEmail).is_some() => "voicemail".to_owned(),
+        // The reconciliation knows this name: it trusts the mail addresses less, and expects a row for each extension.
+        "" if is_of_pbx => "voicemail".to_owned(),
         "personid" => String::new(),
         "id" if header.names.has(&["userprincipalname"]) => "entra".to_owned(),
         "objectid" => "entra".to_owned(),

@@ -56,7 +56,7 @@ const ALIASES: [&str; 12] = [
     "weiterenummern",
 ];
 /// Columns that only the export of a PBX or of an address book has.
-const FOREIGN: [&str; 14] = [
+pub const FOREIGN: [&str; 14] = [
     "tech",
     "technology",
     "secret",

@@ -259,6 +259,22 @@ fn an_entry_of_an_address_book_without_a_phone_has_its_mail_address_or_no_addres
 }
 
 #[test]
+fn the_primary_proxy_address_comes_before_the_principal_name() {
+    let sheet = "Proxy addresses,User principal name\nsmtp:b@x.test+SMTP:a@x.test+SIP:c@x.test,u@x.test\nSPO:1@2,v@x.test\n";
+
+    let mails: Vec<_> = fields(sheet).into_iter().filter_map(|person| person.email).collect();
+
+    assert_eq!(mails, ["a@x.test", "v@x.test"]);
+}
+
+#[test]
+fn the_export_of_a_pbx_is_known_without_voicemail_addresses() {
+    let sheet = people(b"extension,name,tech\n101,Anna,pjsip\n", &SheetOptions::default()).unwrap();
+
+    assert_eq!(sheet.supplier, "voicemail");
+}
+
+#[test]
 fn a_shared_business_phone_is_nobodys_address() {
     let sheet = "displayName,mail,businessPhones\nA,a@lab.test,100\nB,b@lab.test,100\nC,c@lab.test,[]\nD,d@lab.test,104\n";
 
