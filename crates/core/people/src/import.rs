@@ -24,6 +24,8 @@ use crate::{BadChange, Catalogue, Editor, PersonChange};
 const MAX_WARNINGS: usize = 10;
 /// So many people move without a confirmation, also in a small tenant.
 const SWAP: usize = 2;
+/// The digits before the extension in a direct number. `1101` is another extension than `101`.
+const MIN_TRUNK_DIGITS: usize = 4;
 
 /// The changes of an import. They are stored in the order of the fields, so that an address is free before it is taken.
 #[derive(Debug, Default)]
@@ -238,6 +240,12 @@ impl RowAction {
     pub fn stores(self) -> bool {
         matches!(self, RowAction::Add | RowAction::Change)
     }
+}
+
+/// Returns the addresses of the extensions that the address of a direct number may mean, the longest first.
+pub fn extensions_in(address: &str) -> impl Iterator<Item = &str> {
+    let starts = MIN_TRUNK_DIGITS..address.find('@').unwrap_or_default();
+    starts.filter_map(|start| address.get(start..)).filter(|end| matching::is_extension(end))
 }
 
 fn why_skipped(row: &PlannedRow) -> String {

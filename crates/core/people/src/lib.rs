@@ -54,7 +54,7 @@ pub use catalogue::{
 };
 pub use credentials::credential_id;
 pub use documents::CatalogueDocuments;
-pub use import::{ImportOptions, ImportPlan, RowAction, RowSource};
+pub use import::{ImportOptions, ImportPlan, RowAction, RowSource, extensions_in};
 pub use layered::Layered;
 pub use login_policy::{BY_SINGLE_SIGN_ON, login_changes, required_login_name};
 pub use makers::Maker;

@@ -82,9 +82,16 @@ fn missing(editor: Editor<'_>, rows: &[Row], source: RowSource) -> Vec<Person> {
             .collect();
     }
     listed.extend(rows.iter().filter_map(Row::main));
-    let domains: BTreeSet<_> = rows.iter().map(|row| &row.domain).collect();
+    let mut domains: BTreeSet<_> = rows.iter().map(|row| row.domain.as_str()).collect();
+    // An address book names no domains. It is also the list of another site if it has most people of that site.
+    let mut of_other_sites = BTreeMap::<&str, usize>::new();
+    for domain in listed.iter().map(|address| domain_of(address)).filter(|domain| !domains.contains(domain)) {
+        *of_other_sites.entry(domain).or_default() += 1;
+    }
+    of_other_sites.retain(|domain, count| 2 * *count > catalogue.people_in(&[(*domain).to_owned()]));
+    domains.extend(of_other_sites.into_keys());
     let domains: Vec<_> =
-        domains.into_iter().filter(|domain| covers(editor.rights, domain)).cloned().collect();
+        domains.into_iter().filter(|domain| covers(editor.rights, domain)).map(str::to_owned).collect();
     let all = catalogue.find(PeopleQuery { domains: &domains, ..PeopleQuery::default() });
     let unlisted = all.filter(|found| !listed.contains(found.address())).map(|found| found.person());
     // The next list of accounts would show a supplied person again.

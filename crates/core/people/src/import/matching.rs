@@ -113,6 +113,7 @@ impl Matcher<'_> {
             let mail = Some(row.fields.email()).filter(|mail| !mail.is_empty())?;
             Some((mail, served.tenant_of(&row.domain)))
         });
+        let name_words = self.name_words(rows);
         let mut renamed = BTreeMap::new();
         let mut warnings = Vec::new();
         for (place, row) in rows.iter_mut().enumerate() {
@@ -123,7 +124,8 @@ impl Matcher<'_> {
                 row.needs_list = stored.is_some_and(|stored| stored.needs_list);
             }
             self.add_domain(&row.domain);
-            self.drop_foreign_voicemail(row);
+            self.drop_foreign_voicemail(row, &name_words);
+            self.choose_domain(row);
             self.replace_reported_number(row);
             if let Some(person) = self.match_row(row) {
                 let is_identified = row.outcome == Outcome::Open && row.is_matched_by(MatchedBy::Id);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::{ImportRow, Person, PersonFields, RowChoice, RowStanding, SupplierRecord, WaitingRow};
 
-use super::{ImportOptions, RowSource, limited};
+use super::{ImportOptions, RowSource, extensions_in, limited};
 use crate::BadChangeKind::Invalid;
 use crate::succession::{SCIM, UNNAMED};
 use crate::texts::{email, text};
@@ -277,6 +277,20 @@ fn add_decisions(rows: &mut [Row], options: &ImportOptions) -> Vec<String> {
         if let Some((user, _)) = row.address.rsplit_once('@').filter(|_| row.outcome != Outcome::Inactive) {
             places.entry(user.to_owned()).or_default().insert(place);
             places.entry(row.address.clone()).or_default().insert(place);
+        }
+    }
+    // The preview shows a direct number as the extension at its end.
+    let unknown: BTreeSet<_> = options
+        .decisions
+        .iter()
+        .map(|decision| decision.address.as_str())
+        .filter(|name| !places.contains_key(*name))
+        .collect();
+    for (place, row) in
+        rows.iter().enumerate().filter(|(_, row)| !row.is_extension && row.outcome == Outcome::Open)
+    {
+        for end in extensions_in(&row.address).filter(|end| unknown.contains(end)) {
+            places.entry(end.to_owned()).or_default().insert(place);
         }
     }
     let mut warnings = Vec::new();

@@ -899,6 +899,10 @@ fn a_successor_with_a_direct_number_waits_if_colleagues_show_the_trunk_number() 
         rows(&["+431234101,Anna,anna", "+431234102,Ben", "+431234103,Cy,cy", "+431234104,Nora,nora"]);
     book.iter_mut().for_each(|row| row.is_extension = false);
 
+    assert_eq!(
+        plan(&served, book.clone(), &decision("104@lab.test", RowChoice::Successor)).erasures.len(),
+        1
+    );
     assert_eq!(actions(&plan(&served, book, &ImportOptions::default())), ["same", "same", "same", "waits"]);
 }
 
@@ -996,6 +1000,53 @@ fn a_successor_whom_scim_sends_before_the_leaver_gets_the_extension_by_a_decisio
 
     assert_eq!(everybody(&served), ["110 Rita user"]);
     assert_eq!(person(&served, "110").id, rita);
+}
+
+#[test]
+fn a_row_without_a_number_keeps_its_namesake_from_being_missing() {
+    let entry = ImportRow { is_extension: false, ..rows(&[",Anna,anna"]).remove(0) };
+
+    let plan = plan(&import(&empty(), &["101,Anna"]), vec![entry], &complete());
+
+    assert!(plan.rows[0].waits && plan.absent.is_empty());
+}
+
+#[test]
+fn a_voicemail_address_with_the_name_of_a_colleague_is_left_out() {
+    let pbx = ImportOptions { supplier: "voicemail".into(), ..ImportOptions::default() };
+    let list = rows(&["103,Clara Diaz,eva.fuchs", "105,Eva Fuchs", "106,Eva Roth,eva"]);
+
+    let served = stored(&empty(), plan(&empty(), list, &pbx));
+
+    assert_eq!(["103", "106"].map(|user| person(&served, user).email), ["", "eva@mail.test"]);
+}
+
+#[test]
+fn an_address_book_and_scim_reach_the_second_site_of_a_tenant() {
+    let domains = vec!["a.test".into(), "b.test".into()];
+    let tenant = proto::v1::Tenant { name: "acme".into(), domains, ..Default::default() };
+    let served = applied(&empty(), Kind::SetTenant(tenant));
+    let book = |domain: &str, lines: &[&str]| {
+        let mut book = rows(lines);
+        for row in &mut book {
+            row.is_extension = false;
+            let fields = row.fields.as_mut().unwrap();
+            fields.address = fields.address.replace("lab.test", domain);
+        }
+        book
+    };
+    let site = book("b.test", &["101,Anna,anna", "102,Ben,ben", "103,Cy,cy", "104,Di,di", "105,Eva"]);
+    let served = stored(&served, plan(&served, site, &complete()));
+    let month = ["+43316101,Anna,anna", "+43316102,Ben,ben", "+43316103,Cy,cy", "+43316104,Nora,nora"];
+    let scim = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+
+    let whole = plan(&served, book("a.test", &month), &complete());
+    let visitor = plan(&served, book("a.test", &month[..1]), &complete());
+    let user = plan(&served, book("a.test", &["105,Eva,eva"]), &scim);
+
+    assert_eq!([&whole.rows[3].holder, &whole.absent[0].name], ["Di", "Eva"]);
+    assert!(visitor.absent.is_empty());
+    assert_eq!(user.rows[0].address, "105@b.test");
 }
 
 proptest! {

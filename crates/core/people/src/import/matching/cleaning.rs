@@ -8,29 +8,64 @@ use proto::v1::Person;
 use super::namesakes::name_key;
 use super::rule::{has_other_mail, has_same_name};
 use super::{Matcher, has_other_id, is_extension};
-use crate::import::RowSource;
+use crate::domain_of;
 use crate::import::rows::{MatchedBy, Outcome, Row};
+use crate::import::{MIN_TRUNK_DIGITS, RowSource, extensions_in};
 use crate::succession::{is_name, is_other_name};
 
-/// The supplier of a PBX's export that has no ids, and has the mail addresses to which voicemail is sent.
+/// The supplier of a PBX's export that has no ids, and no mail addresses but those to which voicemail is sent.
 pub(super) const VOICEMAIL: &str = "voicemail";
-/// The digits before the extension in a direct number. `1101` is another extension than `101`.
-const MIN_TRUNK_DIGITS: usize = 4;
 /// So many direct numbers of known people show that their first digits are the company's trunk number.
 const MIN_TRUNK_ROWS: usize = 3;
 
 impl Matcher<'_> {
+    /// Returns the words of all names in the export of a PBX.
+    pub(super) fn name_words(&self, rows: &[Row]) -> BTreeSet<String> {
+        let mut words = BTreeSet::new();
+        if self.options.supplier == VOICEMAIL && rows.iter().any(|row| row.fields.email.is_some()) {
+            for row in rows {
+                words.extend(
+                    name_key(row.fields.name()).split(' ').filter(|word| is_name(word)).map(str::to_owned),
+                );
+            }
+        }
+        words
+    }
+
     /// The voicemail of a hotline or of a successor may go to a colleague, whose mail address then says nothing about the row.
-    pub(super) fn drop_foreign_voicemail(&self, row: &mut Row) {
+    pub(super) fn drop_foreign_voicemail(&self, row: &mut Row, name_words: &BTreeSet<String>) {
         if self.options.supplier != VOICEMAIL || row.fields.email().is_empty() {
             return;
         }
         let owner = self.only_one(row, self.catalogue.with_mail(row.fields.email()));
-        if owner.is_some_and(|owner| {
-            owner.name != row.fields.name()
-                && (owner.address != row.address || is_other_name(&owner.name, row.fields.name()))
-        }) {
+        let is_foreign = match owner {
+            Some(owner) => {
+                owner.name != row.fields.name()
+                    && (owner.address != row.address || is_other_name(&owner.name, row.fields.name()))
+            }
+            None => {
+                let mailbox = name_key(user_of(row.fields.email()));
+                let has_own_name = name_key(row.fields.name()).split(' ').any(|word| mailbox.contains(word));
+                !has_own_name && mailbox.split(' ').any(|word| name_words.contains(word))
+            }
+        };
+        if is_foreign {
             row.fields.email = None;
+        }
+    }
+
+    /// An extension of SCIM names no domain, and two sites may have the same extensions. The name of a new user shows the site.
+    pub(super) fn choose_domain(&self, row: &mut Row) {
+        if self.options.source != RowSource::Scim || row.person_id != 0 || !is_extension(&row.address) {
+            return;
+        }
+        let holders = self
+            .domains_of(row)
+            .iter()
+            .filter_map(|domain| self.holder(&format!("{}@{domain}", user_of(&row.address))));
+        let namesakes = holders.filter(|holder| has_same_name(row, holder) && self.agrees(row, holder));
+        if let Some(person) = self.only_one(row, namesakes) {
+            row.address = person.address;
         }
     }
 
@@ -143,26 +178,30 @@ impl Matcher<'_> {
     fn add_numbers_of_trunks(&self, rows: &[Row], meant: &mut BTreeMap<String, (usize, &'static str)>) {
         let by_name = meant.iter().map(|(main, (place, _))| (&rows[*place], main.as_str()));
         let by_key = rows.iter().filter_map(|row| Some((row, row.main()?)));
-        let mut trunks = BTreeMap::<&str, usize>::new();
+        // Each site of a tenant may have a trunk number and a domain of its own.
+        let mut counts = BTreeMap::<(&str, &str), usize>::new();
         for (row, main) in by_name.chain(by_key) {
-            if let Some(trunk) =
-                row.address.strip_suffix(main).filter(|trunk| trunk.len() >= MIN_TRUNK_DIGITS)
+            if let Some(trunk) = user_of(&row.address)
+                .strip_suffix(user_of(main))
+                .filter(|trunk| trunk.len() >= MIN_TRUNK_DIGITS)
             {
-                *trunks.entry(trunk).or_default() += 1;
+                *counts.entry((trunk, domain_of(main))).or_default() += 1;
             }
         }
-        trunks.retain(|_, count| *count >= MIN_TRUNK_ROWS);
+        counts.retain(|_, count| *count >= MIN_TRUNK_ROWS);
+        let trunks: BTreeMap<_, _> =
+            counts.into_keys().map(|(trunk, domain)| (trunk, domain.to_owned())).collect();
         for (place, row) in rows.iter().enumerate().filter(|(_, row)| !row.is_extension && !trunks.is_empty())
         {
-            let mut parts =
-                (MIN_TRUNK_DIGITS..row.address.len()).filter_map(|at| row.address.split_at_checked(at));
-            if let Some((_, extension)) = parts.find(|(trunk, _)| trunks.contains_key(trunk))
-                && row.main().is_none_or(|main| !row.address.ends_with(main))
-                && self.holder(extension).is_some()
+            let number = user_of(&row.address);
+            let mut parts = (MIN_TRUNK_DIGITS..number.len()).filter_map(|at| number.split_at_checked(at));
+            if let Some(address) =
+                parts.find_map(|(trunk, extension)| Some(format!("{extension}@{}", trunks.get(trunk)?)))
+                && row.main().is_none_or(|main| !number.ends_with(user_of(main)))
+                && self.holder(&address).is_some()
+                && self.domains_of(row).iter().any(|domain| domain == domain_of(&address))
             {
-                meant
-                    .entry(extension.to_owned())
-                    .or_insert((place, "it begins like the direct numbers of colleagues"));
+                meant.entry(address).or_insert((place, "it begins like the direct numbers of colleagues"));
             }
         }
     }
@@ -203,8 +242,7 @@ impl Matcher<'_> {
         if row.is_extension || row.matched.is_some() {
             return None;
         }
-        let ends = (MIN_TRUNK_DIGITS..row.address.find('@')?).filter_map(|start| row.address.get(start..));
-        let mut people = ends.filter(|end| is_extension(end)).filter_map(|end| self.holder(end));
+        let mut people = extensions_in(&row.address).filter_map(|end| self.holder(end));
         people.find(|person| {
             // A PBX often has a short name. Another name goes on to the rule, which guards a role.
             let fits = if has_same_name(row, person) {
@@ -215,6 +253,10 @@ impl Matcher<'_> {
             fits && !has_other_id(row, person) && !has_other_mail(row, person)
         })
     }
+}
+
+fn user_of(address: &str) -> &str {
+    address.rsplit_once('@').unwrap_or_default().0
 }
 
 /// Returns whether each word of `short` begins a word of `name`, as in `K. Lang` and `Karl Lang`.

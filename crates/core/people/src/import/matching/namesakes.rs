@@ -69,7 +69,7 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    /// Settles the rows that would add a person beside a similar person who has no row.
+    /// Settles the rows that would add a person, or have no number, beside a similar person who has no row.
     pub(super) fn settle_namesakes(&mut self, rows: &mut [Row]) {
         // Each account needs a person.
         if !matches!(self.options.source, RowSource::File | RowSource::Pbx | RowSource::Scim)
@@ -79,7 +79,8 @@ impl<'a> Matcher<'a> {
         }
         let served = self.editor.served;
         let mut by_tenant = BTreeMap::new();
-        for row in rows.iter_mut().filter(|row| row.outcome == Outcome::Adds) {
+        let has_no_number = |row: &Row| matches!(row.outcome, Outcome::Skipped(_)) && row.address.is_empty();
+        for row in rows.iter_mut().filter(|row| row.outcome == Outcome::Adds || has_no_number(row)) {
             let by_name =
                 by_tenant.entry(served.tenant_of(&row.domain)).or_insert_with(|| self.without_rows(row));
             // Extensions often share a mail address, and the entries of an address book do not.
@@ -142,7 +143,7 @@ impl<'a> Matcher<'a> {
             || row.record.supplier == SCIM && supplier_record(person, SCIM).is_some();
         // Two extensions with one name are usual at a PBX, but its export has a row for each.
         let is_second_extension = row.is_extension
-            && row.record.supplier != SCIM
+            && self.options.source == RowSource::File
             && self.options.supplier != VOICEMAIL
             && (is_extension(&person.address) || !is_extension(&row.address));
         let is_other = has_other_id(row, person)

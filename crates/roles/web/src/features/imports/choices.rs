@@ -71,11 +71,18 @@ pub fn check_rows(request: &v1::ImportRequest) -> Result<(), ApiError> {
         return Ok(());
     }
     let lines: BTreeSet<_> = request.rows.iter().map(|row| row.line).collect();
-    let fields = request.rows.iter().flat_map(|row| &row.fields);
-    let addresses: BTreeSet<_> = fields.map(|fields| fields.address.trim_start_matches("sip:")).collect();
+    let mut unknown: BTreeSet<_> =
+        request.decisions.iter().map(|decision| decision.address.as_str()).collect();
+    for row in &request.rows {
+        let address = row.fields.as_ref().map_or("", |fields| fields.address.trim_start_matches("sip:"));
+        unknown.remove(address);
+        if !row.is_extension {
+            people::extensions_in(address).for_each(|extension| _ = unknown.remove(extension));
+        }
+    }
     for v1::RowDecision { line, address, .. } in &request.decisions {
         let error = match line {
-            0 if !addresses.contains(address.as_str()) => {
+            0 if unknown.contains(address.as_str()) => {
                 format!("no row of the file has the address {address}")
             }
             1.. if !lines.contains(line) => format!("line {line} of the file has no person"),
