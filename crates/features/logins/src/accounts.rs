@@ -95,6 +95,10 @@ pub fn bind(
             if person.identity.as_ref().is_some_and(|bound| bound.issuer == user.identity.issuer) {
                 return Err(LoginRefusal::PersonBound(mail));
             }
+            // An import has shown that a newcomer may have this mail address.
+            if person.is_sip_login_closed || person.waiting.as_ref().is_some_and(|row| row.email == mail) {
+                return Err(LoginRefusal::MailDisputed(mail));
+            }
             person
         }
     };
@@ -178,6 +182,18 @@ pub(crate) mod tests {
             assert_eq!(bound("new", Some(mail)), Err(LoginRefusal::MailUnmatched(mail.into())));
         }
         assert_eq!(bound("of eve", Some("anna@mail.test")), Err(LoginRefusal::IdentityTaken));
+    }
+
+    #[test]
+    fn a_mail_address_binds_no_person_who_may_have_a_successor() {
+        let anna = company().catalogue.person("1@a.test").unwrap();
+        let waiting = Some(proto::v1::WaitingRow { email: anna.email.clone(), ..Default::default() });
+
+        for person in [Person { waiting, ..anna.clone() }, Person { is_sip_login_closed: true, ..anna }] {
+            let served = applied(company(), Kind::SetPerson(person));
+
+            assert!(bind(&served, "a.test", &user("new", Some("anna@mail.test")), None).is_err());
+        }
     }
 
     #[test]

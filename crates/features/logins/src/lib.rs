@@ -62,6 +62,8 @@ pub enum LoginRefusal {
     MailUnmatched(String),
     #[error("the person with the mail address {0} logs in with another account of the provider")]
     PersonBound(String),
+    #[error("an import has left open which person has the mail address {0}")]
+    MailDisputed(String),
     #[error("this account of the provider belongs to another person")]
     IdentityTaken,
 }
@@ -81,7 +83,7 @@ impl LoginRefusal {
             Self::Provider(_) | Self::AnswerInvalid(_) => {
                 "try again; if that fails too, show this text to your administrator"
             }
-            Self::MailUnverified | Self::MailUnmatched(_) | Self::PersonBound(_) => {
+            Self::MailUnverified | Self::MailUnmatched(_) | Self::PersonBound(_) | Self::MailDisputed(_) => {
                 "ask your administrator for an invitation"
             }
             Self::IdentityTaken => "log in there with another account, or ask your administrator",

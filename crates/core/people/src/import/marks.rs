@@ -55,7 +55,13 @@ pub(super) fn list(
             marks.entry(main.to_owned()).or_default().blocks = true;
         }
         let own_number = doubts_password(editor, row, options.source).then_some(&row.address);
-        let doubted = row.shared_number.iter().chain(own_number).filter_map(|address| holder_of(address));
+        let mail_owner = disputed_mail_owner(editor, row).filter(|_| options.source != RowSource::Waiting);
+        let doubted = row
+            .shared_number
+            .iter()
+            .chain(own_number)
+            .chain(&mail_owner)
+            .filter_map(|address| holder_of(address));
         for holder in doubted.filter(|holder| holder.role() != Role::User && !options.is_before_level_4) {
             warnings.push(format!(
                 "line {}: another person may have the SIP password of {}, so it does not open the pages until an administrator or the operator sets the role again",
@@ -138,6 +144,17 @@ fn lacks_extension(row: &Row) -> bool {
     is_active
         && matches!(row.outcome, Outcome::Adds | Outcome::Describes)
         && !is_extension(row.main().unwrap_or(&row.address))
+}
+
+/// Returns the address of a person whom single sign-on would find by the mail address of a row that waits at another address.
+fn disputed_mail_owner(editor: Editor<'_>, row: &Row) -> Option<String> {
+    if !matches!(row.outcome, Outcome::Waits(_)) || !row.is_matched_by(MatchedBy::Proposal) {
+        return None;
+    }
+    let person = editor.served.catalogue.person(row.main()?)?;
+    let has_issuer = editor.served.options_of(domain_of(&person.address))?.issuer.is_some();
+    let has_mail = !person.email.is_empty() && person.email == row.fields.email();
+    (has_issuer && has_mail && person.identity.is_none()).then_some(person.address)
 }
 
 /// Returns whether a row shows that another person than the holder may have the SIP password of its address.

@@ -1049,6 +1049,18 @@ fn an_address_book_and_scim_reach_the_second_site_of_a_tenant() {
     assert_eq!(user.rows[0].address, "105@b.test");
 }
 
+#[test]
+fn a_disputed_mail_address_closes_the_log_in_where_single_sign_on_would_bind_it() {
+    let tenant =
+        proto::v1::Tenant { name: "lab.test".into(), issuer: Some(Default::default()), ..Default::default() };
+    let without = administrator(&import(&empty(), &["103,Clara,diaz"]), "103");
+    let with_issuer = applied(&without, Kind::SetTenant(tenant));
+
+    let results = [without, with_issuer].map(|served| import(&served, &["140,Carl,diaz"]));
+
+    assert_eq!(results.map(|served| person(&served, "103").is_sip_login_closed), [false, true]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
