@@ -273,7 +273,7 @@ impl PeopleApi {
         self.stored_person(of_domain(user.domain()), &user.uri()).await.unwrap_or_default()
     }
 
-    /// Returns the condition that a person still has the revision of a form. A form must work also during an upgrade.
+    /// Returns the condition that a person or a tenant still has the revision of a form. A form must work also during an upgrade.
     pub async fn unchanged_since(&self, revision: Option<u64>) -> Precondition {
         if let Some(revision) = revision
             && self.managers.check_level(LEVEL_OF_CONDITIONS).await.is_ok()

@@ -174,6 +174,36 @@ async fn an_outdated_form_neither_replaces_nor_removes_a_list_a_pbx_or_a_connect
 }
 
 #[tokio::test]
+async fn an_outdated_form_keeps_the_newer_limits_of_forwards() {
+    let (_manager, api) = Api::with_manager().await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TOKEN).await;
+    let page = "/tenant?name=vedette.test";
+    let path = format!("/admin{page}");
+    let revision = next_revision(&mut browser, page, "").await;
+
+    for (target, status) in [("0137*", 303), ("0180*", 412)] {
+        let answer =
+            browser.send(&path, &path, &[("forbidden", target), ("revision", revision.as_str())]).await;
+
+        assert_eq!(answer.status(), status, "{target}");
+    }
+}
+
+#[tokio::test]
+async fn a_connector_on_the_page_of_a_customer_needs_no_domains() {
+    let (_manager, api) = Api::with_setup(Setup { adjust: allow_loopback, ..Setup::default() }).await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TOKEN).await;
+    let path = "/admin/connectors?kind=http&domain=vedette.test";
+    let url = format!("http://{}/", nowhere().await);
+
+    let answer = browser.send(path, path, &[("name", "doors"), ("set.url", url.as_str())]).await;
+
+    assert_eq!(answer.status(), 303);
+}
+
+#[tokio::test]
 async fn the_page_of_the_pbx_leads_to_the_form_of_the_parking_slots() {
     let (_manager, api) = Api::with_manager().await;
     let mut browser = Browser::new(&api);

@@ -116,6 +116,10 @@ impl Editor for ConnectorsEditor {
         if had_headers && table.iter().any(|setting| setting.path == "headers") {
             settings.entry("headers").or_insert_with(|| Settings::new().into());
         }
+        // On the pages of one customer, "everybody" means the people of that customer.
+        if let Some(tenant) = caller.tenant.as_ref().filter(|_| visit.is_operator()) {
+            settings.entry("domains").or_insert_with(|| tenant.domains.clone().into());
+        }
         service.connectors.set(caller, name, Value::Object(settings).to_string(), &unchanged).await?;
         Ok(Outcome::done(Done::Saved, PATH, &[]))
     }

@@ -30,6 +30,7 @@ struct CustomerPage {
     frame: Frame,
     form: Form,
     tenant: json::Tenant,
+    revision: String,
     /// The query that keeps the other pages with this customer.
     query: String,
     has_level: bool,
@@ -54,7 +55,7 @@ struct LinkHealth {
     health: v1::Health,
 }
 
-pub async fn page(visit: &Visit, form: Form, tenant: json::Tenant) -> Answer {
+pub async fn page(visit: &Visit, form: Form, tenant: json::Tenant, revision: String) -> Answer {
     let service = visit.service();
     let chosen = ChosenTenant { name: tenant.name.clone(), domains: tenant.domains.clone() };
     let caller = Caller { tenant: Some(Arc::new(chosen)), ..visit.caller().clone() };
@@ -78,6 +79,7 @@ pub async fn page(visit: &Visit, form: Form, tenant: json::Tenant) -> Answer {
         tokens: Section::of(newest_tokens),
         entries: Section::of(entries),
         tenant,
+        revision,
     })
 }
 

@@ -43,28 +43,33 @@ struct CompanyPage {
     tenant: json::Tenant,
     /// The forbidden targets that the administrator may remove.
     own_targets: Vec<String>,
+    revision: String,
 }
 
 impl Editor for TenantEditor {
     async fn show(visit: &Visit, form: Form) -> Answer {
         let name = visit.query.get("name");
-        let all = tenants(visit).await?;
+        let all = visit.service().tenants.list(&for_all_tenants(visit)).await?;
         if name.is_empty() && (visit.is_operator() || all.len() != 1) {
-            return list(visit, form, all).await;
+            return list(visit, form, all.into_iter().map(Into::into).collect()).await;
         }
-        let tenant = all.into_iter().find(|tenant| name.is_empty() || tenant.name == name);
-        let mut tenant = tenant.ok_or_else(|| missing("customer", name))?;
+        let found = all.into_iter().find_map(|shown| {
+            let stored = shown.tenant.as_ref().filter(|tenant| name.is_empty() || tenant.name == name)?;
+            let revision = stored.revision.to_string();
+            Some((json::Tenant::from(shown), revision))
+        });
+        let (mut tenant, revision) = found.ok_or_else(|| missing("customer", name))?;
         for targets in
             [&mut tenant.forbidden_targets, &mut tenant.allowed_targets, &mut tenant.locked_targets]
         {
             *targets = targets.iter().map(|target| as_typed(target)).collect();
         }
         if visit.is_operator() {
-            return customer::page(visit, form, tenant).await;
+            return customer::page(visit, form, tenant, revision).await;
         }
         let mut own_targets = tenant.forbidden_targets.clone();
         own_targets.retain(|target| !tenant.locked_targets.contains(target));
-        answer(form, |form| CompanyPage { frame: visit.visitor.frame(), form, tenant, own_targets })
+        answer(form, |form| CompanyPage { frame: visit.visitor.frame(), form, tenant, own_targets, revision })
     }
 
     async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
@@ -85,7 +90,8 @@ impl Editor for TenantEditor {
             is_removal: action == "remove",
             ..typed(fields)?.into()
         };
-        api.set(&caller, request, Precondition::NONE).await?;
+        let unchanged = visit.service().people.unchanged_since(fields.get("revision").parse().ok()).await;
+        api.set(&caller, request, &unchanged).await?;
         if action == "remove" {
             return Ok(Outcome::done(Done::Removed, path, &[]));
         }
