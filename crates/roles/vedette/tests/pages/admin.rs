@@ -77,6 +77,10 @@ fn an_operator_sees_the_overview_and_adds_a_tenant_with_a_token() {
     browser.shows(&["vdt_"]);
     browser.open("/admin/tokens");
     assert!(!browser.text().contains("vdt_"));
+    browser.evaluate("window.confirm = (question) => { window.question = question; return false; }; 0");
+    browser.click("button", "Revoke lobby");
+    assert_eq!(browser.evaluate("question.startsWith('Revoke lobby?')"), true);
+    browser.evaluate("window.confirm = () => true; 0");
     browser.follow("button", "Revoke lobby");
     browser.shows(&["The token is revoked", "There is no token"]);
 

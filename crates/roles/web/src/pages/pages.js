@@ -83,6 +83,12 @@ document.addEventListener("change", ({ target }) => {
   if (target.matches("[data-all]")) for (const box of target.form.elements) if (box.name === "who") box.checked = target.checked;
 });
 
+// A button or a chosen option asks before a step that is hard to undo.
+document.addEventListener("submit", (event) => {
+  const question = event.submitter?.dataset.confirm ?? event.target.querySelector("[data-confirm]:checked")?.dataset.confirm;
+  if (question && !confirm(question)) event.preventDefault();
+});
+
 // Search and filter without a new page.
 const filter = document.querySelector("form[data-filter]");
 const PLAIN = { ß: "ss", æ: "ae", œ: "oe", ø: "o", ł: "l", đ: "d", ı: "i", ς: "σ", "’": "'" };

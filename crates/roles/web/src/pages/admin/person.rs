@@ -38,6 +38,8 @@ struct PersonPage {
     /// The directory has the accounts of phones.
     has_accounts: bool,
     can_renumber: bool,
+    /// The page is about the visitor.
+    is_own: bool,
     example: String,
     departments: Vec<v1::Department>,
     phones: Vec<v1::Phone>,
@@ -91,6 +93,7 @@ impl Editor for PersonEditor {
             form,
             person: managed.person.clone(),
             other_numbers: other_numbers(&managed.person),
+            is_own: caller.own_address().is_some_and(|own| own.as_str() == managed.person.address),
             managed,
             revision,
             has_accounts,
