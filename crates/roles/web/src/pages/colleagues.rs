@@ -25,6 +25,7 @@ use tracing::info;
 use self::favourites::favourites;
 use super::board::Board;
 use super::language::t;
+use super::operator::in_domain;
 use super::person::{Choice, Duration, StatusChange, choices, durations};
 use super::selection::{MAX_PEOPLE, Selection, entries_of};
 use super::session::escape;
@@ -293,11 +294,7 @@ impl Search {
 
     /// Limits an operator to the chosen domain.
     fn scope(&self, caller: &Caller) -> Caller {
-        let mut caller = caller.clone();
-        if caller.rights == Some(Rights::Everything) && !self.domain.is_empty() && self.of.is_empty() {
-            caller.rights = Some(Rights::Domains([self.domain.clone()].into()));
-        }
-        caller
+        if self.of.is_empty() { in_domain(caller, &self.domain) } else { caller.clone() }
     }
 
     fn screen(&self, listing: &Listing, domain: &str) -> String {

@@ -17,6 +17,8 @@ use proto::v1;
 use super::view::{self, Subscription, status_label};
 use super::visitor::{Answer, Fields, Frame, Visitor, explained, rendered};
 use super::{Pages, Shared};
+use crate::clients::caller::Caller;
+use crate::clients::rights::Rights;
 use crate::error::ApiError;
 
 pub(super) fn routes() -> Router<Arc<Pages>> {
@@ -31,6 +33,7 @@ pub(super) fn routes() -> Router<Arc<Pages>> {
 #[template(path = "subscriptions.html")]
 struct SubscriptionsPage {
     frame: Frame,
+    domain: String,
     of: String,
     example: String,
     subscriptions: Vec<Subscription>,
@@ -42,6 +45,7 @@ struct SubscriptionsPage {
 
 pub async fn subscriptions(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     let caller = visitor.logged_in()?;
+    let local = in_domain(caller, query.get("domain"));
     let of = query.get("of");
     let (mut found, mut owners, mut problem) = (v1::WatchersResponse::default(), Vec::new(), String::new());
     if of.is_empty() {
@@ -50,10 +54,7 @@ pub async fn subscriptions(pages: Shared, visitor: Visitor, query: Fields) -> An
         let answered = status.into_iter().filter_map(|(_, answer)| answer.ok());
         owners.extend(answered.map(|node| (node.name.clone(), cluster::sum(&node, |counts| counts.owned))));
     } else {
-        match async {
-            pages.service.statuses.watchers(caller, &pages.service.addresses.user_for(caller, of)?).await
-        }
-        .await
+        match async { pages.service.statuses.watchers(caller, &named(&pages, &local, of).await?).await }.await
         {
             Ok(watchers) => found = watchers,
             Err(error) => problem = explained(&error).1,
@@ -61,8 +62,9 @@ pub async fn subscriptions(pages: Shared, visitor: Visitor, query: Fields) -> An
     }
     let page = SubscriptionsPage {
         frame: visitor.frame(),
+        domain: query.get("domain").to_owned(),
         of: of.to_owned(),
-        example: pages.service.addresses.example(caller, "alice"),
+        example: pages.service.addresses.example(&local, "alice"),
         subscriptions: view::subscriptions(&found.watchers),
         programs: found.followers,
         owners,
@@ -75,6 +77,7 @@ pub async fn subscriptions(pages: Shared, visitor: Visitor, query: Fields) -> An
 #[template(path = "why.html")]
 struct WhyPage {
     frame: Frame,
+    domain: String,
     watcher: String,
     presentity: String,
     event: String,
@@ -95,15 +98,13 @@ struct Explained {
 pub async fn why(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     let caller = visitor.logged_in()?;
     let (watcher, presentity, event) = (query.get("watcher"), query.get("presentity"), query.get("event"));
+    let local = in_domain(caller, query.get("domain"));
     let answer = async {
         if watcher.is_empty() && presentity.is_empty() {
             return Ok(None);
         }
-        let named = async |text: &str| match text.trim().contains(' ') {
-            true => pages.service.people.find_name(caller, text).await,
-            false => pages.service.addresses.user_for(caller, text),
-        };
-        let (watcher, presentity) = (named(watcher).await?, named(presentity).await?);
+        let watcher = named(&pages, &local, watcher).await?;
+        let presentity = named(&pages, &local, presentity).await?;
         let found = pages.service.statuses.explain(caller, &watcher, &presentity, event).await?;
         Ok::<_, ApiError>(Some(explanation(&watcher, &presentity, found)))
     };
@@ -113,17 +114,36 @@ pub async fn why(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     };
     let page = WhyPage {
         frame: visitor.frame(),
+        domain: query.get("domain").to_owned(),
         watcher: watcher.to_owned(),
         presentity: presentity.to_owned(),
         event: event.to_owned(),
         example: (
-            pages.service.addresses.example(caller, "bob"),
-            pages.service.addresses.example(caller, "alice"),
+            pages.service.addresses.example(&local, "bob"),
+            pages.service.addresses.example(&local, "alice"),
         ),
         found,
         problem,
     };
     Ok(rendered(&page).into_response())
+}
+
+/// Limits an operator to the chosen domain, so that names and extensions mean the people of that domain.
+pub(super) fn in_domain(caller: &Caller, domain: &str) -> Caller {
+    let mut caller = caller.clone();
+    if caller.rights == Some(Rights::Everything) && !domain.is_empty() {
+        caller.rights = Some(Rights::Domains([domain.to_ascii_lowercase()].into()));
+    }
+    caller
+}
+
+/// Returns the address that a full name, an extension or an address means.
+async fn named(pages: &Pages, caller: &Caller, text: &str) -> Result<PresentityKey, ApiError> {
+    if text.trim().contains(' ') {
+        pages.service.people.find_name(caller, text).await
+    } else {
+        pages.service.addresses.user_for(caller, text)
+    }
 }
 
 fn explanation(watcher: &PresentityKey, presentity: &PresentityKey, found: v1::Explanation) -> Explained {

@@ -204,6 +204,33 @@ async fn a_connector_on_the_page_of_a_customer_needs_no_domains() {
 }
 
 #[tokio::test]
+async fn a_rule_for_all_colleagues_covers_each_domain_and_is_explained_for_the_chosen_customer() {
+    let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
+    api.operate(Method::PATCH, "/v1/tenants/acme", json!({ "domains": ["a.test", "b.test"] })).await;
+    for address in ["10@b.test", "20@a.test"] {
+        api.operate(
+            Method::POST,
+            "/v1/people",
+            json!({ "address": address, "sip_password": "a long secret" }),
+        )
+        .await;
+    }
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TOKEN).await;
+    let rules = "/admin/rules?domain=b.test";
+
+    browser.send(rules, rules, &[("who", "colleagues"), ("effect", "polite-block")]).await;
+
+    assert!(browser.text(rules).await.contains(">All colleagues</a>"));
+    let why = "/operator/why?domain=b.test&watcher=20@a.test&presentity=10";
+    until("the rule decides", async || browser.text(why).await.contains("sees 10@b.test as unavailable"))
+        .await;
+    for path in [why, "/operator/subscriptions?domain=b.test"] {
+        assert!(browser.text(path).await.contains("name=\"domain\" value=\"b.test\""), "{path}");
+    }
+}
+
+#[tokio::test]
 async fn the_page_of_the_pbx_leads_to_the_form_of_the_parking_slots() {
     let (_manager, api) = Api::with_manager().await;
     let mut browser = Browser::new(&api);

@@ -69,7 +69,7 @@ impl Editor for LoginEditor {
 }
 
 /// Returns the tenant of the page's domain.
-async fn tenant(visit: &Visit) -> Result<v1::ShownTenant, ApiError> {
+pub(super) async fn tenant(visit: &Visit) -> Result<v1::ShownTenant, ApiError> {
     let domain = visit.domain();
     let all = visit.service().tenants.list(visit.caller()).await?;
     let has_domain = |shown: &v1::ShownTenant| {

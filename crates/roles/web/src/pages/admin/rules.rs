@@ -1,10 +1,13 @@
 //! The default rules of a domain, which decide about a watcher whom no rule of the user matches.
 
+use std::collections::BTreeSet;
+
 use askama::Template;
+use axum::http::StatusCode;
 use http_api::json;
 
 use super::form::{Done, Form, Outcome, answer};
-use super::{Editor, Scope, Visit, texts};
+use super::{Editor, Scope, Visit, login, texts};
 use crate::api::input::Segments;
 use crate::api::rules;
 use crate::error::ApiError;
@@ -58,8 +61,9 @@ struct Rule {
 
 impl Editor for RulesEditor {
     async fn show(visit: &Visit, form: Form) -> Answer {
+        let colleagues = colleagues(visit).await.unwrap_or_default();
         let rules: Vec<_> =
-            stored(visit).await?.into_iter().map(|rule| Rule::of(rule, &visit.domain())).collect();
+            stored(visit).await?.into_iter().map(|rule| Rule::of(rule, &colleagues)).collect();
         let edited =
             rules.iter().find(|rule| rule.id == visit.query.get("rule")).cloned().unwrap_or_default();
         let scope = visit.scope().await;
@@ -78,7 +82,7 @@ impl Editor for RulesEditor {
             return Ok(Outcome::done(Done::Removed, PATH, &[("domain", &domain)]));
         }
         let watchers = match fields.get("who") {
-            "colleagues" => vec![format!("*@{domain}")],
+            "colleagues" => Vec::from_iter(colleagues(visit).await?),
             "everybody" => vec!["*".to_owned()],
             _ => visit.with_names_resolved(&domain, fields.get("watchers")).await?,
         };
@@ -114,12 +118,27 @@ async fn stored(visit: &Visit) -> Result<Vec<json::Rule>, ApiError> {
     Ok(rules::rules(visit.api(), visit.caller().clone(), owner).await?.0.rules)
 }
 
+/// Returns the watchers that stand for all colleagues: each domain of the tenant.
+async fn colleagues(visit: &Visit) -> Result<BTreeSet<String>, ApiError> {
+    let domains = match login::tenant(visit).await {
+        Ok(shown) => shown.tenant.unwrap_or_default().domains,
+        // Managers of level 2 list no tenants, and rights for a part of a tenant do not list that tenant.
+        Err(error) if matches!(error.status(), StatusCode::NOT_IMPLEMENTED | StatusCode::NOT_FOUND) => {
+            vec![visit.domain()]
+        }
+        Err(error) => return Err(error),
+    };
+    Ok(domains.iter().map(|domain| format!("*@{domain}")).collect())
+}
+
 impl Rule {
-    fn of(rule: json::Rule, domain: &str) -> Rule {
+    fn of(rule: json::Rule, colleagues: &BTreeSet<String>) -> Rule {
         let joined = |texts: &[String]| texts.iter().map(|text| short(text)).collect::<Vec<_>>().join(", ");
+        let is_for_colleagues =
+            !colleagues.is_empty() && BTreeSet::from_iter(rule.watchers.clone()) == *colleagues;
         let (audience, watchers) = match joined(&rule.watchers) {
             all if all == "*" => ("everybody", String::new()),
-            all if all.strip_prefix("*@") == Some(domain) => ("colleagues", String::new()),
+            _ if is_for_colleagues => ("colleagues", String::new()),
             named => ("named", named),
         };
         let effect = match rule.handling {

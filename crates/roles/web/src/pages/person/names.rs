@@ -6,9 +6,9 @@ use placement::PresentityKey;
 use proto::v1;
 
 use crate::clients::caller::Caller;
-use crate::clients::rights::Rights;
 use crate::error::ApiError;
 use crate::pages::language::{Phrase, t};
+use crate::pages::operator::in_domain;
 use crate::pages::view::{is_number, short};
 use crate::service::Service;
 
@@ -149,11 +149,8 @@ impl ColleagueNames {
         addresses: Vec<String>,
     ) -> Result<ColleagueNames, ApiError> {
         let domain = who.domain().to_owned();
-        let mut caller = caller.clone();
         // The operator would also find the people of other tenants.
-        if caller.rights == Some(Rights::Everything) {
-            caller.rights = Some(Rights::Domains([domain.clone()].into()));
-        }
+        let caller = in_domain(caller, &domain);
         let request = v1::FindPeopleRequest {
             search: search.to_owned(),
             addresses,
