@@ -279,6 +279,9 @@ pub(crate) fn changed((before, person): (Option<Person>, Person)) -> Option<(Per
 pub(crate) fn differences(before: &Person, after: &Person) -> Vec<&'static str> {
     let unblocked =
         |person: &Person| v1::SipAccount { is_blocked: false, ..person.account.clone().unwrap_or_default() };
+    let hiding = |person: &Person| {
+        (person.is_missing, person.vouching.is_some_and(|vouching| vouching.absent_since == HIDDEN_BY_LIST))
+    };
     let texts = PERSON_TEXTS.iter().map(|field| (field.key, (field.stored)(before) != (field.stored)(after)));
     let others = [
         ("role", before.role != after.role),
@@ -300,7 +303,7 @@ pub(crate) fn differences(before: &Person, after: &Person) -> Vec<&'static str> 
         ),
         ("decision", before.confirmed_rows != after.confirmed_rows),
         ("tenant", before.billing_tenant != after.billing_tenant),
-        (if after.is_missing { "hidden" } else { "shown again" }, before.is_missing != after.is_missing),
+        (if after.is_missing { "hidden" } else { "shown again" }, hiding(before) != hiding(after)),
         ("id", supplier_ids(before).ne(supplier_ids(after))),
         (
             "supplier",

@@ -6,6 +6,7 @@ use proto::v1::{AbsentPerson, Person};
 
 use super::rows::{Outcome, Row};
 use super::{ImportOptions, ImportPlan, RowSource};
+use crate::vouching::HIDDEN_BY_LIST;
 use crate::{Editor, PeopleQuery, Served, covers, domain_of, is_blocked, slug};
 
 /// Hiding or moving more than one of so many people of a tenant needs a confirmation.
@@ -92,10 +93,14 @@ fn missing(editor: Editor<'_>, rows: &[Row], source: RowSource) -> Vec<Person> {
     domains.extend(of_other_sites.into_keys());
     let domains: Vec<_> =
         domains.into_iter().filter(|domain| covers(editor.rights, domain)).map(str::to_owned).collect();
-    let all = catalogue.find(PeopleQuery { domains: &domains, ..PeopleQuery::default() });
+    let all = catalogue.find(PeopleQuery { domains: &domains, has_hidden: true, ..PeopleQuery::default() });
     let unlisted = all.filter(|found| !listed.contains(found.address())).map(|found| found.person());
+    // A person who is hidden for the lack of a phone would return with the phone of a successor.
+    let can_return =
+        |person: &Person| person.vouching.is_some_and(|vouching| vouching.absent_since != HIDDEN_BY_LIST);
     // The next list of accounts would show a supplied person again.
     unlisted
+        .filter(|person| person.erasure == 0 && (!person.is_missing || can_return(person)))
         .filter(|person| !person.is_supplied || editor.has_accounts || source == RowSource::Accounts)
         .collect()
 }

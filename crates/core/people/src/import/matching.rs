@@ -16,7 +16,7 @@ use super::rows::{Match, MatchedBy, Outcome, Row};
 use super::{ImportOptions, ImportPlan, RowSource, limited};
 use crate::BadChangeKind::Conflict;
 use crate::account::is_blocked;
-use crate::succession::{SCIM, UNNAMED, has_id, id_key, is_other_name, supplier_record};
+use crate::succession::{SCIM, UNNAMED, has_id, id_key, is_name, is_other_name, supplier_record};
 use crate::{Catalogue, Editor, Served, covers, domain_of};
 
 const NEEDS_LIST: &str =
@@ -150,8 +150,10 @@ impl Matcher<'_> {
         let (person, by) = self.person_of(row)?;
         row.matched = Some(Match { address: person.address.clone(), by });
         row.is_plain = row.address == person.address && self.doubt(row, &person, by).is_none();
-        row.has_other_name =
-            is_other_name(&person.name, row.fields.name()) && !rule::is_proved(row, &person, by);
+        // A registration enters a person without a name, who may double a colleague.
+        let gives_name = by == MatchedBy::Address && !is_name(&person.name) && is_name(row.fields.name());
+        row.has_other_name = (gives_name || is_other_name(&person.name, row.fields.name()))
+            && !rule::is_proved(row, &person, by);
         Some(person)
     }
 

@@ -43,7 +43,7 @@ pub(super) struct Row {
     pub matched: Option<Match>,
     /// The matched person stays at the address without a doubt, as in most rows, and need not be decoded again for the outcome.
     pub is_plain: bool,
-    /// The matched person has another name, and no id proves the match.
+    /// The matched person has another name or no name, and no id proves the match.
     pub has_other_name: bool,
     /// The question is about a person at another address, so its answer does not apply to the holder of the row's address.
     pub asks_about_other: bool,

@@ -595,12 +595,16 @@ fn an_import_neither_erases_nor_hides_its_administrator() {
 #[test]
 fn a_registration_does_not_show_a_person_whom_a_list_has_hidden() {
     let phone = crate::PhoneEvidence { now: 5, has_binding: true, vouched_at: Some(5), is_listed: None };
-    let served = applied(&empty(), Kind::SetPerson(phone.new_person("101@lab.test", 7)));
     let hiding = ImportOptions { hides_missing: true, ..complete() };
 
-    let leaver = person(&stored(&served, plan(&served, rows(&["102,Ben"]), &hiding)), "101");
+    for is_missing in [false, true] {
+        let served =
+            applied(&empty(), Kind::SetPerson(Person { is_missing, ..phone.new_person("101@lab.test", 7) }));
 
-    assert!(leaver.is_missing && phone.changed(&leaver, true).is_none());
+        let leaver = person(&stored(&served, plan(&served, rows(&["102,Ben"]), &hiding)), "101");
+
+        assert!(leaver.is_missing && phone.changed(&leaver, true).is_none());
+    }
 }
 
 #[test]
@@ -1059,6 +1063,27 @@ fn a_disputed_mail_address_closes_the_log_in_where_single_sign_on_would_bind_it(
     let results = [without, with_issuer].map(|served| import(&served, &["140,Carl,diaz"]));
 
     assert_eq!(results.map(|served| person(&served, "103").is_sip_login_closed), [false, true]);
+}
+
+#[test]
+fn a_newcomer_gets_the_extension_in_a_direct_number() {
+    let served = import(&empty(), &["101,Anna", "102,Ben", "103,Cy"]);
+    let mut book =
+        rows(&["+431234130,Paul", "+4312340,Di", "+431234101,Anna", "+431234102,Ben", "+431234103,Cy"]);
+    book.iter_mut().for_each(|row| row.is_extension = false);
+
+    let plan = plan(&served, book, &ImportOptions::default());
+
+    assert_eq!([&plan.rows[0].address, &plan.rows[1].address], ["130@lab.test", "+4312340@lab.test"]);
+}
+
+#[test]
+fn the_name_for_a_registered_phone_doubles_no_person() {
+    let served = import(&empty(), &["130", "paul,Paul,paul"]);
+
+    for (choice, action) in [(RowChoice::None, "waits"), (RowChoice::Successor, "change")] {
+        assert_eq!(actions(&plan(&served, rows(&["130,Paul"]), &decision("130", choice))), [action]);
+    }
 }
 
 proptest! {

@@ -174,18 +174,20 @@ impl Matcher<'_> {
         warnings
     }
 
-    /// Adds the stored extensions that follow a trunk number, whatever the names in their rows: the desk may have a new user.
+    /// Adds the extensions that follow a trunk number, whatever the names in their rows: the desk may have a new user.
     fn add_numbers_of_trunks(&self, rows: &[Row], meant: &mut BTreeMap<String, (usize, &'static str)>) {
         let by_name = meant.iter().map(|(main, (place, _))| (&rows[*place], main.as_str()));
         let by_key = rows.iter().filter_map(|row| Some((row, row.main()?)));
         // Each site of a tenant may have a trunk number and a domain of its own.
         let mut counts = BTreeMap::<(&str, &str), usize>::new();
+        let mut lengths = BTreeSet::new();
         for (row, main) in by_name.chain(by_key) {
             if let Some(trunk) = user_of(&row.address)
                 .strip_suffix(user_of(main))
                 .filter(|trunk| trunk.len() >= MIN_TRUNK_DIGITS)
             {
                 *counts.entry((trunk, domain_of(main))).or_default() += 1;
+                lengths.insert(row.address.len());
             }
         }
         counts.retain(|_, count| *count >= MIN_TRUNK_ROWS);
@@ -194,11 +196,14 @@ impl Matcher<'_> {
         for (place, row) in rows.iter().enumerate().filter(|(_, row)| !row.is_extension && !trunks.is_empty())
         {
             let number = user_of(&row.address);
+            // A number of another length may be that of the switchboard.
+            let is_newcomer =
+                row.matched.is_none() && row.outcome == Outcome::Open && lengths.contains(&row.address.len());
             let mut parts = (MIN_TRUNK_DIGITS..number.len()).filter_map(|at| number.split_at_checked(at));
             if let Some(address) =
                 parts.find_map(|(trunk, extension)| Some(format!("{extension}@{}", trunks.get(trunk)?)))
                 && row.main().is_none_or(|main| !number.ends_with(user_of(main)))
-                && self.holder(&address).is_some()
+                && self.catalogue.person(&address).map_or(is_newcomer, |holder| holder.address == address)
                 && self.domains_of(row).iter().any(|domain| domain == domain_of(&address))
             {
                 meant.entry(address).or_insert((place, "it begins like the direct numbers of colleagues"));

@@ -26,7 +26,7 @@ impl<'a> Matcher<'a> {
         }
         let served = self.editor.served;
         let displaced = self.displaced(rows);
-        if displaced.is_empty() && !self.options.is_complete {
+        if displaced.is_empty() && !self.options.is_complete && !rows.iter().any(|row| row.has_other_name) {
             return;
         }
         let mut by_tenant = BTreeMap::new();
