@@ -1086,6 +1086,20 @@ fn the_name_for_a_registered_phone_doubles_no_person() {
     }
 }
 
+#[test]
+fn a_swap_of_accounts_without_ids_waits_as_a_whole_and_takes_the_role_along() {
+    let supply = ImportOptions { source: RowSource::Supply, ..complete() };
+    let before = administrator(&import(&empty(), &["101,Anna", "102,Ben"]), "101");
+    let mut options = ImportOptions { source: RowSource::Waiting, ..decision("101", RowChoice::SamePerson) };
+    options.decisions.extend(decision("102", RowChoice::SamePerson).decisions);
+
+    let waiting = stored(&before, editor(&before).plan(rows(&["102,Anna", "101,Ben"]), &supply, || 9));
+    let decided = editor(&waiting).plan(editor(&waiting).waiting_rows(""), &options, || 9);
+
+    assert_eq!(everybody(&waiting), everybody(&before));
+    assert_eq!(everybody(&stored(&waiting, decided)), ["101 Ben user", "102 Anna administrator"]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 

@@ -1,8 +1,8 @@
 //! Keeps a list from doubling, renaming or erasing a person whom no id, mail address or address connects. A name only proposes a person for a decision.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use proto::v1::{Person, RowChoice};
+use proto::v1::{Person, Role, RowChoice};
 
 use super::cleaning::VOICEMAIL;
 use super::rule::{MAX_CANDIDATES, has_other_mail, has_same_mail};
@@ -30,6 +30,13 @@ impl<'a> Matcher<'a> {
             return;
         }
         let mut by_tenant = BTreeMap::new();
+        let mut tenants_with_roles = BTreeSet::new();
+        for (tenant, by_name) in &displaced {
+            let mut people = by_name.values().flatten().filter_map(|main| self.holder(main));
+            if people.any(|person| person.role() != Role::User) {
+                tenants_with_roles.insert(*tenant);
+            }
+        }
         let mut claims = Vec::new();
         for row in rows.iter_mut().filter(|row| matches!(row.outcome, Outcome::Open | Outcome::PassedOver)) {
             let name = name_key(row.fields.name());
@@ -53,8 +60,10 @@ impl<'a> Matcher<'a> {
                         && !has_other_id(row, person)
                 }));
             }
-            // A customer of billing can choose any name.
-            let fits = |person: &Person| has_same_mail(row, person) || !row.is_account;
+            // A customer of billing can choose any name. So the name of an account counts only where a role makes one half of a swap wait.
+            let may_swap =
+                row.has_other_name && row.record.id.is_empty() && tenants_with_roles.contains(&tenant);
+            let fits = |person: &Person| has_same_mail(row, person) || !row.is_account || may_swap;
             let Some(person) = people.into_iter().filter(is_unclaimed).find(fits) else { continue };
             if row.outcome == Outcome::Open {
                 self.ask(row, &person, &format!("({}) {NAMESAKE}", person.address));
