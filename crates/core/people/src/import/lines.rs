@@ -29,6 +29,10 @@ impl Lines {
         entries.iter().find(|(own, _)| own == address).map(|(_, line)| *line)
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub fn contains(&self, address: &str) -> bool {
         self.get(address).is_some()
     }

@@ -913,8 +913,10 @@ fn a_successor_with_a_direct_number_waits_if_colleagues_show_the_trunk_number() 
 #[test]
 fn a_move_in_the_export_of_a_pbx_doubles_no_person() {
     let pbx = ImportOptions { supplier: "voicemail".into(), ..ImportOptions::default() };
+    let served = import(&empty(), &["102,Ben", "103,Cy"]);
 
-    assert_eq!(actions(&plan(&import(&empty(), &["103,Cy"]), rows(&["150,Cy"]), &pbx)), ["waits"]);
+    assert_eq!(actions(&plan(&served, rows(&["102,Ben", "150,Cy"]), &pbx)), ["same", "waits"]);
+    assert_eq!(actions(&plan(&served, rows(&["150,Cy"]), &pbx)), ["add"]);
 }
 
 #[test]

@@ -150,10 +150,11 @@ impl<'a> Matcher<'a> {
         let has_row = self.described.contains(&person.address)
             || self.erased.contains_key(&person.address)
             || row.record.supplier == SCIM && supplier_record(person, SCIM).is_some();
-        // Two extensions with one name are usual at a PBX, but its export has a row for each.
+        // Two extensions with one name are usual at a PBX, but its export has a row for each. A file without a known person
+        // is no whole export.
         let is_second_extension = row.is_extension
             && self.options.source == RowSource::File
-            && self.options.supplier != VOICEMAIL
+            && (self.options.supplier != VOICEMAIL || self.described.is_empty())
             && (is_extension(&person.address) || !is_extension(&row.address));
         let is_other = has_other_id(row, person)
             || is_second_extension && !has_same_mail(row, person) && row.choice != RowChoice::SamePerson;
