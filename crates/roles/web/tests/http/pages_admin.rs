@@ -56,6 +56,10 @@ async fn the_forms_have_no_word_of_the_data_model_and_no_action_that_would_be_re
     assert!(found.is_empty(), "{found:?}");
     assert!(active.contains("Make an invitation link") && !active.contains("Reset the log-in"), "{active}");
     assert!(!blocked.contains("Make an invitation link"), "{blocked}");
+
+    api.operate(Method::PATCH, "/v1/people/101@vedette.test", json!({ "role": "administrator" })).await;
+
+    assert!(html_of(&mut browser, "/person?of=101").await.contains("ends the open invitations"));
 }
 
 #[tokio::test]
