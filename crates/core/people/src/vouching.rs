@@ -38,7 +38,10 @@ impl PhoneEvidence {
         let replaces_account =
             has_accounts && has_lost_account(person) && !person.is_missing && self.vouched_at.is_some();
         let before = person.vouching.or(replaces_account.then(Vouching::default))?;
-        if person.is_missing && self.vouched_at.is_none_or(|at| at <= before.absent_since) {
+        // While a row waits, the phone may be that of a successor.
+        let has_returned =
+            person.waiting.is_none() && self.vouched_at.is_some_and(|at| at > before.absent_since);
+        if person.is_missing && !has_returned {
             return None;
         }
 

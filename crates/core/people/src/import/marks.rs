@@ -152,9 +152,11 @@ fn disputed_mail_owner(editor: Editor<'_>, row: &Row) -> Option<String> {
         return None;
     }
     let person = editor.served.catalogue.person(row.main()?)?;
-    let has_issuer = editor.served.options_of(domain_of(&person.address))?.issuer.is_some();
+    let issuer =
+        editor.served.options_of(domain_of(&person.address))?.issuer.as_ref()?.url.trim_end_matches('/');
+    let is_bound = person.identity.as_ref().is_some_and(|bound| bound.issuer.trim_end_matches('/') == issuer);
     let has_mail = !person.email.is_empty() && person.email == row.fields.email();
-    (has_issuer && has_mail && person.identity.is_none()).then_some(person.address)
+    (has_mail && !is_bound).then_some(person.address)
 }
 
 /// Returns whether a row shows that another person than the holder may have the SIP password of its address.

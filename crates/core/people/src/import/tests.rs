@@ -1025,6 +1025,7 @@ fn a_voicemail_address_with_the_name_of_a_colleague_is_left_out() {
     let served = stored(&empty(), plan(&empty(), list, &pbx));
 
     assert_eq!(["103", "106"].map(|user| person(&served, user).email), ["", "eva@mail.test"]);
+    assert_eq!(actions(&plan(&served, rows(&["106,Eva Roth,office"]), &pbx)), ["same"]);
 }
 
 #[test]
@@ -1100,6 +1101,15 @@ fn a_swap_of_accounts_without_ids_waits_as_a_whole_and_takes_the_role_along() {
 
     assert_eq!(everybody(&waiting), everybody(&before));
     assert_eq!(everybody(&stored(&waiting, decided)), ["101 Ben user", "102 Anna administrator"]);
+}
+
+#[test]
+fn a_registration_shows_no_person_for_whose_address_a_row_waits() {
+    let phone = crate::PhoneEvidence { now: 5, has_binding: true, vouched_at: Some(5), is_listed: None };
+    let hidden = Person { is_missing: true, ..phone.new_person("101@lab.test", 7) };
+
+    assert!(phone.changed(&hidden, true).is_some());
+    assert!(phone.changed(&Person { waiting: Some(Default::default()), ..hidden }, true).is_none());
 }
 
 proptest! {

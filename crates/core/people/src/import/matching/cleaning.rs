@@ -38,6 +38,7 @@ impl Matcher<'_> {
             return;
         }
         let owner = self.only_one(row, self.catalogue.with_mail(row.fields.email()));
+        let is_known = owner.is_some();
         let is_foreign = match owner {
             Some(owner) => {
                 owner.name != row.fields.name()
@@ -49,7 +50,10 @@ impl Matcher<'_> {
                 !has_own_name && mailbox.split(' ').any(|word| name_words.contains(word))
             }
         };
-        if is_foreign {
+        let has_own_mail = self
+            .holder(&row.address)
+            .is_some_and(|holder| has_same_name(row, &holder) && has_other_mail(row, &holder));
+        if is_foreign || has_own_mail && !is_known {
             row.fields.email = None;
         }
     }

@@ -81,9 +81,11 @@ impl Matcher<'_> {
             && !self.options.is_before_level_4
             && !person.email.is_empty()
             && row.fields.email().is_empty();
-        let has_inheritance =
-            has_left || keeps_mail || is_managed || is_unwarned || self.has_role_or_login(person);
-        has_inheritance.then_some("has a role, a log-in or data that another person must not inherit")
+        let has_inheritance = has_left || keeps_mail || is_managed || self.has_role_or_login(person);
+        if has_inheritance {
+            return Some("has a role, a log-in or data that another person must not inherit");
+        }
+        is_unwarned.then_some("has another name")
     }
 
     /// Returns whether the holder of the row's address is erased.
