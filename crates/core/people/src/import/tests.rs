@@ -484,6 +484,15 @@ fn an_id_that_was_stored_at_level_3_still_matches() {
 }
 
 #[test]
+fn an_id_that_was_stored_at_level_3_stops_a_successor() {
+    let staff = ImportOptions { supplier: "employee id".into(), ..ImportOptions::default() };
+    let at_level_3 = ImportOptions { is_before_level_4: true, ..staff.clone() };
+    let served = stored(&empty(), plan(&empty(), rows(&["110,Karl,,7"]), &at_level_3));
+
+    assert_eq!(actions(&plan(&served, rows(&["110,Nora,,8"]), &staff)), ["waits"]);
+}
+
+#[test]
 fn a_person_is_found_although_a_fax_has_the_same_mail_address() {
     let served = import(&empty(), &["101,Anna,anna", "300,Fax,anna"]);
 

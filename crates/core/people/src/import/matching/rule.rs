@@ -81,7 +81,12 @@ impl Matcher<'_> {
             && !self.options.is_before_level_4
             && !person.email.is_empty()
             && row.fields.email().is_empty();
-        let has_inheritance = has_left || keeps_mail || is_managed || self.has_role_or_login(person);
+        // Level 3 stores the id of every file without its supplier.
+        let may_have_other_id = by != MatchedBy::Id
+            && self.editor.has_accounts
+            && has_id(person, UNNAMED, &row.record.id) == Some(false);
+        let has_inheritance =
+            has_left || keeps_mail || may_have_other_id || is_managed || self.has_role_or_login(person);
         if has_inheritance {
             return Some("has a role, a log-in or data that another person must not inherit");
         }
