@@ -49,6 +49,20 @@ fn the_pbx_of_the_flag_is_recognised_checked_and_completed_with_few_failed_log_i
     assert!(!requests.iter().any(binds));
 }
 
+#[test]
+fn an_import_copies_no_password_of_a_pbx_that_vouches() {
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let server = Server::up(&["--managers", "1", "--pbx", &socket.local_addr().unwrap().to_string()]);
+    let export = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&export, "extension,name,secret\n101,Anna Berg,a-long-secret\n").unwrap();
+
+    server.ctl(&["people", "import", export.path().to_str().unwrap()]);
+
+    let listed: Value = serde_json::from_str(&server.ctl(&["people", "list", "--json"])).unwrap();
+    assert_eq!(listed["people"][0]["name"], "Anna Berg");
+    assert_ne!(listed["people"][0]["has_sip_password"], true);
+}
+
 /// Plays a FreeSWITCH that accepts no password.
 fn challenge_everything(socket: &UdpSocket, requests: &mpsc::Sender<Message>) {
     let mut buffer = [0; 4096];

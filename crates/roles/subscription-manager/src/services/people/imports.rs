@@ -20,6 +20,7 @@ use crate::config::LinkLimits;
 use crate::groups::api_link::{Api, ApiLink, failure, refused};
 use crate::groups::catalogue_link::{new_id, refuse_lists};
 use crate::groups::import_plans;
+use crate::links::integrations::IntegrationEntries;
 use crate::refusals::refusal;
 use crate::services::writes::time_left;
 
@@ -54,7 +55,7 @@ pub async fn import(
     let mut warnings = Vec::new();
     let is_new_at_scim = source == ImportSource::Scim && request.rows.iter().all(|row| row.person == 0);
     let rows = match source {
-        ImportSource::Rows => of_file(api, request.rows, &mut warnings),
+        ImportSource::Rows => of_file(api, api.editor(&served, &rights), request.rows, &mut warnings),
         ImportSource::Scim => of_scim(api.editor(&served, &rights), request.rows, &options.domain)?,
         ImportSource::Accounts => of_accounts(api, &served, &rights).await?,
         ImportSource::Pbx => of_pbx(api, &served, &rights, &request.domain, &mut warnings).await?,
@@ -96,7 +97,7 @@ pub async fn import(
     }
     plan.changes.iter().try_for_each(|(person, _)| refuse_lists(&served, &lists, person))?;
     warnings.append(&mut plan.warnings);
-    warnings.extend(without_passwords(&plan).filter(|_| has_accounts));
+    warnings.extend(without_passwords(&api.integrations.entries(), &plan).filter(|_| has_accounts));
 
     let stores = !request.is_preview && plan.refused == 0;
     if stores && !request.is_confirmed {
@@ -237,10 +238,11 @@ fn rows_to_store(first: &ImportPiece) -> usize {
     first.rows.iter().filter(|row| RowAction::named(&row.action).is_some_and(RowAction::stores)).count()
 }
 
-fn without_passwords(plan: &ImportPlan) -> Option<String> {
+fn without_passwords(entries: &IntegrationEntries, plan: &ImportPlan) -> Option<String> {
     let added = plan.people().filter(|person| person.revision == 0);
-    let count =
-        added.filter(|person| person.account.as_ref().is_none_or(|account| account.ha1s.is_empty())).count();
+    let count = added
+        .filter(|person| !has_sip_password(person) && !is_vouched(entries, domain_of(&person.address)))
+        .count();
     (count > 0).then(|| format!("{count} of the new people have no SIP password, which their phones need unless the PBX checks the passwords"))
 }
 
@@ -284,11 +286,55 @@ async fn skip_aliases(link: &ApiLink, limits: &LinkLimits, plan: &mut ImportPlan
     }
 }
 
-fn of_file(api: &Api, mut rows: Vec<ImportRow>, warnings: &mut Vec<String>) -> Vec<ImportRow> {
+fn of_file(
+    api: &Api,
+    editor: Editor<'_>,
+    mut rows: Vec<ImportRow>,
+    warnings: &mut Vec<String>,
+) -> Vec<ImportRow> {
     if !api.has_accounts && rows.iter_mut().map(remove_account).filter(|had| *had).count() > 0 {
         warnings.push("the passwords, logins and blocks of the file are left out, because the accounts come from billing or a file here".to_owned());
     }
+    if remove_vouched_passwords(&api.integrations.entries(), editor, &mut rows) {
+        warnings.push(
+            "the SIP passwords of the file are left out, because the PBX vouches for the phones".to_owned(),
+        );
+    }
     rows
+}
+
+/// A copy would stay valid after a change at the PBX, so a file only replaces the passwords that people have here. Returns whether any
+/// password was removed.
+fn remove_vouched_passwords(
+    entries: &IntegrationEntries,
+    editor: Editor<'_>,
+    rows: &mut [ImportRow],
+) -> bool {
+    let mut has_removed = false;
+    for fields in rows.iter_mut().filter_map(|row| row.fields.as_mut()) {
+        let Ok(address) = editor.address(&fields.address) else { continue };
+        if is_vouched(entries, address.domain())
+            && !editor
+                .served
+                .catalogue
+                .person(address.as_str())
+                .is_some_and(|person| has_sip_password(&person))
+        {
+            has_removed |= !fields.sip_password().is_empty() || !fields.ha1().is_empty();
+            fields.sip_password = None;
+            fields.ha1 = None;
+            fields.login = None;
+        }
+    }
+    has_removed
+}
+
+fn is_vouched(entries: &IntegrationEntries, domain: &str) -> bool {
+    entries.located(domain).is_some_and(|pbx| pbx.checked.settings.vouches)
+}
+
+fn has_sip_password(person: &v1::Person) -> bool {
+    person.account.as_ref().is_some_and(|account| !account.ha1s.is_empty())
 }
 
 /// Checks the person that the row of SCIM names, and that its user name is unique in the tenant (RFC 7644 section 3.3).
