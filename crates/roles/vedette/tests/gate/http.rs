@@ -36,7 +36,7 @@ const FIXED_PARTS: [(&str, &str); 8] = [
     ("<symbol", "</symbol>"),
 ];
 
-const NO_MANAGER: &str = "no manager answers";
+const BUSY_REASONS: [&str; 2] = ["no manager answers", "after its deadline"];
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 
 /// The path of the webhook that reports the other tenant's users.
@@ -63,7 +63,7 @@ impl Request {
         loop {
             let (response, input) = self.begin(server);
             let response = response.completed(input);
-            if response.status != 503 || !response.body.contains(NO_MANAGER) {
+            if response.status != 503 || !BUSY_REASONS.iter().any(|reason| response.body.contains(reason)) {
                 return response;
             }
             assert!(Instant::now() < deadline, "{self:?}: {response:?}");
