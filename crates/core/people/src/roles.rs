@@ -2,7 +2,7 @@
 
 use proto::v1::Role;
 
-const ROLES: [(Role, &str); 7] = [
+const ROLES: [(Role, &str); 8] = [
     (Role::User, "user"),
     (Role::Reception, "reception"),
     (Role::Administrator, "administrator"),
@@ -10,6 +10,7 @@ const ROLES: [(Role, &str); 7] = [
     (Role::Screen, "screen"),
     (Role::Scim, "scim"),
     (Role::Usage, "usage"),
+    (Role::Pbx, "pbx"),
 ];
 
 pub fn role_name(role: Role) -> &'static str {

@@ -35,7 +35,7 @@ enum Step {
     Add {
         /// The name in the audit log
         name: String,
-        /// What the token may do; a screen only reads, scim lets an identity provider supply the people, and usage reads the figures for invoices
+        /// What the token may do; a screen only reads, pbx is for a dialplan, scim lets an identity provider supply the people, and usage reads the figures for invoices
         #[arg(long, value_parser = PossibleValuesParser::new(TokenRole::NAMES).map(TokenRole::from))]
         role: TokenRole,
         /// A tenant or a domain, which is not needed if there is only one; the person of a user's token

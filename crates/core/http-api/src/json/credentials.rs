@@ -137,6 +137,7 @@ text_enum! {
         Screen = "screen",
         Scim = "scim",
         Usage = "usage",
+        Pbx = "pbx",
         Administrator = "administrator",
         Operator = "operator",
     }

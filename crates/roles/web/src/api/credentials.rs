@@ -46,7 +46,7 @@ pub async fn add_token(
     let role = people::role_of(new.role.as_str()).ok_or_else(|| {
         ApiError::bad_request(
             format!("{:?} is not a role", new.role.as_str()),
-            "write user, reception, screen, scim, usage, administrator or operator",
+            "write user, reception, screen, pbx, scim, usage, administrator or operator",
         )
     })?;
     let credential = v1::Pass {

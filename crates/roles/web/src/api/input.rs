@@ -16,6 +16,7 @@ use facts::Fact;
 use http_api::query::TableFormat;
 use notation::DayEdge;
 use placement::PresentityKey;
+use proto::v1::Role;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -56,8 +57,13 @@ impl FromRequestParts<Arc<Service>> for Caller {
         let is_ctl =
             parts.headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(CTL));
         let door = if is_ctl { Door::Ctl } else { Door::Api };
-        let asks_for_usage = parts.method.is_safe() && parts.uri.path() == "/v1/usage";
-        let guest = Caller { door, asks_for_usage, ..Caller::guest(&parts.extensions)? };
+        let route_role = match parts.uri.path() {
+            "/v1/usage" if parts.method.is_safe() => Some(Role::Usage),
+            "/v1/call-decision" => Some(Role::Pbx),
+            path if path.starts_with("/v1/feature-codes/") => Some(Role::Pbx),
+            _ => None,
+        };
+        let guest = Caller { door, route_role, ..Caller::guest(&parts.extensions)? };
         service.gate.identify(&parts.headers, guest).await
     }
 }

@@ -33,8 +33,8 @@ pub struct Caller {
     /// The name in the audit log; empty for a guest.
     pub who: String,
     pub door: Door,
-    /// The request only reads the usage. A token with the role `usage` has no rights in any other request.
-    pub asks_for_usage: bool,
+    /// The role `usage` or `pbx`, if the request is for a route of that role. Such a token has no rights in any other request.
+    pub route_role: Option<Role>,
     /// The token of a user whose maker could not start that user's calls.
     pub starts_no_calls: bool,
     /// The token of a user that also reads what the user's phone sees of other people.
@@ -113,7 +113,7 @@ impl Caller {
             person: None,
             who,
             door,
-            asks_for_usage: false,
+            route_role: None,
             starts_no_calls: false,
             sees_colleagues: false,
             hides_notes: false,
@@ -154,8 +154,9 @@ impl Caller {
             Role::Reception => Rights::Reception(domains?),
             Role::Screen => Rights::Screen(domains?),
             Role::Scim if self.door == Door::Scim => Rights::Domains(domains?),
-            Role::Usage if self.asks_for_usage => Rights::Everything,
-            Role::Scim | Role::Usage => return None,
+            Role::Usage if self.route_role == Some(Role::Usage) => Rights::Everything,
+            Role::Pbx if self.route_role == Some(Role::Pbx) => Rights::Domains(domains?),
+            Role::Scim | Role::Usage | Role::Pbx => return None,
         };
         let who = person.as_ref().map_or_else(|| format!("token {}", holder.name), ToString::to_string);
         // A manager of version 0.3.0 sends no version.

@@ -51,7 +51,7 @@ impl CredentialApi {
     ) -> Result<(NewCredential, String), ApiError> {
         let v1::Pass { name, role, scope, ends, sees_colleagues, sees_notes, .. } = credential;
         // A manager of level 3 would store the token without this right.
-        if matches!(v1::Role::try_from(role), Ok(v1::Role::Scim | v1::Role::Usage))
+        if matches!(v1::Role::try_from(role), Ok(v1::Role::Scim | v1::Role::Usage | v1::Role::Pbx))
             || sees_colleagues
             || sees_notes
         {

@@ -104,7 +104,9 @@ impl ApiGate {
         let Some(holder) = self.holder(PassKind::Token, key).await? else { return Ok(None) };
         let only_path = match holder.role() {
             v1::Role::Scim if guest.door != Door::Scim => Some("/scim/v2"),
-            v1::Role::Usage if !guest.asks_for_usage => Some("/v1/usage"),
+            role if guest.route_role == Some(role) => None,
+            v1::Role::Usage => Some("/v1/usage"),
+            v1::Role::Pbx => Some("/v1/call-decision and /v1/feature-codes"),
             _ => None,
         };
         if let Some(path) = only_path {

@@ -21,7 +21,7 @@ use proto::v1::usage_server::{Usage, UsageServer};
 use proto::v1::{
     CallDecision, DecideRequest, DialRequest, DialResponse, Document, ExplainRequest, Explanation,
     GetDocumentRequest, GetRequest, HistoryRequest, HistoryResponse, LogInRequest, LogInResponse,
-    PersonStates, PresentityState, PublishRequest, PublishResponse, RemoveRequest, SetDocumentRequest,
+    PersonStates, PresentityState, PublishRequest, PublishResponse, RemoveRequest, Role, SetDocumentRequest,
     SourcesRequest, SourcesResponse, StatesRequest, UsageDay, UsageRequest, WatchRequest, WatchersRequest,
     WatchersResponse,
 };
@@ -95,7 +95,12 @@ impl Grpc {
         let client = guest.as_ref().ok().map(|guest| guest.peer);
         let answer = async {
             let (metadata, _, message) = request.into_parts();
-            let guest = Caller { door: Door::Grpc, asks_for_usage: method == "GetUsage", ..guest? };
+            let route_role = match method {
+                "GetUsage" => Some(Role::Usage),
+                "Decide" | "Dial" => Some(Role::Pbx),
+                _ => None,
+            };
+            let guest = Caller { door: Door::Grpc, route_role, ..guest? };
             let caller = self.0.gate.identify(&metadata.into_headers(), guest).await?;
             perform(caller, message).await
         };

@@ -14,7 +14,7 @@ use crate::pages::visitor::{Answer, Fields, Frame};
 /// The tokens that the page shows, the newest first.
 const MAX_TOKENS: usize = 500;
 /// The least rights first.
-static PURPOSES: [Purpose; 7] = [
+static PURPOSES: [Purpose; 8] = [
     Purpose { role: Role::Screen, title: "Screen", rights: "Shows who is available, and changes nothing." },
     Purpose {
         role: Role::User,
@@ -25,6 +25,11 @@ static PURPOSES: [Purpose; 7] = [
         role: Role::Reception,
         title: "Reception desk",
         rights: "Sees everybody, and sets their statuses.",
+    },
+    Purpose {
+        role: Role::Pbx,
+        title: "Dialplan",
+        rights: "Lets the PBX ask where a call goes, and set a status from a voice menu.",
     },
     Purpose {
         role: Role::Scim,
