@@ -1,16 +1,14 @@
 //! Finds people by mail address, identity and the ids of suppliers.
 //!
 //! A key is two hashes, because texts would take twice the memory; the caller compares the texts of the people who are found.
-//!
-//! Hashes are scattered, so a command copies another part of the index for each of its people. These parts hold plain numbers: a copy
-//! of pointers would miss the cache at each reference count.
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 use immutable_chunkmap::map::Map;
 use proto::v1::Person;
 
-use super::{Encoded, SharedMap, hash};
+use super::{Encoded, hash};
 use crate::domain_of;
 use crate::succession::{SCIM, id_key, supplier_ids, supplier_record, waiting_key};
 
@@ -18,9 +16,6 @@ use crate::succession::{SCIM, id_key, supplier_ids, supplier_record, waiting_key
 pub(super) const USER_NAMES: u64 = 1;
 pub(super) const SCIM_PEOPLE: u64 = 2;
 pub(super) const WAITING_ROWS: u64 = 3;
-
-/// The entries of a run. Above: the run is halved.
-const MAX_RUN: usize = 64;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct PeopleIndex {
@@ -32,9 +27,14 @@ pub(super) struct PeopleIndex {
 /// The hashes of a scope, such as a mail domain, of a value in that scope and of the main address; then the revision of the record.
 type Entry = [u64; 4];
 
-/// Sorted runs of entries, each by its upper bound.
+/// A log-structured set. Hashes are scattered, so in a shared tree a command would copy another path for each of its people.
+///
+/// Each run is sorted, and more than twice as long as the next run. A removal adds its entry a second time, and a merge drops both
+/// copies. So the set has the entries that are in an odd number of runs.
 #[derive(Clone, Debug, Default)]
-struct SortedEntries(SharedMap<Entry, Arc<[Entry]>>);
+struct SortedEntries {
+    runs: Arc<Vec<Arc<Vec<Entry>>>>,
+}
 
 impl PeopleIndex {
     /// Returns the people with a value; without a value, all people of the scope.
@@ -48,69 +48,81 @@ impl PeopleIndex {
     }
 
     pub fn insert(&mut self, person: &Person, record: &Encoded) {
-        let address = hash(&person.address);
-        let mut keys = keys(person).peekable();
-        if keys.peek().is_some() {
-            self.records.insert_cow([person.revision, address], record.clone());
-        }
-        for (scope, value) in keys {
-            self.entries.insert([scope, value, address, person.revision]);
+        let entries = entries_of(person);
+        if let Some(&[.., address, revision]) = entries.first()
+            && self.records.insert_cow([revision, address], record.clone()).is_none()
+        {
+            self.entries.toggle(entries);
         }
     }
 
-    /// `person` is the record that was inserted.
     pub fn remove(&mut self, person: &Person) {
-        let address = hash(&person.address);
-        self.records.remove_cow(&[person.revision, address]);
-        for (scope, value) in keys(person) {
-            self.entries.remove([scope, value, address, person.revision]);
+        if let Some(record) = self.records.remove_cow(&[person.revision, hash(&person.address)]) {
+            self.entries.toggle(entries_of(&record.decoded()));
         }
     }
 }
 
 impl SortedEntries {
+    /// Returns the entries in their order, which is the same in every replica although the runs differ.
     fn between(&self, first: Entry, last: Entry) -> impl Iterator<Item = Entry> {
-        // The iterator of the map has a kilobyte, which each adapter would copy.
-        let runs = Box::new(self.0.range(first..));
-        runs.flat_map(move |(_, run)| &run[run.partition_point(|entry| *entry < first)..])
-            .copied()
-            .take_while(move |entry| *entry <= last)
+        let mut rests: Vec<&[Entry]> =
+            self.runs.iter().map(|run| &run[run.partition_point(|entry| *entry < first)..]).collect();
+        std::iter::from_fn(move || {
+            loop {
+                let least =
+                    *rests.iter().filter_map(|rest| rest.first()).min().filter(|least| **least <= last)?;
+                let mut copies = 0;
+                for rest in rests.iter_mut().filter(|rest| rest.first() == Some(&least)) {
+                    *rest = &rest[1..];
+                    copies += 1;
+                }
+                if copies % 2 == 1 {
+                    return Some(least);
+                }
+            }
+        })
     }
 
-    fn insert(&mut self, entry: Entry) {
-        let (bound, run) = self.run_for(entry);
-        let Err(place) = run.binary_search(&entry) else { return };
-        let run = [&run[..place], &[entry], &run[place..]].concat();
-        let (lower, upper) = run.split_at(if run.len() > MAX_RUN { MAX_RUN / 2 } else { 0 });
-        if let Some(last) = lower.last() {
-            self.0.insert_cow(*last, lower.into());
+    /// Inserts the entries of a sorted run that the set lacks, and removes the others.
+    fn toggle(&mut self, mut run: Vec<Entry>) {
+        let runs = Arc::make_mut(&mut self.runs);
+        while let Some(older) = runs.pop_if(|older| older.len() <= 2 * run.len()) {
+            run = merge(&older, &run);
         }
-        self.0.insert_cow(bound, upper.into());
-    }
-
-    fn remove(&mut self, entry: Entry) {
-        let (bound, run) = self.run_for(entry);
-        let Ok(place) = run.binary_search(&entry) else { return };
-        let run = [&run[..place], &run[place + 1..]].concat();
-        if run.is_empty() {
-            self.0.remove_cow(&bound);
-        } else {
-            self.0.insert_cow(bound, run.into());
-        }
-    }
-
-    /// Returns the run in which an entry belongs, with its bound. Above all bounds that is a new run.
-    fn run_for(&self, entry: Entry) -> (Entry, &[Entry]) {
-        match self.0.range(entry..).next() {
-            Some((bound, run)) => (*bound, run),
-            None => ([u64::MAX; 4], &[]),
+        if !run.is_empty() {
+            runs.push(Arc::new(run));
         }
     }
 }
 
-/// Returns the scopes and values that find a person.
-fn keys(person: &Person) -> impl Iterator<Item = (u64, u64)> {
-    login_keys(person).chain(supplier_keys(person))
+/// Returns the entries that only one of two runs has.
+fn merge(mut older: &[Entry], mut newer: &[Entry]) -> Vec<Entry> {
+    let mut run = Vec::with_capacity(older.len() + newer.len());
+    while let (Some(old), Some(new)) = (older.first(), newer.first()) {
+        match old.cmp(new) {
+            Ordering::Less => run.extend(older.split_off_first()),
+            Ordering::Greater => run.extend(newer.split_off_first()),
+            Ordering::Equal => {
+                older = &older[1..];
+                newer = &newer[1..];
+            }
+        }
+    }
+    run.extend_from_slice(older);
+    run.extend_from_slice(newer);
+    run.shrink_to_fit();
+    run
+}
+
+/// Returns the entries that find a person, as a sorted run.
+fn entries_of(person: &Person) -> Vec<Entry> {
+    let address = hash(&person.address);
+    let keys = login_keys(person).chain(supplier_keys(person));
+    let mut entries: Vec<_> = keys.map(|(scope, value)| [scope, value, address, person.revision]).collect();
+    entries.sort_unstable();
+    entries.dedup();
+    entries
 }
 
 /// Returns the keys of the mail address and of the identity.
@@ -142,33 +154,27 @@ mod tests {
 
     use super::*;
 
-    const VALUES: u64 = 6 * MAX_RUN as u64;
+    const VALUES: u64 = 200;
 
     proptest! {
         #![proptest_config(ProptestConfig { cases: 32, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
         #[test]
-        fn runs_that_are_halved_and_emptied_have_the_entries_of_a_set(
-            changes in prop::collection::vec((any::<bool>(), 0..VALUES, 0..VALUES), 1..20),
+        fn the_runs_stay_few_and_have_the_entries_of_a_set(
+            changes in prop::collection::vec(prop::collection::btree_set(0..VALUES, 0..5), 1..200),
             first in 0..VALUES,
         ) {
             let mut entries = SortedEntries::default();
             let mut expected = BTreeSet::new();
-            let [first, last] = [first, first + VALUES].map(|value| [1, value, 0, 0]);
+            let [first, last] = [first, first + VALUES / 2].map(|value| [1, value, 0, 0]);
 
-            for (inserts, from, count) in changes {
-                for entry in (from..from + count).map(|value| [1, value, 0, 0]) {
-                    if inserts {
-                        entries.insert(entry);
-                        expected.insert(entry);
-                    } else {
-                        entries.remove(entry);
-                        expected.remove(&entry);
-                    }
-                }
+            for values in changes {
+                let run: BTreeSet<_> = values.into_iter().map(|value| [1, value, 0, 0]).collect();
+                expected = &expected ^ &run;
+                entries.toggle(run.into_iter().collect());
 
                 prop_assert!(entries.between(first, last).eq(expected.range(first..=last).copied()));
-                prop_assert!(entries.0.into_iter().all(|(_, run)| (1..=MAX_RUN).contains(&run.len())));
+                prop_assert!(entries.runs.is_sorted_by(|older, newer| older.len() > 2 * newer.len()));
             }
         }
     }
