@@ -118,10 +118,11 @@ pub(crate) fn changed(person: &Person, fields: &PersonFields) -> Result<Option<S
 
 fn bytes(hex: &str) -> Option<Vec<u8>> {
     let digit = |digit: &u8| char::from(*digit).to_digit(16);
-    hex.as_bytes()
-        .chunks(2)
-        .map(|pair| u8::try_from(digit(&pair[0])? * 16 + digit(pair.get(1)?)?).ok())
-        .collect()
+    let mut bytes = Vec::with_capacity(hex.len() / 2);
+    for pair in hex.as_bytes().chunks(2) {
+        bytes.push(u8::try_from(digit(&pair[0])? * 16 + digit(pair.get(1)?)?).ok()?);
+    }
+    Some(bytes)
 }
 
 #[cfg(test)]

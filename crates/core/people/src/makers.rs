@@ -56,7 +56,9 @@ impl Catalogue {
         now: u64,
     ) -> Result<CatalogueNews, CatalogueRefusal> {
         let concerns_maker = changes.iter().any(|change| match &change.kind {
-            Some(Kind::SetPerson(person)) => self.may_invite(Maker::Person(&person.address)),
+            Some(Kind::SetPerson(person)) => {
+                person.revision > 0 && self.may_invite(Maker::Person(&person.address))
+            }
             Some(Kind::RemovePass(key)) => self.may_invite(Maker::Token(key)),
             _ => false,
         });

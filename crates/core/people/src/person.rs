@@ -268,6 +268,7 @@ pub fn number(person: &Person) -> String {
 /// Returns the record to store with the fields that change; `None` if nothing changes.
 pub(crate) fn changed((before, person): (Option<Person>, Person)) -> Option<(Person, Vec<&'static str>)> {
     match before {
+        Some(before) if before == person => None,
         Some(before) => Some(differences(&before, &person))
             .filter(|fields| !fields.is_empty())
             .map(|fields| (person, fields)),

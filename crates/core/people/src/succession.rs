@@ -39,13 +39,16 @@ pub(crate) fn id_key(supplier: &str, id: &str) -> String {
         return id.to_owned();
     }
     let letters = notation::without_decimals(id).chars().filter(|letter| letter.is_alphanumeric());
-    let mut letters = letters.skip_while(|letter| *letter == '0').flat_map(char::to_lowercase).peekable();
+    let mut letters = letters.skip_while(|letter| *letter == '0').peekable();
     let mut key = String::with_capacity(id.len());
     while let Some(letter) = letters.next() {
-        let begins_number = !key.ends_with(|last: char| last.is_ascii_digit());
-        let is_padding = letter == '0' && begins_number && letters.peek().is_some_and(char::is_ascii_digit);
-        if !is_padding {
-            key.push(letter);
+        let is_padding = letter == '0'
+            && !key.ends_with(|last: char| last.is_ascii_digit())
+            && letters.peek().is_some_and(char::is_ascii_digit);
+        if !letter.is_ascii() {
+            key.extend(letter.to_lowercase());
+        } else if !is_padding {
+            key.push(letter.to_ascii_lowercase());
         }
     }
     key

@@ -69,13 +69,13 @@ impl PersonText {
 
 /// Returns a text with composed accents and single spaces.
 pub(crate) fn text(what: &str, typed: &str) -> Result<String, BadChange> {
+    // Most texts of a large import are one plain word.
+    if typed.len() <= MAX_TEXT && typed.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Ok(typed.to_owned());
+    }
     // Marks of direction would reorder the text that follows on a page.
-    let is_invisible = |letter: &char| matches!(letter, '\u{200b}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}');
-    let visible: String = ComposingNormalizerBorrowed::new_nfc()
-        .normalize(typed)
-        .chars()
-        .filter(|letter| !is_invisible(letter))
-        .collect();
+    let is_invisible = |letter: char| matches!(letter, '\u{200b}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}');
+    let visible = ComposingNormalizerBorrowed::new_nfc().normalize(typed).replace(is_invisible, "");
     let text = visible.split_whitespace().collect::<Vec<_>>().join(" ");
     if text.contains(|letter: char| letter.is_control() || matches!(letter, '\u{fffe}' | '\u{ffff}')) {
         return Err(Invalid.because(format!("the {what} has a control character"), "remove it"));

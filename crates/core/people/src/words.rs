@@ -169,7 +169,7 @@ pub(crate) fn fold(text: &str) -> String {
         return text.to_ascii_lowercase();
     }
     let is_ideograph = |letter: char| matches!(letter, '\u{3040}'..='\u{9fff}');
-    let mut folded = String::new();
+    let mut folded = String::with_capacity(text.len());
     for letter in
         DecomposingNormalizerBorrowed::new_nfkd().normalize(text).chars().flat_map(char::to_lowercase)
     {

@@ -26,6 +26,7 @@ impl Catalogue {
     /// Returns whether a change may take away a right that agents enforce. The API checks roles and credentials in the catalogue itself.
     pub fn may_narrow(&self, change: &RosterChange) -> bool {
         match &change.kind {
+            Some(Kind::SetPerson(added)) if added.revision == 0 => false,
             Some(Kind::SetPerson(after)) => self.person(&after.address).is_some_and(|before| {
                 before.id != after.id
                     || before.account != after.account

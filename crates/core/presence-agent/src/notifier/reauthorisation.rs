@@ -34,7 +34,8 @@ impl Notifier {
     pub fn note_passwords(&mut self, cx: &Context<'_>, before: &Catalogue, news: &CatalogueNews) {
         let marked = &mut self.rechecks.to_deactivate;
         marked.retain(|id| cx.shard.subscription(*id).is_some());
-        for account in news.people.iter().map(PresentityKey::as_str) {
+        let accounts = news.people.iter().map(PresentityKey::as_str);
+        for account in accounts.filter(|account| cx.shard.subscriptions_of(account).next().is_some()) {
             let records = before.person(account).zip(cx.env.served.catalogue.person(account));
             if records.is_some_and(|(old, new)| people::has_lost_sip_password(&old, &new)) {
                 marked.extend(cx.shard.subscriptions_of(account));
