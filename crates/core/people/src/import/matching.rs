@@ -34,6 +34,8 @@ struct Matcher<'a> {
     erased: BTreeMap<String, Person>,
     /// The compared form of the id, the domain and billing's tenant of each supplied account.
     listed_ids: BTreeSet<(String, String, String)>,
+    /// The ids that level 3 has stored without their supplier are those of this list.
+    has_ids_of_level_3: bool,
 }
 
 /// Gives every row its outcome, and the plan its erasures and renumberings. Returns the catalogue after these.
@@ -52,7 +54,11 @@ pub(super) fn settle(
         described: Lines::default(),
         erased: BTreeMap::new(),
         listed_ids: BTreeSet::new(),
+        has_ids_of_level_3: false,
     };
+    // A stored row comes without the list that has made it wait.
+    matcher.has_ids_of_level_3 = options.source == RowSource::Waiting
+        || options.source == RowSource::File && rows.iter().any(|row| matcher.repeats_id_of_level_3(row));
     if options.source == RowSource::Supply {
         let key = |row: &Row| {
             (id_key(UNNAMED, &row.record.id), row.domain.clone(), row.fields.billing_tenant().to_owned())

@@ -1121,6 +1121,22 @@ fn a_registration_shows_no_person_for_whose_address_a_row_waits() {
     assert!(phone.changed(&Person { waiting: Some(Default::default()), ..hidden }, true).is_none());
 }
 
+#[test]
+fn an_id_that_was_stored_at_level_3_stops_a_namesake_in_a_list_of_the_same_system() {
+    let staff = ImportOptions { supplier: "employee id".into(), ..ImportOptions::default() };
+    let at_level_3 = ImportOptions { is_before_level_4: true, ..staff.clone() };
+    let served = stored(&empty(), plan(&empty(), rows(&["110,Karl,,7", "111,Di,,9"]), &at_level_3));
+    let served = administrator(&served, "110");
+    let from_waiting = ImportOptions { source: RowSource::Waiting, ..ImportOptions::default() };
+
+    let of_other_system = plan(&served, rows(&["110,Karl,,k", "111,Di,,d"]), &staff);
+    let after = stored(&served, plan(&served, rows(&["110,Karl,,8", "111,Di,,9"]), &staff));
+
+    assert_eq!(actions(&of_other_system), ["change", "change"]);
+    assert!(!opens_role(&after, "110"));
+    assert_eq!(actions(&plan(&after, editor(&after).waiting_rows(""), &from_waiting)), ["waits"]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 

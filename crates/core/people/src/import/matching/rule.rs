@@ -56,7 +56,7 @@ impl Matcher<'_> {
                 return Some("has left according to another system");
             }
         }
-        if has_other_id(row, person) {
+        if has_other_id(row, person) || by != MatchedBy::Id && self.has_other_id_of_level_3(row, person) {
             return Some("has another id");
         }
         if by == MatchedBy::Address && has_other_mail(row, person) {
@@ -73,24 +73,21 @@ impl Matcher<'_> {
         if !is_renamed && (!needs_name || has_same_name(row, person)) {
             return None;
         }
-        // SCIM has no preview that warns of the forwards which the next user of a desk would get.
-        let is_unwarned = supplier == SCIM && by == MatchedBy::Address;
         // With a leaver's mail address, later lists would take the next user for the leaver.
         let keeps_mail = by != MatchedBy::Id
             && self.editor.has_accounts
             && !self.options.is_before_level_4
             && !person.email.is_empty()
             && row.fields.email().is_empty();
-        // Level 3 stores the id of every file without its supplier.
-        let may_have_other_id = by != MatchedBy::Id
-            && self.editor.has_accounts
-            && has_id(person, UNNAMED, &row.record.id) == Some(false);
-        let has_inheritance =
-            has_left || keeps_mail || may_have_other_id || is_managed || self.has_role_or_login(person);
-        if has_inheritance {
-            return Some("has a role, a log-in or data that another person must not inherit");
-        }
-        is_unwarned.then_some("has another name")
+        let reasons = [
+            (self.has_role_or_login(person), "has a role or a log-in that another person must not inherit"),
+            (has_left, "has left, with data that another person must not inherit"),
+            (is_managed, "has a block or an id of another system that another person must not inherit"),
+            (keeps_mail, "has a mail address that another person must not inherit"),
+            // SCIM has no preview that warns of the forwards which the next user of a desk would get.
+            (supplier == SCIM && by == MatchedBy::Address, "has another name"),
+        ];
+        reasons.into_iter().find(|(applies, _)| *applies).map(|(_, reason)| reason)
     }
 
     /// Returns whether the holder of the row's address is erased.
@@ -175,6 +172,25 @@ impl Matcher<'_> {
         let is_confirmed =
             record.supplier == ENTRA || person.address == row.address || has_same_name(row, &person);
         is_confirmed.then_some(person)
+    }
+
+    /// Returns whether a row shows that the ids which level 3 has stored are those of the row's supplier.
+    pub(super) fn repeats_id_of_level_3(&self, row: &Row) -> bool {
+        let id = &row.record.id;
+        row.record.supplier != UNNAMED
+            && !id.is_empty()
+            && self
+                .catalogue
+                .with_supplier_id(&row.domain, UNNAMED, id)
+                .any(|person| has_same_name(row, &person))
+    }
+
+    /// The stored id may be that of another system, so it contradicts a row only together with the name or with the rest of the list.
+    fn has_other_id_of_level_3(&self, row: &Row, person: &Person) -> bool {
+        self.editor.has_accounts
+            && has_id(person, UNNAMED, &row.record.id) == Some(false)
+            && (self.has_ids_of_level_3
+                || is_other_name(&person.name, row.fields.name()) && !completes_name(row, person))
     }
 
     fn by_mail(&self, row: &Row) -> Option<Person> {
