@@ -6,6 +6,7 @@ use proto::v1::{AbsentPerson, Person};
 
 use super::rows::{Outcome, Row};
 use super::{ImportOptions, ImportPlan, RowSource};
+use crate::succession::is_name;
 use crate::vouching::HIDDEN_BY_LIST;
 use crate::{Editor, PeopleQuery, Served, covers, domain_of, is_blocked, slug};
 
@@ -83,6 +84,10 @@ fn missing(editor: Editor<'_>, rows: &[Row], source: RowSource) -> Vec<Person> {
             .collect();
     }
     listed.extend(rows.iter().filter_map(Row::main));
+    // A phone that registers before its person has moved to the extension enters a person without a name.
+    let numbers = rows.iter().filter(|row| row.describes() && row.main() != Some(row.address.as_str()));
+    let is_nameless = |number: &&str| catalogue.person(number).is_some_and(|holder| !is_name(&holder.name));
+    listed.extend(numbers.map(|row| row.address.as_str()).filter(is_nameless));
     let mut domains: BTreeSet<_> = rows.iter().map(|row| row.domain.as_str()).collect();
     // An address book names no domains. It is also the list of another site if it has most people of that site.
     let mut of_other_sites = BTreeMap::<&str, usize>::new();

@@ -1137,6 +1137,16 @@ fn an_id_that_was_stored_at_level_3_stops_a_namesake_in_a_list_of_the_same_syste
     assert_eq!(actions(&plan(&after, editor(&after).waiting_rows(""), &from_waiting)), ["waits"]);
 }
 
+#[test]
+fn a_nameless_extension_whose_number_is_listed_is_not_missing() {
+    let served = import(&empty(), &["101,Anna,anna", "102,Ben,ben", "150", "151,Cy", "152"]);
+
+    let plan = plan(&served, address_book(&["150,Anna,anna", "151,Ben,ben"]), &complete());
+
+    let missing: BTreeSet<_> = plan.absent.iter().map(|absent| absent.address.as_str()).collect();
+    assert_eq!(missing, BTreeSet::from(["151@lab.test", "152@lab.test"]));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
@@ -1191,6 +1201,11 @@ fn rows(lines: &[&str]) -> Vec<ImportRow> {
             ..PersonFields::default()
         }
     }))
+}
+
+/// As [`rows`], with telephone numbers in place of extensions.
+fn address_book(lines: &[&str]) -> Vec<ImportRow> {
+    rows(lines).into_iter().map(|row| ImportRow { is_extension: false, ..row }).collect()
 }
 
 fn numbered(fields: impl IntoIterator<Item = PersonFields>) -> Vec<ImportRow> {
