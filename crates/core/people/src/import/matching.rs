@@ -86,7 +86,7 @@ pub(super) fn settle(
     for row in rows.iter_mut().filter(|row| row.outcome == Outcome::Open) {
         row.outcome = matcher.settle_by_address(row);
     }
-    matcher.settle_namesakes(rows);
+    plan.warnings.extend(limited(matcher.settle_namesakes(rows), "add a namesake"));
     for row in rows.iter_mut() {
         match row.outcome {
             Outcome::Moves => matcher.clear_target(row),

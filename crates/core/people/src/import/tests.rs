@@ -1058,10 +1058,15 @@ fn an_address_book_and_scim_reach_the_second_site_of_a_tenant() {
 
     let whole = plan(&served, book("a.test", &month), &complete());
     let visitor = plan(&served, book("a.test", &month[..1]), &complete());
+    let of_small_site = plan(&served, book("a.test", &month[1..]), &complete());
+    let extension = ImportRow { is_extension: true, ..book("a.test", &["120,Eva"]).remove(0) };
+    let namesake = plan(&served, vec![extension], &ImportOptions::default());
     let user = plan(&served, book("a.test", &["105,Eva,eva"]), &scim);
 
     assert_eq!([&whole.rows[3].holder, &whole.absent[0].name], ["Di", "Eva"]);
     assert!(visitor.absent.is_empty());
+    assert_eq!(of_small_site.rows[2].holder, "Di");
+    assert!(namesake.warnings[0].contains("a second person beside Eva (105@b.test)"));
     assert_eq!(user.rows[0].address, "105@b.test");
 }
 

@@ -16,7 +16,7 @@ use crate::succession::{is_name, is_other_name};
 /// The supplier of a PBX's export that has no ids, and no mail addresses but those to which voicemail is sent.
 pub(super) const VOICEMAIL: &str = "voicemail";
 /// So many direct numbers of known people show that their first digits are the company's trunk number.
-const MIN_TRUNK_ROWS: usize = 3;
+const MIN_TRUNK_ROWS: usize = 2;
 
 impl Matcher<'_> {
     /// Returns the words of all names in the export of a PBX.

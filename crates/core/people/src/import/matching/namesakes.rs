@@ -78,13 +78,14 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    /// Settles the rows that would add a person, or have no number, beside a similar person who has no row.
-    pub(super) fn settle_namesakes(&mut self, rows: &mut [Row]) {
+    /// Settles the rows that would add a person, or have no number, beside a similar person who has no row. Returns the warnings.
+    pub(super) fn settle_namesakes(&mut self, rows: &mut [Row]) -> Vec<String> {
+        let mut warnings = Vec::new();
         // Each account needs a person.
         if !matches!(self.options.source, RowSource::File | RowSource::Pbx | RowSource::Scim)
             || !self.can_propose()
         {
-            return;
+            return warnings;
         }
         let served = self.editor.served;
         let mut by_tenant = BTreeMap::new();
@@ -99,10 +100,19 @@ impl<'a> Matcher<'a> {
             {
                 similar.extend(self.holder(only));
             }
-            if let Some(person) = similar.into_iter().find(|person| self.may_double(row, person)) {
-                self.ask(row, &person, &format!("({}) {NAMESAKE}", person.address));
+            if let Some(person) = similar.iter().find(|person| self.may_double(row, person)) {
+                self.ask(row, person, &format!("({}) {NAMESAKE}", person.address));
+            } else if row.outcome == Outcome::Adds
+                && let Some(other) = similar.iter().find(|person| domain_of(&person.address) != row.domain)
+            {
+                // No decision can move a person to another domain.
+                warnings.push(format!(
+                    "line {}: {} is a second person beside {} ({}); if both are one person, erase the entry without the phone",
+                    row.line, row.address, other.name, other.address
+                ));
             }
         }
+        warnings
     }
 
     /// Below level 4 no row can be decided.
