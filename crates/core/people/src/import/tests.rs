@@ -1152,6 +1152,15 @@ fn a_nameless_extension_whose_number_is_listed_is_not_missing() {
     assert_eq!(missing, BTreeSet::from(["151@lab.test", "152@lab.test"]));
 }
 
+#[test]
+fn an_address_book_does_not_rename_a_leaver_whose_mail_address_is_used_again() {
+    let served = import(&empty(), &["105,Eva Fuchs,fuchs"]);
+
+    for (line, action) in [("140,Emil Fuchs,fuchs", "waits"), ("105,Eva Roth,fuchs", "change")] {
+        assert_eq!(actions(&plan(&served, address_book(&[line]), &complete())), [action]);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 

@@ -63,7 +63,7 @@ impl Matcher<'_> {
             return Some("has another mail address");
         }
         let moves = self.moves(row, person);
-        if is_renamed && moves {
+        if is_renamed && (moves || has_other_extension(row, person)) {
             return Some("has another name and extension");
         }
         let needs_name = match by {
@@ -287,6 +287,13 @@ pub(super) fn is_proved(row: &Row, person: &Person, by: MatchedBy) -> bool {
 fn completes_name(row: &Row, person: &Person) -> bool {
     let is_confirmed = !person.is_missing && row.address == person.address && has_same_mail(row, person);
     is_confirmed && row.fields.name().split([' ', ',']).any(|word| word == person.name)
+}
+
+/// A telephone number moves no person, but still contradicts the extension.
+fn has_other_extension(row: &Row, person: &Person) -> bool {
+    is_extension(&row.address)
+        && is_extension(&person.address)
+        && crate::names(person).all(|name| name != row.address)
 }
 
 pub(super) fn has_same_name(row: &Row, person: &Person) -> bool {
