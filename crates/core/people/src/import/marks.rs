@@ -62,7 +62,14 @@ pub(super) fn list(
             .chain(own_number)
             .chain(&mail_owner)
             .filter_map(|address| holder_of(address));
-        for holder in doubted.filter(|holder| holder.role() != Role::User && !options.is_before_level_4) {
+        for holder in doubted.filter(|holder| holder.role() != Role::User) {
+            if options.is_before_level_4 {
+                warnings.push(format!(
+                    "line {}: another person may have the SIP password of {}, which opens the pages with a role; remove the role, or import again after `vedette ctl upgrade finish`",
+                    row.line, holder.address
+                ));
+                continue;
+            }
             warnings.push(format!(
                 "line {}: another person may have the SIP password of {}, so it does not open the pages until an administrator or the operator sets the role again",
                 row.line, holder.address

@@ -119,9 +119,11 @@ impl Recorder<'_> {
             self.doubts
                 .push(format!("line {}: the decision has no effect, because the row needs none", row.line));
         }
+        // The repeat of a stored import finds the mover at the address.
+        let is_repeat = row.is_plain && !row.has_other_name;
         let result = match row.outcome.clone() {
             Outcome::Refused(bad) => Err(bad),
-            Outcome::Describes if row.replaces_holder && !row.holder.is_empty() => {
+            Outcome::Describes if row.replaces_holder && !row.holder.is_empty() && !is_repeat => {
                 Err(Invalid.because("the row has two decisions, and moves no person", "keep one"))
             }
             Outcome::Unreadable(problem) => Ok((RowAction::Refused, problem)),

@@ -97,13 +97,14 @@ fn a_stored_waiting_row_is_decided_without_its_file() {
 
 #[test]
 fn below_level_4_nothing_new_is_stored() {
-    let served = import(&empty(), &["101,Anna,anna", "102,Ben,ben"]);
+    let served = administrator(&import(&empty(), &["101,Anna,anna", "102,Ben,ben"]), "101");
     let options =
         ImportOptions { is_before_level_4: true, supplier: "entra".into(), ..ImportOptions::default() };
 
     let plan = plan(&served, rows(&["101,Zoe,zoe", "105,Ben,ben", "106,Cy,cy,c"]), &options);
 
     assert_eq!(actions(&plan), ["waits", "skipped", "add"]);
+    assert!(plan.marks.is_empty() && plan.warnings.iter().any(|warning| warning.contains("remove the role")));
     assert!(
         plan.renumberings.is_empty()
             && plan.people().all(|person| person.waiting.is_none() && person.suppliers.is_empty())
@@ -969,6 +970,7 @@ fn a_colleague_gets_the_desk_of_a_leaver_after_a_question_about_each() {
         assert!(second.erasures.is_empty() && first.rows[1..].iter().all(|row| row.holder.is_empty()));
         assert_eq!(person(&after, "103").id, person(&before, former).id);
         assert_eq!(after.catalogue.len(), list.len());
+        assert_eq!(plan(&after, rows(list), &options).refused, 0);
         assert!(plan(&before, rows(&["103,Di", "150,Cy"]), &options).erasures.is_empty());
         assert_eq!(actions(&plan(&before, rows(&["103,Zoe"]), &options)), ["refused"]);
     }
