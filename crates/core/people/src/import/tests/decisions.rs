@@ -1,0 +1,185 @@
+//! Rows that wait, their decisions, and the SIP password meanwhile.
+
+use super::*;
+
+#[test]
+fn a_stored_waiting_row_is_decided_without_its_file() {
+    let served = administrator(&import(&empty(), &["101,Anna,anna"]), "101");
+    let served = import(&served, &["101,Zoe,zoe"]);
+
+    for (choice, expected, is_open) in [
+        (RowChoice::None, "101 Anna administrator", false),
+        (RowChoice::PassOver, "101 Anna administrator", false),
+        (RowChoice::SamePerson, "101 Zoe administrator", true),
+        (RowChoice::Successor, "101 Zoe user", false),
+    ] {
+        let options = ImportOptions { source: RowSource::Waiting, ..decision("101", choice) };
+
+        let served = stored(&served, plan(&served, editor(&served).waiting_rows(""), &options));
+
+        assert_eq!(everybody(&served), [expected]);
+        assert_eq!(opens_role(&served, "101"), is_open);
+    }
+}
+
+#[test]
+fn choices_without_an_effect_get_warnings() {
+    let kept = vec!["140@lab.test".into()];
+    let options = ImportOptions { kept, hides_missing: true, ..decision("105", RowChoice::Successor) };
+
+    let warnings = plan(&company(), rows(&["105,Nina"]), &options).warnings.concat();
+
+    assert!(warnings.contains("140@lab.test is to be kept") && warnings.contains("no effect"), "{warnings}");
+}
+
+#[test]
+fn a_corrected_row_withdraws_its_waiting_row() {
+    let served = import(&import(&empty(), &["101,Anna,anna"]), &["101,Nina,nina"]);
+    assert!(person(&served, "101").waiting.is_some());
+
+    assert_eq!(person(&import(&served, &["110,Nina,nina"]), "101").waiting, None);
+}
+
+#[test]
+fn a_swap_in_an_address_book_takes_the_role_from_the_sip_password() {
+    let served = administrator(&import(&empty(), &["101,Anna,anna", "102,Ben,ben"]), "101");
+    let mut book = rows(&["102,Anna,anna", "101,Ben,ben"]);
+    book.iter_mut().for_each(|row| row.is_extension = false);
+
+    let after = stored(&served, plan(&served, book, &ImportOptions::default()));
+
+    assert_eq!(everybody(&after), everybody(&served));
+    assert!(!opens_role(&after, "101"));
+}
+
+#[test]
+fn a_row_with_only_the_id_of_an_administrator_is_decided_once() {
+    let served = administrator(&import(&empty(), &["101,Anna,anna,temp"]), "101");
+    let row = ["205,Zoe,zoe,temp"];
+
+    for (choice, expected) in [
+        (RowChoice::SamePerson, "205 Zoe administrator"),
+        (RowChoice::Successor, "101 Anna administrator, 205 Zoe user"),
+    ] {
+        let served = stored(&served, plan(&served, rows(&row), &decision("205", choice)));
+
+        assert_eq!(everybody(&served).join(", "), expected);
+        assert_eq!(actions(&preview(&served, &row)), ["same"]);
+    }
+}
+
+#[test]
+fn an_answer_about_one_person_erases_no_other_person() {
+    let served = import(&empty(), &["101,Anna,anna,1", "102,Ben"]);
+
+    let plan = plan(&served, rows(&["102,Nina,nina,1"]), &decision("102", RowChoice::Successor));
+
+    assert!(plan.rows[0].waits && plan.rows[0].spares_holder && plan.erasures.is_empty());
+}
+
+#[test]
+fn a_move_that_a_complete_list_proposes_is_decided_with_any_list() {
+    let served = import(&empty(), &["101,Anna"]);
+    assert_eq!(actions(&plan(&served, rows(&["105,Anna"]), &complete())), ["waits"]);
+
+    let plan = plan(&served, rows(&["105,Anna"]), &decision("105", RowChoice::SamePerson));
+
+    assert_eq!(everybody(&stored(&served, plan)), ["105 Anna user"]);
+}
+
+#[test]
+fn passing_over_an_account_opens_no_role_for_its_password() {
+    let supply = ImportOptions { source: RowSource::Supply, ..complete() };
+    let served = administrator(&company(), "101");
+    let served = stored(&served, editor(&served).plan(rows(&["101,Nina"]), &supply, || 9));
+    let options = ImportOptions { source: RowSource::Waiting, ..decision("101", RowChoice::PassOver) };
+
+    let served = stored(&served, editor(&served).plan(editor(&served).waiting_rows(""), &options, || 9));
+
+    assert!(!opens_role(&served, "101"));
+}
+
+#[test]
+fn only_a_role_or_a_new_password_by_hand_or_a_move_opens_the_sip_password_after_its_row_is_gone() {
+    let served = import(&administrator(&import(&empty(), &["101,Anna,anna"]), "101"), &["101,Nina,nina"]);
+    let served = import(&served, &["101,Anna,anna", "110,Nina,nina"]);
+
+    for (typed, opens) in [
+        (PersonFields { department: Some("Sales".into()), ..fields("101@lab.test") }, false),
+        (PersonFields { role: Some("administrator".into()), ..fields("101@lab.test") }, true),
+        (PersonFields { sip_password: Some("new".into()), ..fields("101@lab.test") }, true),
+    ] {
+        let (anna, _) = Editor { has_accounts: true, ..editor(&served) }.change(&typed, 9).unwrap().unwrap();
+
+        assert_eq!(opens_role(&applied(&served, Kind::SetPerson(anna)), "101"), opens);
+        assert!(!opens_role(&stored(&served, of_fields(&served, [typed])), "101"));
+    }
+    assert!(opens_role(&import(&served, &["105,Anna,anna"]), "105"));
+    assert_eq!(served.check_login("101@lab.test", "password"), Ok(()));
+}
+
+#[test]
+fn the_row_of_another_supplier_does_not_replace_a_waiting_row() {
+    let served = import(&import(&empty(), &["101,Anna,anna"]), &["101,Anna Lang,lang"]);
+    let scim = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+
+    let plan = plan(&served, rows(&["101,Nina,nina"]), &scim);
+
+    assert!(plan.rows[0].waits && plan.rows[0].detail.ends_with("decide that row first"));
+    assert_eq!(person(&stored(&served, plan), "101").waiting.unwrap().name, "Anna Lang");
+}
+
+#[test]
+fn a_move_by_a_file_gives_no_role_to_a_password_of_billing() {
+    let served = administrator(&import(&empty(), &["101,Anna,anna", "102,Ben,ben"]), "101");
+
+    let swap = editor(&served).plan(rows(&["102,Anna,anna", "101,Ben,ben"]), &ImportOptions::default(), || 9);
+
+    let served = stored(&served, swap);
+    assert!(person(&served, "102").name == "Anna" && !opens_role(&served, "102"));
+}
+
+#[test]
+fn a_decided_row_does_not_wait_again_after_another_list() {
+    let staff = ["102,Bob Cole,bob,2"];
+    let served = administrator(&import(&empty(), &staff), "102");
+    let served = stored(&served, plan(&served, rows(&["102,Bob"]), &decision("102", RowChoice::SamePerson)));
+
+    let served = import(&served, &staff);
+
+    assert_eq!(actions(&preview(&served, &["102,Bob"])), ["change"]);
+    assert_eq!(actions(&preview(&served, &["102,Rob"])), ["waits"]);
+}
+
+#[test]
+fn a_colleague_gets_the_desk_of_a_leaver_after_a_question_about_each() {
+    for (former, list) in [("104", &["103,Di", "104,Nora"][..]), ("104", &["103,Di"]), ("di", &["103,Di"])] {
+        let before = import(&empty(), &["103,Cy", &format!("{former},Di")]);
+        let mut options = decision("103", RowChoice::SamePerson);
+
+        let first = preview(&before, list);
+        let second = plan(&before, rows(list), &options);
+        options.decisions.extend(decision("103", RowChoice::Successor).decisions);
+        let after = stored(&before, plan(&before, rows(list), &options));
+
+        assert_eq!([&first.rows[0].holder, &second.rows[0].holder], ["Di", "Cy"]);
+        assert!(second.erasures.is_empty() && first.rows[1..].iter().all(|row| row.holder.is_empty()));
+        assert_eq!(person(&after, "103").id, person(&before, former).id);
+        assert_eq!(after.catalogue.len(), list.len());
+        assert_eq!(plan(&after, rows(list), &options).refused, 0);
+        assert!(plan(&before, rows(&["103,Di", "150,Cy"]), &options).erasures.is_empty());
+        assert_eq!(actions(&plan(&before, rows(&["103,Zoe"]), &options)), ["refused"]);
+    }
+}
+
+#[test]
+fn a_disputed_mail_address_closes_the_log_in_where_single_sign_on_would_bind_it() {
+    let tenant =
+        proto::v1::Tenant { name: "lab.test".into(), issuer: Some(Default::default()), ..Default::default() };
+    let without = administrator(&import(&empty(), &["103,Clara,diaz"]), "103");
+    let with_issuer = applied(&without, Kind::SetTenant(tenant));
+
+    let results = [without, with_issuer].map(|served| import(&served, &["140,Carl,diaz"]));
+
+    assert_eq!(results.map(|served| person(&served, "103").is_sip_login_closed), [false, true]);
+}
