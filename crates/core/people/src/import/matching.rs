@@ -1,9 +1,11 @@
 //! Finds the person of each row, and decides who keeps, changes and loses an address.
 //!
-//! `cleaning` corrects values, and `rule` compares one row with the people. This file settles what rows mean for each other:
-//! one row describes a person, and an address that a person leaves is free for another row.
+//! `cleaning` corrects values, `rule` compares one row with the people, `namesakes` proposes people whom the rule does not find, and
+//! `moves` plans the new addresses. This file orders those steps, so that only one row describes a person.
 
 mod cleaning;
+mod level_3;
+mod moves;
 mod namesakes;
 mod rule;
 
@@ -332,37 +334,6 @@ impl Matcher<'_> {
                 && !is_blocked(person)
     }
 
-    /// Erases the holder of the address to which a person moves, if that person is the successor.
-    fn clear_target(&mut self, row: &mut Row) {
-        if self.options.lists.contains(row.address.as_str()) {
-            let fault = format!("{} is the address of a list", row.address);
-            row.outcome = Outcome::Refused(
-                Conflict.because(fault, "choose another extension, or remove the list first"),
-            );
-        } else if let Some(holder) = self.holder_without_row(&row.address).filter(|_| !row.needs_list) {
-            row.displaces = true;
-            if (row.replaces_holder || self.is_successor(row, &holder))
-                && let Some(refusal) = self.erase(row, holder)
-            {
-                row.outcome = refusal;
-            }
-        }
-    }
-
-    /// Adds the holder of the new address to the question whether a person moves.
-    fn name_holder(&self, row: &mut Row) {
-        let Some(holder) = self.holder_without_row(&row.address).filter(|_| row.is_extension) else { return };
-        if row.needs_list {
-            row.outcome = waits_without_question(row, &holder, NEEDS_LIST);
-        } else if is_other_name(&holder.name, row.fields.name())
-            && let Outcome::Waits(reason) = &mut row.outcome
-        {
-            row.displaces = true;
-            *reason +=
-                &format!("; {} has this address and no row, so a second question follows", holder.name);
-        }
-    }
-
     /// The disabled account of a leaver often still has the number that the successor has by now.
     fn settle_inactive(&self, row: &mut Row) {
         let Some(person) = row.main().and_then(|main| self.holder(main)) else { return };
@@ -406,92 +377,9 @@ impl Matcher<'_> {
         None
     }
 
-    /// Plans the moves, and settles the rows that depend on them. Returns the catalogue after the erasures and the moves.
-    fn renumber(&mut self, rows: &mut [Row], plan: &mut ImportPlan) -> Served {
-        let mut served = self.editor.served.clone();
-        served.catalogue = self.catalogue.without(self.erased.values());
-        let movers =
-            rows.iter().filter(|row| row.outcome == Outcome::Moves && !self.options.is_before_level_4);
-        let mut moves: BTreeMap<_, _> = movers
-            .filter_map(|row| Some((row.matched.as_ref()?.address.clone(), row.address.clone())))
-            .collect();
-        let renumbering = Editor { served: &served, ..self.editor }.plan_renumbering(&moves);
-        moves.retain(|from, _| !renumbering.refused.contains_key(from));
-        plan.renumberings = renumbering.commands;
-        let after = renumbering.served;
-        plan.renumbered =
-            moves.values().filter_map(|to| Some((to.clone(), after.catalogue.person(to)?))).collect();
-
-        for row in rows.iter_mut().filter(|row| matches!(row.outcome, Outcome::Open | Outcome::Moves)) {
-            let from = row.matched.as_ref().map(|matched| matched.address.clone()).unwrap_or_default();
-            row.outcome = match row.outcome {
-                Outcome::Open if moves.contains_key(&row.address) => Outcome::Adds,
-                Outcome::Open => self.at_kept_address(row),
-                Outcome::Moves if !moves.contains_key(&from) => {
-                    let was_cleared =
-                        self.erased.remove(&row.address).is_some() || moves.contains_key(&row.address);
-                    match (renumbering.refused.get(&from), self.holder(&row.address)) {
-                        (None, _) => Outcome::Skipped(format!(
-                            "{from} can move only after `vedette ctl upgrade finish`"
-                        )),
-                        (Some(bad), Some(holder)) if !was_cleared && bad.kind == Conflict => {
-                            let reason = match renumbering.refused.get(&holder.address) {
-                                Some(of_holder) => {
-                                    format!("has this address, and cannot move away: {of_holder}")
-                                }
-                                None if !row.displaces => format!(
-                                    "has this address, to which {from} moves; decide the holder's row, or move or erase the holder first"
-                                ),
-                                None if row.asks_about_other => format!(
-                                    "has this address, to which {from} moves; to erase the holder, {BOTH_DECISIONS}"
-                                ),
-                                None => format!(
-                                    "has this address, and is not the same person as {from}, who moves here; move or replace the holder"
-                                ),
-                            };
-                            if row.displaces {
-                                waits(row, &holder, &reason)
-                            } else {
-                                // A question stays that about the mover.
-                                Outcome::Waits(format!("{} {reason}", label(&holder)))
-                            }
-                        }
-                        (Some(bad), _) => Outcome::Skipped(format!("{from} cannot move here: {bad}")),
-                    }
-                }
-                _ => continue,
-            };
-        }
-        for row in rows.iter_mut().filter(|row| !row.describes()) {
-            let Some(matched) = &mut row.matched else { continue };
-            if let Some(to) = moves.get(&matched.address) {
-                matched.address.clone_from(to);
-            } else if self.erased.contains_key(&matched.address) {
-                row.matched = None;
-            }
-        }
-        after
-    }
-
-    /// Returns the outcome of a row whose address stays with the person of another row.
-    fn at_kept_address(&self, row: &Row) -> Outcome {
-        let holder = self.holder(&row.address).unwrap_or_default();
-        let line = self.described.get(&row.address).unwrap_or_default();
-        let reason = format!("of line {line} keeps this address");
-        if row.is_extension {
-            Outcome::Waits(format!("{} {reason}; decide or correct that line first", label(&holder)))
-        } else {
-            Outcome::Skipped(format!("{} {reason}", label(&holder)))
-        }
-    }
-
     /// Returns the person with this main address, unless the person is being erased.
     fn holder(&self, address: &str) -> Option<Person> {
         self.catalogue.person(address).filter(|person| person.address == address && person.erasure == 0)
-    }
-
-    fn holder_without_row(&self, address: &str) -> Option<Person> {
-        self.holder(address).filter(|_| !self.described.contains(address))
     }
 
     fn domains_of(&self, row: &Row) -> &[String] {

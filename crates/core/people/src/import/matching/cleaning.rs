@@ -215,25 +215,6 @@ impl Matcher<'_> {
         }
     }
 
-    /// Returns whether the address of a row is a new main address for its person.
-    pub(super) fn moves(&self, row: &Row, person: &Person) -> bool {
-        if !row.is_extension || row.address.is_empty() || row.address == person.address {
-            return false;
-        }
-        if !row.is_account && crate::names(person).any(|name| name == row.address) {
-            return false;
-        }
-        if self.options.source != RowSource::File {
-            true
-        } else if is_extension(&person.address) {
-            // A column `address` may have towns, and a failed lookup of a spreadsheet gives 0.
-            is_extension(&row.address) && !row.address.starts_with("0@")
-        } else {
-            // The move would take the user name, and leave the number of the former desk.
-            !(is_extension(&row.address) && person.addresses.iter().any(|alias| is_extension(alias)))
-        }
-    }
-
     fn with_leading_zeros(&self, row: &Row) -> Option<Person> {
         if !is_extension(&row.address) {
             return None;

@@ -14,7 +14,7 @@ use crate::succession::{SCIM, UNNAMED, has_id, id_key, is_name, is_other_name, s
 pub(super) const MAX_CANDIDATES: usize = 8;
 
 /// The supplier of Entra's exports. Its ids are GUIDs, which are not typed and not used twice.
-const ENTRA: &str = "file:entra";
+pub(super) const ENTRA: &str = "file:entra";
 
 impl Matcher<'_> {
     /// Matches a row with a person of its tenant: by the supplier's id, else by the mail address, else by the address.
@@ -156,43 +156,6 @@ impl Matcher<'_> {
             .collect()
     }
 
-    /// Level 3 stores the id of every file without its supplier. A staff number may equal the number of another system by chance, so
-    /// it needs the address or the name too.
-    fn by_id_of_level_3(&self, row: &Row) -> Option<Person> {
-        let record = &row.record;
-        if self.options.source != RowSource::File || !self.editor.has_accounts || record.supplier == UNNAMED {
-            return None;
-        }
-        let people = self
-            .domains
-            .get(&row.domain)?
-            .iter()
-            .flat_map(|domain| self.catalogue.with_supplier_id(domain, UNNAMED, &record.id));
-        let person = self.only_one(row, people).filter(|person| !has_other_id(row, person))?;
-        let is_confirmed =
-            record.supplier == ENTRA || person.address == row.address || has_same_name(row, &person);
-        is_confirmed.then_some(person)
-    }
-
-    /// Returns whether a row shows that the ids which level 3 has stored are those of the row's supplier.
-    pub(super) fn repeats_id_of_level_3(&self, row: &Row) -> bool {
-        let id = &row.record.id;
-        row.record.supplier != UNNAMED
-            && !id.is_empty()
-            && self
-                .catalogue
-                .with_supplier_id(&row.domain, UNNAMED, id)
-                .any(|person| has_same_name(row, &person))
-    }
-
-    /// The stored id may be that of another system, so it contradicts a row only together with the name or with the rest of the list.
-    fn has_other_id_of_level_3(&self, row: &Row, person: &Person) -> bool {
-        self.editor.has_accounts
-            && has_id(person, UNNAMED, &row.record.id) == Some(false)
-            && (self.has_ids_of_level_3
-                || is_other_name(&person.name, row.fields.name()) && !completes_name(row, person))
-    }
-
     fn by_mail(&self, row: &Row) -> Option<Person> {
         if row.shares_mail {
             return None;
@@ -284,7 +247,7 @@ pub(super) fn is_proved(row: &Row, person: &Person, by: MatchedBy) -> bool {
 }
 
 /// A PBX often has only one word of a name. The mail address and the extension together confirm the whole name.
-fn completes_name(row: &Row, person: &Person) -> bool {
+pub(super) fn completes_name(row: &Row, person: &Person) -> bool {
     let is_confirmed = !person.is_missing && row.address == person.address && has_same_mail(row, person);
     is_confirmed && row.fields.name().split([' ', ',']).any(|word| word == person.name)
 }
