@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use proto::v1::{LoginPolicy, RequiredLogin, SetTenantRequest, Tenant};
+use proto::v1::{LoginPolicy, RequiredLogin, Role, SetTenantRequest, Tenant};
 
 use crate::BadChangeKind::{Conflict, Forbidden, Invalid};
 use crate::{BY_SIP_PASSWORD, BadChange, Served, domain_of};
@@ -28,16 +28,24 @@ impl Served {
             RequiredLogin::SingleSignOn if how != BY_SINGLE_SIGN_ON => {
                 Err(Forbidden.because("your company accepts no passwords here", "use single sign-on"))
             }
-            _ if how == BY_SIP_PASSWORD
-                && self.person_of_account(address).is_some_and(|person| person.is_sip_login_closed) =>
-            {
-                Err(Forbidden.because(
-                    "another person may have this extension, so its phone password is not accepted here",
-                    "use your password of these pages, or ask an administrator or your provider to allow it",
-                ))
-            }
+            _ if how == BY_SIP_PASSWORD && self.may_have_successor(address) => Err(Forbidden.because(
+                "another person may have this extension, so its phone password is not accepted here",
+                "use your password of these pages, or ask an administrator or your provider to allow it",
+            )),
             _ => Ok(()),
         }
+    }
+
+    /// Returns whether the SIP password of an account may belong to another person than the stored one.
+    fn may_have_successor(&self, account: &str) -> bool {
+        let Some(person) = self.catalogue.person(account).filter(|person| person.address == account) else {
+            return false;
+        };
+        // A supplied person is hidden only for lack of an account. When the account returns, its row shows the person or waits.
+        let has_left = person.is_missing && (!person.is_supplied || person.waiting.is_some());
+        // With a role the row has set `is_sip_login_closed`, which an administrator can clear before the decision.
+        let is_undecided = person.waiting.is_some() && person.role() == Role::User;
+        person.is_sip_login_closed || has_left || is_undecided
     }
 
     /// Returns the name of the tenant to which the operator has given a mail domain.
@@ -179,7 +187,7 @@ fn required_login_of(typed: &str) -> Result<RequiredLogin, BadChange> {
 #[cfg(test)]
 mod tests {
     use proto::v1::roster_change::Kind;
-    use proto::v1::{Issuer, LoginPolicyChange, Pass, PassKind};
+    use proto::v1::{Issuer, LoginPolicyChange, Pass, PassKind, Person, WaitingRow};
 
     use super::*;
     use crate::testing::{OPERATOR, applied, company, editor, rights, texts};
@@ -204,6 +212,28 @@ mod tests {
                 accepted
             );
             assert_eq!(served.check_login("eve@other.test", BY_SIP_PASSWORD), Ok(()));
+        }
+    }
+
+    #[test]
+    fn a_sip_password_opens_no_page_of_a_leaver_or_of_a_user_whose_row_waits() {
+        let bob = company().catalogue.person(BOB).unwrap();
+        let undecided = Person { waiting: Some(WaitingRow::default()), ..bob.clone() };
+        let reopened = Person { role: Role::Administrator.into(), ..undecided.clone() };
+
+        for (person, opens) in [
+            (undecided, false),
+            (Person { is_missing: true, is_supplied: true, ..reopened.clone() }, false),
+            (Person { is_missing: true, ..bob.clone() }, false),
+            (Person { is_missing: true, is_supplied: true, ..bob }, true),
+            (reopened, true),
+        ] {
+            let served = applied(&company(), Kind::SetPerson(person.clone()));
+
+            let begun = editor(&served).new_credential(session(BY_SIP_PASSWORD), 1);
+
+            assert_eq!(begun.is_ok(), opens, "{person:?}");
+            assert_eq!(served.check_login("102@lab.test", BY_SIP_PASSWORD), Ok(()), "an alias");
         }
     }
 
