@@ -73,7 +73,8 @@ pub use groups::Group;
 pub use leadership::leader_state::Leading;
 pub use membership::bootstrap::StartRefusal;
 pub use membership::data_folder::{
-    BACKUP_HEALTH, HISTORY_FOLDER, empty_folder, has_interrupted_restore, holds_a_drill, holds_a_member,
+    BACKUP_HEALTH, HISTORY_FOLDER, RESTORE_MARK, empty_folder, has_interrupted_restore, holds_a_drill,
+    holds_a_member,
 };
 pub use membership::member_changes::{MemberAction, NotChanged};
 pub use membership::releases::{ReleaseTooOld, check_releases};

@@ -132,6 +132,8 @@ const OURS: [&str; 5] = ["node", "directory", "watermark", "snapshots", "log"];
 pub const HISTORY_FOLDER: &str = "record";
 /// The file in which the consumer keeps the outcome of the latest backups.
 pub const BACKUP_HEALTH: &str = "backup-health";
+/// The file by which the consumer marks a restored folder.
+pub const RESTORE_MARK: &str = "restore.done";
 
 /// Where a restore writes the new files while the data folder still has the earlier ones.
 pub const STAGING: &str = "restored.unfinished";
@@ -209,7 +211,7 @@ pub fn empty_folder(data: &Path) -> io::Result<()> {
     let aside = numbers(data)?.into_iter().map(|number| format!("{PREFIX}{number}"));
     for name in OURS
         .into_iter()
-        .chain([disk_space::RESERVE, HISTORY_FOLDER, BACKUP_HEALTH, REFUSED_RESTORE])
+        .chain([disk_space::RESERVE, HISTORY_FOLDER, BACKUP_HEALTH, RESTORE_MARK, REFUSED_RESTORE])
         .map(str::to_owned)
         .chain(aside)
     {

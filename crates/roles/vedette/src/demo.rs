@@ -16,6 +16,8 @@ use tonic::Request;
 pub const USERS: [&str; 3] = ["alice", "bob", "carol"];
 /// The file in a data folder whose accounts are in the directory of people.
 const MARK: &str = "accounts-in-directory";
+/// The first level with a directory of people.
+const DIRECTORY_LEVEL: u32 = 3;
 
 /// User, name, department, role, and for those without a phone a status and a note.
 const COMPANY: [[&str; 6]; 16] = [
@@ -68,6 +70,21 @@ pub fn password(user: &str) -> String {
 
 pub fn mark(folder: &Path) -> anyhow::Result<()> {
     std::fs::write(folder.join(MARK), "").with_context(|| format!("cannot write to {}", folder.display()))
+}
+
+/// Keeps the demo accounts away from the restored folder of a manager. `level` is that of the backup: a demo from before the directory
+/// has no other accounts than [`accounts`], and a later demo has its accounts in the backup.
+pub fn mark_restored(manager: &Path, level: u32) -> anyhow::Result<()> {
+    if level < DIRECTORY_LEVEL {
+        return Ok(());
+    }
+    std::fs::write(manager.join(cluster::RESTORE_MARK), "")
+        .with_context(|| format!("cannot write to {}", manager.display()))
+}
+
+/// Returns whether the folder of a manager may have the data of production.
+pub fn is_restored(manager: &Path) -> bool {
+    manager.join(cluster::RESTORE_MARK).exists() || cluster::holds_a_drill(manager)
 }
 
 /// Gives [`USERS`] to each domain without people, and the whole company to the first domain. `has_statuses`: the people without phones

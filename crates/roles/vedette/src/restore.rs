@@ -13,6 +13,7 @@ use ctl::{printable, span};
 use subscription_manager::{BackupInventory, GroupConverter};
 
 use crate::config::home;
+use crate::demo;
 
 /// The number of valid tokens that the report names.
 const MAX_NAMES: usize = 20;
@@ -81,6 +82,7 @@ pub fn run(args: &Args) -> anyhow::Result<()> {
     };
     drop(progress);
     let mut founded = founded.with_context(|| format!("cannot restore {source}"))?;
+    demo::mark_restored(&args.data, founded.backup.topology.level)?;
     let lacks = &mut founded.backup.lacks;
     lacks.extend(converter.lack().map(str::to_owned));
     lacks.dedup();

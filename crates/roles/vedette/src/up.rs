@@ -103,8 +103,12 @@ impl Args {
     }
 
     fn is_drill(&self) -> bool {
+        self.any_manager_folder(cluster::holds_a_drill)
+    }
+
+    fn any_manager_folder(&self, matches: fn(&Path) -> bool) -> bool {
         let Some(data) = &self.data else { return false };
-        (1..=self.managers).any(|number| cluster::holds_a_drill(&data.join(format!("manager-{number}"))))
+        (1..=self.managers).any(|number| matches(&data.join(format!("manager-{number}"))))
     }
 
     /// Returns whether a source of accounts is given.
@@ -155,7 +159,7 @@ pub async fn run(mut args: Args) -> anyhow::Result<()> {
         settings.manager.auth = vec![DIRECTORY.to_owned()];
     }
     // The demo accounts would open production's data to public passwords, and their list would hide production's people.
-    if args.is_drill() && accounts.take_if(is_demo).is_some() {
+    if args.any_manager_folder(demo::is_restored) && accounts.take_if(is_demo).is_some() {
         args.auth = Some(DIRECTORY.to_owned());
         settings.manager.auth = vec![DIRECTORY.to_owned()];
     }

@@ -34,7 +34,7 @@ fn a_copy_of_production_has_no_effect_outside_and_a_restore_names_what_it_undoes
 }
 
 #[test]
-fn a_drill_with_the_settings_of_a_manager_has_the_real_people_and_no_demo_accounts() {
+fn a_drill_or_a_restore_without_a_source_of_accounts_has_the_real_people_and_no_demo_accounts() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
     let has_dora = |server: &Server| done(server, &["--json", "people", "search", "dora"]).contains("dora@");
@@ -50,6 +50,20 @@ fn a_drill_with_the_settings_of_a_manager_has_the_real_people_and_no_demo_accoun
 
     assert_eq!(Phone::new("bob", drill.sip).register(3600).status(), Some(403));
     assert!(has_dora(&drill));
+
+    drop((production, drill));
+    // The package starts a demo before the operator restores.
+    drop(Server::up(&["--managers", "1", "--data", &path("former-demo")]));
+    for name in ["new", "former-demo"] {
+        run(folder.path(), &["restore", "backup", "--replace", "--data", &format!("{name}/manager-1")]);
+
+        let restored =
+            Server::up(&["--managers", "1", "--data", &path(name), "--domain", "empty.test,vedette.test"]);
+
+        assert_eq!(Phone::new("bob", restored.sip).register(3600).status(), Some(403), "{name}");
+        assert!(has_dora(&restored), "{name}");
+        assert!(!done(&restored, &["--json", "people", "search", "admin"]).contains("admin@"), "{name}");
+    }
 }
 
 /// Revokes a token, suspends a tenant and erases a person after the backup.
