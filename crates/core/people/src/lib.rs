@@ -56,7 +56,7 @@ pub use credentials::credential_id;
 pub use documents::CatalogueDocuments;
 pub use import::{ImportOptions, ImportPlan, RowAction, RowSource, extensions_in};
 pub use layered::Layered;
-pub use login_policy::{BY_SINGLE_SIGN_ON, login_changes, required_login_name};
+pub use login_policy::{BY_SINGLE_SIGN_ON, OWN_LOCK_OUT, login_changes, required_login_name};
 pub use makers::Maker;
 pub use person::{Editor, number, shown};
 use placement::PresentityKey;

@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 use proto::v1::{LoginPolicy, RequiredLogin, Role, SetTenantRequest, Tenant};
 
 use crate::BadChangeKind::{Conflict, Forbidden, Invalid};
-use crate::{BY_SIP_PASSWORD, BadChange, Served, domain_of};
+use crate::{BY_SIP_PASSWORD, BadChange, ImportPlan, Served, domain_of};
 
 /// The name of a session that began at the OpenID provider.
 pub const BY_SINGLE_SIGN_ON: &str = "single sign-on";
+/// The warning for an administrator whose import closes the only log-in that the administrator has.
+pub const OWN_LOCK_OUT: &str = "this import locks you out, because another person may have your extension; if the row is about you, decide that it is the same person, or else first invite yourself on your page under People";
 const MAX_MAIL_DOMAINS: usize = 20;
 
 impl Served {
@@ -91,6 +93,15 @@ impl Served {
             _ => return Ok(()),
         };
         Err(Conflict.because("this would lock you out", remedy))
+    }
+
+    /// Returns whether a plan closes the SIP password of its sender, who has no other log-in. `actor` is the name in the audit log.
+    pub fn locks_out(&self, plan: &ImportPlan, actor: &str) -> bool {
+        let Some(sender) = self.person_of_account(actor) else { return false };
+        let has_other_login = !sender.password_hash.is_empty() || sender.identity.is_some();
+        // A move has a warning of its own.
+        let mut own = plan.people().filter(|person| person.id == sender.id && person.address == actor);
+        !has_other_login && own.any(|person| person.is_sip_login_closed)
     }
 
     /// Returns the policy after a request. `tenant` has the stored policy and the new issuer.

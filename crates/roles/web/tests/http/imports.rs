@@ -3,7 +3,7 @@
 use http_client::Method;
 use serde_json::{Value, json};
 
-use crate::manager::Setup;
+use crate::manager::{PASSWORD, Setup};
 use crate::pages::Browser;
 use crate::server::{Api, TENANT};
 
@@ -115,6 +115,29 @@ async fn the_page_erases_and_hides_only_the_people_whom_it_has_named() {
     let listed = send(&api, &browser, &other_holder, &fields).await;
     assert!(listed.contains("Nothing is imported yet") && listed.contains("Paul"), "{listed}");
     assert!(listed.contains("\"both:2\" selected"), "{listed}");
+}
+
+#[tokio::test]
+async fn the_page_locks_its_sender_out_only_after_a_confirmation() {
+    for (answer, is_closed) in [(("row", "same:2"), false), (("log_out", "on"), true)] {
+        let (_manager, api) = Api::with_manager().await;
+        let alice = "/v1/people/alice@vedette.test";
+        api.add_person("alice", "Alice Berg").await;
+        api.operate(Method::PATCH, alice, json!({ "role": "administrator" })).await;
+        let mut browser = Browser::new(&api);
+        browser.log_in(PASSWORD).await;
+        let start = browser.text("/admin/import").await;
+        let file = "address,name\nalice@vedette.test,Alice Neu\n";
+        let preview = send(&api, &browser, &start, &[("file", file)]).await;
+
+        let asked = send(&api, &browser, &preview, &[("do", "apply")]).await;
+        let done = send(&api, &browser, &asked, &[("do", "apply"), answer]).await;
+
+        assert!(asked.contains("Nothing is imported yet") && asked.contains("locks you out"), "{asked}");
+        assert!(done.contains("The import is complete"), "{done}");
+        let stored = api.operate(Method::GET, alice, Value::Null).await;
+        assert_eq!(stored["sip_login_closed"] == true, is_closed, "{stored}");
+    }
 }
 
 #[tokio::test]

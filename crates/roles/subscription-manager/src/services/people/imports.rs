@@ -96,6 +96,9 @@ pub async fn import(
         room => room?,
     }
     plan.changes.iter().try_for_each(|(person, _)| refuse_lists(&served, &lists, person))?;
+    if served.locks_out(&plan, &write.audit_entry().who) {
+        warnings.insert(0, people::OWN_LOCK_OUT.to_owned());
+    }
     warnings.append(&mut plan.warnings);
     warnings.extend(without_passwords(&api.integrations.entries(), &plan).filter(|_| has_accounts));
 

@@ -145,7 +145,7 @@ async fn import(visit: &Visit, fields: &Fields, upload: Upload) -> Result<(Form,
     let mut columns = Vec::new();
     if is_apply && !was_shown(visit, fields, &query, &file).await? {
         form.warning =
-            "Nothing is imported yet, because the preview has changed. Check it, then import.".to_owned();
+            "Nothing is imported yet, because the preview has changed or needs your answer. Check it, then import.".to_owned();
     } else if is_apply {
         query.preview = false;
         match begin(visit, &query, &file, &mut columns).await {
@@ -181,7 +181,10 @@ async fn was_shown(
     if fingerprint(query) != fields.get("seen") {
         return Ok(false);
     }
-    if query.same.is_none() && query.replace.is_none() && !query.hide_missing && !query.block_disabled {
+    let has_choices =
+        query.same.is_some() || query.replace.is_some() || query.hide_missing || query.block_disabled;
+    // Without any choice an import can still log out the person who sends it.
+    if !has_choices && visit.caller().own_address().is_none() {
         return Ok(true);
     }
     let import = begin(visit, query, file, &mut Vec::new()).await?;

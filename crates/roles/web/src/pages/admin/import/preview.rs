@@ -61,8 +61,8 @@ pub struct Preview {
     pub replaced: Vec<String>,
     pub absent: Vec<AbsentGroup>,
     pub needs_confirmation: bool,
-    /// The import moves the administrator who sends it.
-    pub moves_sender: bool,
+    /// The import moves or locks out the administrator who sends it.
+    pub logs_sender_out: bool,
 }
 
 pub struct SelectOption {
@@ -180,7 +180,7 @@ impl Preview {
         preview
     }
 
-    /// Returns whether the form has shown the people whom its decisions affect in this preview.
+    /// Returns whether the form has shown the people whom its decisions affect in this preview, and accepts the sender's log-out.
     pub fn was_asked_by(&self, fields: &Fields) -> bool {
         let mut decided = self.questions.iter().filter(|row| row.is_same || row.replaces);
         let mut changed = self.absent.iter().filter(|group| {
@@ -188,7 +188,7 @@ impl Preview {
         });
         decided.all(|row| row.was_asked)
             && changed.all(|group| fields.all("question").any(|asked| asked == group.question))
-            && (!self.moves_sender || !fields.get("moves_sender").is_empty())
+            && (!self.logs_sender_out || !fields.get("log_out").is_empty())
     }
 
     fn add_plan(&mut self, fields: &Fields, import: Import) {
@@ -196,7 +196,10 @@ impl Preview {
         self.summary = import.counts(true).summary();
         self.refused = import.count(RowAction::Refused);
         self.needs_confirmation = import.needs_confirmation;
-        self.moves_sender = import.warnings.iter().any(|warning| warning.starts_with(ImportPlan::OWN_MOVE));
+        self.logs_sender_out = import
+            .warnings
+            .iter()
+            .any(|warning| warning.starts_with(ImportPlan::OWN_MOVE) || warning == people::OWN_LOCK_OUT);
         self.warnings = import.warnings.iter().map(|warning| sentence(warning).replace('`', "\"")).collect();
 
         let kept: BTreeSet<_> = fields.all("keep").collect();
