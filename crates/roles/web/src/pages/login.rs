@@ -59,8 +59,8 @@ struct LoginPage {
     next: String,
     account: String,
     example: String,
-    /// The number of tenants with single sign-on.
-    issuers: usize,
+    /// See [`provider::count`].
+    sign_on_tenants: usize,
     /// The form for a token stands first.
     wants_token: bool,
     problem: String,
@@ -230,7 +230,7 @@ async fn end_session(pages: &Pages, visitor: &Visitor) -> Result<(), ApiError> {
 async fn page(pages: &Pages, visitor: &Visitor, next: &str) -> LoginPage {
     LoginPage {
         frame: visitor.frame(),
-        issuers: provider::count(pages).await,
+        sign_on_tenants: provider::count(pages).await,
         wants_token: next.starts_with("/operator"),
         next: next.to_owned(),
         account: String::new(),

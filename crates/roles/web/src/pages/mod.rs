@@ -77,7 +77,7 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; st
 struct Pages {
     service: Arc<Service>,
     sessions: Sessions,
-    /// How many tenants have single sign-on.
+    /// The number of tenants among which single sign-on has to choose.
     issuers: Recent<(), usize>,
     pbx_outages: PbxOutages,
 }

@@ -26,7 +26,7 @@ use crate::pages::{Pages, Shared};
 
 /// The path of the redirect URI.
 pub const CALLBACK: &str = "/login/callback";
-/// How long the number of issuers is used.
+/// How long the result of [`count`] is used.
 pub const ISSUERS_AGE: Duration = Duration::from_secs(2);
 /// How long the log-in page waits for that number.
 const ISSUERS_TIME: Duration = Duration::from_millis(500);
@@ -42,16 +42,26 @@ struct OnwardPage {
     url: String,
 }
 
-/// Returns how many tenants have an issuer; 0 while no manager answers.
+/// Returns the number of tenants among which single sign-on has to choose; 0 if no tenant has an issuer, or no manager answers.
 pub async fn count(pages: &Pages) -> usize {
     let all = v1::ConnectorRights { is_operator: true, domains: Vec::new() };
     let ask = async {
         let found =
             timeout(ISSUERS_TIME, pages.service.managers.read::<op::FindTenants>(all)).await.map_err(drop)?;
-        let tenants = found.unwrap_or_default().tenants.into_iter().filter_map(|shown| shown.tenant);
-        Ok::<_, ()>(tenants.filter(|tenant| tenant.issuer.is_some()).count())
+        Ok::<_, ()>(count_among(&found.unwrap_or_default().tenants))
     };
     pages.issuers.get(RequestKind::Read, &(), ask).await.unwrap_or_default()
+}
+
+/// A tenant without an issuer counts too, or its people would be sent to the provider of another company. A domain of the settings without
+/// people is no company.
+fn count_among(tenants: &[v1::ShownTenant]) -> usize {
+    let has_issuer =
+        |shown: &v1::ShownTenant| shown.tenant.as_ref().is_some_and(|tenant| tenant.issuer.is_some());
+    if !tenants.iter().any(has_issuer) {
+        return 0;
+    }
+    tenants.iter().filter(|shown| has_issuer(shown) || shown.people > 0 || !shown.is_in_settings).count()
 }
 
 pub async fn begin(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
@@ -178,4 +188,23 @@ async fn refused(pages: &Pages, visitor: &Visitor, next: &str, code: &str, error
     }
     let page = LoginPage { problem: problem(&error), ..page(pages, visitor, next).await };
     error.with_body((guest_cookie(pages, visitor), rendered(&page)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn single_sign_on_chooses_among_all_companies_if_one_has_a_provider() {
+        let tenant = v1::Tenant { issuer: Some(v1::Issuer::default()), ..Default::default() };
+        let with_provider = v1::ShownTenant { tenant: Some(tenant), ..Default::default() };
+
+        for (is_in_settings, people, expected) in [(false, 0, 2), (true, 5, 2), (true, 0, 1)] {
+            let other = v1::ShownTenant { is_in_settings, people, ..Default::default() };
+            let tenants = [with_provider.clone(), other];
+
+            assert_eq!(count_among(&tenants), expected);
+            assert_eq!(count_among(&tenants[1..]), 0);
+        }
+    }
 }
