@@ -80,6 +80,21 @@ async fn a_later_work_number_that_a_person_of_another_source_has_needs_a_decisio
     assert_eq!(repeated(&api, &token, Method::PUT, &path, paul).await.0, 409);
 }
 
+#[tokio::test]
+async fn a_new_user_and_a_file_at_once_add_a_person_once() {
+    let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
+    let token = new_token(&api, "scim").await;
+    let paul = json!({ "userName": "paul@mail.test", "displayName": "Paul", "emails": [{ "value": "paul@mail.test" }] });
+    let import = api.http.post(api.url("/v1/people/import")).bearer_auth(TOKEN);
+    let import = import.body("name,email,phone\nPaul,paul@mail.test,230\n");
+
+    let (imported, _) = tokio::join!(import.send(), repeated(&api, &token, Method::POST, USERS, paul));
+
+    assert!(!imported.unwrap().status().is_client_error());
+    let (_, found) = repeated(&api, TOKEN, Method::GET, "/v1/people", Value::Null).await;
+    assert_eq!(found["people"].as_array().unwrap().len(), 1, "{found}");
+}
+
 /// Repeats a request until its result is known. A repeated POST or DELETE has another status than the first, so the test checks their effects.
 async fn repeated(api: &Api, token: &str, method: Method, path: &str, body: Value) -> (StatusCode, Value) {
     let mut answer = (StatusCode::OK, Value::Null);

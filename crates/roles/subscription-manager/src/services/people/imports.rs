@@ -41,7 +41,9 @@ pub async fn import(
     // The one row of SCIM costs no more than the change of a person.
     let turn = (source != ImportSource::Scim).then(|| service.imports.clone().try_acquire_owned());
     let turn = turn.transpose().map_err(busy)?;
-    let lock = if turn.is_some() && !request.is_preview {
+    let is_new_at_scim = source == ImportSource::Scim && request.rows.iter().all(|row| row.person == 0);
+    // The change of a known user of SCIM adds no person, and the block of a leaver must not wait for a long import.
+    let lock = if (turn.is_some() || is_new_at_scim) && !request.is_preview {
         Some(lock_tenant(service, api, &request, &rights).await)
     } else {
         None
@@ -53,7 +55,6 @@ pub async fn import(
     }
     let options = options(link, &write, &mut request).await?;
     let mut warnings = Vec::new();
-    let is_new_at_scim = source == ImportSource::Scim && request.rows.iter().all(|row| row.person == 0);
     let rows = match source {
         ImportSource::Rows => of_file(api, api.editor(&served, &rights), request.rows, &mut warnings),
         ImportSource::Scim => of_scim(api.editor(&served, &rights), request.rows, &options.domain)?,
