@@ -32,6 +32,8 @@ impl CallRules {
         if key.is_active && key.to.matches('@').count() > 1 {
             ForwardTarget::read(&key.to).map_err(BadRules::Value)?;
         }
+        // Stored rules may be above the limit, and their keys must still switch a forward off.
+        let max_bytes = self.to_json().len().max(CallRules::MAX_BYTES);
         let forwards = &mut self.document.forward;
         let forwarding = forwards.by_status.get_mut(&status).unwrap_or(&mut forwards.default);
         let present = forwarding.without_hours(key.kind).cloned();
@@ -48,7 +50,7 @@ impl CallRules {
         {
             forwards.by_status.remove(&status);
         }
-        self.check().map(|()| self)
+        self.checked(max_bytes)
     }
 
     /// Adds the forward of a key that level 2 stores beside the rules. It applies in each status where the rules have none.
@@ -192,6 +194,19 @@ mod tests {
         let stored = rules(r#"{"default": {"always": "a@@b"}}"#);
 
         assert!(stored.pressed(&on(Busy, "a@@b"), Available, &own()).is_err());
+    }
+
+    #[test]
+    fn a_key_cannot_enlarge_rules_beyond_their_limit_but_can_shrink_them() {
+        let callers = Vec::from_iter((0..200).map(|number| format!("sip:{number:0>160}@lab.test")));
+        let document =
+            format!(r#"{{"ring_through": {callers:?}, "forward": {{"default": {{"busy": "200"}}}}}}"#);
+        let large = CallRules::parse(document.as_bytes()).unwrap();
+
+        let enlarged = large.clone().pressed(&on(Always, "201"), Available, &own());
+
+        assert!(matches!(enlarged, Err(BadRules::TooLarge(_))));
+        assert!(large.pressed(&off(Busy), Available, &own()).is_ok());
     }
 
     fn own() -> [String; 2] {

@@ -181,11 +181,14 @@ impl CallRules {
         if document.len() > max_bytes {
             return Err(BadRules::TooLarge(document.len()));
         }
-        let rules = CallRules { document: read(document)? };
-        rules.check()?;
+        CallRules { document: read(document)? }.checked(max_bytes)
+    }
+
+    pub(crate) fn checked(self, max_bytes: usize) -> Result<CallRules, BadRules> {
+        self.check()?;
         // The stored form has more characters than some short forms.
-        match rules.to_json().len() {
-            length if length <= max_bytes => Ok(rules),
+        match self.to_json().len() {
+            length if length <= max_bytes => Ok(self),
             length => Err(BadRules::TooLarge(length)),
         }
     }
