@@ -7,6 +7,7 @@ import tomllib
 from collections import Counter
 from collections.abc import Callable
 from functools import partial
+from pathlib import Path
 
 from asterisk import Asterisk
 from cluster import Cluster
@@ -55,8 +56,9 @@ def ami_reads() -> None:
 
 def ami_writes() -> None:
     """AMI beside the subscriptions, with the way back."""
-    pbx = Asterisk("beside", is_freepbx=True, manager_conf=manager_conf_for_writes())
+    pbx = Asterisk("beside", is_freepbx=True, manager_conf=snippet("asterisk-ami"))
     cluster = Cluster(snippet("beside") + snippet("ami") + snippet("ami-writes"), snippet("decision-token"))
+    add_rights(pbx, cluster)
     p101, p102, p103 = phones = start_phones(cluster, "101", "102", "103")
     lamps = [DeskPhone("100", server).watch("103") for server in (PBX, VEDETTE)]
     cluster.choose("103", "dnd")
@@ -78,6 +80,16 @@ def ami_writes() -> None:
     p103.answer()
     check("103 picks up that call by the API", lambda: p101.is_in("talking") and p102.is_in() and p103.is_in("talking"), phones)
     expect_status(cluster, "the API shows 103 on the phone", "103", "on-the-phone")
+
+
+def add_rights(pbx: Asterisk, cluster: Cluster) -> None:
+    state = partial(cluster.pbx_state, "ami")
+    check("the link names the missing rights", lambda: "`originate`" in str(state()), state)
+    findings = cluster.api("POST", f"/v1/pbxs/{DOMAIN}/check", {})["findings"]
+    check("the check of AMI fails", lambda: [one["verdict"] for one in findings if one["part"] == "ami"] == ["fails"], findings)
+    next(Path().rglob("manager.conf")).write_text(manager_conf_for_writes())
+    pbx.cli("manager reload")
+    check("the link gets rights that are added later", lambda: state()["status"] == "up" and not state().get("error"), state, 60)
 
 
 def manager_conf_for_writes() -> str:

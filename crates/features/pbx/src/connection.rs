@@ -109,6 +109,10 @@ enum Failure {
     Socket(#[from] std::io::Error),
     #[error("{0}")]
     Unreachable(String),
+    #[error("{0}")]
+    MissingRights(String),
+    #[error("the user has new rights at the PBX, so the link logs in again")]
+    NewRights,
 }
 
 const NO_CONTROL: &str = "the PBX has no control link";
@@ -120,6 +124,7 @@ const MAX_ADDRESSES: usize = 3;
 const SOCKET_TIME: Duration = Duration::from_secs(5);
 const LISTING_TIME: Duration = Duration::from_secs(120);
 const TRIAL_TIME: Duration = Duration::from_millis(2_500);
+const RIGHTS_CHECK: Duration = Duration::from_secs(30);
 const LEASE_CHECK: Duration = Duration::from_millis(50);
 /// The pause after a failure doubles up to this one.
 const MAX_PAUSE: Duration = Duration::from_secs(4);
@@ -160,10 +165,7 @@ impl ControlTask {
             failures: 0,
             wrong_accounts: 0,
         };
-        let resolver = all.resolver.clone();
-        let tls = all.tls.clone();
-        let target = pbx.clone();
-        let task = tokio::spawn(task.run(move || connect(target.clone(), resolver.clone(), tls.clone())));
+        let task = tokio::spawn(task.run(pbx.clone(), all.without_entries()));
         Some(ControlTask { pbx, news, calls, task: task.abort_handle() })
     }
 
@@ -235,10 +237,11 @@ impl Drop for ControlTask {
 }
 
 impl<T: Send> Task<T> {
-    async fn run<F: Future<Output = Result<Box<dyn Socket>, Failure>>>(mut self, connect: impl Fn() -> F) {
+    async fn run(mut self, pbx: Arc<CheckedPbx>, all: Pbxs) {
         loop {
-            let failure = match self.unconnected(connect()).await {
-                Ok(socket) => self.converse(socket).await,
+            let connecting = connect(pbx.clone(), all.resolver.clone(), all.tls.clone());
+            let failure = match self.unconnected(connecting).await {
+                Ok(socket) => self.converse(socket, &pbx, &all).await,
                 Err(failure) => failure,
             };
             self.session.disconnect();
@@ -265,11 +268,17 @@ impl<T: Send> Task<T> {
         }
     }
 
-    async fn converse(&mut self, mut socket: Box<dyn Socket>) -> Failure {
+    async fn converse(&mut self, mut socket: Box<dyn Socket>, pbx: &Arc<CheckedPbx>, all: &Pbxs) -> Failure {
         self.session.connect(self.now());
         let (mut buffer, mut read_at) = (vec![0; READ_BYTES], Clock::now());
+        let mut granted = pin!(wait_for_rights(pbx, all));
         loop {
-            if let Err(failure) = self.step(&mut socket, &mut buffer, &mut read_at).await {
+            let lacks_rights = self.session.missing_rights().is_some();
+            let result = tokio::select! {
+                result = self.step(&mut socket, &mut buffer, &mut read_at) => result,
+                () = &mut granted, if lacks_rights => Err(Failure::NewRights),
+            };
+            if let Err(failure) = result {
                 return failure;
             }
         }
@@ -404,6 +413,19 @@ impl<T: Send> Task<T> {
     }
 }
 
+/// Returns when a new log-in has all rights. Each trial has its own connection, because the lamps go dark while the link reconnects.
+async fn wait_for_rights(pbx: &Arc<CheckedPbx>, all: &Pbxs) {
+    loop {
+        sleep(RIGHTS_CHECK).await;
+        match try_control(pbx.clone(), all).await {
+            Ok(_) => return,
+            // Further failed log-ins could make the PBX ban this manager.
+            Err(failure) if failure.is_login_refused => std::future::pending::<()>().await,
+            Err(_) => {}
+        }
+    }
+}
+
 /// Logs in once and lists the states, without changing anything at the PBX. Returns the warning of the link, if there is any.
 pub async fn try_control(pbx: Arc<CheckedPbx>, all: &Pbxs) -> Result<Option<String>, ControlFailure> {
     let failed = |reason: String| ControlFailure { reason, is_login_refused: false };
@@ -420,6 +442,9 @@ pub async fn try_control(pbx: Arc<CheckedPbx>, all: &Pbxs) -> Result<Option<Stri
             let length =
                 Some(socket.read(&mut buffer).await?).filter(|length| *length > 0).ok_or(Loss::Closed)?;
             session.handle_bytes(&buffer[..length], now)?;
+            if let Some(warning) = session.missing_rights() {
+                return Err(Failure::MissingRights(warning.to_owned()));
+            }
             while let Some(output) = session.poll_output() {
                 match output {
                     SessionOutput::Send(text) => {

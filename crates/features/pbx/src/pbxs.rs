@@ -37,6 +37,11 @@ impl Pbxs {
         Pbxs { domains: Arc::new(domains), in_file: BTreeMap::new(), limits, resolver, tls }
     }
 
+    /// Returns what a connection needs, so that each link does not keep a copy of all entries.
+    pub(crate) fn without_entries(&self) -> Pbxs {
+        Pbxs { in_file: BTreeMap::new(), ..self.clone() }
+    }
+
     /// Adds a PBX of the settings file, and reads its password files.
     pub fn add(&mut self, mut settings: PbxSettings) -> Result<(), BadPbx> {
         read_password("password", &mut settings.password, &settings.password_file)?;

@@ -35,6 +35,11 @@ pub trait ControlSession: Send + Sync {
     /// Returns whether the PBX has accepted the log-in and listed its phones.
     fn is_ready(&self) -> bool;
 
+    /// Returns a warning if the log-in lacks a right that the settings need. Only a new connection gets rights that are added later.
+    fn missing_rights(&self) -> Option<&str> {
+        None
+    }
+
     fn set_wish(&mut self, wish: Wish);
 
     /// Returns whether [`Self::write_lamps`] has work.

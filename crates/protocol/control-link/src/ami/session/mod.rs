@@ -52,6 +52,7 @@ struct Connection {
     complete_lists: u32,
     mailbox_lists: u32,
     warning: Option<String>,
+    missing_rights: Option<String>,
     /// Whether an event has arrived outside a list.
     has_events: bool,
     /// A hint or a mailbox was dropped since the last list with mailboxes began.
@@ -66,6 +67,8 @@ struct Connection {
 enum Purpose {
     Challenge,
     Login,
+    /// `ListCommands`, which names the actions that the user may send.
+    Rights,
     /// `Ping` and `ExtensionState`, whose answers are not needed.
     Ask,
     Hints,
@@ -110,6 +113,10 @@ impl ControlSession for AmiSession {
         self.connection.as_ref().is_some_and(|connection| connection.lists > 0)
     }
 
+    fn missing_rights(&self) -> Option<&str> {
+        self.connection.as_ref()?.missing_rights.as_deref()
+    }
+
     fn connect(&mut self, now: Instant) {
         self.connection = Some(Connection {
             greeted: 0,
@@ -124,6 +131,7 @@ impl ControlSession for AmiSession {
             complete_lists: 0,
             mailbox_lists: 0,
             warning: None,
+            missing_rights: None,
             has_events: false,
             is_full: false,
             has_missed_change: false,
@@ -158,7 +166,7 @@ impl ControlSession for AmiSession {
             count += 1;
             match message {
                 Ok(message) => self.handle_message(&message, now)?,
-                Err(_) => self.outputs.push_back(SessionOutput::Oversize),
+                Err(_) => self.handle_oversize(),
             }
             self.show_changes();
         }
@@ -296,7 +304,14 @@ impl AmiSession {
                 let login = login(&self.settings.account, message).with("Events", "call");
                 connection.waiting.push_back((Purpose::Login, login));
             }
+            (Purpose::Login, None) if self.settings.lamps.is_some() || self.settings.calls.is_some() => {
+                connection.waiting.push_back((Purpose::Rights, Action::new("ListCommands")));
+            }
             (Purpose::Login, None) => connection.begin_list(&self.settings),
+            (Purpose::Rights, _) => {
+                connection.missing_rights = missing_rights(&self.settings, message);
+                connection.begin_list(&self.settings);
+            }
             (Purpose::Hints, Some(reason)) => return Err(Loss::NoList(reason)),
             (Purpose::Hints, None) => connection.extensions.remove_unlisted(&self.settings),
             (Purpose::Mailboxes, None) => connection.mailbox_lists += 1,
@@ -343,6 +358,17 @@ impl AmiSession {
             (Purpose::Ask | Purpose::Lamp | Purpose::Mailboxes | Purpose::Providers, _) => {}
         }
         Ok(())
+    }
+
+    fn handle_oversize(&mut self) {
+        self.outputs.push_back(SessionOutput::Oversize);
+        // The answer to `ListCommands` is long for a user with many rights. That action is the only open action.
+        if let Some(connection) = &mut self.connection
+            && connection.open.values().eq([&Purpose::Rights])
+        {
+            connection.open.clear();
+            connection.begin_list(&self.settings);
+        }
     }
 
     /// Before the first list is complete, do not disturb would look like a call.
@@ -426,6 +452,9 @@ impl Connection {
         if self.is_full {
             return Some(too_many_names(settings.max_names));
         }
+        if self.missing_rights.is_some() {
+            return self.missing_rights.clone();
+        }
         let lamp = settings.lamps.as_ref().and_then(|lamps| lamps.device.as_ref());
         let warning = if self.has_missed_change && !self.has_events {
             "the PBX sends no events, so changes take up to a minute; add `call` to `read` of the user in manager.conf"
@@ -469,6 +498,26 @@ impl Connection {
 pub(crate) fn login(account: &ClientAccount, challenge: &AmiMessage) -> Action {
     let key = sip::hex(&Md5::digest(format!("{}{}", challenge.get("Challenge"), account.password)));
     Action::new("Login").with("AuthType", "MD5").with("Username", &account.username).with("Key", &key)
+}
+
+/// Returns a warning if the answer to `ListCommands` lacks an action that the settings need.
+fn missing_rights(settings: &AmiSessionSettings, commands: &AmiMessage) -> Option<String> {
+    // Every user may send `Ping`, so an answer without that action says nothing about rights.
+    if commands.get("Ping").is_empty() {
+        return None;
+    }
+    let mut rights = Vec::new();
+    if settings.lamps.is_some() && commands.get("Setvar").is_empty() {
+        rights.push("`call` (for lamps)");
+    }
+    if settings.calls.is_some() && commands.get("Originate").is_empty() {
+        rights.push("`originate` (for calls)");
+    }
+    if rights.is_empty() {
+        return None;
+    }
+    let rights = rights.join(" and ");
+    Some(format!("the user lacks rights; add {rights} to `write` in manager.conf, and run `manager reload`"))
 }
 
 fn originate(calls: &CallSettings, extension: &str, dialled: &str) -> Action {

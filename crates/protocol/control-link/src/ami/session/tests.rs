@@ -351,6 +351,31 @@ fn the_lamp_of_a_number_that_the_user_has_lost_goes_dark() {
 }
 
 #[test]
+fn a_missing_right_is_reported_before_its_first_use() {
+    for (settings, refuses, right) in
+        [(with_lamps(), "Setvar", "`call`"), (with_calls(), "Originate", "`originate`")]
+    {
+        let mut pbx = Pbx { refuses, ..Pbx::new(settings) };
+
+        pbx.connect();
+        assert!(pbx.warning().contains(right), "{}", pbx.warning());
+        assert_eq!(pbx.session.missing_rights(), Some(pbx.warning()));
+
+        pbx.refuses = "";
+        pbx.connect();
+        assert_eq!(pbx.session.missing_rights(), None);
+    }
+}
+
+#[test]
+fn a_list_of_commands_above_the_limit_does_not_stop_the_link() {
+    let pbx = Pbx::connected(AmiSessionSettings { max_message: 500, ..with_calls() });
+
+    assert!(pbx.others.contains(&SessionOutput::Oversize));
+    assert!(pbx.session.is_ready());
+}
+
+#[test]
 fn a_refused_write_is_shown_and_not_repeated_at_once() {
     let mut pbx = Pbx { refuses: "Setvar", ..Pbx::new(with_lamps()) };
     pbx.connect();
@@ -656,6 +681,12 @@ impl Pbx {
         }
         if name == self.refuses {
             return self.write(&format!("Response: Error\nActionID: {id}\nMessage: Permission denied"));
+        }
+        if name == "ListCommands" {
+            let allowed = ["Ping", "Setvar", "Originate"].into_iter().filter(|name| *name != self.refuses);
+            let lines =
+                Vec::from_iter(allowed.map(|name| format!("{name}: {}", "words ".repeat(50)))).join("\n");
+            return self.write(&format!("Response: Success\nActionID: {id}\n{lines}"));
         }
         if name == "Getvar" {
             return self.write(&format!("Response: Success\nActionID: {id}\nValue: {}", self.presentation));
