@@ -57,12 +57,13 @@ def ami_reads() -> None:
 def ami_writes() -> None:
     """AMI beside the subscriptions, with the way back."""
     pbx = Asterisk("beside", is_freepbx=True, manager_conf=snippet("asterisk-ami"))
-    cluster = Cluster(snippet("beside") + snippet("ami") + snippet("ami-writes"), snippet("decision-token"))
+    cluster = Cluster(snippet("beside") + 'kind = "asterisk"\n' + snippet("ami") + snippet("ami-writes"), snippet("decision-token"))
     add_rights(pbx, cluster)
     p101, p102, p103 = phones = start_phones(cluster, "101", "102", "103")
     lamps = [DeskPhone("100", server).watch("103") for server in (PBX, VEDETTE)]
     cluster.choose("103", "dnd")
     check("a status in Vedette lights the PBX's own lamp", lamps[0].is_lit, lamps)
+    check("and the key at Vedette", lamps[1].is_lit, lamps)
     cluster.choose("103", "available")
     check("the end of the status darkens the lamps of both", lambda: all_show(lamps, Key.is_dark), lamps)
     expect_status(cluster, "the status does not come back from the PBX", "103", "available")

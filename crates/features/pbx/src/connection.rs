@@ -203,6 +203,10 @@ impl CheckedPbx {
         self.control.as_ref().is_some_and(Control::writes_lamps)
     }
 
+    pub fn writes_do_not_disturb(&self) -> bool {
+        self.control.as_ref().is_some_and(Control::writes_do_not_disturb)
+    }
+
     pub fn has_same_control(&self, other: &CheckedPbx) -> bool {
         let has_same_host = self.has_ami() || self.own_hosts() == other.own_hosts();
         self.control == other.control && self.label() == other.label() && has_same_host

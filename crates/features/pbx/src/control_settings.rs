@@ -152,6 +152,15 @@ impl Control {
         }
     }
 
+    pub fn writes_do_not_disturb(&self) -> bool {
+        match &self.protocol {
+            ControlProtocol::Ami(settings) => settings.lamps.as_ref().is_some_and(|lamps| {
+                lamps.device.is_some() && lamps.statuses.contains(&Status::DoNotDisturb)
+            }),
+            ControlProtocol::EventSocket(settings) => settings.lamps.contains(&Status::DoNotDisturb),
+        }
+    }
+
     pub fn writes_lamps(&self) -> bool {
         match &self.protocol {
             ControlProtocol::Ami(settings) => settings.lamps.is_some(),

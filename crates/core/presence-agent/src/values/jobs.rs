@@ -154,6 +154,8 @@ pub struct Pbx {
     /// Its entry makes dispatchers relay to it.
     pub is_upstream: bool,
     pub has_control_link: bool,
+    /// The control link lights the PBX's own lamp for do not disturb that is set in Vedette.
+    pub writes_do_not_disturb: bool,
 }
 
 impl Pbx {
@@ -218,7 +220,7 @@ pub(crate) const BY_SIP: &str = "vedette-pbx:";
 
 pub(crate) const BY_AMI: &str = "vedette-ami:";
 
-/// The suffix of the source that marks do not disturb at the PBX as lighting the lamp.
+/// The suffix of the source that makes do not disturb light the lamp, as it does at the PBX.
 pub(crate) const LIGHTS_LAMP: &str = ":lamp";
 
 pub(crate) fn is_pbx_source(source: &str) -> bool {

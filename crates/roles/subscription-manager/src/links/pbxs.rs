@@ -379,6 +379,7 @@ impl PbxLink {
             kind: used.pbx.kind,
             is_upstream: checked.settings.upstream,
             has_control_link: checked.has_control(),
+            writes_do_not_disturb: checked.writes_do_not_disturb(),
             remote,
             listed: checked.always_in(domain),
             max_subscriptions: limits.subscriptions,

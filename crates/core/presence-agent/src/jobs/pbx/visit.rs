@@ -18,6 +18,7 @@ use super::{BY_AMI, BY_SIP, Known, Pbx, PbxSources, Watched, is_lit, is_pbx_sour
 use crate::auth::Authorisation;
 use crate::context::{AgentOutput, Context};
 use crate::features::new_idempotency_key;
+use crate::gate::Reader;
 use crate::jobs::{Job, Next};
 use crate::mutants::{Mutant, broken};
 use crate::shard::{Bound, Capability, Presentity};
@@ -229,6 +230,12 @@ impl PbxSources {
         {
             wanted.insert(sip_source(address, event), (*event, state.document.clone()));
         }
+        // During a call the lamp is lit anyway, and the idle dialog of the mark would hide the calls that dispatchers observe.
+        let is_lit_by_link = pbx.is_some_and(|pbx| pbx.writes_do_not_disturb)
+            && !known.has_call()
+            && !known.aliases.iter().filter_map(|alias| self.names.get(alias)).any(Known::has_call)
+            && cx.gate.show(Reader::Operator, key.as_str(), package::presence()).status
+                == Status::DoNotDisturb;
         let aliases = known.aliases.iter().filter_map(|alias| Some((alias, self.names.get(alias)?)));
         for (address, of_address) in
             aliases.chain([(key, known)]).filter(|_| pbx.is_some() && known.main.is_some())
@@ -241,7 +248,8 @@ impl PbxSources {
             for (event, document) in &of_address.reported {
                 wanted.insert(ami_source(address, event), (*event, Some(document.clone())));
             }
-            if pbx.is_some_and(lights_do_not_disturb) && of_address.has_do_not_disturb() {
+            let is_lit_at_pbx = of_address.has_do_not_disturb() || is_lit_by_link && address == key;
+            if pbx.is_some_and(lights_do_not_disturb) && is_lit_at_pbx {
                 let idle = dialog_info::publication(&address.uri(), &[]);
                 wanted.insert(
                     format!("{BY_AMI}{}{LIGHTS_LAMP}", user_of(address)),
@@ -330,6 +338,11 @@ impl Known {
             true => &[package::PRESENCE],
             false => &[package::PRESENCE, package::DIALOG],
         }
+    }
+
+    fn has_call(&self) -> bool {
+        let Some(presence) = self.reported.get(package::PRESENCE) else { return false };
+        shows_call(presence)
     }
 
     fn has_do_not_disturb(&self) -> bool {

@@ -1,7 +1,7 @@
 //! Which keys are served here, and which watchers count.
 
 use super::*;
-use crate::api::{BoardAdmission, BoardReader};
+use crate::api::{BoardAdmission, BoardReader, SetSource, SourceState, Write};
 use crate::shard::WatcherStatus;
 
 const PARKING: &str = "park+*5901@lab.test";
@@ -67,6 +67,22 @@ fn do_not_disturb_at_an_upstream_lights_the_lamp_and_is_no_call() {
 }
 
 #[test]
+fn a_chosen_do_not_disturb_lights_the_lamp_if_the_link_lights_the_lamp_of_the_pbx() {
+    for writes_do_not_disturb in [true, false] {
+        let entry = Pbx { remote: None, is_upstream: true, has_control_link: true, ..pbx() };
+        let mut office = beside(Pbx { writes_do_not_disturb, ..entry });
+        let lamp = office.watch(BOB, DESK, "dialog");
+        report(&mut office, Status::Available);
+
+        choose(&mut office, 1, Status::DoNotDisturb);
+        assert_eq!(office.is_lit(&lamp), writes_do_not_disturb);
+
+        choose(&mut office, 2, Status::Available);
+        assert!(!office.is_lit(&lamp));
+    }
+}
+
+#[test]
 fn a_board_counts_as_a_watcher_also_for_the_next_leader_until_it_stops_reading() {
     let mut office = beside(pbx());
     office.term = None;
@@ -87,4 +103,16 @@ fn a_board_counts_as_a_watcher_also_for_the_next_leader_until_it_stops_reading()
 
     office.wait(50_000);
     assert_eq!((office.subscribed().len(), office.sources(DESK)), (0, 0));
+}
+
+fn choose(office: &mut Office, ticket: u64, status: Status) {
+    let state = Some(SourceState { status: Some(status), ..SourceState::default() });
+    let change = SetSource {
+        presentity: key(DESK),
+        source: "portal".into(),
+        state,
+        credentials: None,
+        write: Write::internal(),
+    };
+    office.input(Input::Api(ApiTicket(ticket), ApiRequest::SetSource(change)));
 }
