@@ -169,7 +169,7 @@ impl StatusApi {
             v1::DecideRequest { called: called.uri(), caller: calling_party(calling, called.domain()) };
         let mut request = tonic::Request::new(self.gate.admit::<op::Decide>(caller, request).await?);
         // A person who tries the rules is no proof that the PBX asks.
-        if matches!(caller.door, Door::Ctl | Door::Page) {
+        if caller.own_address().is_some() || matches!(caller.door, Door::Ctl | Door::Page) {
             request.metadata_mut().insert("vedette-trial", MetadataValue::from_static("1"));
         }
         Ok(self.managers.read::<op::Decide>(request).await?)
