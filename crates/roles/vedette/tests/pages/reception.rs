@@ -196,6 +196,7 @@ fn details_that_arrive_late_show_the_newer_status() {
 #[test]
 fn a_person_with_a_phone_calls_and_picks_up_at_the_pbx() {
     let (Some(mut site), asterisk) = (Site::with_people("user"), Asterisk::start()) else { return };
+    asterisk.state().set_device("PJSIP/201", "NOT_INUSE");
     let calls = json!({ "context": "phones", "allowed": ["_2XX"], "pickup": "**" });
     let ami = json!({ "server": asterisk.address.to_string(), "user": "vedette", "password": "pw", "calls": calls });
     // An extension is an address of an account.
@@ -221,7 +222,8 @@ fn a_person_with_a_phone_calls_and_picks_up_at_the_pbx() {
     site.browser.click("link", "Ringing at Bob Müller");
     site.browser.waits_for("Pick up");
     assert!(!site.browser.text().contains("Set the status"), "a user sets no status of a colleague");
-    site.browser.click("button", "Pick up");
+    site.browser.evaluate("followed.get('bob@vedette.test').waiting.push({ caller: '030' }); showCalls()");
+    site.browser.click("button", "Pick up any of the calls");
     site.browser.waits_for("Answer it to take the call");
     site.browser.click("button", "Call");
     site.browser.waits_for("and the number is dialled");

@@ -142,6 +142,9 @@ function showCalls() {
   }
   calls.querySelector("p").hidden = waiting.length > 0;
   showWaits();
+  // A PBX picks up by extension, so with several calls the button must not promise the chosen call.
+  const opened = followed.get(dialog.querySelector("#details")?.dataset.who);
+  if (opened) for (const text of all("[data-several]", dialog)) text.hidden = text.dataset.several !== String(opened.waiting?.length > 1);
   // "Pick up" goes away with its call. The focus goes to "Close", because a late Enter must not start a call.
   if (dialog.open && !document.activeElement.getClientRects().length) dialog.querySelector("form[method=dialog] button").focus();
 }

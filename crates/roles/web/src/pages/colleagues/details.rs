@@ -85,7 +85,7 @@ impl DetailsPage {
         let (found, pbx, may_set_status) = tokio::join!(one(pages, caller, who), own_pbx, may_set_status);
         let (subject, shown) = found?;
         let pbx = pbx.unwrap_or_default();
-        let can_call = pbx.can_call && !dialling::is_refused(service, who.domain(), &number(&shown)).await;
+        let can_call = pbx.can_call && !dialling::would_fail(service, caller, &pbx, &number(&shown)).await;
         let is_slot = matches!(subject, Subject::ParkingSlot);
         let person = if let Subject::Person(person) = subject { Some(person) } else { None };
         let link = if caller.own_address() == Some(who) || matches!(caller.rights, Some(Rights::Screen(_))) {
