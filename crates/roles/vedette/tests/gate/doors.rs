@@ -247,7 +247,7 @@ fn of_api(uri: &str) -> Vec<Door> {
         write("PUT", "/v1/presence/{uri}/sources/{id=portal:contacts}", r#"{"contacts": [{"uri": "tel:+4930900"}]}"#),
         write("PUT", "/v1/presence/{uri}/sources/{id=program}", r#"{"status": "away", "note": "intrusion"}"#),
         write("DELETE", "/v1/presence/{uri}/sources/{id=icalendar}", ""),
-        write("POST", "/v1/feature-codes/{code=*48}", r#"{"account": "{uri}", "digit": "3"}"#).about(uri),
+        write("POST", "/v1/feature-codes/{code=*48}", r#"{"account": "{uri}", "digit": "3"}"#).about(uri).for_writers(&[KEEPERS, &[PbxToken]]),
         write("DELETE", "/v1/history/{uri}", ""),
         write("PUT", "/v1/rules/{uri}/{id=shared}", r#"{"watchers": ["{me}"], "handling": "allow"}"#),
         write("DELETE", "/v1/rules/{uri}/{id=shared}", ""),
@@ -354,7 +354,7 @@ fn of_pbx() -> Vec<Door> {
 fn of_scim() -> Vec<Door> {
     const USER: &str = "Users/{id=SCIM_USER}";
     let scim = |method, path: &str, body: &str, shows| api(method, &format!("/scim/v2/{path}"), "", body, shows);
-    let write = |method, path: &str, body: &str| scim(method, path, body, &[]).for_writers(&[&[TenantsToken]]);
+    let write = |method, path: &str, body: &str| scim(method, path, body, &[]).for_writers(&[&[TenantsToken, ScimToken]]);
     vec![
         scim("GET", "Users", "", &[MailAddress]),
         scim("GET", "Users?filter=userName+eq+%22synced%22", "", &[MailAddress]),
@@ -367,7 +367,7 @@ fn of_scim() -> Vec<Door> {
         scim("GET", "Schemas", "", &[]),
         scim("GET", "Schemas/{id=urn:ietf:params:scim:schemas:core:2.0:User}", "", &[]),
         // Each token adds the user to its own tenant.
-        write("POST", "Users", r#"{"userName": "newcomer"}"#).for_writers(&[&[TenantsToken, OtherTenantsToken]]),
+        write("POST", "Users", r#"{"userName": "newcomer"}"#).for_writers(&[&[TenantsToken, ScimToken, OtherTenantsToken]]),
         write("PUT", USER, r#"{"userName": "synced", "displayName": "intrusion"}"#),
         write("PATCH", USER, r#"{"Operations": [{"op": "replace", "path": "active", "value": false}]}"#),
         write("DELETE", USER, ""),
@@ -410,8 +410,8 @@ fn of_people() -> Vec<Door> {
         operate("DELETE", "/v1/tenants/{name=intrusion}", ""),
         operate("PATCH", "/v1/tenants/{name=acme}", r#"{"max_people": 1000}"#).about("the limit of people"),
         operate("PATCH", "/v1/tenants/{name=acme}", r#"{"suspended": false}"#).about("the suspension"),
-        get("/v1/usage", &[]).for_writers(&[&[Operator]]),
-        grpc(Call::GetUsage, OWNER, &[]).for_writers(&[&[Operator]]),
+        get("/v1/usage", &[]).for_writers(&[&[Operator, UsageToken]]),
+        grpc(Call::GetUsage, OWNER, &[]).for_writers(&[&[Operator, UsageToken]]),
         write("DELETE", &owner("/sessions/{id=SESSION}"), "").for_writers(&[KEEPERS]),
         write("DELETE", &owner("/sessions"), "").for_writers(&[KEEPERS]),
         write("DELETE", &owner(""), ""),
@@ -584,7 +584,7 @@ fn of_grpc(uri: &str) -> Vec<Door> {
     doors.extend(
         [Call::Publish, Call::Remove].map(|call| grpc(call, uri, &[]).for_writers(&[KEEPERS, RECEPTION])),
     );
-    doors.push(grpc(Call::Dial, uri, &[]).for_writers(&[KEEPERS]));
+    doors.push(grpc(Call::Dial, uri, &[]).for_writers(&[KEEPERS, &[PbxToken]]));
     for fact in Fact::all().filter(|fact| uri == OWNER || *fact == Fact::Rules) {
         let [get, set] = [Call::GetDocument, Call::SetDocument].map(|call| grpc(call(fact.name()), uri, &[]));
         doors.extend(if fact.is_public() {

@@ -40,6 +40,9 @@ pub enum Reader {
     OtherTenantsToken,
     ReceptionToken,
     ScreenToken,
+    PbxToken,
+    ScimToken,
+    UsageToken,
     OtherTenantsReception,
     /// The stored token of an administrator, which is revoked while streams and a session are open.
     RevokedToken,
@@ -92,21 +95,30 @@ pub const PROGRAMS: &[Reader] = &[
     OtherTenantsToken,
     ReceptionToken,
     ScreenToken,
+    PbxToken,
+    ScimToken,
+    UsageToken,
     OtherTenantsReception,
     RevokedToken,
     Operator,
 ];
 
 /// The readers whose tokens are stored, each with its role and scope.
-pub const STORED_TOKENS: [(Reader, &str, &str); 7] = [
+pub const STORED_TOKENS: [(Reader, &str, &str); 10] = [
     (OwnersToken, "user", OWNER),
     (ColleaguesToken, "user", "colleague@vedette.test"),
     (AvailabilityToken, "user", "availabilityonly@vedette.test"),
     (ReceptionToken, "reception", "acme"),
     (ScreenToken, "screen", "acme"),
+    (PbxToken, "pbx", "acme"),
+    (ScimToken, "scim", "acme"),
+    (UsageToken, "usage", ""),
     (OtherTenantsReception, "reception", "globex"),
     (RevokedToken, "administrator", "acme"),
 ];
+
+/// The tokens that open only their own routes, and no page.
+pub const WITHOUT_PAGES: &[Reader] = &[PbxToken, ScimToken, UsageToken];
 
 pub const SEE_COLLEAGUES: &[Reader] = &[ColleaguesToken, AvailabilityToken];
 

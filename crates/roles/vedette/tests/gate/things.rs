@@ -103,7 +103,8 @@ pub const RIGHTS: &[Row] = &[
     //  thing            markers                                      sees                                                  may see
     row(Availability,    OPEN,                                        &[KEEPERS, FRIENDS, FOLLOWERS, &[AvailabilityOnly, AvailabilityToken]],  &[]),
     row(Status,          BUSY,                                        &[KEEPERS, FRIENDS, FOLLOWERS],                       &[]),
-    row(Note,            &["marker-note", "marker-phone-note", "marker-permanent"], &[KEEPERS, FRIENDS, FOLLOWERS], &[]),
+    // The note is the reason with which a call is refused.
+    row(Note,            &["marker-note", "marker-phone-note", "marker-permanent"], &[KEEPERS, FRIENDS, FOLLOWERS], &[&[PbxToken]]),
     row(MeetingTitle,    &["marker-meeting"],                         &[KEEPERS, &[LocalProgram]],                          &[FRIENDS, FOLLOWERS]),
     row(PrivateMeeting,  &["marker-private-meeting"],                 &[],                                                  &[KEEPERS]),
     row(Location,        &["marker-location"],                        &[&[Owner, OwnersToken, Family]],                     &[]),
@@ -119,7 +120,7 @@ pub const RIGHTS: &[Row] = &[
     row(KeptMessage,     &["marker-message"],                         &[KEEPERS],                                           &[]),
     row(History,         &["marker-history"],                         &[KEEPERS, &[LocalProgram]],                          &[]),
     row(Watchers,        &["marker-watcher"],                         &[KEEPERS, &[LocalProgram]],                          &[]),
-    row(ForwardTarget,   &["marker-forward"],                         &[KEEPERS],                                           &[]),
+    row(ForwardTarget,   &["marker-forward"],                         &[KEEPERS, &[PbxToken]],                              &[]),
     row(Rules,           &["marker-rule", "marker-enemy"],            &[KEEPERS],                                           &[]),
     row(Contacts,        &["marker-contact", "marker-own-list"],      &[KEEPERS],                                           &[]),
     row(CalendarUrl,     &["marker-calendar"],                        &[KEEPERS],                                           &[]),
@@ -132,8 +133,8 @@ pub const RIGHTS: &[Row] = &[
     row(PbxSettings,     &["marker-pbx-host"],                        &[ADMINS],                                            &[]),
     row(PbxPasswords,    &["marker-pbx-password", "marker-ami-password"], &[],                                              &[]),
     // The rules of a person hide the state, not the name.
-    row(Name,            &["marker-name"],                            &[KEEPERS, FRIENDS, VIEWERS, SEE_COLLEAGUES],         &[RESTRICTED, &[TenantsWebhook]]),
-    row(MailAddress,     &["marker-mail"],                            &[KEEPERS],                                           &[]),
+    row(Name,            &["marker-name"],                            &[KEEPERS, FRIENDS, VIEWERS, SEE_COLLEAGUES],         &[RESTRICTED, &[TenantsWebhook, ScimToken]]),
+    row(MailAddress,     &["marker-mail"],                            &[KEEPERS, &[ScimToken]],                             &[]),
     row(TokenName,       &["marker-lobby"],                           &[ADMINS],                                            &[]),
     row(TenantOptions,   &["marker-forbidden"],                       &[ADMINS],                                            &[]),
     row(AuditLog,        &["marker-revoked"],                         &[ADMINS],                                            &[]),

@@ -94,6 +94,10 @@ impl<'o> Visitor<'o> {
             (None, None) => return,
         };
         let response = self.open_page(&self.as_form(&http::Request::new("POST", "/login", &fields)));
+        if crate::readers::WITHOUT_PAGES.contains(&self.reader) {
+            assert_ne!(response.status, 303, "{:?} can log in", self.reader);
+            return;
+        }
         assert_eq!(response.status, 303, "{:?} cannot log in: {response:?}", self.reader);
         self.office.record.sink(self.reader, LOG_IN).answered(true, "");
         self.open_page(&self.with_session(&http::Request::new("GET", "/wall", "")));
