@@ -13,8 +13,10 @@ from opensips import OpenSips
 
 
 def freepbx_asks() -> None:
-    Asterisk("front", is_freepbx=True, dialplan=snippet("freepbx-early") + snippet("asterisk-decision"))
-    cluster = Cluster(snippet("decision-token"))
+    cluster = Cluster()
+    token = cluster.api("POST", "/v1/tokens", {"name": "pbx", "role": "pbx", "scope": DOMAIN})["token"]
+    decision = snippet("asterisk-decision").replace("the-token-of-acme", token)
+    Asterisk("front", is_freepbx=True, dialplan=snippet("freepbx-early") + decision)
     caller, called, target = register(DOMAIN)
     lamp = DeskPhone("100", PBX).watch(target.user)
     switched_off = Handset("105", PBX)
