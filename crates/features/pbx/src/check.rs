@@ -59,7 +59,7 @@ const WITHOUT_STATES: &str = "an account at the PBX would add the lamps of phone
     and parking and other keys in lists; set `user` and `password`";
 const LOGIN_NAMES: &str = "a phone is vouched for only if its log-in name is its extension; a phone with another log-in name needs an \
     account at Vedette";
-const REUSED_EXTENSIONS: &str = "before an extension goes to another person, run `vedette ctl people erase`; otherwise that person gets \
+const REUSED_EXTENSIONS: &str = "when a user leaves, run `vedette ctl people erase`; otherwise the next user of the extension gets \
     the history, messages and forwards";
 const EVENT_SOCKET: &str = "the event socket has no TLS, and its password lets a client run shell commands at the PBX; keep it in a \
     private network or a tunnel";

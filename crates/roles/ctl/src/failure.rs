@@ -10,8 +10,17 @@ use super::table::{printable, printable_lines};
 
 /// The error for a path that the API lacks, from a release whose errors have no codes.
 pub const NO_SUCH_PATH: &str = "there is nothing at this path";
-/// The beginnings of remedies that name requests of the API, and the remedies with commands.
-const REMEDIES: [(&str, &str); 2] = [
+/// The beginnings of errors and remedies in the terms of the API, and the remedies with commands.
+const REMEDIES: [(&str, &str); 8] = [
+    ("`GET /v1/pbxs`", "`vedette ctl pbx` lists them"),
+    ("`GET /v1/connectors`", "`vedette ctl connectors` lists them"),
+    ("`GET /v1/tenants`", "`vedette ctl tenant` lists them"),
+    ("name that of the PBX with `domain`", "name that of the PBX with --domain"),
+    ("`upstream` is only for", "add --beside (in a file, leave the field out), or ask the operator"),
+    (
+        "the state of the cluster is for",
+        "`vedette ctl pbx` and `vedette ctl tenant` show the state of a tenant",
+    ),
     ("`PUT /v1/calendars/", "`vedette ctl calendar set` sets one"),
     ("`GET /v1/people?", "`vedette ctl people search` finds people, and `people add` adds a person"),
 ];
@@ -51,7 +60,8 @@ impl Failure {
                 "the role that serves this API runs an older release without support for this command".into();
             refusal.hint = "upgrade that role, then try again".into();
         }
-        if let Some((_, remedy)) = REMEDIES.iter().find(|(request, _)| refusal.hint.starts_with(request)) {
+        let begins_with = |words: &str| refusal.hint.starts_with(words) || refusal.error.starts_with(words);
+        if let Some((_, remedy)) = REMEDIES.iter().find(|(words, _)| begins_with(words)) {
             refusal.hint = (*remedy).to_owned();
         }
         Failure::Refused { status, refusal }
@@ -144,5 +154,23 @@ impl From<io::Error> for Failure {
 impl From<serde_json::Error> for Failure {
     fn from(error: serde_json::Error) -> Failure {
         Failure::Output(error.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_remedy_names_a_command_or_a_flag() {
+        for (error, hint, remedy) in [
+            ("no PBX", "`GET /v1/pbxs` lists them", "`vedette ctl pbx`"),
+            ("`upstream` is only for a PBX that the operator enters", "leave it out", "--beside"),
+        ] {
+            let code = ErrorCode::of_status(403);
+            let refusal = Refusal { code, error: error.into(), hint: hint.into(), request_id: String::new() };
+
+            assert!(Failure::of_api(403, refusal).to_string().contains(remedy), "{error}");
+        }
     }
 }

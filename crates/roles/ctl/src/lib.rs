@@ -549,7 +549,7 @@ fn list_flag(values: Option<Vec<String>>) -> Option<Vec<String>> {
 
 fn warn(warning: &str) {
     if !warning.is_empty() {
-        eprintln!("vedette ctl: warning: {}", table::printable(warning));
+        eprintln!("vedette ctl: warning: {}", table::printable(warning).replace("`again`", "--again"));
     }
 }
 

@@ -425,7 +425,7 @@ fn view_explanation(found: &Explanation) -> String {
         }
         ExplainedCause::Rule => format!("of the presentity's rules: {rules}"),
         ExplainedCause::DefaultRule => format!("of the domain's rules: {rules}"),
-        _ => "no rule matches, so billing alone decides".to_owned(),
+        _ => "no rule matches".to_owned(),
     };
     let mut text = format!(
         "{} sees {} as: {}\n{}, because {because}\n",

@@ -405,7 +405,7 @@ fn bad_request(bad: &BadPbx, author: PbxAuthor) -> Status {
         }
         (BadPbx::ForOperators(_), PbxAuthor::Operator) => "a tenant has entered this PBX; remove it first",
         (BadPbx::Private(..), PbxAuthor::Tenant) => {
-            "use another one, or ask the operator to add its network to `pbx_networks` of the tenant"
+            "use another one, or ask the operator to add its network to `pbx_networks` of the tenant in the settings file"
         }
         (BadPbx::Private(..), PbxAuthor::Operator) => {
             "a tenant has entered this PBX; remove it first, or add the network to `pbx_networks` of the tenant"
