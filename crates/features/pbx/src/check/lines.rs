@@ -2,6 +2,7 @@
 
 use sip::PbxKind;
 
+use super::{CheckFinding, CheckVerdict};
 use crate::checked::CheckedPbx;
 use crate::settings::PbxSettings;
 
@@ -72,8 +73,10 @@ const OPENSIPS_UPSTREAM: &str = r#"failure_route[vedette_forward] {
     t_relay();
 }"#;
 
-/// Returns the lines for the entry, and for the account and the control link that it could have.
-pub fn lines_to_paste(pbx: &CheckedPbx, kind: PbxKind) -> Vec<LinesToPaste> {
+/// Returns the lines for the entry, and for the account and the control link that it could have. A part that works needs no lines.
+pub fn lines_to_paste(pbx: &CheckedPbx, kind: PbxKind, findings: &[CheckFinding]) -> Vec<LinesToPaste> {
+    let works =
+        |part: &str| findings.iter().any(|found| found.part == part && found.verdict == CheckVerdict::Works);
     let settings = &pbx.settings;
     let user = settings.user.as_deref().unwrap_or("199");
     let login = settings.auth_user.as_deref().unwrap_or(user);
@@ -89,16 +92,20 @@ pub fn lines_to_paste(pbx: &CheckedPbx, kind: PbxKind) -> Vec<LinesToPaste> {
                     "support_path = yes",
                 );
             }
-            add("For an account, in pjsip.conf (FreePBX: pjsip_custom.conf)", ASTERISK_ACCOUNT);
-            add(
-                "For AMI, in manager.conf (FreePBX: manager_custom.conf, without [general])",
-                &ami_user(settings),
-            );
+            if !works("user") {
+                add("For an account, in pjsip.conf (FreePBX: pjsip_custom.conf)", ASTERISK_ACCOUNT);
+            }
+            if !works("ami") {
+                add(
+                    "For AMI, in manager.conf (FreePBX: manager_custom.conf, without [general])",
+                    &ami_user(settings),
+                );
+            }
         }
         PbxKind::FreeSwitch => {
             add("In the SIP profile of the phones", FREESWITCH_PROFILE);
             add("For an account, in the directory of each domain", FREESWITCH_ACCOUNT);
-            if pbx.guard.is_none() {
+            if pbx.guard.is_none() && !works("event_socket") {
                 add("For the event socket, in event_socket.conf.xml", FREESWITCH_SOCKET);
                 add("For the event socket, in acl.conf.xml", FREESWITCH_ACL);
             }

@@ -63,11 +63,23 @@ fn an_event_socket_has_a_warning_and_no_text_has_a_password() {
     let all = format!(
         "{:?} {:?}",
         answers.findings(&pbx, &[]),
-        PbxKind::ALL.map(|kind| lines_to_paste(&pbx, kind))
+        PbxKind::ALL.map(|kind| lines_to_paste(&pbx, kind, &[]))
     );
 
     assert_eq!(verdicts(&pbx, &answers, "event_socket"), [Works, Warning]);
     assert!(all.contains("no TLS") && all.contains("[198]") && !all.contains("hunter"), "{all}");
+}
+
+#[test]
+fn a_link_that_works_has_no_lines_to_paste() {
+    let pbx = entry(json!({ "ami": { "server": "pbx.test", "user": "vedette", "password": "pw" } }));
+    for control in [Ok(None), Err("refused".to_owned())] {
+        let answers = PbxAnswers { control: Some(control.clone()), ..PbxAnswers::default() };
+
+        let lines = lines_to_paste(&pbx, PbxKind::Asterisk, &answers.findings(&pbx, &[]));
+
+        assert_eq!(lines.iter().any(|lines| lines.place.contains("AMI")), control.is_err());
+    }
 }
 
 fn entry(settings: Value) -> CheckedPbx {

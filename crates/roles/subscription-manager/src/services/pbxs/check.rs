@@ -56,17 +56,14 @@ impl PbxChecker {
         answers.control = control;
 
         let kind = answers.kind(&pbx);
-        let findings = answers
-            .findings(&pbx, &api.domains()?)
-            .into_iter()
-            .chain(overridden_upstream(api, &pbx))
-            .chain(unvouched);
+        let findings = answers.findings(&pbx, &api.domains()?);
+        let lines = kind.map(|kind| lines_to_paste(&pbx, kind, &findings)).unwrap_or_default().into_iter();
+        let findings = findings.into_iter().chain(overridden_upstream(api, &pbx)).chain(unvouched);
         let findings = findings.map(|CheckFinding { part, verdict, text }| v1::PbxFinding {
             part: part.to_owned(),
             verdict: verdict.name().to_owned(),
             text,
         });
-        let lines = kind.map(|kind| lines_to_paste(&pbx, kind)).unwrap_or_default().into_iter();
         Ok(v1::PbxCheck {
             domain: pbx.settings.domain.clone(),
             kind: kind.map_or("", PbxKind::name).to_owned(),
