@@ -491,6 +491,7 @@ colleagues-all = Alle Kollegen
 colleagues-call = Anrufen
 colleagues-dial = Wählen
 colleagues-pick-up = Heranholen
+colleagues-pick-up-any = Einen der Anrufe heranholen
 colleagues-take = Anruf übernehmen
 colleagues-favour = Zu Favoriten hinzufügen
 colleagues-unfavour = Aus Favoriten entfernen

@@ -517,6 +517,7 @@ colleagues-all = All colleagues
 colleagues-call = Call
 colleagues-dial = Dial
 colleagues-pick-up = Pick up
+colleagues-pick-up-any = Pick up any of the calls
 colleagues-take = Take the call
 colleagues-favour = Add to favourites
 colleagues-unfavour = Remove from favourites
