@@ -88,7 +88,8 @@ text_enum! {
 impl Verdict {
     pub fn headline(&self) -> &'static str {
         match self.phones_served {
-            PhonesServed::Yes if self.is_well => "Phones are served, and all is well.",
+            PhonesServed::Yes if self.findings.is_empty() => "Phones are served, and all is well.",
+            PhonesServed::Yes if self.is_well => "Phones are served, with warnings.",
             PhonesServed::Yes => "Phones are served, but a part has failed.",
             PhonesServed::No => "Phones are not served.",
             PhonesServed::Partly | PhonesServed::Other(_) => "Some phones are not served.",
@@ -149,5 +150,33 @@ impl From<ProcessSighting> for SeenProcess {
             listeners: sighting.contact.listeners,
             absent_listeners: sighting.contact.absent_listeners,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_headline_above_a_warning_does_not_say_that_all_is_well() {
+        let mut verdict = Verdict {
+            is_well: true,
+            phones_served: PhonesServed::Yes,
+            can_fail: CanFail { managers: 1, zones: 0, sites: 0, dispatchers: 1 },
+            findings: Vec::new(),
+            processes: Vec::new(),
+        };
+        assert!(verdict.headline().contains("all is well"));
+
+        verdict.findings.push(VerdictFinding {
+            kind: "tenant_work_failing".into(),
+            severity: FindingSeverity::Warning,
+            part: "work".into(),
+            name: "PBX".into(),
+            text: String::new(),
+            remedy: String::new(),
+        });
+
+        assert_eq!(verdict.headline(), "Phones are served, with warnings.");
     }
 }
