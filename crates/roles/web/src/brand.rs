@@ -82,6 +82,11 @@ pub async fn scope(State(brand): State<Arc<Brand>>, request: Request, next: Next
 }
 
 impl Brand {
+    /// Calls a function with this brand as the current brand.
+    pub fn within<T>(self: Arc<Self>, work: impl FnOnce() -> T) -> T {
+        CURRENT.sync_scope(self, work)
+    }
+
     /// Checks the settings, and reads the logo. An empty setting counts as absent.
     pub fn load(config: &BrandConfig) -> Result<Arc<Brand>, BadBrand> {
         let name =

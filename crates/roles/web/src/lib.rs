@@ -151,10 +151,11 @@ impl Web {
             .route_service(grpc::CALL_POLICY_PATH, grpc::Grpc::call_policy(service.clone()))
             .layer(from_fn(api::in_time));
         let documents = xcap::router(service.clone()).layer(from_fn(api::in_time));
+        let routes = api::router(service.clone(), config.call_state, config.calendar_bytes)
+            .layer(from_fn_with_state((brand.clone(), languages.clone()), pages::unknown_path::explain));
         let pages = pages::router(service.clone(), sessions)
             .layer(from_fn_with_state(brand, brand::scope))
             .layer(from_fn_with_state(languages, language::select));
-        let routes = api::router(service.clone(), config.call_state, config.calendar_bytes);
         let router = cors::share(routes.merge(documents), &config.cors_origins)
             .merge(scim::router(service.clone()))
             .merge(calls)

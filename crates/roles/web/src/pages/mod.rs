@@ -19,6 +19,7 @@
 //! | `language` | the texts in each language |
 //! | `wall` | the wallboard, and the event stream of all live pages |
 //! | `operator` | subscriptions, the cluster, and why a watcher sees what it sees |
+//! | `unknown_path` | the page for a mistyped address |
 //! | `view` | how a status, a time and an error are shown |
 
 mod admin;
@@ -36,6 +37,7 @@ mod person;
 mod selection;
 mod session;
 mod tile;
+pub mod unknown_path;
 mod view;
 mod visitor;
 mod wall;
@@ -48,7 +50,7 @@ use std::sync::{Arc, LazyLock};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Path, Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
-use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use pbx_outages::PbxOutages;
@@ -104,7 +106,7 @@ pub fn router(service: Arc<Service>, sessions: Sessions) -> Router {
         .layer(from_fn(in_time))
         .layer(from_fn(api::counted))
         .route("/pages/{file}", get(asset))
-        .layer(from_fn(with_headers))
+        .layer(map_response(secured))
         .with_state(pages)
 }
 
@@ -140,8 +142,7 @@ async fn in_time(request: Request, next: Next) -> Response {
     response.unwrap_or_else(|_| Refusal::Api(ApiError::timed_out()).into_response())
 }
 
-async fn with_headers(request: Request, next: Next) -> Response {
-    let mut response = next.run(request).await;
+async fn secured(mut response: Response) -> Response {
     for (name, value) in [
         (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),

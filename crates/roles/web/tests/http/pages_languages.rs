@@ -85,3 +85,19 @@ async fn an_untouched_form_with_or_without_a_grid_keeps_newer_hours() {
         assert!(rules.contains(&format!("[\"{stored}\"]")), "{rules}");
     }
 }
+
+#[tokio::test]
+async fn a_mistyped_address_gives_a_browser_a_page_and_a_program_json() {
+    let (_manager, api) = Api::with_manager().await;
+
+    for (path, accepted, part) in [
+        ("/recepton?lang=de", "text/html,*/*", "<h1>Nicht gefunden"),
+        ("/recepton", "*/*", "unknown_route"),
+        ("/v1/peple", "text/html,*/*", "unknown_route"),
+    ] {
+        let answer = Client::new().get(api.url(path)).header("accept", accepted).send().await.unwrap();
+
+        assert_eq!(answer.status(), 404);
+        assert!(answer.text().await.unwrap().contains(part), "{path} {accepted}");
+    }
+}

@@ -218,6 +218,7 @@ error-login = Bitte zuerst anmelden
 error-login-text = Dafür ist eine Anmeldung mit mehr Rechten nötig.
 error-forbidden = Nicht erlaubt
 error-not-found = Nicht gefunden
+error-no-page = Unter dieser Adresse gibt es keine Seite. Prüfen Sie die Schreibweise, oder gehen Sie zur Startseite.
 error-untranslated = technische Meldung für Ihren Administrator: „{ $text }“
 error-other = Das hat nicht geklappt
 

@@ -211,6 +211,7 @@ error-login = Log in first
 error-login-text = This needs a log-in with more rights.
 error-forbidden = Not allowed
 error-not-found = Not found
+error-no-page = There is no page at this address. Check the spelling, or go to the first page.
 # Marks English words that have no `refusal-` text. In another language write for example: message for your administrator: “{ $text }”
 error-untranslated = { $text }
 error-other = This did not work

@@ -87,8 +87,7 @@ pub async fn select(State(offered): State<Languages>, request: Request, next: Ne
     if ENGLISH_PAGES.iter().any(|page| is_within(request.uri().path(), page)) {
         return next.run(request).await;
     }
-    let texts = offered.wanted_by(request.uri().query().unwrap_or_default(), request.headers());
-    CURRENT.scope(Language { texts, offered }, next.run(request)).await
+    CURRENT.scope(offered.of_request(&request), next.run(request)).await
 }
 
 /// Stores a choice in the browser. The form has no token, because the guest of an open wallboard has no session.
@@ -140,6 +139,11 @@ impl Languages {
         }
         all.sort_by(|one, other| one.tag.cmp(&other.tag));
         Ok(Languages(all.into()))
+    }
+
+    pub fn of_request(self, request: &Request) -> Language {
+        let texts = self.wanted_by(request.uri().query().unwrap_or_default(), request.headers());
+        Language { texts, offered: self }
     }
 
     /// Returns the first offered language of: the parameter `lang`, the cookie, Accept-Language, English.
