@@ -36,6 +36,7 @@ fn an_administrator_imports_invites_and_erases_a_person() {
     browser.fill("textbox", "Mail address", "no mail");
     browser.follow("button", "Save");
     assert_eq!(browser.evaluate("document.querySelector('[name=name]').value"), "Ada Lovelace");
+    assert_eq!(browser.evaluate("document.querySelector('[aria-invalid]').value"), "no mail");
     was_refused_with(&mut browser, 400);
     browser.follow("button", "Make an invitation link");
     browser.shows(&[&format!("http://{}/invitation?code=", server.http)]);

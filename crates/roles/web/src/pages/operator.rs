@@ -89,6 +89,8 @@ struct WhyPage {
 struct Explained {
     /// The decision in a sentence.
     decision: String,
+    /// The addresses of no known person. They are explained too, because a PBX may have them.
+    unknown: Vec<PresentityKey>,
     rules: Vec<String>,
     status: String,
     subscriptions: Vec<v1::ExplainedSubscription>,
@@ -106,7 +108,13 @@ pub async fn why(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
         let watcher = named(&pages, &local, watcher).await?;
         let presentity = named(&pages, &local, presentity).await?;
         let found = pages.service.statuses.explain(caller, &watcher, &presentity, event).await?;
-        Ok::<_, ApiError>(Some(explanation(&watcher, &presentity, found)))
+        let mut found = explanation(&watcher, &presentity, found);
+        for address in [watcher, presentity] {
+            if pages.service.people.is_unknown_address(caller, &address).await {
+                found.unknown.push(address);
+            }
+        }
+        Ok::<_, ApiError>(Some(found))
     };
     let (found, problem) = match answer.await {
         Ok(found) => (found, String::new()),
@@ -169,8 +177,8 @@ fn explanation(watcher: &PresentityKey, presentity: &PresentityKey, found: v1::E
         _ if needs_approval => "billing requires that the user allows each watcher by a rule",
         ExplainedCause::Billing => "billing refuses it",
         ExplainedCause::OwnState => "users always see themselves",
-        ExplainedCause::Tenant => "the two belong to different tenants, and `watched_by` does not allow it",
-        ExplainedCause::Suspended => "the tenant of one or both is suspended",
+        ExplainedCause::Tenant => "the two belong to different companies, and the provider does not allow it",
+        ExplainedCause::Suspended => "the company of one or both is suspended",
         ExplainedCause::Rule => "a rule of the user decides it",
         ExplainedCause::DefaultRule => "no rule of the user matches, and one of the domain decides it",
         _ if handling == RuleHandling::Confirm => {
@@ -180,6 +188,7 @@ fn explanation(watcher: &PresentityKey, presentity: &PresentityKey, found: v1::E
     };
     Explained {
         decision: format!("{sees}: {because}."),
+        unknown: Vec::new(),
         rules: found.rules,
         status: if is_pending { String::new() } else { status_label(&found.status, "") },
         document: if is_pending {

@@ -336,6 +336,23 @@ if (document.body.dataset.events) {
   addEventListener("pageshow", tick);
 }
 
+// A refusal on an administrator's page names a setting or quotes a value. Marks that field, and calls a setting by its label.
+const refusal = document.querySelector(".admin main > .problem");
+if (refusal) {
+  const [reason] = refusal.textContent.split(/[:;] /);
+  const setting = (field) => "`" + field.name.replace(/^set\./, "") + "`";
+  const fields = all("form[method=post] label > :is(input, textarea, select)");
+  const isQuoted = (field) => field.value.split(/[,\n]/).some((value) => value.trim() && refusal.textContent.includes(`"${value.trim()}"`));
+  const refused = fields.find((field) => reason.includes(setting(field))) ?? fields.find(isQuoted);
+  refusal.id = "refusal";
+  refused?.setAttribute("aria-invalid", "true");
+  refused?.setAttribute("aria-describedby", refusal.id);
+  for (const field of fields) {
+    const label = field.parentElement.firstChild.textContent.trim();
+    if (label) show(refusal, refusal.textContent.replaceAll(setting(field), `“${label}”`));
+  }
+}
+
 // A chart is of a person or of a department, so choosing one clears the other.
 for (const form of all("form[data-either]")) {
   form.elements.of.addEventListener("input", () => { form.elements.department.value = ""; });

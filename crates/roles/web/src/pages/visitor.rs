@@ -424,6 +424,9 @@ pub fn explained(error: &ApiError) -> (String, String) {
         }
         StatusCode::GATEWAY_TIMEOUT => (t("error-timeout"), t("error-timeout-text").into()),
         StatusCode::UNAUTHORIZED => (t("error-login"), t("error-login-text").into()),
+        StatusCode::FORBIDDEN if error.reason().ends_with("is suspended") => {
+            (t("error-outage"), sentence(&error.to_string()))
+        }
         StatusCode::FORBIDDEN => (
             t("error-forbidden"),
             capitalised(&translated(error.reason()).replacen("this token ", "this log-in ", 1)),
@@ -442,7 +445,7 @@ pub fn sentence(text: &str) -> String {
 /// Begins a text with a capital letter and ends it with a full stop.
 fn capitalised(text: &str) -> String {
     let mut letters = text.chars();
-    let is_address = text.split(' ').next().is_some_and(|word| word.contains('@'));
+    let is_address = text.split(' ').next().is_some_and(|word| word.contains(['@', '.']));
     let first = letters
         .next()
         .into_iter()

@@ -248,6 +248,17 @@ async fn the_page_of_the_pbx_leads_to_the_form_of_the_parking_slots() {
     assert!(browser.text("/reception/events?once=yes").await.contains("712@vedette.test"));
 }
 
+#[tokio::test]
+async fn the_explanation_warns_of_an_address_of_no_person() {
+    let (_manager, api) = Api::with_manager().await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TOKEN).await;
+
+    let page = browser.text("/operator/why?watcher=bob&presentity=Anna").await;
+
+    assert!(page.contains("has the address Anna@") && !page.contains("has the address bob@"), "{page}");
+}
+
 /// Waits until the form of a page has another revision than `known`, and returns that revision.
 async fn next_revision(browser: &mut Browser, page: &str, known: &str) -> String {
     let mut revision = String::new();

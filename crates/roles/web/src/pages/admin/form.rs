@@ -101,7 +101,7 @@ impl Form {
     }
 
     pub fn refused(typed: Fields, error: ApiError) -> Form {
-        Form { typed, problem: explained(&error).1, error: Some(error), ..Form::noting("") }
+        Form { typed, problem: in_office_words(&explained(&error).1), error: Some(error), ..Form::noting("") }
     }
 
     /// Returns the link to another page about the same domain.
@@ -180,7 +180,7 @@ impl Outcome {
         match warning {
             "" => Outcome::done(done, path, parameters),
             _ => Outcome::Show(Box::new(Form {
-                warning: sentence(warning),
+                warning: in_office_words(&sentence(warning)),
                 ..Form::noting(NOTICES[done as usize].1)
             })),
         }
@@ -192,5 +192,50 @@ impl Outcome {
 
     pub fn secret(notice: String, secret: String) -> Outcome {
         Outcome::Show(Box::new(Form { secret, ..Form::noting(notice) }))
+    }
+}
+
+/// Replaces the words of the API in a refusal. Typed values and the names of settings stand in quotes, and stay.
+fn in_office_words(text: &str) -> String {
+    const WORDS: [(&str, &str); 6] = [
+        (": correct the request and send it again", ""),
+        ("ask the operator", "ask your provider"),
+        ("The tenant ", "The company "),
+        (" tenant ", " company "),
+        (" tenant:", " company:"),
+        (" tenant;", " company;"),
+    ];
+    let mut parts: Vec<String> = text.split_inclusive(['"', '`']).map(str::to_owned).collect();
+    for unquoted in parts.iter_mut().step_by(2) {
+        for (of_api, of_office) in WORDS {
+            *unquoted = unquoted.replace(of_api, of_office);
+        }
+    }
+    parts.concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_has_the_words_of_an_office_and_keeps_what_was_typed() {
+        let error = ApiError::bad_request(
+            "tenant.test belongs to the tenant \"a tenant b\"",
+            "correct the request and send it again",
+        );
+
+        let form = Form::refused(Fields::default(), error);
+
+        assert_eq!(form.problem, "tenant.test belongs to the company \"a tenant b\".");
+    }
+
+    #[test]
+    fn a_suspended_company_is_referred_to_its_provider() {
+        let refusal = people::BadChange::suspended("a.test");
+
+        let form = Form::refused(Fields::default(), ApiError::forbidden(&refusal.fault, &refusal.remedy));
+
+        assert!(form.problem.contains("ask your provider"), "{}", form.problem);
     }
 }

@@ -148,6 +148,10 @@ fn typed(fields: &Fields) -> Result<json::SetTenant, ApiError> {
     let text = |field| fields.all(field).next();
     let names = |field| text(field).map(|typed| typed.split([',', ';']).flat_map(texts).collect());
     let max_people = text("max_people").map(|typed| if typed.is_empty() { "0" } else { typed });
+    let no_number = |_| {
+        let error = format!("{} is not a number of people", notation::quoted(fields.get("max_people")));
+        ApiError::bad_request(error, "write a whole number, or nothing for no limit")
+    };
     Ok(json::SetTenant {
         domains: names("domains"),
         watched_by: names("watched_by"),
@@ -155,7 +159,7 @@ fn typed(fields: &Fields) -> Result<json::SetTenant, ApiError> {
             .map(|typed| [texts(fields.get("locked")), texts(typed)].concat()),
         allowed_targets: text("allowed").map(texts),
         shows_other_parties: text("other_parties").map(|choice| choice == "shown"),
-        max_people: whole("people", max_people, 0..=u32::MAX)?,
+        max_people: whole("people", max_people, 0..=u32::MAX).map_err(no_number)?,
         suspended: match fields.get("do") {
             "suspend" => Some(true),
             "resume" => Some(false),
