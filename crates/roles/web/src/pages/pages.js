@@ -359,6 +359,17 @@ for (const form of all("form[data-either]")) {
   form.elements.department.addEventListener("change", () => { form.elements.of.value = ""; });
 }
 
+// A download leaves its page open and causes no event, so the page asks for its new figures. A request takes at most 5 s.
+document.addEventListener("submit", async ({ target }) => {
+  if (!target.matches("[data-download]")) return;
+  const figures = (page) => page?.querySelector(".figures")?.textContent;
+  for (const delay of [1_000, 2_000, 3_000]) {
+    await new Promise((resolve) => setTimeout(resolve, delay));
+    const page = await load(location.href);
+    if (figures(page) && figures(page) !== figures(document)) main.replaceChildren(...page.getElementById("main").childNodes);
+  }
+});
+
 // The state of the cluster is loaded again while the page is visible and not in use.
 const main = document.getElementById("main");
 if (main.dataset.reload) {
@@ -379,9 +390,9 @@ if (main.dataset.reload) {
   }, main.dataset.reload * 1000);
 }
 
-// A reload must not repeat the notice about a change.
+// A reload must not repeat the notice about a change, nor the form that made a link or a token.
 const ownAddress = new URL(location);
-if (ownAddress.searchParams.has("done")) {
+if (ownAddress.searchParams.has("done") || document.querySelector(".secret")) {
   ownAddress.searchParams.delete("done");
   history.replaceState(null, "", ownAddress);
 }

@@ -259,6 +259,24 @@ async fn the_explanation_warns_of_an_address_of_no_person() {
     assert!(page.contains("has the address Anna@") && !page.contains("has the address bob@"), "{page}");
 }
 
+#[tokio::test]
+async fn invitations_cover_all_domains_of_one_customer() {
+    let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
+    api.operate(Method::PATCH, "/v1/tenants/acme", json!({ "domains": ["a.test", "b.test"] })).await;
+    let addresses = ["10@a.test", "20@b.test", "30@vedette.test"];
+    for address in addresses {
+        api.operate(Method::POST, "/v1/people", json!({ "address": address })).await;
+    }
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TOKEN).await;
+    let path = "/admin/invitations?domain=a.test";
+
+    let file = browser.send(path, path, &[]).await.text().await.unwrap();
+
+    assert_eq!(addresses.map(|address| file.contains(address)), [true, true, false]);
+    assert!(browser.text(path).await.contains("<dt>Invited</dt><dd>2<"));
+}
+
 /// Waits until the form of a page has another revision than `known`, and returns that revision.
 async fn next_revision(browser: &mut Browser, page: &str, known: &str) -> String {
     let mut revision = String::new();

@@ -8,6 +8,7 @@ use http_api::json::NewInvitations;
 use super::form::{Form, answer};
 use super::{Scope, Visit};
 use crate::api::credentials::invitations_table;
+use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::invitations::{Invitees, MAX_INVITATIONS};
 use crate::pages::visitor::{Answer, Fields, Frame};
@@ -29,13 +30,14 @@ pub(super) async fn page(visit: Visit) -> Answer {
 
 pub(super) async fn download(visit: Visit, body: Bytes) -> Answer {
     let fields = Fields::of_form(&visit.pages, &visit.visitor, &body)?;
+    let (caller, domain) = company(&visit).await?;
     let wanted = NewInvitations {
-        domain: visit.domain(),
+        domain,
         department: fields.get("department").to_owned(),
         again: !fields.get("again").is_empty(),
         base_url: visit.visitor.base_url(),
     };
-    let error = match visit.service().credentials.invite_all(visit.caller(), &wanted).await {
+    let error = match visit.service().credentials.invite_all(&caller, &wanted).await {
         Ok(made) if made.invitations.is_empty() => ApiError::new(
             StatusCode::CONFLICT,
             "all these people have a log-in or an open invitation",
@@ -48,9 +50,13 @@ pub(super) async fn download(visit: Visit, body: Bytes) -> Answer {
 }
 
 async fn show(visit: &Visit, mut form: Form) -> Answer {
-    let scope = visit.scope().await;
-    let wanted = NewInvitations { domain: scope.domain.clone(), ..NewInvitations::default() };
-    let invitees = visit.service().credentials.invitees(visit.caller(), &wanted).await?;
+    let mut scope = visit.scope().await;
+    let (caller, domain) = company(visit).await?;
+    if domain.is_empty() && !visit.is_operator() {
+        scope.domains.clear();
+    }
+    let wanted = NewInvitations { domain, ..NewInvitations::default() };
+    let invitees = visit.service().credentials.invitees(&caller, &wanted).await?;
     form.warning = visit.service().credentials.account_warning(&invitees.uninvited).await;
     let without_email = invitees.uninvited.iter().filter(|person| person.email.is_empty()).count();
     let frame = visit.visitor.frame();
@@ -62,4 +68,18 @@ async fn show(visit: &Visit, mut form: Form) -> Answer {
         without_email,
         limit: MAX_INVITATIONS,
     })
+}
+
+/// Returns the caller and the domain of a request. The domain is empty, which means all domains, if the caller has only this tenant.
+async fn company(visit: &Visit) -> Result<(Caller, String), ApiError> {
+    let mut caller = visit.caller().clone();
+    let domain = visit.domain();
+    if visit.is_operator() && caller.tenant.is_none() {
+        caller = visit.service().gate.within_tenant(caller, &domain).await?;
+    }
+    let is_whole = match &visit.service().tenants.list(&caller).await?[..] {
+        [only] => only.tenant.as_ref().is_some_and(|tenant| tenant.domains.contains(&domain)),
+        _ => false,
+    };
+    Ok((caller, if is_whole { String::new() } else { domain }))
 }
