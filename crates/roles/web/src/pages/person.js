@@ -26,6 +26,12 @@ if (statusForm()) {
     eachMinute();
   }, 61_000 - Date.now() % 60_000 + Math.random() * 15_000);
   eachMinute();
+  // Each other form loads the page again, which drops what was typed about calls.
+  const callForm = document.querySelector(".my-calls");
+  const isEdited = (field) => field.value !== field.defaultValue || field.checked !== field.defaultChecked;
+  main.addEventListener("submit", (event) => {
+    if (event.target !== callForm && all("input", callForm).some(isEdited) && !confirm(t("script-unsaved"))) event.preventDefault();
+  });
   // A custom status needs a text, so the browser asks for the text before it sends the form.
   document.addEventListener("click", ({ target }) => {
     const button = target.closest("form[data-page] button");

@@ -559,6 +559,7 @@ script-more = und { $number } weitere
 script-lost = Keine Verbindung. Dies ist der Stand von { $time }.
 script-outdated = Die Server antworten nicht. Die Seite ist möglicherweise veraltet.
 script-retry = Keine Verbindung. Versuchen Sie es noch einmal.
+script-unsaved = Ihre Änderungen an den Anrufeinstellungen sind nicht gespeichert. Ohne sie fortfahren?
 
 ## Refusals of forms, calls and lists
 

@@ -585,6 +585,7 @@ script-more = and { $number } more
 script-lost = No connection. This is the state of { $time }.
 script-outdated = The presence servers do not answer. The page may be outdated.
 script-retry = No connection. Try again.
+script-unsaved = Your changes to the call settings are not saved. Continue without them?
 
 ## Refusals of forms, calls and lists
 
