@@ -277,6 +277,17 @@ async fn invitations_cover_all_domains_of_one_customer() {
     assert!(browser.text(path).await.contains("<dt>Invited</dt><dd>2<"));
 }
 
+#[tokio::test]
+async fn the_name_of_a_list_becomes_an_address_without_spaces() {
+    let (manager, api) = Api::with_manager().await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TENANT).await;
+
+    browser.send("/admin/lists", "/admin/lists", &[("address", "Sales Team"), ("entries", "bob")]).await;
+
+    assert!(manager.document("sales-team", "list").await.contains("bob"));
+}
+
 /// Waits until the form of a page has another revision than `known`, and returns that revision.
 async fn next_revision(browser: &mut Browser, page: &str, known: &str) -> String {
     let mut revision = String::new();

@@ -133,10 +133,12 @@ impl Editor for ListsEditor {
 
 /// A name alone is in the domain of the page.
 fn address(visit: &Visit, typed: &str) -> Result<PresentityKey, ApiError> {
-    match typed.contains('@') {
-        true => visit.service().addresses.presentity(typed),
-        false => visit.service().addresses.presentity(&format!("{typed}@{}", visit.domain())),
+    if typed.contains('@') {
+        return visit.service().addresses.presentity(typed);
     }
+    // The address is typed into phones, where `Sales%20Team` invites mistakes.
+    let name = if typed.contains(' ') { people::slug(typed) } else { typed.to_owned() };
+    visit.service().addresses.presentity(&format!("{name}@{}", visit.domain()))
 }
 
 /// Writes an entry as it can be typed. A typed name has no escape for a quotation mark.

@@ -90,7 +90,9 @@ fn weekly(line: &str) -> Option<(Hours, &str)> {
 fn read_times(row: &str) -> Result<String, String> {
     let refusal = || t("me-bad-times").with("value", notation::quoted(row)).to_string();
     let mut times = String::new();
-    for hours in Hours::read(row).map_err(|_| refusal())? {
+    // The notation is English, and German users write "8 bis 17 Uhr".
+    let english = row.to_lowercase().replace("bis", "-").replace("uhr", "");
+    for hours in Hours::read(&english).map_err(|_| refusal())? {
         let stored = hours.to_string();
         if !begins_with_time(&stored) {
             return Err(refusal());
@@ -135,6 +137,11 @@ mod tests {
 
             assert_eq!(Hours::read(&text).unwrap(), Hours::read(stored).unwrap(), "{text}");
         }
+    }
+
+    #[test]
+    fn a_row_takes_german_times() {
+        assert_eq!(read_times("8 bis 17 Uhr").unwrap(), "08:00-17:00");
     }
 
     #[test]
