@@ -40,7 +40,7 @@ pub fn head(columns: &[&str]) -> String {
 }
 
 /// Returns a table that a browser saves under a name.
-pub fn download(name: &'static str, table: Body) -> Response {
+pub fn download(name: &str, table: Body) -> Response {
     let headers = [
         (header::CONTENT_TYPE, CSV.to_owned()),
         (header::CONTENT_DISPOSITION, format!("attachment; filename=\"{name}\"")),

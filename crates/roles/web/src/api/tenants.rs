@@ -88,6 +88,7 @@ pub async fn usage(
 }
 
 pub fn usage_table(report: json::UsageReport) -> Response {
+    let name = file_name(&report.usage);
     let mut table = csv::head(&[
         "day",
         "tenant",
@@ -107,5 +108,38 @@ pub fn usage_table(report: json::UsageReport) -> Response {
         );
         cells
     })));
-    csv::download("usage.csv", table.into())
+    csv::download(&name, table.into())
+}
+
+/// Returns a name such as `usage-acme-2026-03.csv`, with the tenant and the month if all rows have the same.
+fn file_name(rows: &[json::DailyUsage]) -> String {
+    let tenants: Vec<_> = rows.iter().map(|row| row.tenant.as_str()).collect();
+    let months: Vec<_> = rows.iter().filter_map(|row| Some(row.day.rsplit_once('-')?.0)).collect();
+    let mut parts = vec!["usage"];
+    for mut values in [tenants, months] {
+        values.dedup();
+        if let [common] = values[..] {
+            parts.push(common);
+        }
+    }
+    // The name stands in a header, between quotes.
+    parts.join("-").replace(|letter: char| !letter.is_ascii_alphanumeric(), "-") + ".csv"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_of_usage_is_named_for_its_tenant_and_month() {
+        let rows = ["acme", "globex"].map(|tenant| json::DailyUsage {
+            day: "2026-03-01".into(),
+            tenant: tenant.into(),
+            ..Default::default()
+        });
+
+        let names = [0, 1, 2].map(|count| file_name(&rows[..count]));
+
+        assert_eq!(names, ["usage.csv", "usage-acme-2026-03.csv", "usage-2026-03.csv"]);
+    }
 }
