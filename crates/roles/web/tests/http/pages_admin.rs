@@ -288,6 +288,23 @@ async fn the_name_of_a_list_becomes_an_address_without_spaces() {
     assert!(manager.document("sales-team", "list").await.contains("bob"));
 }
 
+#[tokio::test]
+async fn a_new_webhook_gets_a_secret_and_its_failure_marks_the_customer() {
+    let (manager, api) = Api::with_setup(Setup { adjust: allow_loopback, ..Setup::default() }).await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TOKEN).await;
+    let path = "/admin/connectors?kind=webhook&domain=vedette.test";
+    let url = format!("http://{}/", nowhere().await);
+
+    let answer = browser.send(path, path, &[("name", "crm"), ("set.url", url.as_str())]).await;
+    manager.show("alice", "away", "").await;
+
+    assert!(answer.text().await.unwrap().contains(">whsec_"));
+    until("the mark", async || browser.text("/operator/customers").await.contains("Connector fails")).await;
+    let list = browser.text("/admin/connectors").await;
+    assert!(list.contains("webhook for vedette.test") && !list.contains("whsec_"), "{list}");
+}
+
 /// Waits until the form of a page has another revision than `known`, and returns that revision.
 async fn next_revision(browser: &mut Browser, page: &str, known: &str) -> String {
     let mut revision = String::new();

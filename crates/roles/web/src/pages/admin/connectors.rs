@@ -1,6 +1,8 @@
 //! Connectors, which report presence to other systems: their health, and a form for each kind.
 
 use askama::Template;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use http_api::json::{self, DefinedIn};
 use serde_json::Value;
 
@@ -21,7 +23,7 @@ static KINDS: [(&str, &str, &[Setting]); 3] = [
         "Signed webhook",
         &[
             setting("url", "URL", "https://helpdesk.example/presence", Text),
-            setting("secret", "Secret", "whsec_ and base64", Secret),
+            setting("secret", "Secret", "leave empty to get a new secret", Secret),
             DOMAINS,
         ],
     ),
@@ -82,7 +84,8 @@ impl Editor for ConnectorsEditor {
         let connectors: Vec<json::Connector> = listed.into_iter().map(Into::into).collect();
         let settings = edited(visit, &connectors)?;
         let sections = kind_of(&settings).map(|(_, title, table)| Section::of(title, table, &settings));
-        let (sections, edited) = (sections.into_iter().collect(), visit.query.get("name"));
+        let sections = sections.filter(|_| form.secret.is_empty()).into_iter().collect();
+        let edited = visit.query.get("name");
         answer(form, |form| ConnectorsPage {
             frame: visit.visitor.frame(),
             form,
@@ -108,7 +111,7 @@ impl Editor for ConnectorsEditor {
             return Err(taken("connector", name));
         }
         let settings = edited(visit, &connectors)?;
-        let (_, _, table) =
+        let (kind, _, table) =
             kind_of(&settings).ok_or_else(|| missing("kind of connector", visit.query.get("kind")))?;
         let had_headers = settings.contains_key("headers");
         let mut settings = changed(settings, *table, fields)?;
@@ -120,8 +123,17 @@ impl Editor for ConnectorsEditor {
         if let Some(tenant) = caller.tenant.as_ref().filter(|_| visit.is_operator()) {
             settings.entry("domains").or_insert_with(|| tenant.domains.clone().into());
         }
+        let needs_secret =
+            *kind == "webhook" && visit.query.get("name").is_empty() && !settings.contains_key("secret");
+        let secret = needs_secret.then(|| format!("whsec_{}", STANDARD.encode(rand::random::<[u8; 32]>())));
+        if let Some(secret) = &secret {
+            settings.insert("secret".to_owned(), secret.as_str().into());
+        }
         service.connectors.set(caller, name, Value::Object(settings).to_string(), &unchanged).await?;
-        Ok(Outcome::done(Done::Saved, PATH, &[]))
+        let Some(secret) = secret else { return Ok(Outcome::done(Done::Saved, PATH, &[])) };
+        let notice =
+            "Saved. The other system checks the signatures with this secret, which is not shown again.";
+        Ok(Outcome::secret(notice.to_owned(), secret))
     }
 }
 
@@ -140,6 +152,12 @@ fn edited(visit: &Visit, connectors: &[json::Connector]) -> Result<Settings, Api
     Ok(stored.ok_or_else(|| missing("connector", name))?.settings.clone())
 }
 
+/// Returns the domains whose people a connector reports; nothing if it reports everybody.
+pub fn domains_of(connector: &json::Connector) -> Vec<String> {
+    let domains = connector.settings.get("domains").and_then(Value::as_array);
+    domains.into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
 fn kind_of(settings: &Settings) -> Option<&'static (&'static str, &'static str, &'static [Setting])> {
     KINDS.iter().find(|(name, ..)| settings.get("kind").is_some_and(|kind| kind == name))
 }
@@ -148,6 +166,11 @@ impl ConnectorsPage<'_> {
     fn is_editable(&self, connector: &json::Connector) -> bool {
         connector.state.defined_in == DefinedIn::Api
             && !self.locked.iter().any(|name| name == connector.name())
+    }
+
+    fn audience(&self, connector: &json::Connector) -> String {
+        let domains = domains_of(connector);
+        if domains.is_empty() { "all customers".to_owned() } else { domains.join(", ") }
     }
 
     fn title(&self, connector: &json::Connector) -> &'static str {

@@ -1,6 +1,6 @@
 //! The operator's page of one customer: usage, health, tokens and audit log, with the forms that `tenant` takes.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use askama::Template;
@@ -8,7 +8,7 @@ use http_api::json::{self, DefinedIn, TenantState};
 use proto::v1;
 
 use super::form::{Form, answer};
-use super::{Visit, link};
+use super::{Visit, connectors, link};
 use crate::api::tenants::usage_table;
 use crate::clients::caller::{Caller, ChosenTenant};
 use crate::error::ApiError;
@@ -95,10 +95,19 @@ pub fn has_level(visit: &Visit) -> bool {
     visit.service().managers.has_level(LEVEL_OF_CUSTOMERS)
 }
 
-/// Returns the domains whose PBXs fail.
-pub async fn failing_pbxs(service: &Service, caller: &Caller) -> Result<BTreeSet<String>, ApiError> {
-    let pbxs = service.pbxs.list(caller, "").await?.pbxs;
-    Ok(pbxs.into_iter().filter(|pbx| pbx_health(pbx).is_failing()).map(|pbx| pbx.domain).collect())
+/// Returns the domains whose PBX or connector fails, each with its mark.
+pub async fn faults(service: &Service, caller: &Caller) -> Result<BTreeMap<String, &'static str>, ApiError> {
+    let (pbxs, listed) = tokio::try_join!(service.pbxs.list(caller, ""), service.connectors.list(caller))?;
+    let mut faults = BTreeMap::new();
+    for connector in listed {
+        if !connector.problem.is_empty() || connector.health.as_ref().is_some_and(v1::Health::is_failing) {
+            let domains = connectors::domains_of(&connector.into());
+            faults.extend(domains.into_iter().map(|domain| (domain, "Connector fails")));
+        }
+    }
+    let failing = pbxs.pbxs.into_iter().filter(|pbx| pbx_health(pbx).is_failing());
+    faults.extend(failing.map(|pbx| (pbx.domain, "Phone system fails")));
+    Ok(faults)
 }
 
 fn pbx_health(pbx: &v1::Pbx) -> v1::Health {

@@ -103,7 +103,7 @@ impl Editor for TenantEditor {
 }
 
 async fn list(visit: &Visit, form: Form, mut all: Vec<json::Tenant>) -> Answer {
-    let failing = customer::failing_pbxs(visit.service(), &for_all_tenants(visit)).await;
+    let failing = customer::faults(visit.service(), &for_all_tenants(visit)).await;
     let pbx_problem = failing.as_ref().err().map(|error| explained(error).1).unwrap_or_default();
     let failing = failing.unwrap_or_default();
     let search = visit.query.get("search");
@@ -117,9 +117,9 @@ async fn list(visit: &Visit, form: Form, mut all: Vec<json::Tenant>) -> Answer {
             "",
             &[("name", &tenant.name), ("domain", tenant.domains.first().map_or("", String::as_str))],
         );
-        let fails = tenant.state == TenantState::Active
-            && tenant.domains.iter().any(|domain| failing.contains(domain));
-        (tenant, query, if fails { "Phone system fails" } else { "" })
+        let fault = tenant.domains.iter().find_map(|domain| failing.get(domain).copied());
+        let fault = fault.filter(|_| tenant.state == TenantState::Active).unwrap_or_default();
+        (tenant, query, fault)
     };
     let tenants = all.into_iter().take(MAX_TENANTS).map(with_query).collect();
     let is_operator = visit.is_operator();
