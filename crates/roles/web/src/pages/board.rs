@@ -23,6 +23,7 @@ use super::session::unix_now;
 use super::tile::Shown;
 use super::visitor::{Answer, Fields, Visitor, lasts};
 use crate::clients::caller::Caller;
+use crate::clients::rights::Rights;
 use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
 use crate::follow::Outage;
@@ -33,6 +34,8 @@ use crate::managers::readers::RECHECK;
 const FIRST_TILES_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The interval of beats. A page reconnects after three missing ones.
 const BEAT: Duration = Duration::from_secs(15);
+/// What a beat reports while nothing fails.
+const CURRENT: &str = "current";
 /// The longest stream, in seconds. The browser reconnects, and the session is checked and renewed.
 const LONGEST: u64 = 3600;
 /// The range of the reconnection time in milliseconds, so that not all pages reconnect at once.
@@ -75,7 +78,7 @@ impl Board {
     }
 
     /// Answers with the event stream. With the parameter `once` the stream ends after its first event, for pages that poll. A page
-    /// that names another `session` than the browser's is refused.
+    /// that names another `session` than the browser's is refused. With `pbx` the beats report an outage of the PBX.
     pub fn events(self, pages: Arc<Pages>, visitor: Visitor, query: &Fields) -> Answer {
         if !["", &visitor.session_name()].contains(&query.get("session")) {
             return Err(super::wall::no_log_in().into());
@@ -88,13 +91,23 @@ impl Board {
             return Ok((headers, first).into_response());
         }
         let (now, lifetime) = (Instant::now(), visitor.session.seconds_left(unix_now()).min(LONGEST));
+        // A board may have people of another tenant, whose PBX does not concern the visitor.
+        let pbx_domain = match &visitor.caller.rights {
+            _ if !query.has("pbx") => None,
+            None => None,
+            Some(Rights::Everything) => self.statuses.people.first().map(|first| first.domain().to_owned()),
+            Some(_) => {
+                Some(people::domain_of(&pages.service.addresses.example(&visitor.caller, "user")).to_owned())
+            }
+        };
         let live = Live {
+            pbx_domain,
             _permit: pages.service.streams.admit_board()?,
             pages,
             visitor,
             board: self,
             beat_at: now + BEAT,
-            was_current: true,
+            reported: CURRENT,
             recheck_at: now + RECHECK,
             ends_at: now + Duration::from_secs(lifetime),
         };
@@ -146,7 +159,9 @@ struct Live {
     board: Board,
     beat_at: Instant,
     /// What the last beat reported. A change is reported at the next check of the session.
-    was_current: bool,
+    reported: &'static str,
+    /// The beats report an outage of the PBX of this domain.
+    pbx_domain: Option<String>,
     recheck_at: Instant,
     ends_at: Instant,
     _permit: OwnedSemaphorePermit,
@@ -168,9 +183,15 @@ impl Live {
                         return None;
                     }
                     let is_current = self.pages.service.managers.any_serving() && self.board.statuses.outage().is_none();
-                    if now >= self.beat_at || is_current != self.was_current {
-                        (self.beat_at, self.was_current) = (now + BEAT, is_current);
-                        return Some(format!("event: beat\ndata: {}\n\n", if is_current { "current" } else { "outdated" }));
+                    let state = match &self.pbx_domain {
+                        _ if !is_current => "outdated",
+                        Some(domain) if self.pages.pbx_outages.affect(&self.pages.service, domain).await => "pbx-down",
+                        _ => CURRENT,
+                    };
+                    if now >= self.beat_at || state != self.reported {
+                        self.beat_at = now + BEAT;
+                        self.reported = state;
+                        return Some(format!("event: beat\ndata: {state}\n\n"));
                     }
                     // The stream lasts while the check fails, as a subscription does.
                     let Visitor { caller, session, .. } = &self.visitor;

@@ -295,7 +295,7 @@ function connect() {
     heard = Date.now();
     const isOutdated = event.data === "outdated";
     root.classList.toggle("is-lost", isOutdated);
-    warn(isOutdated ? t("script-outdated") : "");
+    warn({ outdated: t("script-outdated"), "pbx-down": t("script-pbx-down") }[event.data] ?? "");
   });
   opened.addEventListener("error", () => {
     // The browser repeats a lost connection by itself, but not one that the server refused.

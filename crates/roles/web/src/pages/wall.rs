@@ -12,12 +12,14 @@ use placement::PresentityKey;
 use proto::v1;
 
 use super::language::t;
+use super::operator::in_domain;
 use super::selection::{MAX_PEOPLE, Selection};
-use super::session::User;
+use super::session::{User, escape};
 use super::tile::Shown;
 use super::visitor::{Answer, Fields, Frame, Refusal, Visitor, rendered};
 use super::{Pages, Shared};
 use crate::api::policy::PARKING;
+use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
 use crate::error::ApiError;
 
@@ -37,6 +39,8 @@ struct WallPage {
     /// The addresses as they were typed, for the form.
     of: String,
     search: String,
+    /// Keeps an operator with one customer; empty for other visitors.
+    domain: String,
     hidden: Vec<String>,
     example: String,
     /// The form offers them as links, because it splits a typed name at its spaces.
@@ -114,13 +118,18 @@ pub async fn page(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     if of.iter().any(|address| people::is_list_name(address.split('@').next().unwrap_or_default())) {
         visitor.logged_in()?;
     }
-    let selection = Selection::of(&pages, &visitor.caller, &of).await?;
+    let caller = reader(&visitor, &query);
+    let selection = Selection::of(&pages, &caller, &of).await?;
+    let is_operator = visitor.caller.rights == Some(Rights::Everything);
+    let domain = selection.people.first().map_or(query.get("domain"), PresentityKey::domain);
     visitor.log_exception("wallboard");
     let search = query.get("search");
     let groups = groups(&selection, search, "");
     let count = if query.get("choose").is_empty() { selection.people.len() } else { 0 };
-    let events = if count == 0 { String::new() } else { events_path(of.iter().copied()) };
-    let departments = if count == 0 { departments(&pages, &visitor).await } else { Vec::new() };
+    let events =
+        format!("{}&pbx=yes&domain={}", events_path(of.iter().copied()), escape(query.get("domain")));
+    let events = if count == 0 { String::new() } else { events };
+    let departments = if count == 0 { departments(&pages, &caller).await } else { Vec::new() };
     let page = WallPage {
         departments,
         frame: Frame { events, ..visitor.frame() },
@@ -130,20 +139,27 @@ pub async fn page(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
         size: if count <= 40 { "few" } else { "many" },
         of: of.join(", "),
         search: search.to_owned(),
+        domain: if is_operator { domain.to_owned() } else { String::new() },
         hidden: selection.hidden.iter().map(ToString::to_string).collect(),
-        example: pages.service.addresses.example(&visitor.caller, "alice"),
+        example: pages.service.addresses.example(&caller, "alice"),
     };
     Ok(rendered(&page).into_response())
 }
 
+/// Limits an operator to the domain of the query, unless the query has full addresses.
+fn reader(visitor: &Visitor, query: &Fields) -> Caller {
+    let has_domains = query.all("of").any(|of| of.contains('@'));
+    in_domain(&visitor.caller, if has_domains { "" } else { query.get("domain") })
+}
+
 /// Returns the departments of the visitor's tenant that fit on a board.
-async fn departments(pages: &Pages, visitor: &Visitor) -> Vec<v1::Department> {
-    if matches!(visitor.caller.rights, None | Some(Rights::Everything)) {
+async fn departments(pages: &Pages, caller: &Caller) -> Vec<v1::Department> {
+    if matches!(caller.rights, None | Some(Rights::Everything)) {
         return Vec::new();
     }
     let request = v1::FindPeopleRequest { limit: 1, ..Default::default() };
     // The form works also without a directory.
-    let mut all = pages.service.people.find(&visitor.caller, request).await.unwrap_or_default().departments;
+    let mut all = pages.service.people.find(caller, request).await.unwrap_or_default().departments;
     all.retain(|department| !department.slug.is_empty() && department.people as usize <= MAX_PEOPLE);
     all
 }
@@ -182,7 +198,7 @@ pub fn groups(selection: &Selection, search: &str, status: &str) -> Vec<ShownGro
 
 pub async fn events(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     may_watch(&pages, &visitor).map_err(|_| no_log_in())?;
-    let selection = Selection::of_stream(&pages, &visitor.caller, &addresses(&query)).await?;
+    let selection = Selection::of_stream(&pages, &reader(&visitor, &query), &addresses(&query)).await?;
     selection.board.events(pages.0, visitor, &query)
 }
 

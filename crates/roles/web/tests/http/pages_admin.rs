@@ -305,6 +305,20 @@ async fn a_new_webhook_gets_a_secret_and_its_failure_marks_the_customer() {
     assert!(list.contains("webhook for vedette.test") && !list.contains("whsec_"), "{list}");
 }
 
+#[tokio::test]
+async fn the_wallboard_of_an_operator_stays_with_its_customer() {
+    let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
+    api.operate(Method::PATCH, "/v1/tenants/acme", json!({ "domains": ["a.test"] })).await;
+    api.operate(Method::POST, "/v1/people", json!({ "address": "10@a.test" })).await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TOKEN).await;
+
+    let form = link(&mut browser, "/wall?of=10@a.test", "Other people").await;
+    let board = link(&mut browser, &form, "Show everybody").await;
+
+    assert!(browser.text(&board).await.contains("data-who=\"10@a.test\""));
+}
+
 /// Waits until the form of a page has another revision than `known`, and returns that revision.
 async fn next_revision(browser: &mut Browser, page: &str, known: &str) -> String {
     let mut revision = String::new();

@@ -126,7 +126,7 @@ async fn a_log_out_ends_copies_of_the_cookie_and_their_streams_at_other_instance
     assert_eq!(browser.send("/wall", "/logout", &[]).await.status(), 303);
 
     ends(events).await;
-    let page = second.text("/wall?of=alice").await;
+    let page = second.text("/wall?of=alice").await.replace("&#38;", "&");
     let of_second =
         page.split("data-events=\"").nth(1).unwrap().split('"').next().unwrap().replace("&amp;", "&");
     assert_eq!(second.get(&of_second).await.status(), 200);

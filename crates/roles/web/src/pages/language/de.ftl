@@ -458,7 +458,6 @@ colleagues-range = { $first } bis { $last } von { $count } Personen
 colleagues-dense = Kompakt
 colleagues-calls = Wartende Anrufe
 colleagues-no-calls = Klingelnde und geparkte Anrufe erscheinen hier.
-colleagues-pbx-down = Es besteht keine Verbindung zur Telefonanlage. Anrufe können hier fehlen, und der Status kann falsch sein.
 colleagues-partial = Anrufe bei Personen, die nicht auf dieser Seite stehen, können fehlen.
 colleagues-all-ringing = Alle anzeigen, bei denen es klingelt
 colleagues-favourites = Favoriten
@@ -558,6 +557,7 @@ script-rings-at = Klingelt bei { $name }
 script-more = und { $number } weitere
 script-lost = Keine Verbindung. Dies ist der Stand von { $time }.
 script-outdated = Die Server antworten nicht. Die Seite ist möglicherweise veraltet.
+script-pbx-down = Es besteht keine Verbindung zur Telefonanlage. Anrufe können hier fehlen, und der Status kann falsch sein.
 script-retry = Keine Verbindung. Versuchen Sie es noch einmal.
 script-unsaved = Ihre Änderungen an den Anrufeinstellungen sind nicht gespeichert. Ohne sie fortfahren?
 

@@ -484,7 +484,6 @@ colleagues-range = { $first } to { $last } of { $count } people
 colleagues-dense = Compact
 colleagues-calls = Waiting calls
 colleagues-no-calls = Calls that ring or are parked appear here.
-colleagues-pbx-down = There is no connection to the phone system. Calls may be missing here, and statuses may be wrong.
 colleagues-partial = Calls of people who are not on this page may be missing.
 colleagues-all-ringing = Show everybody whose phone rings
 colleagues-favourites = Favourites
@@ -584,6 +583,7 @@ script-rings-at = Ringing at { $name }
 script-more = and { $number } more
 script-lost = No connection. This is the state of { $time }.
 script-outdated = The presence servers do not answer. The page may be outdated.
+script-pbx-down = There is no connection to the phone system. Calls may be missing here, and statuses may be wrong.
 script-retry = No connection. Try again.
 script-unsaved = Your changes to the call settings are not saved. Continue without them?
 
