@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use proto::v1::{LoginPolicy, RequiredLogin, Role, SetTenantRequest, Tenant};
 
 use crate::BadChangeKind::{Conflict, Forbidden, Invalid};
+use crate::succession::is_other_name;
 use crate::{BY_SIP_PASSWORD, BadChange, ImportPlan, Served, domain_of};
 
 /// The name of a session that began at the OpenID provider.
@@ -46,7 +47,8 @@ impl Served {
         // A supplied person is hidden only for lack of an account. When the account returns, its row shows the person or waits.
         let has_left = person.is_missing && (!person.is_supplied || person.waiting.is_some());
         // With a role the row has set `is_sip_login_closed`, which an administrator can clear before the decision.
-        let is_undecided = person.waiting.is_some() && person.role() == Role::User;
+        let is_undecided = person.role() == Role::User
+            && person.waiting.is_some_and(|row| is_other_name(&person.name, &row.name));
         person.is_sip_login_closed || has_left || is_undecided
     }
 
@@ -229,11 +231,13 @@ mod tests {
     #[test]
     fn a_sip_password_opens_no_page_of_a_leaver_or_of_a_user_whose_row_waits() {
         let bob = company().catalogue.person(BOB).unwrap();
-        let undecided = Person { waiting: Some(WaitingRow::default()), ..bob.clone() };
+        let row = |name: &str| Some(WaitingRow { name: name.into(), ..WaitingRow::default() });
+        let undecided = Person { waiting: row("Zoe"), ..bob.clone() };
         let reopened = Person { role: Role::Administrator.into(), ..undecided.clone() };
 
         for (person, opens) in [
             (undecided, false),
+            (Person { waiting: row(&bob.name), ..bob.clone() }, true),
             (Person { is_missing: true, is_supplied: true, ..reopened.clone() }, false),
             (Person { is_missing: true, ..bob.clone() }, false),
             (Person { is_missing: true, is_supplied: true, ..bob }, true),
