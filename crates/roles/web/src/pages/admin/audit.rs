@@ -3,14 +3,16 @@
 use askama::Template;
 use http_api::json;
 use jiff::civil::Date;
+use presence::status::Status;
 use proto::v1;
 
 use super::form::{Form, answer};
+use super::tenant::as_typed;
 use super::timeline::begin_of;
 use super::{Visit, link};
 use crate::api::credentials::audit_table;
 use crate::error::ApiError;
-use crate::pages::view::Moment;
+use crate::pages::view::{Moment, label};
 use crate::pages::visitor::{Answer, Fields, Frame};
 
 /// The entries that the page shows.
@@ -52,6 +54,27 @@ pub async fn export(visit: Visit) -> Answer {
     Ok(audit_table(&visit.pages.service, visit.caller(), request(&visit, 0)?).await?)
 }
 
+/// Returns an entry with its detail in the words of the pages. `what` stays, because the search and the export have that text.
+pub fn row(line: v1::AuditLine) -> (Moment, json::AuditedChange) {
+    let at = Moment::of(line.at);
+    let mut entry = json::AuditedChange::from(line);
+    entry.detail = detail(&entry.what, &entry.detail);
+    (at, entry)
+}
+
+fn detail(what: &str, stored: &str) -> String {
+    const SEPARATORS: [char; 3] = [' ', ',', ';'];
+    let with_prefix = |part: &str| {
+        let word = part.trim_end_matches(SEPARATORS);
+        as_typed(word) + &part[word.len()..]
+    };
+    match (what, Status::parse(stored)) {
+        ("status set", Some(status)) => label(status),
+        _ if what.starts_with("pres-rules") && stored.is_empty() => "who sees the status".to_owned(),
+        _ => stored.split_inclusive(SEPARATORS).map(with_prefix).collect(),
+    }
+}
+
 async fn find(visit: &Visit) -> Result<Found, ApiError> {
     let mut pieces =
         visit.service().audit.entries(visit.caller(), request(visit, MAX_ENTRIES as u32 + 1)?).await?;
@@ -59,7 +82,7 @@ async fn find(visit: &Visit) -> Result<Found, ApiError> {
     while let Some(piece) = pieces.message().await? {
         found.is_partial |= piece.is_partial;
         found.warning += &piece.warning;
-        found.entries.extend(piece.lines.into_iter().map(|line| (Moment::of(line.at), line.into())));
+        found.entries.extend(piece.lines.into_iter().map(row));
     }
     found.has_more = found.entries.len() > MAX_ENTRIES;
     found.entries.truncate(MAX_ENTRIES);
@@ -75,4 +98,15 @@ fn request(visit: &Visit, limit: u32) -> Result<v1::AuditRequest, ApiError> {
     let begin = |day: Option<Date>| day.map_or(0, |day| begin_of(day, &zone));
     let (from, to) = (begin(from), begin(to.and_then(|day| day.tomorrow().ok())));
     Ok(v1::AuditRequest { from, to, search: visit.query.get("search").to_owned(), limit, rights: None })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_detail_has_the_words_of_the_pages() {
+        assert_eq!(detail("tenant changed", "targets: _00!, _1XX; _+49!"), "targets: 00*, _1XX; +49*");
+        assert_eq!(detail("status set", "donotdisturb"), "Do not disturb");
+    }
 }

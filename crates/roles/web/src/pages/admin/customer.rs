@@ -8,7 +8,7 @@ use http_api::json::{self, DefinedIn, TenantState};
 use proto::v1;
 
 use super::form::{Form, answer};
-use super::{Visit, connectors, link};
+use super::{Visit, audit, connectors, link};
 use crate::api::tenants::usage_table;
 use crate::clients::caller::{Caller, ChosenTenant};
 use crate::error::ApiError;
@@ -146,7 +146,7 @@ async fn entries(service: &Service, caller: &Caller) -> Result<Vec<(Moment, json
     let mut pieces = service.audit.entries(caller, request).await?;
     let mut entries: Vec<(Moment, json::AuditedChange)> = Vec::new();
     while let Some(piece) = pieces.message().await? {
-        entries.extend(piece.lines.into_iter().map(|line| (Moment::of(line.at), line.into())));
+        entries.extend(piece.lines.into_iter().map(audit::row));
     }
     entries.retain(|(_, entry)| !DAILY_USE.contains(&entry.what.as_str()));
     entries.truncate(MAX_ROWS as usize);

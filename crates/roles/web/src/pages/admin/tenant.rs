@@ -137,7 +137,7 @@ async fn list(visit: &Visit, form: Form, mut all: Vec<json::Tenant>) -> Answer {
 }
 
 /// Returns a stored pattern such as `_00!` as people write it: `00*`.
-fn as_typed(target: &str) -> String {
+pub fn as_typed(target: &str) -> String {
     let is_number = |prefix: &&str| prefix.bytes().all(|byte| byte == b'+' || byte.is_ascii_digit());
     let prefix = target.strip_prefix('_').and_then(|rest| rest.strip_suffix('!')).filter(is_number);
     prefix.map_or_else(|| target.to_owned(), |prefix| format!("{prefix}*"))
