@@ -250,7 +250,7 @@ fn user_of(address: &str) -> &str {
 }
 
 /// Returns whether each word of `short` begins a word of `name`, as in `K. Lang` and `Karl Lang`.
-fn is_short_for(short: &str, name: &str) -> bool {
+pub(super) fn is_short_for(short: &str, name: &str) -> bool {
     let words = name_key(name);
     is_name(short)
         && name_key(short).split(' ').all(|start| words.split(' ').any(|word| word.starts_with(start)))

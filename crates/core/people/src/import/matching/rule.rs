@@ -3,6 +3,7 @@
 
 use proto::v1::{Person, Role, RowChoice};
 
+use super::cleaning::is_short_for;
 use super::{Matcher, has_other_id, is_extension};
 use crate::account::is_blocked;
 use crate::domain_of;
@@ -63,7 +64,9 @@ impl Matcher<'_> {
             return Some("has another mail address");
         }
         let moves = self.moves(row, person);
-        if is_renamed && (moves || has_other_extension(row, person)) {
+        if is_renamed
+            && (moves || has_other_extension(row, person) && !is_short_for(&person.name, row.fields.name()))
+        {
             return Some("has another name and extension");
         }
         let needs_name = match by {

@@ -88,7 +88,7 @@ fn the_voicemail_address_of_a_softphone_moves_no_person() {
 #[test]
 fn a_direct_number_finds_a_person_with_a_short_name() {
     let served = import(&empty(), &["105,Eva", "110,K. Lang", "111,Ida"]);
-    let mut book = rows(&["+431234105,Eva Fuchs", "+431234110,Karl Lang", "+431234111,Max Roth"]);
+    let mut book = rows(&["+431234105,Eva Fuchs", "+431234110,Karl Lang", "+431999111,Max Roth"]);
     book.iter_mut().for_each(|row| row.is_extension = false);
 
     assert_eq!(actions(&plan(&served, book, &ImportOptions::default())), ["change", "change", "add"]);
