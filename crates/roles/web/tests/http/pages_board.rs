@@ -146,8 +146,11 @@ async fn the_pages_of_a_user_say_that_the_pbx_is_not_reached() {
     .await;
 
     for path in ["/me", "/reception"] {
-        assert!(browser.text(path).await.contains("no connection to the phone system"), "{path}");
+        let page = browser.text(path).await;
+        assert!(page.split_once("<main").unwrap().1.contains("no connection to the phone system"), "{path}");
     }
+    let mut wall = browser.get("/wall/events?of=alice&pbx=yes").await;
+    assert!(next(&mut wall, "event: beat").await.contains("pbx-down"));
 }
 
 #[tokio::test]
