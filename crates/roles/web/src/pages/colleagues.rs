@@ -381,7 +381,12 @@ impl Found {
                     "" => t("colleagues-no-department").to_string(),
                     department => department.to_owned(),
                 };
-                groups.push(group(title, false, people));
+                // The directory sorts by domain first, so a department returns with each domain of its company.
+                let part = group(title, false, people);
+                match groups.iter_mut().find(|known| !known.is_mixed && known.title == part.title) {
+                    Some(known) => known.people.extend(part.people),
+                    None => groups.push(part),
+                }
             }
         } else {
             // The best match stays first.

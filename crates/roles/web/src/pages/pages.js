@@ -101,11 +101,11 @@ function applyFilter() {
     const text = folded([person.dataset.who, person.dataset.number, ...all(".name, .label, .note", person).map((part) => part.textContent)].join(" "));
     const matches = words.every((word) => text.includes(word));
     person.hidden = !matches;
-    if (matches) found.add(person.dataset.who);
+    if (matches && !person.closest("[data-slots]")) found.add(person.dataset.who);
   }
   for (const group of all(".group")) group.hidden = !group.querySelector("[data-who]:not([hidden])");
   for (const count of all("[data-found]")) if (count.textContent !== String(found.size)) count.textContent = found.size;
-  for (const nobody of all("[data-nobody]")) nobody.hidden = found.size > 0;
+  for (const nobody of all("[data-nobody]")) nobody.hidden = all(".group:not([hidden])").length > 0;
 }
 filter?.addEventListener("input", () => { applyFilter(); fit(); });
 filter?.addEventListener("submit", (event) => event.preventDefault());

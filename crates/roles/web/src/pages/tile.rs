@@ -92,6 +92,8 @@ impl Shown {
         let note = notes.find_map(|note| shown_note(status, note)).unwrap_or_default();
         let (label, note) = match status {
             Status::Custom if !note.is_empty() => (note, String::new()),
+            // The reader may not see the note, and the name of the button means nothing in a lobby.
+            Status::Custom => (t("tile-other").to_string(), note),
             _ => (label(status), note),
         };
         Shown { who, status: status.name(), lamp: lamp(status), label, note, ..Shown::default() }
@@ -258,7 +260,7 @@ mod tests {
             ("away", "Lunch", "Away", "Lunch"),
             ("available", "Available on 42", "Available", "Available on 42"),
             ("custom", "In the workshop", "In the workshop", ""),
-            ("custom", "", "Custom", ""),
+            ("custom", "", "Other status", ""),
         ] {
             assert_eq!(shown(status, note), (label.into(), own.into()), "{status} {note}");
         }

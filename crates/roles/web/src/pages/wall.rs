@@ -50,6 +50,7 @@ struct WallPage {
 /// People with a heading, as pages show them.
 pub struct ShownGroup {
     pub title: String,
+    is_parking: bool,
     pub people: Vec<Row>,
 }
 
@@ -60,6 +61,10 @@ pub struct Row {
 }
 
 impl WallPage {
+    fn has_matches(&self) -> bool {
+        self.groups.iter().any(ShownGroup::is_found)
+    }
+
     /// Returns the extension of a person whose name another person on the board has too; else an empty text.
     fn distinction<'s>(&self, shown: &'s Shown) -> &'s str {
         let mut rows = self.groups.iter().flat_map(|group| &group.people);
@@ -75,9 +80,13 @@ impl ShownGroup {
     }
 }
 
-/// Returns the number of people who match the search.
+/// Returns the number of people who match the search. Parking slots are no people.
 pub fn found(groups: &[ShownGroup]) -> usize {
-    let found = groups.iter().flat_map(|group| &group.people).filter(|row| row.is_found);
+    let found = groups
+        .iter()
+        .filter(|group| !group.is_parking)
+        .flat_map(|group| &group.people)
+        .filter(|row| row.is_found);
     found.map(|row| &row.shown.who).collect::<BTreeSet<_>>().len()
 }
 
@@ -191,7 +200,7 @@ pub fn groups(selection: &Selection, search: &str, status: &str) -> Vec<ShownGro
             title = t("colleagues-everybody").to_string();
             people.sort_by_cached_key(|row| people::slug(&row.shown.title()));
         }
-        ShownGroup { title, people }
+        ShownGroup { title, is_parking: group.title == PARKING, people }
     });
     groups.collect()
 }

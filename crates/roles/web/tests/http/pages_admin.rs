@@ -246,6 +246,7 @@ async fn the_page_of_the_pbx_leads_to_the_form_of_the_parking_slots() {
 
     assert!(form.contains("type=\"hidden\" name=\"address\" value=\"parking\""), "{form}");
     assert!(browser.text("/reception/events?once=yes").await.contains("712@vedette.test"));
+    assert!(browser.text("/wall?of=parking+alice").await.contains("data-found>1<"), "slots are no people");
 }
 
 #[tokio::test]
@@ -317,6 +318,23 @@ async fn the_wallboard_of_an_operator_stays_with_its_customer() {
     let board = link(&mut browser, &form, "Show everybody").await;
 
     assert!(browser.text(&board).await.contains("data-who=\"10@a.test\""));
+}
+
+#[tokio::test]
+async fn a_department_in_two_domains_has_one_heading() {
+    let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
+    api.operate(Method::PATCH, "/v1/tenants/acme", json!({ "domains": ["a.test", "b.test"] })).await;
+    for (address, department) in [("10@a.test", "Sales"), ("11@a.test", "Support"), ("20@b.test", "Sales")] {
+        api.operate(Method::POST, "/v1/people", json!({ "address": address, "department": department }))
+            .await;
+    }
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TOKEN).await;
+
+    let page = browser.text("/reception").await;
+
+    assert!(page.contains("data-who=\"20@b.test\""), "{page}");
+    assert_eq!(page.matches("<h2>Sales</h2>").count(), 1);
 }
 
 /// Waits until the form of a page has another revision than `known`, and returns that revision.

@@ -550,6 +550,7 @@ tile-forwarded = forwarded
 tile-withheld = Number withheld
 tile-held = On hold
 tile-free = Free
+tile-other = Other status
 tile-unknown = Unknown
 tile-pending = not allowed yet
 tile-hidden = not visible
