@@ -305,7 +305,7 @@ fn an_operator_sets_several_statuses_and_finds_out_who_sees_what() {
     site.browser.follow("link", "Subscriptions");
     site.browser.shows(&["Owners"]);
     site.browser.look_at("subscriptions-empty");
-    site.browser.fill("textbox", "Who watches", LONG);
+    site.browser.fill("textbox", "Watched person", LONG);
     site.browser.follow("button", "Show");
     site.browser.shows(&["bob@vedette.test", "active"]);
     site.browser.look_at("subscriptions");
