@@ -141,6 +141,25 @@ async fn the_page_locks_its_sender_out_only_after_a_confirmation() {
 }
 
 #[tokio::test]
+async fn the_page_offers_a_new_person_for_a_row_that_would_rename_a_user() {
+    let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
+    import(&api, "", "address,name\n101@vedette.test,Anna Berg\n").await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TENANT).await;
+    let start = browser.text("/admin/import").await;
+
+    let preview =
+        send(&api, &browser, &start, &[("file", "address,name\n101@vedette.test,Zoe Roth\n")]).await;
+    let asked = send(&api, &browser, &preview, &[("do", "apply"), ("row", "replace:2")]).await;
+
+    assert!(preview.contains("value=\"replace:2\"> A new person"), "{preview}");
+    assert!(
+        asked.contains("Nothing is imported yet") && asked.contains("The import erases Anna Berg"),
+        "{asked}"
+    );
+}
+
+#[tokio::test]
 async fn two_imports_at_once_add_a_person_once() {
     let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
     let files = [230, 231].map(|number| format!("name,email,phone\nPaul,paul@mail.test,{number}\n"));

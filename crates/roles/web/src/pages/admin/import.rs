@@ -91,7 +91,7 @@ pub async fn send(visit: Visit, headers: HeaderMap, body: Body) -> Answer {
 async fn show(visit: &Visit, form: Form, preview: Option<Preview>) -> Answer {
     let scope = visit.scope().await;
     let offers_accounts = preview.is_none() && has_outer_accounts(visit, &scope.domain).await;
-    let offers_pbx = preview.is_none() && (scope.domains.len() > 1 || has_ami(visit, &scope.domain).await);
+    let offers_pbx = preview.is_none() && has_ami(visit).await;
     answer(form, |form| ImportPage {
         first_source: if offers_pbx && visit.query.get("source") == "pbx" { "pbx" } else { "file" },
         frame: visit.visitor.frame(),
@@ -109,8 +109,8 @@ async fn has_outer_accounts(visit: &Visit, domain: &str) -> bool {
     visit.service().people.get(visit.caller(), &address).await.is_ok_and(|details| !details.has_accounts)
 }
 
-async fn has_ami(visit: &Visit, domain: &str) -> bool {
-    let found = visit.service().pbxs.list(visit.caller(), domain).await;
+async fn has_ami(visit: &Visit) -> bool {
+    let found = visit.service().pbxs.list(visit.caller(), "").await;
     found.is_ok_and(|found| json::Pbxs::from(found).pbxs.iter().any(|pbx| pbx.state.ami.is_some()))
 }
 
