@@ -87,6 +87,12 @@ async fn behind_an_upstream_the_pages_promise_no_forward_that_needs_a_registered
 
     api.operate(Method::PUT, "/v1/pbxs/vedette.test", pbx).await;
     until("the mark is gone", async || !browser.text("/reception?of=bob").await.contains(MARK)).await;
+    api.add_person("bob", "Bob").await;
+    let own = json!({ "name": "own", "role": "user", "scope": "bob@vedette.test" });
+    let made = api.operate(Method::POST, "/v1/tokens", own).await;
+    let trial = api.http.get(api.url("/v1/call-decision?called=bob@vedette.test"));
+    assert_eq!(trial.bearer_auth(made["token"].as_str().unwrap()).send().await.unwrap().status(), 200);
+    assert!(browser.text("/me").await.contains("the phone system alone decides"));
     api.operate(Method::GET, "/v1/call-decision?called=bob@vedette.test", json!(null)).await;
 
     until("the PBX has asked", async || browser.text("/reception?of=bob").await.contains(MARK)).await;
