@@ -115,7 +115,7 @@ pub struct Args {
 enum Command {
     /// Show whether phones are served, what can fail without harm, and what is wrong; then processes, totals and log positions
     Status {
-        /// Show only the verdict, and exit with 1 unless all is well
+        /// Show only the verdict, and exit with 1 if a part has failed
         #[arg(long)]
         check: bool,
     },
