@@ -60,7 +60,7 @@ pub(super) fn settle(
     };
     // A stored row comes without the list that has made it wait.
     matcher.has_ids_of_level_3 = options.source == RowSource::Waiting
-        || options.source == RowSource::File && rows.iter().any(|row| matcher.repeats_id_of_level_3(row));
+        || options.source == RowSource::File && matcher.repeats_ids_of_level_3(rows);
     if options.source == RowSource::Supply {
         let key = |row: &Row| {
             (id_key(UNNAMED, &row.record.id), row.domain.clone(), row.fields.billing_tenant().to_owned())

@@ -8,6 +8,9 @@ use crate::import::RowSource;
 use crate::import::rows::Row;
 use crate::succession::{UNNAMED, has_id, is_other_name};
 
+/// So many rows show the system of a list's ids.
+const MAX_COMPARED: usize = 1_000;
+
 impl Matcher<'_> {
     /// A staff number may equal the number of another system by chance, so it needs the address or the name too.
     pub(super) fn by_id_of_level_3(&self, row: &Row) -> Option<Person> {
@@ -26,15 +29,23 @@ impl Matcher<'_> {
         is_confirmed.then_some(person)
     }
 
-    /// Returns whether a row shows that the ids which level 3 has stored are those of the row's supplier.
-    pub(super) fn repeats_id_of_level_3(&self, row: &Row) -> bool {
-        let id = &row.record.id;
-        row.record.supplier != UNNAMED
-            && !id.is_empty()
-            && self
-                .catalogue
-                .with_supplier_id(&row.domain, UNNAMED, id)
-                .any(|person| has_same_name(row, &person))
+    /// Returns whether the ids that level 3 has stored are those of a list. Two systems may agree on a few ids by chance, so at least
+    /// half of the people who keep their addresses and names must keep these ids.
+    pub(super) fn repeats_ids_of_level_3(&self, rows: &[Row]) -> bool {
+        let mut compared = 0;
+        let mut repeated = 0;
+        for row in rows
+            .iter()
+            .filter(|row| row.record.supplier != UNNAMED && !row.record.id.is_empty())
+            .take(MAX_COMPARED)
+        {
+            let holder = self.holder(&row.address).filter(|holder| has_same_name(row, holder));
+            if let Some(is_same) = holder.and_then(|holder| has_id(&holder, UNNAMED, &row.record.id)) {
+                compared += 1;
+                repeated += usize::from(is_same);
+            }
+        }
+        repeated > 0 && 2 * repeated >= compared
     }
 
     /// The stored id may be that of another system, so it contradicts a row only together with the name or with the rest of the list.

@@ -104,6 +104,8 @@ impl<'a> Matcher<'a> {
                 self.ask(row, person, &format!("({}) {NAMESAKE}", person.address));
             } else if row.outcome == Outcome::Adds
                 && let Some(other) = similar.iter().find(|person| domain_of(&person.address) != row.domain)
+                && !has_other_id(row, other)
+                && !self.described.contains(&other.address)
             {
                 // No decision can move a person to another domain.
                 warnings.push(format!(

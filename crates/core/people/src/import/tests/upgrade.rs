@@ -51,14 +51,15 @@ fn the_rows_of_an_older_api_server_describe_only_the_people_at_their_addresses()
 fn an_id_that_was_stored_at_level_3_stops_a_namesake_in_a_list_of_the_same_system() {
     let staff = ImportOptions { supplier: "employee id".into(), ..ImportOptions::default() };
     let at_level_3 = ImportOptions { is_before_level_4: true, ..staff.clone() };
-    let served = stored(&empty(), plan(&empty(), rows(&["110,Karl,,7", "111,Di,,9"]), &at_level_3));
+    let served =
+        stored(&empty(), plan(&empty(), rows(&["110,Karl,,7", "111,Di,,9", "112,Eva,,1"]), &at_level_3));
     let served = administrator(&served, "110");
     let from_waiting = ImportOptions { source: RowSource::Waiting, ..ImportOptions::default() };
 
-    let of_other_system = plan(&served, rows(&["110,Karl,,k", "111,Di,,d"]), &staff);
+    let of_other_system = plan(&served, rows(&["110,Karl,,k", "111,Di,,d", "112,Eva,,1"]), &staff);
     let after = stored(&served, plan(&served, rows(&["110,Karl,,8", "111,Di,,9"]), &staff));
 
-    assert_eq!(actions(&of_other_system), ["change", "change"]);
+    assert_eq!(actions(&of_other_system), ["change"; 3]);
     assert!(!opens_role(&after, "110"));
     assert_eq!(actions(&plan(&after, editor(&after).waiting_rows(""), &from_waiting)), ["waits"]);
 }
