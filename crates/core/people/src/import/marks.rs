@@ -7,7 +7,7 @@ use proto::v1::{AbsentPerson, Person, Role, SupplierRecord, WaitingRow};
 use super::matching::is_extension;
 use super::rows::{MatchedBy, Outcome, Row};
 use super::{ImportOptions, RowSource};
-use crate::succession::{SCIM, supplier_record, waiting_key};
+use crate::succession::{SCIM, is_other_name, supplier_record, waiting_key};
 use crate::vouching::HIDDEN_BY_LIST;
 use crate::{Editor, covers, domain_of};
 
@@ -95,11 +95,18 @@ pub(super) fn list(
         mark.billing_tenant =
             row.fields.billing_tenant.clone().filter(|_| options.source == RowSource::Supply);
         // A decision names only the address, so it must find the row that the administrator has seen.
-        let earlier = holder.waiting.filter(|stored| !mark.ends_waiting && !replaces(&row.record, stored));
+        let earlier =
+            holder.waiting.as_ref().filter(|stored| !mark.ends_waiting && !replaces(&row.record, stored));
         if earlier.is_some() {
             reason.push_str("; another row for this address is stored as waiting, so decide that row first");
         } else if !options.is_before_level_4 {
             mark.waiting = Some(row.to_waiting());
+            if holder.role() == Role::User && is_other_name(&holder.name, row.fields.name()) {
+                warnings.push(format!(
+                    "line {}: the SIP password of {} does not open the pages while this row waits",
+                    row.line, row.address
+                ));
+            }
         }
     }
     marks

@@ -183,3 +183,14 @@ fn a_disputed_mail_address_closes_the_log_in_where_single_sign_on_would_bind_it(
 
     assert_eq!(results.map(|served| person(&served, "103").is_sip_login_closed), [false, true]);
 }
+
+#[test]
+fn the_preview_warns_that_a_user_loses_the_log_in_while_a_successor_waits() {
+    let served = import(&empty(), &["101,Anna,anna"]);
+
+    for (line, is_warned) in [("101,Zoe,zoe", true), ("101,Anna,berg", false)] {
+        let warnings = preview(&served, &[line]).warnings;
+
+        assert_eq!(warnings.iter().any(|warning| warning.contains("does not open the pages")), is_warned);
+    }
+}
