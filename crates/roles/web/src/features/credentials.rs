@@ -20,7 +20,7 @@ use crate::gate::ApiGate;
 use crate::managers::{Managers, clock};
 
 /// The first level that stores `Pass.sees_colleagues` and `Pass.sees_notes`.
-const COLLEAGUES_LEVEL: u32 = 4;
+pub const COLLEAGUES_LEVEL: u32 = 4;
 /// The tokens that a warning names.
 const MAX_NAMED: usize = 20;
 const INVITATION_TIME: SignedDuration = SignedDuration::from_hours(7 * 24);

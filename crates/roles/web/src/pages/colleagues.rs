@@ -383,7 +383,10 @@ impl Found {
                 };
                 // The directory sorts by domain first, so a department returns with each domain of its company.
                 let part = group(title, false, people);
-                match groups.iter_mut().find(|known| !known.is_mixed && known.title == part.title) {
+                match groups
+                    .iter_mut()
+                    .find(|known| !known.is_mixed && known.title.to_lowercase() == part.title.to_lowercase())
+                {
                     Some(known) => known.people.extend(part.people),
                     None => groups.push(part),
                 }

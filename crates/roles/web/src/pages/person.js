@@ -28,7 +28,7 @@ if (statusForm()) {
   eachMinute();
   // Each other form loads the page again, which drops what was typed about calls.
   const callForm = document.querySelector(".my-calls");
-  const isEdited = (field) => field.value !== field.defaultValue || field.checked !== field.defaultChecked;
+  const isEdited = (field) => field.hasAttribute("aria-invalid") || field.value !== field.defaultValue || field.checked !== field.defaultChecked;
   main.addEventListener("submit", (event) => {
     if (event.target !== callForm && all("input", callForm).some(isEdited) && !confirm(t("script-unsaved"))) event.preventDefault();
   });

@@ -12,7 +12,6 @@ use placement::PresentityKey;
 use proto::v1;
 
 use super::language::t;
-use super::operator::in_domain;
 use super::selection::{MAX_PEOPLE, Selection};
 use super::session::{User, escape};
 use super::tile::Shown;
@@ -155,10 +154,22 @@ pub async fn page(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     Ok(rendered(&page).into_response())
 }
 
-/// Limits an operator to the domain of the query, unless the query has full addresses.
+/// Returns the caller for whom names and extensions mean the people of the query's domain, which an operator chooses.
 fn reader(visitor: &Visitor, query: &Fields) -> Caller {
-    let has_domains = query.all("of").any(|of| of.contains('@'));
-    in_domain(&visitor.caller, if has_domains { "" } else { query.get("domain") })
+    let mut caller = visitor.caller.clone();
+    let of = addresses(query);
+    let has_only_addresses = !of.is_empty() && of.iter().all(|text| text.contains('@'));
+    if caller.rights == Some(Rights::Everything) && !query.get("domain").is_empty() && !has_only_addresses {
+        let others = of.into_iter().map(people::domain_of).filter(|domain| !domain.is_empty());
+        let mut domains = vec![query.get("domain").to_ascii_lowercase()];
+        for domain in others.map(str::to_ascii_lowercase) {
+            if !domains.contains(&domain) {
+                domains.push(domain);
+            }
+        }
+        caller.rights = Some(Rights::Domains(domains.into()));
+    }
+    caller
 }
 
 /// Returns the departments of the visitor's tenant that fit on a board.
