@@ -73,7 +73,7 @@ pub fn mark(folder: &Path) -> anyhow::Result<()> {
 }
 
 /// Keeps the demo accounts away from the restored folder of a manager. `level` is that of the backup: a demo from before the directory
-/// has no other accounts than [`accounts`], and a later demo has its accounts in the backup.
+/// has no other accounts than [`accounts`].
 pub fn mark_restored(manager: &Path, level: u32) -> anyhow::Result<()> {
     if level < DIRECTORY_LEVEL {
         return Ok(());
