@@ -385,7 +385,7 @@ impl Recorder<'_> {
             ))
         } else if is_elsewhere && self.catalogue.person(&row.address).is_some() {
             Some(format!(
-                "{address} does not move to {}, because only a column of extensions moves a person; choose that meaning for the column, or change the extension by hand",
+                "{address} does not move to {}, because only a column of extensions moves a person; import the list of the PBX, change the extension by hand, or choose that meaning for a column with numbers such as 104 or x104",
                 row.address
             ))
         } else if row.outcome == Outcome::Moves && self.editor.has_accounts && stored_ha1s(person).is_empty()
