@@ -25,7 +25,6 @@ use tracing::info;
 use self::favourites::favourites;
 use super::board::Board;
 use super::language::t;
-use super::operator::in_domain;
 use super::person::{Choice, Duration, StatusChange, choices, durations};
 use super::selection::{MAX_PEOPLE, Selection, entries_of};
 use super::session::escape;
@@ -294,7 +293,8 @@ impl Search {
 
     /// Limits an operator to the chosen domain.
     fn scope(&self, caller: &Caller) -> Caller {
-        if self.of.is_empty() { in_domain(caller, &self.domain) } else { caller.clone() }
+        let of: Vec<_> = self.of.split_terminator(',').collect();
+        wall::reader(caller, &self.domain, &of)
     }
 
     fn screen(&self, listing: &Listing, domain: &str) -> String {

@@ -126,7 +126,7 @@ pub async fn page(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     if of.iter().any(|address| people::is_list_name(address.split('@').next().unwrap_or_default())) {
         visitor.logged_in()?;
     }
-    let caller = reader(&visitor, &query);
+    let caller = reader(&visitor.caller, query.get("domain"), &of);
     let selection = Selection::of(&pages, &caller, &of).await?;
     let is_operator = visitor.caller.rights == Some(Rights::Everything);
     let domain = selection.people.first().map_or(query.get("domain"), PresentityKey::domain);
@@ -154,20 +154,16 @@ pub async fn page(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     Ok(rendered(&page).into_response())
 }
 
-/// Returns the caller for whom names and extensions mean the people of the query's domain, which an operator chooses.
-fn reader(visitor: &Visitor, query: &Fields) -> Caller {
-    let mut caller = visitor.caller.clone();
-    let of = addresses(query);
+/// Returns the caller for whom the names and extensions in `of` mean the people of `domain`, which an operator chooses.
+pub fn reader(caller: &Caller, domain: &str, of: &[&str]) -> Caller {
+    let mut caller = caller.clone();
     let has_only_addresses = !of.is_empty() && of.iter().all(|text| text.contains('@'));
-    if caller.rights == Some(Rights::Everything) && !query.get("domain").is_empty() && !has_only_addresses {
-        let others = of.into_iter().map(people::domain_of).filter(|domain| !domain.is_empty());
-        let mut domains = vec![query.get("domain").to_ascii_lowercase()];
-        for domain in others.map(str::to_ascii_lowercase) {
-            if !domains.contains(&domain) {
-                domains.push(domain);
-            }
-        }
-        caller.rights = Some(Rights::Domains(domains.into()));
+    if caller.rights == Some(Rights::Everything) && !domain.is_empty() && !has_only_addresses {
+        let chosen = domain.to_ascii_lowercase();
+        let mut others: BTreeSet<_> =
+            of.iter().map(|text| people::domain_of(text).to_ascii_lowercase()).collect();
+        others.retain(|other| !other.is_empty() && *other != chosen);
+        caller.rights = Some(Rights::Domains([chosen].into_iter().chain(others).collect()));
     }
     caller
 }
@@ -218,7 +214,9 @@ pub fn groups(selection: &Selection, search: &str, status: &str) -> Vec<ShownGro
 
 pub async fn events(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     may_watch(&pages, &visitor).map_err(|_| no_log_in())?;
-    let selection = Selection::of_stream(&pages, &reader(&visitor, &query), &addresses(&query)).await?;
+    let of = addresses(&query);
+    let caller = reader(&visitor.caller, query.get("domain"), &of);
+    let selection = Selection::of_stream(&pages, &caller, &of).await?;
     selection.board.events(pages.0, visitor, &query)
 }
 

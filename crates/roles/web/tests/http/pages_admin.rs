@@ -232,9 +232,11 @@ async fn a_rule_for_all_colleagues_covers_each_domain_and_is_explained_for_the_c
     for path in [why, "/operator/subscriptions?domain=b.test"] {
         assert!(browser.text(path).await.contains("name=\"domain\" value=\"b.test\""), "{path}");
     }
-    let wall = browser.text("/wall?domain=b.test&of=10..11,20@a.test").await;
-    for address in ["10@b.test", "20@a.test"] {
-        assert!(wall.contains(&format!("data-who=\"{address}\"")), "{wall}");
+    for path in ["/wall", "/reception"] {
+        let page = browser.text(&format!("{path}?domain=b.test&of=10..11,20@a.test")).await;
+        for address in ["10@b.test", "20@a.test"] {
+            assert!(page.contains(&format!("data-who=\"{address}\"")), "{page}");
+        }
     }
 }
 
