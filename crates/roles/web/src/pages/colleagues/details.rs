@@ -39,6 +39,8 @@ struct DetailsPage {
     is_slot: bool,
     can_administer: bool,
     can_call: bool,
+    /// The PBX starts calls of the visitor, but would not start this call.
+    would_call_fail: bool,
     can_pick_up: bool,
     can_set_status: bool,
     is_favourite: bool,
@@ -104,6 +106,7 @@ impl DetailsPage {
             is_slot,
             can_administer: visitor.is_operator(),
             can_call,
+            would_call_fail: pbx.can_call && !can_call,
             can_pick_up: can_call && pbx.can_pick_up,
             can_set_status: may_set_status && !is_slot,
             is_favourite: person.as_ref().is_some_and(|person| favourites(headers).contains(&person.address)),

@@ -489,6 +489,7 @@ colleagues-announce = Änderungen im Screenreader ansagen
 colleagues-close = Schließen
 colleagues-all = Alle Kollegen
 colleagues-call = Anrufen
+colleagues-cannot-call = Die Telefonanlage kann diesen Anruf nicht für Sie aufbauen oder heranholen. Prüfen Sie, ob Ihr Telefon verbunden ist.
 colleagues-dial = Wählen
 colleagues-pick-up = Heranholen
 colleagues-pick-up-any = Einen der Anrufe heranholen

@@ -515,6 +515,7 @@ colleagues-announce = Announce changes to screen readers
 colleagues-close = Close
 colleagues-all = All colleagues
 colleagues-call = Call
+colleagues-cannot-call = The phone system cannot start or pick up this call for you. Check that your phone is connected.
 colleagues-dial = Dial
 colleagues-pick-up = Pick up
 colleagues-pick-up-any = Pick up any of the calls
