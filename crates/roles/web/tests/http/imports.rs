@@ -134,6 +134,7 @@ async fn the_page_locks_its_sender_out_only_after_a_confirmation() {
         let done = send(&api, &browser, &asked, &[("do", "apply"), answer]).await;
 
         assert!(asked.contains("Nothing is imported yet") && asked.contains("locks you out"), "{asked}");
+        assert!(asked.contains("\"same:2\"") && !asked.contains("\"replace:2\""), "{asked}");
         assert!(done.contains("The import is complete"), "{done}");
         let stored = api.operate(Method::GET, alice, Value::Null).await;
         assert_eq!(stored["sip_login_closed"] == true, is_closed, "{stored}");
@@ -151,7 +152,9 @@ async fn the_page_offers_a_new_person_for_a_row_that_would_rename_a_user() {
     let preview =
         send(&api, &browser, &start, &[("file", "address,name\n101@vedette.test,Zoe Roth\n")]).await;
     let asked = send(&api, &browser, &preview, &[("do", "apply"), ("row", "replace:2")]).await;
+    let skipped = send(&api, &browser, &preview, &[("row", "skip:2"), ("row", "replace:2")]).await;
 
+    assert!(skipped.contains("value=\"skip:2\" checked"), "{skipped}");
     assert!(preview.contains("value=\"replace:2\"> A new person"), "{preview}");
     assert!(
         asked.contains("Nothing is imported yet") && asked.contains("The import erases Anna Berg"),

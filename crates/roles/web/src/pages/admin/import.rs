@@ -46,6 +46,8 @@ struct ImportPage {
     form: Form,
     scope: Scope,
     preview: Option<Preview>,
+    /// The address or the token's name of the visitor.
+    sender: String,
     offers_accounts: bool,
     offers_pbx: bool,
     /// The source that is selected when the page opens.
@@ -98,6 +100,7 @@ async fn show(visit: &Visit, form: Form, preview: Option<Preview>) -> Answer {
         form,
         scope,
         preview,
+        sender: visit.caller().who.clone(),
         offers_accounts,
         offers_pbx,
     })
@@ -111,7 +114,12 @@ async fn has_outer_accounts(visit: &Visit, domain: &str) -> bool {
 
 async fn has_ami(visit: &Visit) -> bool {
     let found = visit.service().pbxs.list(visit.caller(), "").await;
-    found.is_ok_and(|found| json::Pbxs::from(found).pbxs.iter().any(|pbx| pbx.state.ami.is_some()))
+    found.is_ok_and(|found| {
+        json::Pbxs::from(found)
+            .pbxs
+            .iter()
+            .any(|pbx| pbx.state.ami.as_ref().is_some_and(|link| link.status != json::PbxLinkStatus::Down))
+    })
 }
 
 async fn received(headers: &HeaderMap, body: Body) -> Result<Upload, ApiError> {

@@ -107,9 +107,12 @@ pub struct AbsentRow {
 /// Returns the choices in a form, as a preview.
 pub fn query_of(fields: &Fields) -> ImportQuery {
     let text = |name: &str| Some(fields.get(name).to_owned()).filter(|text| !text.is_empty());
+    let skipped: BTreeSet<_> = fields.all("row").filter_map(|item| item.strip_prefix("skip:")).collect();
     let list = |name: &str, prefixes: &[&str]| {
         let items: Vec<_> = fields
             .all(name)
+            // A renaming row has two boxes, and "Skip" wins.
+            .filter(|item| item.strip_prefix("replace:").is_none_or(|row| !skipped.contains(row)))
             .filter_map(|item| prefixes.iter().find_map(|prefix| item.strip_prefix(*prefix)))
             .collect();
         (!items.is_empty()).then(|| items.join(","))
@@ -268,8 +271,16 @@ impl PreviewRow {
         short_hash([&self.key, &self.planned.name, &self.planned.holder])
     }
 
-    /// Returns the decisions that have an effect on the row.
-    pub fn decisions(&self) -> Vec<SelectOption> {
+    /// Returns the decisions that have an effect on the row. `sender` is the address of the administrator, whom no import erases.
+    pub fn decisions(&self, sender: &str) -> Vec<SelectOption> {
+        let mut options = self.all_decisions();
+        if self.planned.address == sender && !self.planned.spares_holder {
+            options.retain(|option| option.value.starts_with("same:"));
+        }
+        options
+    }
+
+    fn all_decisions(&self) -> Vec<SelectOption> {
         let v1::PlannedRow { name, holder, matched_by, spares_holder, waits, person, .. } = &self.planned;
         if holder.is_empty() {
             return Vec::new();
@@ -319,7 +330,7 @@ impl PreviewRow {
             can_skip: has_effect || is_skipped,
             is_skipped,
             is_same: is_same || has_both,
-            replaces: replaces || has_both,
+            replaces: replaces && !is_skipped || has_both,
             was_asked: false,
         }
     }
