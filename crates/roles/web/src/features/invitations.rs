@@ -37,6 +37,8 @@ pub struct Invitees {
     pub invited: Vec<v1::Person>,
     /// The number of those who have a log-in of the pages.
     pub with_login: usize,
+    /// The number of those for whose address a row waits, and who may therefore have left.
+    pub undecided: usize,
     pub departments: Vec<v1::Department>,
 }
 
@@ -59,7 +61,8 @@ impl CredentialApi {
             .rights
             .unwrap_or_default();
         let base_url = checked_base_url(&wanted.base_url)?;
-        let Invitees { uninvited: mut chosen, mut invited, .. } = self.find_invitees(&rights, wanted).await?;
+        let Invitees { uninvited: mut chosen, mut invited, undecided, .. } =
+            self.find_invitees(&rights, wanted).await?;
         if wanted.again {
             chosen.append(&mut invited);
         }
@@ -92,6 +95,7 @@ impl CredentialApi {
             (beyond_limit, "beyond the limit of one request (repeat it)"),
             (chosen.len() - invitations.len(), "not invited because of a failure (invite them singly)"),
             (invited.len(), "left out because of an open invitation (`again` replaces it)"),
+            (undecided, "left out because another person may have the extension (decide the waiting rows)"),
             (without_email, "invited without a mail address"),
         ];
         let warnings =
@@ -180,6 +184,8 @@ impl CredentialApi {
                 let Some(person) = shown.person.filter(is_active) else { continue };
                 if person.identity.is_some() || shown.has_password && !requires_issuer {
                     invitees.with_login += 1;
+                } else if person.waiting.is_some() {
+                    invitees.undecided += 1;
                 } else if invited_at.contains_key(&person.address) {
                     invitees.invited.push(person);
                 } else {

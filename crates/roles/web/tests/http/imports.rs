@@ -163,6 +163,19 @@ async fn the_page_offers_a_new_person_for_a_row_that_would_rename_a_user() {
 }
 
 #[tokio::test]
+async fn a_leaver_whose_successor_waits_is_not_invited_with_all_people() {
+    let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
+    api.add_person("101", "Anna Berg").await;
+    api.add_person("102", "Ben Cole").await;
+    import(&api, "", "address,name,email\n101@vedette.test,Zoe Roth,zoe@example.com\n").await;
+
+    let made = api.operate(Method::POST, "/v1/invitations", json!({})).await;
+
+    assert_eq!(made["invitations"].as_array().unwrap().len(), 1, "{made}");
+    assert!(made["warning"].as_str().unwrap().starts_with("1 left out because another person"), "{made}");
+}
+
+#[tokio::test]
 async fn two_imports_at_once_add_a_person_once() {
     let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
     let files = [230, 231].map(|number| format!("name,email,phone\nPaul,paul@mail.test,{number}\n"));
