@@ -3,7 +3,7 @@
 //     node provider.mjs FOLDER-WITH-NODE_MODULES REDIRECT-URI
 //
 // Prints its issuer. For a browser 127.0.0.2 is another site than 127.0.0.1, so the rules of SameSite apply.
-import { generateKeyPairSync } from "node:crypto";
+import { createPrivateKey, generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { createRequire } from "node:module";
@@ -18,12 +18,15 @@ const accounts = {
   bert: {},
 };
 
+// By way of PEM: Node 20 deadlocks if it collects the job that has generated a key while it exports that key.
+const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048, privateKeyEncoding: { type: "pkcs8", format: "pem" } });
+
 const server = createServer().listen(0, "127.0.0.2");
 await once(server, "listening");
 const issuer = `http://127.0.0.2:${server.address().port}`;
 const provider = new Provider(issuer, {
   clients: [{ client_id: "vedette", client_secret: "a s+cret/of:ours", redirect_uris: [redirect] }],
-  jwks: { keys: [generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey.export({ format: "jwk" })] },
+  jwks: { keys: [createPrivateKey(privateKey).export({ format: "jwk" })] },
   claims: { email: ["email", "email_verified"] },
   pkce: { required: () => true },
   // The built-in pages load a font from the internet.
