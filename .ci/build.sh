@@ -9,11 +9,6 @@ readonly MAX_BUILD_FOLDERS=2
 
 # Incremental artefacts are useless in a tree that is built once.
 export CARGO_INCREMENTAL=0
-# `lto = "off"` of Cargo.toml as a flag. With that setting in the profile, clippy and the tests would not share macros and build scripts.
-export CARGO_PROFILE_DEV_LTO=false RUSTFLAGS="${RUSTFLAGS:-} -Clto=off"
-if command -v mold >/dev/null 2>&1; then
-  RUSTFLAGS+=" -Clink-arg=-fuse-ld=mold"
-fi
 # The scripts read the output of cargo.
 export CARGO_TERM_COLOR=never
 # The long tests mostly wait for timers and other processes.
@@ -31,7 +26,7 @@ open_build_folder() {
   fi
 
   local key
-  key=$({ cat Cargo.lock && rustc -vV && echo "$RUSTFLAGS"; } | sha256sum)
+  key=$({ cat Cargo.lock && rustc -vV && echo "${RUSTFLAGS-}"; } | sha256sum)
   export CARGO_TARGET_DIR=$cache/builds/${key:0:16}
   if [[ -d $CARGO_TARGET_DIR ]]; then
     echo "== dependencies are kept in $CARGO_TARGET_DIR"

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use crate::exports::exported_types;
 use crate::imports::Imports;
@@ -9,7 +10,8 @@ use crate::imports::Imports;
 /// Crate folder, and the crates of the workspace that it may depend on outside its tests.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("proto", &[]),
-    ("cluster", &["placement", "proto", "threads", "tls"]),
+    ("proto/rpc", &["proto"]),
+    ("cluster", &["placement", "proto", "rpc", "threads", "tls"]),
     ("crates/protocol/address", &[]),
     ("crates/core/placement", &["address"]),
     ("crates/protocol/sip", &["limits"]),
@@ -19,7 +21,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("crates/support/settings", &["notation"]),
     ("crates/support/tls", &["settings"]),
     ("crates/support/http-client", &["tls"]),
-    ("crates/support/traces", &["address", "proto", "sip", "tls"]),
+    ("crates/support/traces", &["address", "proto", "rpc", "sip", "tls"]),
     ("crates/protocol/presence", &["sip"]),
     (
         "crates/core/presence-agent",
@@ -63,7 +65,19 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("crates/core/proxy", &["limits", "presence", "sip", "placement"]),
     (
         "crates/roles/dispatcher",
-        &["dns", "http-client", "proxy", "sip", "placement", "proto", "threads", "tls", "traces", "verdict"],
+        &[
+            "dns",
+            "http-client",
+            "proxy",
+            "sip",
+            "placement",
+            "proto",
+            "rpc",
+            "threads",
+            "tls",
+            "traces",
+            "verdict",
+        ],
     ),
     (
         "crates/roles/subscription-manager",
@@ -84,6 +98,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "placement",
             "cluster",
             "proto",
+            "rpc",
             "history",
             "logins",
             "people",
@@ -102,6 +117,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "sip",
             "placement",
             "proto",
+            "rpc",
             "settings",
             "sheets",
             "threads",
@@ -121,6 +137,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "sip",
             "placement",
             "proto",
+            "rpc",
             "threads",
             "tls",
             "xcap",
@@ -152,6 +169,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "notation",
             "placement",
             "proto",
+            "rpc",
             "sip",
             "settings",
             "sheets",
@@ -188,9 +206,9 @@ const PURE: &[&str] = &[
     "crates/protocol/control-link",
 ];
 
-/// Dependencies that a pure crate must not have.
+/// Dependencies that a pure crate must not have, directly or through another crate.
 const IMPURE: &[&str] =
-    &["tokio", "tokio-util", "tonic", "axum", "rand", "socket2", "hyper", "sled", "openraft", "libc"];
+    &["tokio", "tokio-util", "tonic", "axum", "rand", "socket2", "hyper", "sled", "openraft"];
 
 /// The files that may use each external library, separated by spaces; a folder ends with a slash.
 const USERS: &[(&str, &str)] = &[
@@ -300,9 +318,14 @@ fn a_pure_crate_has_no_lock() {
 #[test]
 fn a_pure_crate_depends_on_nothing_that_does_io_and_bans_clocks_by_lint() {
     for folder in PURE {
-        let impure: Vec<_> =
-            dependencies(folder).into_iter().filter(|name| IMPURE.contains(&name.as_str())).collect();
+        let below = all_dependencies(folder);
+        let impure: Vec<_> = IMPURE.iter().filter(|name| below.contains(**name)).collect();
         assert!(impure.is_empty(), "{folder} is pure and may not depend on {impure:?}");
+        // Only directly, because rsip brings libc for identifiers that `sip` does not use.
+        assert!(
+            !dependencies(folder).contains(&"libc".to_owned()),
+            "{folder} is pure and may not depend on libc"
+        );
 
         let bans = std::fs::read_to_string(root().join(folder).join("clippy.toml"))
             .expect("a pure crate has a clippy.toml");
@@ -321,7 +344,7 @@ fn every_dependency_of_a_crate_is_named_in_its_code() {
                 let name = match name.as_str() {
                     "md-5" => "md5",
                     "rustls-webpki" => "webpki",
-                    "prost" | "tonic-prost" if folder == "proto" => return false,
+                    "tonic-prost" if folder == "proto/rpc" => return false,
                     "toml" if folder == "tests" => return false,
                     name => name,
                 };
@@ -361,6 +384,17 @@ pub fn root() -> PathBuf {
 
 fn dependencies(folder: &str) -> Vec<String> {
     entries(folder, "dependencies")
+}
+
+/// Returns the packages that are linked with a crate, also through other crates.
+fn all_dependencies(folder: &str) -> BTreeSet<String> {
+    let mut tree = Command::new(env!("CARGO"));
+    tree.current_dir(root().join(folder));
+    tree.args(["tree", "--offline", "--locked", "--edges", "normal,no-proc-macro", "--prefix", "none"]);
+    let output = tree.output().expect("cargo starts");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let lines = String::from_utf8(output.stdout).expect("the names of packages are UTF-8");
+    lines.lines().filter_map(|line| line.split(' ').next()).map(str::to_owned).collect()
 }
 
 fn entries(folder: &str, table: &str) -> Vec<String> {

@@ -117,7 +117,7 @@ impl<C: Call> Calls<C> {
         let (stream, messages) = Stream::new();
         let stream = Arc::new(stream);
         let task = StreamTask { target, peers: self.peers.clone(), stream: Arc::downgrade(&stream) };
-        tokio::spawn(task.run(messages, self.caller_wait));
+        threads::spawn(task.run(messages, self.caller_wait));
         streams.insert(target, stream.clone());
         // Streams to former members have ended by themselves.
         streams.retain(|_, stream| !stream.open_calls.lock().ended);
@@ -204,7 +204,7 @@ impl<C: Call> StreamTask<C> {
                 if self.stream.upgrade().is_some_and(|stream| stream.open_calls.lock().has_answered) {
                     let node = self.name();
                     let calls = C::NAME;
-                    let reason = proto::reason(&status);
+                    let reason = rpc::reason(&status);
                     info!(
                         node,
                         calls, reason, "A stream to another manager ended; the next call opens another"

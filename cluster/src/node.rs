@@ -18,6 +18,7 @@ pub mod supervisor;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::join_all;
 use placement::{GroupId, NodeId, Topology};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
@@ -105,8 +106,10 @@ impl Node {
             TopologyKeeper::new(system.clone(), events, local.clone(), config.data.clone());
         let read = keeper.read();
         let topology_group = system.raft().clone();
-        tasks.spawn(supervisor::run_topology(keeper, ended.clone()));
-        tasks.spawn(supervisor::recheck_membership(local.clone(), config.declared.clone(), ended.clone()));
+        tasks.spawn(supervisor::run_topology(keeper, ended.clone()).boxed());
+        tasks.spawn(
+            supervisor::recheck_membership(local.clone(), config.declared.clone(), ended.clone()).boxed(),
+        );
         let guide = MemberSync {
             local: local.clone(),
             system: topology_group.clone(),
@@ -116,23 +119,24 @@ impl Node {
             lease: config.timings.lease,
         };
         let led = groups.clone();
-        tasks.spawn(heartbeats::send_heartbeats(peers.clone(), move || led.all(), config.timings.heartbeat));
+        tasks.spawn(
+            heartbeats::send_heartbeats(peers.clone(), move || led.all(), config.timings.heartbeat).boxed(),
+        );
         let balanced = groups.clone();
-        tasks.spawn(leader_transfer::balance_leaders(
-            local.clone(),
-            move || balanced.all(),
-            config.timings.settle,
-        ));
+        tasks.spawn(
+            leader_transfer::balance_leaders(local.clone(), move || balanced.all(), config.timings.settle)
+                .boxed(),
+        );
         // A channel returns the failure of an abandoned attempt to its next caller, however late that comes. The comparison of the clocks
         // uses these channels every few seconds, so a promotion does not take a running member for a stopped one.
         let discovery = Arc::new(DiscoveryClient::default());
         let upgrade = Upgrade::new(local.clone(), requests.clone(), discovery.clone());
-        tasks.spawn(upgrade::raise_in_time(upgrade.clone(), system.clone(), config.levels.clone()));
+        tasks.spawn(upgrade::raise_in_time(upgrade.clone(), system.clone(), config.levels.clone()).boxed());
         let clocks =
             Clocks { local: local.clone(), groups: groups.clone(), system: topology_group.clock().clone() };
-        tasks.spawn(clocks.clone().compare(discovery.clone()));
+        tasks.spawn(clocks.clone().compare(discovery.clone()).boxed());
         let splits = Splits { local: local.clone(), requests: requests.clone(), groups: groups.clone() };
-        tasks.spawn(splits.clone().perform());
+        tasks.spawn(splits.clone().perform().boxed());
         let moves = Moves {
             splits: splits.clone(),
             system: system.clone(),
@@ -141,21 +145,21 @@ impl Node {
             steps_left: watch::Sender::new(0),
         };
         let steps_left = moves.steps_left.subscribe();
-        tasks.spawn(moves.run(config.timings.settle));
+        tasks.spawn(moves.run(config.timings.settle).boxed());
         let members = Members::new(local.clone(), requests, groups.clone(), discovery);
-        tasks.spawn(supervisor::report_majority(groups.clone(), peers, members.clone()));
-        tasks.spawn(members.clone().end_switchovers());
-        tasks.spawn(members.clone().remove_departed(topology_group, read));
+        tasks.spawn(supervisor::report_majority(groups.clone(), peers, members.clone()).boxed());
+        tasks.spawn(members.clone().end_switchovers().boxed());
+        tasks.spawn(members.clone().remove_departed(topology_group, read).boxed());
         for raft in groups.all() {
-            starter.tasks_of(raft.id()).spawn(member_sync::sync_members(raft, guide.clone()));
+            starter.tasks_of(raft.id()).spawn(member_sync::sync_members(raft, guide.clone()).boxed());
         }
         startup.service.open(groups.clone());
         startup.discovery_service.open(members.clone());
         let ((stop, stopped), (sender, opened)) = (oneshot::channel(), mpsc::unbounded_channel());
         let opener = Opener { made, guide, opened: sender };
         let connecting = starter.appends.clone().stay_connected_to_standbys();
-        starter.tasks_of(GroupId::SYSTEM).spawn(connecting);
-        let supervisor = tokio::spawn(supervisor::supervise(starter, opener, stopped, ended.clone()));
+        starter.tasks_of(GroupId::SYSTEM).spawn(connecting.boxed());
+        let supervisor = threads::spawn(supervisor::supervise(starter, opener, stopped, ended.clone()));
         let opened = Mutex::new(opened);
         Node {
             local,

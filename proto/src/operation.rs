@@ -3,9 +3,6 @@
 //! The build makes a type in [`crate::op`] of each such line, and lists them in [`crate::op::ALL`]. The API role derives from that type
 //! how a request is counted, who may make it, and when it is repeated at another manager.
 
-use tonic::{Status, Streaming};
-use tonic_prost::ProstCodec;
-
 use crate::v1::{ConnectorRights, PublishRequest, RemoveRequest};
 
 /// One rpc of the API.
@@ -13,8 +10,6 @@ pub trait Operation: 'static {
     type Request: prost::Message + Clone + Default + 'static;
     /// One message of the response.
     type Message: prost::Message + Default + 'static;
-    /// The message, or a stream of messages.
-    type Reply: Send;
 
     const INFO: OperationInfo;
 
@@ -32,18 +27,6 @@ pub trait Operation: 'static {
     fn scope(_: &mut Self::Request) -> Option<&mut ConnectorRights> {
         None
     }
-
-    fn encoded_len(request: &Self::Request) -> usize {
-        prost::Message::encoded_len(request)
-    }
-
-    fn codec() -> ProstCodec<Self::Request, Self::Message> {
-        ProstCodec::default()
-    }
-
-    fn receive(
-        response: Streaming<Self::Message>,
-    ) -> impl Future<Output = Result<Self::Reply, Status>> + Send;
 }
 
 /// An operation that proposes no command to a group of presentities, and so is sent without an idempotency key and a deadline.
@@ -60,6 +43,8 @@ pub struct OperationInfo {
     pub right: Right,
     /// The lowest level of the cluster at which the operation can succeed. The content of a request may need a higher level.
     pub level: u32,
+    /// Whether the reply is a stream of messages.
+    pub is_stream: bool,
 }
 
 /// What an operation changes, and so when it may be sent to the next manager.
@@ -137,11 +122,4 @@ impl RemoveRequest {
 fn is_chosen(source: &str) -> bool {
     let kind = source.split(':').next().unwrap_or_default();
     ["portal", "ctl", "feature-code"].iter().any(|chosen| kind.eq_ignore_ascii_case(chosen))
-}
-
-/// Reads the response of an rpc that is no stream.
-pub(crate) async fn only_message<T>(mut response: Streaming<T>) -> Result<T, Status> {
-    let message = response.message().await?;
-    response.trailers().await?;
-    message.ok_or_else(|| Status::internal("the response has no message"))
 }

@@ -5,8 +5,8 @@
 
 use std::fmt::Display;
 
-use tonic::codegen::http::header::{IF_MATCH, IF_NONE_MATCH};
-use tonic::codegen::http::{HeaderMap, HeaderValue};
+use http::header::{IF_MATCH, IF_NONE_MATCH};
+use http::{HeaderMap, HeaderValue};
 
 /// The headers If-Match and If-None-Match. An entity-tag is a revision in quotes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

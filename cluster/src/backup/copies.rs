@@ -185,7 +185,7 @@ async fn receive(
 async fn next(pieces: &mut Streaming<CopyPiece>) -> io::Result<Part> {
     let piece = timeout(RESPONSE_TIMEOUT, pieces.message())
         .await?
-        .map_err(|status| io::Error::other(proto::reason(&status)))?;
+        .map_err(|status| io::Error::other(rpc::reason(&status)))?;
     piece.and_then(|piece| piece.part).ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
 }
 

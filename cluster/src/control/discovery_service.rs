@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use placement::topology::{Member, MembersVersion, TopologyChange};
 use placement::{ClusterId, NodeId, Topology, host_port};
-use proto::v1::membership_server::{Membership, MembershipServer};
 use proto::v1::{self, DirectoryRecord, HelloRequest, JoinRequest};
+use rpc::v1::membership_server::{Membership, MembershipServer};
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
 use tracing::info;

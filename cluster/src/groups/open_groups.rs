@@ -5,6 +5,7 @@ pub mod first_snapshot;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use futures_util::FutureExt;
 use parking_lot::RwLock;
 use placement::{GroupId, Topology};
 use proto::v1::{AppendRequest, SnapshotHeader};
@@ -258,22 +259,24 @@ impl GroupStarter {
         let raft = RaftGroup::start(network, applier, snapshots, timings, limits, tasks);
         let raft = raft.await.map_err(not_started)?;
         if let Some(first_snapshot) = first_snapshot {
-            tasks.spawn(first_snapshot.write(raft.clone()));
+            tasks.spawn(first_snapshot.write(raft.clone()).boxed());
         }
         if let Some(parent) = parent {
             raft.leader_state().split_off();
             if parent.is_leader() && !has_voted {
-                tokio::spawn(raft.clone().elect_after_split(timings.lease));
+                threads::spawn(raft.clone().elect_after_split(timings.lease));
             }
         }
 
         let (queue, items) =
             LeaderQueue::new(raft.clone(), proposals.clone(), limits.proposals.max(limits.entry_commands));
         let forwarder = Forwarder::new(proposals.clone(), queue.clone(), self.forward.clone(), limits);
-        tasks.spawn(Proposer::new(&queue, items, forwarder, limits).run());
+        tasks.spawn(Proposer::new(&queue, items, forwarder, limits).run().boxed());
         let peers = self.peers.clone();
         tasks.spawn(
-            GroupReporter { raft: raft.clone(), proposals: proposals.clone(), peers, events: sender }.run(),
+            GroupReporter { raft: raft.clone(), proposals: proposals.clone(), peers, events: sender }
+                .run()
+                .boxed(),
         );
         self.groups.0.write().insert(id, (raft.clone(), queue));
         self.bootstrap(&raft).await.map_err(not_started)?;

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use placement::{NodeId, Topology};
-use proto::v1::membership_client::MembershipClient;
 use proto::v1::{self, HelloRequest, JoinRequest};
+use rpc::v1::membership_client::MembershipClient;
 use tokio::time::Instant;
 use tonic::Request;
 use tonic::transport::Channel;
@@ -97,7 +97,7 @@ impl DiscoveryClient {
         let mut request = Request::new(JoinRequest { proof, ..request });
         request.set_timeout(ADMISSION_WAIT);
         let answer = tokio::time::timeout(ADMISSION_WAIT, client.join(request)).await;
-        let answer = answer.map_err(|_| "no answer".to_owned())?.map_err(|status| proto::reason(&status))?;
+        let answer = answer.map_err(|_| "no answer".to_owned())?.map_err(|status| rpc::reason(&status))?;
         wire::read_record(answer.into_inner()).map_err(|error| error.to_string())
     }
 
@@ -134,7 +134,7 @@ impl DiscoveryClient {
         let asked = Instant::now();
         let answer = tokio::time::timeout(wait, client.hello(hello)).await;
         let answer = answer.map_err(|_| "no answer".to_owned())?;
-        let answer = answer.map_err(|status| proto::reason(&status))?.into_inner();
+        let answer = answer.map_err(|status| rpc::reason(&status))?.into_inner();
         // After a pause of this process the answer may be older than the time-out.
         if let Some(time) = answer.wall_ms.filter(|_| asked.elapsed() <= wait) {
             local.record_clock(NodeId(answer.node), time);

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
-use proto::v1::directory_server::{Directory as TopologyService, DirectoryServer};
 use proto::v1::{DirectoryState, FollowRequest};
+use rpc::v1::directory_server::{Directory as TopologyService, DirectoryServer};
 use tokio::sync::Semaphore;
 use tokio_stream::wrappers::WatchStream;
 use tonic::{Request, Response, Status};

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use placement::{GroupId, Topology};
 use tokio::sync::mpsc;
 use tracing::info;
@@ -112,7 +113,9 @@ impl Opener {
             }
         };
         let (group, events) = starter.start(id, child).await?;
-        starter.tasks_of(id).spawn(member_sync::sync_members(group.raft().clone(), self.guide.clone()));
+        starter
+            .tasks_of(id)
+            .spawn(member_sync::sync_members(group.raft().clone(), self.guide.clone()).boxed());
         info!(group = %id, "Started a group that is new at this manager");
         // Without a receiver the node is stopping.
         let _ = self.opened.send((group, events));

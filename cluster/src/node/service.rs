@@ -10,8 +10,8 @@ use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use parking_lot::Mutex;
 use placement::{GroupId, NodeId};
-use proto::v1::raft_server::{Raft as RaftService, RaftServer};
 use proto::v1::{self, AppendOutcome, Envelope, HeartbeatOutcome, ProposeOutcome, snapshot_piece};
+use rpc::v1::raft_server::{Raft as RaftService, RaftServer};
 use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status, Streaming};
 use tracing::{info, warn};
@@ -200,7 +200,7 @@ impl Service {
         let group = GroupId(to.group);
         let mut early = self.0.early.lock();
         if !early.contains(group) {
-            tokio::spawn(self.clone().deliver_early(group));
+            threads::spawn(self.clone().deliver_early(group));
         }
         early.push(group, message)
     }

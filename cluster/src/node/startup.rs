@@ -10,6 +10,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use placement::{ClusterId, SlotTable, Topology};
 use proto::v1::JoinRequest;
 use tokio::sync::watch;
@@ -54,7 +55,11 @@ pub struct Startup {
 
 impl Startup {
     /// Opens the data folder and reads the identity in it. Needs no other node.
-    pub async fn open(config: NodeConfig) -> Result<Startup, StartError> {
+    pub fn open(config: NodeConfig) -> BoxFuture<'static, Result<Startup, StartError>> {
+        Box::pin(Startup::open_folder(config))
+    }
+
+    async fn open_folder(config: NodeConfig) -> Result<Startup, StartError> {
         config.check()?;
         config.timings.check()?;
         let OpenedFolder { identity, topology, was_reset } = open_folder(&config).await?;
@@ -85,7 +90,11 @@ impl Startup {
 
     /// Waits until this node belongs to a cluster, then recovers its logs and starts its groups. The caller must read
     /// the events of each group.
-    pub async fn run(mut self) -> Result<(Node, Vec<(Group, GroupEvents)>), StartError> {
+    pub fn run(self) -> BoxFuture<'static, Result<(Node, Vec<(Group, GroupEvents)>), StartError>> {
+        Box::pin(self.enter_cluster())
+    }
+
+    async fn enter_cluster(mut self) -> Result<(Node, Vec<(Group, GroupEvents)>), StartError> {
         loop {
             self.find_cluster().await?;
             match Node::start(&self).await {

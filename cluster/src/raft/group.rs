@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use openraft::error::{InitializeError, RaftError};
 use openraft::metrics::RaftServerMetrics;
 use openraft::raft::{
@@ -121,12 +122,11 @@ impl RaftGroup {
         let log = network.log.clone();
         let raft = Raft::new(node.0, Arc::new(config), network.clone(), log.clone(), applier).await;
         let raft = raft.map_err(|error| error.to_string())?;
-        tasks.spawn(purge_after_snapshots(
-            raft.clone(),
-            network.progress.snapshot_begun.subscribe(),
-            limits.log_kept,
-        ));
-        tasks.spawn(snapshot_when_due(raft.clone(), network.progress.clone()));
+        tasks.spawn(
+            purge_after_snapshots(raft.clone(), network.progress.snapshot_begun.subscribe(), limits.log_kept)
+                .boxed(),
+        );
+        tasks.spawn(snapshot_when_due(raft.clone(), network.progress.clone()).boxed());
         let [appends, votes, installs] =
             [CALLS_AT_ONCE, CALLS_AT_ONCE, 1].map(|n| Arc::new(Semaphore::new(n)));
         let elections = Arc::new(ElectionMetrics::new(network.group, network.peers.local.is_standby(node)));
@@ -151,9 +151,9 @@ impl RaftGroup {
             erasure: watch::Sender::default(),
         };
         let group = RaftGroup(Arc::new(inner));
-        tasks.spawn(Elections::new(group.clone(), network, elections, timings).run());
-        tasks.spawn(group.clone().run_erasures());
-        tasks.spawn(group.clone().end_terms_after_reversions());
+        tasks.spawn(Elections::new(group.clone(), network, elections, timings).run().boxed());
+        tasks.spawn(group.clone().run_erasures().boxed());
+        tasks.spawn(group.clone().end_terms_after_reversions().boxed());
         Ok(group)
     }
 

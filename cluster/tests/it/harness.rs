@@ -15,8 +15,8 @@ use cluster::{
     MembersStatus, Node, NodeConfig, NodeLimits, NotChanged, NotRaised, RaftTimings, StartError, Startup,
 };
 use placement::{GroupId, NodeId, Topology};
-use proto::v1::raft_client::RaftClient;
 use proto::v1::{Ballot, Envelope, VoteReply, VoteRequest};
+use rpc::v1::raft_client::RaftClient;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;

@@ -3,12 +3,12 @@
 use std::time::Instant;
 
 use placement::NodeId;
-use proto::v1::membership_client::MembershipClient;
-use proto::v1::raft_client::RaftClient;
 use proto::v1::{
     AppendReply, AppendRequest, Ballot, Envelope, GroupHeartbeat, HeartbeatOutcome, HeartbeatRequest,
     HelloRequest, LogId, LogRecord, VoteRequest,
 };
+use rpc::v1::membership_client::MembershipClient;
+use rpc::v1::raft_client::RaftClient;
 use tonic::metadata::BinaryMetadataValue;
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;

@@ -1,7 +1,7 @@
 //! Nodes with mutual TLS.
 
 use proto::v1::FollowRequest;
-use proto::v1::directory_client::DirectoryClient;
+use rpc::v1::directory_client::DirectoryClient;
 use test_authority::{Authority, Party};
 use tls::InternalTls;
 use tonic::transport::Endpoint;

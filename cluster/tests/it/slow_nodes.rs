@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cluster::NodeLimits;
 use futures_util::future::join_all;
 use proto::v1::HearsRequest;
-use proto::v1::raft_client::RaftClient;
+use rpc::v1::raft_client::RaftClient;
 use tokio::runtime::Runtime;
 use tonic::Code;
 use tonic::transport::Endpoint;

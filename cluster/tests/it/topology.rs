@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use cluster::NodeLimits;
-use proto::v1::directory_client::DirectoryClient;
 use proto::v1::{DirectoryState, FollowRequest};
+use rpc::v1::directory_client::DirectoryClient;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use tonic::Streaming;

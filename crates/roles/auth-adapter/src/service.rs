@@ -5,18 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use proto::SupportReporter;
-use proto::v1::account_list_server::{AccountList, AccountListServer};
-use proto::v1::auth_server::{Auth, AuthServer};
-use proto::v1::auth_stream_server::{AuthStream, AuthStreamServer};
-use proto::v1::billing_health_server::{BillingHealth, BillingHealthServer};
-use proto::v1::support_server::{Support, SupportServer};
 use proto::v1::{
     AuthoriseRequest, AuthoriseResponse, BillingHealthRequest, CollectReportsRequest, CollectedReports,
     Health, InvalidateAccountsRequest, InvalidatedAccounts, ListAccountsRequest, NumberedAuthoriseRequest,
     NumberedAuthoriseResponse,
 };
+use rpc::v1::account_list_server::{AccountList, AccountListServer};
+use rpc::v1::auth_server::{Auth, AuthServer};
+use rpc::v1::auth_stream_server::{AuthStream, AuthStreamServer};
+use rpc::v1::billing_health_server::{BillingHealth, BillingHealthServer};
+use rpc::v1::support_server::{Support, SupportServer};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_stream::wrappers::BroadcastStream;
@@ -110,7 +111,14 @@ impl AuthAdapter {
     }
 
     /// Serves until `shutdown`.
-    pub async fn serve(self, shutdown: CancellationToken) -> Result<(), tonic::transport::Error> {
+    pub fn serve(
+        self,
+        shutdown: CancellationToken,
+    ) -> BoxFuture<'static, Result<(), tonic::transport::Error>> {
+        Box::pin(self.run(shutdown))
+    }
+
+    async fn run(self, shutdown: CancellationToken) -> Result<(), tonic::transport::Error> {
         let service = Service { authoriser: self.authoriser.clone(), shutdown: shutdown.clone() };
         let serving = Server::builder()
             .max_concurrent_streams(MAX_OPEN)
@@ -182,7 +190,6 @@ impl AccountList for Lister {
 
 struct OwnReport(Option<SupportReporter>);
 
-#[tonic::async_trait]
 impl Support for OwnReport {
     async fn collect_reports(
         &self,

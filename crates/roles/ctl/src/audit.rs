@@ -40,7 +40,7 @@ pub struct Args {
     format: Option<String>,
 }
 
-pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let Args { words, from, to, limit, format } = args;
     let query = AuditQuery {
         search: Some(words.join(" ")).filter(|search| !search.is_empty()),

@@ -93,7 +93,7 @@ struct Check {
     sample: bool,
 }
 
-pub async fn run(args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn run(args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let Command::Check(args) = args.command;
     if args.sample {
         out.write_all(SAMPLE.as_bytes())?;

@@ -81,7 +81,7 @@ const NAME: &str = "vedette-%Y%m%dT%H%M%SZ.backup";
 /// Follows that name if the backup is encrypted.
 const ENCRYPTED: &str = ".age";
 
-pub async fn run(client: &Client, args: &Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: &Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let written = tokio::select! {
         written = write(client, args, out) => written?,
         _ = tokio::signal::ctrl_c() => return Err(Failure::Incomplete("it was interrupted".into())),
@@ -95,7 +95,7 @@ pub async fn run(client: &Client, args: &Args, as_json: bool, out: &mut impl Wri
     Ok(())
 }
 
-async fn write(client: &Client, args: &Args, out: &mut impl Write) -> Result<Written, Failure> {
+async fn write(client: &Client, args: &Args, out: &mut dyn Write) -> Result<Written, Failure> {
     let Args { file, keep, .. } = args;
     // A link stays, and its target is replaced.
     let target = fs::read_link(file).ok().filter(|_| file.is_file() || !file.exists());
@@ -150,7 +150,7 @@ async fn write(client: &Client, args: &Args, out: &mut impl Write) -> Result<Wri
 async fn copy(
     client: &Client,
     args: &Args,
-    out: &mut impl Write,
+    out: &mut dyn Write,
     file: &Path,
 ) -> Result<(Written, BackupBegin), Failure> {
     let recipients = Recipients::read(&args.recipient, &args.recipients_file).map_err(Failure::Usage)?;

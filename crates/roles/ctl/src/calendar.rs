@@ -70,7 +70,7 @@ struct Set {
     shows_titles: bool,
 }
 
-pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let (Step::Show { person } | Step::Set(Set { person, .. }) | Step::Remove { person }) = &args.step;
     let address = names::address(client, person.clone()).await?;
     let calendar = match args.step {

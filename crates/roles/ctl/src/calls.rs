@@ -28,7 +28,7 @@ pub struct Calls {
     remove: bool,
 }
 
-pub async fn run(client: &Client, args: Calls, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Calls, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let Calls { uri, from, set, remove } = args;
     let uri = names::address(client, uri).await?;
     if remove {

@@ -140,7 +140,7 @@ impl Client {
     pub async fn export<Query, Sent, Reply>(
         &self,
         mut call: RouteCall<Query, Sent, Reply>,
-        out: &mut impl Write,
+        out: &mut dyn Write,
     ) -> Result<(), Failure> {
         call.route.pace = RoutePace::Stream;
         let mut response = self.open(call).await?;

@@ -31,7 +31,7 @@ pub async fn run(
     client: &Client,
     step: Option<Step>,
     as_json: bool,
-    out: &mut impl Write,
+    out: &mut dyn Write,
 ) -> Result<(), Failure> {
     match step.unwrap_or(Step::Status) {
         Step::Status => {

@@ -25,7 +25,7 @@ pub struct Args {
     remove: bool,
 }
 
-pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let Some(name) = args.name else {
         return super::answer(out, as_json, &client.call(routes::CONNECTORS).await?, list);
     };

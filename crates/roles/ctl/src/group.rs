@@ -91,7 +91,7 @@ pub async fn run(
     client: &Client,
     step: Option<Step>,
     as_json: bool,
-    out: &mut impl Write,
+    out: &mut dyn Write,
 ) -> Result<(), Failure> {
     let cluster = match step.unwrap_or(Step::List) {
         Step::List => client.call(routes::STATUS).await?,

@@ -40,7 +40,7 @@ enum Format {
     Ndjson,
 }
 
-pub async fn run(client: &Client, args: History, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: History, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let History { uri, from, to, limit, format, delete } = args;
     let uri = match uri {
         Some(uri) => Some(names::address_or_domain(client, uri).await?),

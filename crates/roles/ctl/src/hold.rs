@@ -13,7 +13,7 @@ pub enum Step {
     Release,
 }
 
-pub async fn run(client: &Client, step: Step, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, step: Step, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let Step::Release = step;
     client.call(routes::RELEASE_HOLD).await?;
     super::answer(out, as_json, &serde_json::json!({ "is_held": false }), |_| {

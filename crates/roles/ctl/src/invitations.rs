@@ -35,7 +35,7 @@ pub async fn run(
     client: &Client,
     args: InviteAll,
     as_json: bool,
-    out: &mut impl Write,
+    out: &mut dyn Write,
 ) -> Result<(), Failure> {
     check_base_url(client, args.base_url.as_ref())?;
     let call = routes::INVITE_ALL.body(&NewInvitations {

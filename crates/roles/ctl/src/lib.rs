@@ -435,7 +435,7 @@ async fn perform(
     client: &Client,
     mut command: Command,
     as_json: bool,
-    out: &mut impl Write,
+    out: &mut dyn Write,
 ) -> Result<(), Failure> {
     if let Command::Presence { uri, .. }
     | Command::Sources { uri }
@@ -529,7 +529,7 @@ fn contact(text: &str) -> Result<json::Contact, String> {
 }
 
 fn answer<T: Serialize>(
-    out: &mut impl Write,
+    out: &mut dyn Write,
     as_json: bool,
     value: &T,
     view: impl Fn(&T) -> String,

@@ -47,7 +47,7 @@ Examples:
     },
 }
 
-pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     match args.step {
         Some(Step::Add(add)) => return entry::add(client, *add, as_json, out).await,
         Some(Step::Check { domain }) => return entry::check(client, domain, as_json, out).await,
@@ -72,7 +72,7 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Writ
 }
 
 /// Adds the PBXs to the output of `status`. Without a token, and at an older release, there are none.
-pub async fn add_to_status(client: &Client, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn add_to_status(client: &Client, out: &mut dyn Write) -> Result<(), Failure> {
     if client.has_token()
         && let Some(all) = client.call(routes::PBXS).await.ok().filter(|all| !all.pbxs.is_empty())
     {

@@ -155,7 +155,7 @@ struct Fields {
     publishes_for_domain: Option<bool>,
 }
 
-pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let address = async |person| names::address(client, person).await;
     match args.step.unwrap_or(Step::List(Filter::default())) {
         Step::List(filter) => answer(out, as_json, &find(client, None, filter).await?, list),

@@ -119,7 +119,7 @@ pub async fn policy(
     client: &Client,
     args: Policy,
     as_json: bool,
-    out: &mut impl Write,
+    out: &mut dyn Write,
 ) -> Result<(), Failure> {
     let Policy { owner, watchers, except, shows, from, until, .. } = args;
     let owner = address_or_domain(client, owner).await?;
@@ -289,7 +289,7 @@ pub async fn list(
     client: &Client,
     args: ListArgs,
     as_json: bool,
-    out: &mut impl Write,
+    out: &mut dyn Write,
 ) -> Result<(), Failure> {
     let ListArgs { uri, entries, set, remove } = args;
     if ["add", "set", "show", "remove"].contains(&&*uri) && !entries.is_empty() {
@@ -341,7 +341,7 @@ pub async fn explain(
     client: &Client,
     args: Explain,
     as_json: bool,
-    out: &mut impl Write,
+    out: &mut dyn Write,
 ) -> Result<(), Failure> {
     let (watcher, presentity) =
         (address(client, args.watcher).await?, address(client, args.presentity).await?);

@@ -42,7 +42,7 @@ pub async fn run(
     client: &Client,
     step: Option<Step>,
     as_json: bool,
-    out: &mut impl Write,
+    out: &mut dyn Write,
 ) -> Result<(), Failure> {
     match step {
         None => super::answer(out, as_json, &client.call(routes::STATUS).await?, sites),

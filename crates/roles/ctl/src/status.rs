@@ -14,7 +14,7 @@ use crate::{answer, group, pbx, view};
 /// The width of the severity before a finding.
 const LABEL: usize = "warning: ".len();
 
-pub async fn run(client: &Client, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let mut cluster: ClusterStatus = client.call(routes::STATUS).await?;
     cluster.verdict = Some(cluster.verdict());
     answer(out, as_json, &cluster, text)?;
@@ -26,7 +26,7 @@ pub async fn run(client: &Client, as_json: bool, out: &mut impl Write) -> Result
 }
 
 /// Prints only the verdict, and fails unless the cluster is well.
-pub async fn check(client: &Client, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn check(client: &Client, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let verdict = client.call(routes::STATUS).await?.verdict();
     // A reader that ends early must not turn the exit status into a success.
     let printed = answer(out, as_json, &verdict, verdict_text);

@@ -62,7 +62,7 @@ enum Step {
     },
 }
 
-pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     match args.step.unwrap_or(Step::List) {
         Step::List => answer(out, as_json, &client.call(routes::TOKENS).await?, list),
         Step::Add { expires: Some(0), .. } => Err(Failure::Usage(

@@ -39,7 +39,7 @@ struct WrittenArchive {
     missing: Vec<SupportPart>,
 }
 
-pub async fn run(client: &Client, args: &Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: &Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let is_output = args.file == Path::new("-");
     if is_output && io::stdout().is_terminal() {
         let usage = "an archive is binary and cannot be written to a terminal: write a file name, or redirect the output";

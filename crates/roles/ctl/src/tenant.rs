@@ -124,7 +124,7 @@ struct Set {
     login: crate::logins::LoginFlags,
 }
 
-pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let step = args.step.unwrap_or(Step::List);
     let all = match step {
         // A token with the role `usage` may not list the tenants.
@@ -205,7 +205,7 @@ pub async fn status(
     client: &Client,
     tenant: &Tenant,
     as_json: bool,
-    out: &mut impl Write,
+    out: &mut dyn Write,
 ) -> Result<(), Failure> {
     let pbxs = client.call(routes::PBXS).await?;
     let connectors = client.call(routes::CONNECTORS).await?;

@@ -32,7 +32,7 @@ pub async fn run(
     client: &Client,
     step: Option<Step>,
     as_json: bool,
-    out: &mut impl Write,
+    out: &mut dyn Write,
 ) -> Result<(), Failure> {
     match step.unwrap_or(Step::Status) {
         Step::Status => super::answer(out, as_json, &client.call(routes::UPGRADE).await?, view::upgrade),

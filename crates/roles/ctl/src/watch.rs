@@ -25,7 +25,7 @@ pub async fn until_interrupted(
     client: &Client,
     uri: &str,
     as_json: bool,
-    out: &mut impl Write,
+    out: &mut dyn Write,
 ) -> Result<(), Failure> {
     tokio::select! {
         failed = follow(client, uri, as_json, out) => failed,
@@ -33,7 +33,7 @@ pub async fn until_interrupted(
     }
 }
 
-async fn follow(client: &Client, uri: &str, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+async fn follow(client: &Client, uri: &str, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let mut stream = open(client, uri).await?;
     let mut screen = Screen { out, as_json, shown: None };
     loop {
@@ -60,13 +60,13 @@ fn notice(text: &str) {
     eprintln!("{}  {text}", view::time(SystemTime::now()));
 }
 
-struct Screen<'a, W> {
-    out: &'a mut W,
+struct Screen<'a> {
+    out: &'a mut dyn Write,
     as_json: bool,
     shown: Option<PresentityState>,
 }
 
-impl<W: Write> Screen<'_, W> {
+impl Screen<'_> {
     /// Prints the states of a stream until it ends. Returns the reason.
     async fn show_all(&mut self, mut stream: HttpResponse) -> Result<String, Failure> {
         let mut decoder = Decoder::default();

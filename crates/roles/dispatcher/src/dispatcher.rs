@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::v1::FollowDomainsRequest;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
@@ -58,7 +60,11 @@ pub struct Dispatcher {
 
 impl Dispatcher {
     /// Binds all configured addresses. Nothing is read or sent yet.
-    pub async fn bind(config: DispatcherConfig) -> Result<Dispatcher, DispatcherStartError> {
+    pub fn bind(config: DispatcherConfig) -> BoxFuture<'static, Result<Dispatcher, DispatcherStartError>> {
+        Box::pin(Dispatcher::open(config))
+    }
+
+    async fn open(config: DispatcherConfig) -> Result<Dispatcher, DispatcherStartError> {
         Dispatcher::check(&config)?;
         let mut phone_listeners = Vec::new();
         let mut ports = Vec::new();
@@ -180,14 +186,22 @@ impl Dispatcher {
     /// connections. If `drain` is cancelled before, the dispatcher is not ready from then on and closes its phones' connections within
     /// `SocketTimings::drain`, but serves until `shutdown`. Without that time and without a virtual address no other dispatcher takes over, so
     /// the connections stay.
-    pub async fn serve_until(self, drain: CancellationToken, shutdown: CancellationToken) {
+    pub fn serve_until(
+        self,
+        drain: CancellationToken,
+        shutdown: CancellationToken,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(self.run(drain, shutdown))
+    }
+
+    async fn run(self, drain: CancellationToken, shutdown: CancellationToken) {
         let (receiver, tasks, closing) = (self.receiver, TaskTracker::new(), CancellationToken::new());
         let ending = CancellationToken::new();
         let outbound_connections =
             open_connections(self.connect_requests, receiver.clone(), tasks.clone(), closing.clone());
-        tasks.spawn(closing.clone().run_until_cancelled_owned(outbound_connections));
+        spawn_until(&tasks, &closing, outbound_connections);
         let hops = open_hops(self.wanted_hops, receiver.clone(), tasks.clone(), closing.clone());
-        tasks.spawn(closing.clone().run_until_cancelled_owned(hops));
+        spawn_until(&tasks, &closing, hops);
         let config = receiver.reloaded.subscribe();
         let request = move || FollowDomainsRequest { upstream_domains: ruled_domains(&config.borrow()) };
         let (listed, lists) = watch::channel(None);
@@ -199,27 +213,27 @@ impl Dispatcher {
             listed,
         );
         let servers = Servers::new(receiver.clone()).run(lists, waiting.clone());
-        tasks.spawn(closing.clone().run_until_cancelled_owned(domains));
-        tasks.spawn(closing.clone().run_until_cancelled_owned(servers));
+        spawn_until(&tasks, &closing, domains);
+        spawn_until(&tasks, &closing, servers);
         // Already the first ping must not offer a listener whose address is at another host.
         virtual_addresses::check(&self.listeners, &receiver);
         let addresses = virtual_addresses::watch(self.listeners.clone(), receiver.clone());
-        tasks.spawn(closing.clone().run_until_cancelled_owned(addresses));
+        spawn_until(&tasks, &closing, addresses);
         let members = keep_members(receiver.clone(), tasks.clone(), closing.clone());
-        tasks.spawn(closing.clone().run_until_cancelled_owned(members));
-        tasks.spawn(closing.clone().run_until_cancelled_owned(keep_placement(receiver.clone())));
+        spawn_until(&tasks, &closing, members);
+        spawn_until(&tasks, &closing, keep_placement(receiver.clone()));
         let inner = serve_managers(self.inner, receiver.clone(), tasks.clone(), closing.clone());
-        tasks.spawn(closing.clone().run_until_cancelled_owned(inner));
+        spawn_until(&tasks, &closing, inner);
         if let Some(phone_tls) = receiver.config.phone_tls.clone() {
-            tasks.spawn(closing.clone().run_until_cancelled_owned(phone_tls.keep_fresh()));
+            spawn_until(&tasks, &closing, phone_tls.keep_fresh());
         }
         for tls in client_tls(&receiver.config) {
-            tasks.spawn(closing.clone().run_until_cancelled_owned(tls.keep_fresh()));
+            spawn_until(&tasks, &closing, tls.keep_fresh());
         }
         for peer in receiver.config.peers.clone() {
-            tasks.spawn(closing.clone().run_until_cancelled_owned(peer.keep_fresh()));
+            spawn_until(&tasks, &closing, peer.keep_fresh());
         }
-        tasks.spawn(closing.clone().run_until_cancelled_owned(send_copies(receiver.clone())));
+        spawn_until(&tasks, &closing, send_copies(receiver.clone()));
         if receiver.config.awaits_pbxs {
             let _ = timeout(MAX_START_WAIT, waiting.cancelled()).await;
         }
@@ -227,15 +241,15 @@ impl Dispatcher {
             let datagrams = receive_datagrams(phone_listener.position, receiver.clone());
             // In a task of its own a datagram does not poll the token.
             let datagrams = AbortOnDropHandle::new(tasks.spawn(threads::movable(datagrams)));
-            tasks.spawn(closing.clone().run_until_cancelled_owned(datagrams));
+            spawn_until(&tasks, &closing, datagrams);
             let flushing = flush_datagrams(phone_listener.position, receiver.clone());
-            tasks.spawn(closing.clone().run_until_cancelled_owned(flushing));
+            spawn_until(&tasks, &closing, flushing);
             let phones = phone_listener.serve(receiver.clone(), tasks.clone(), closing.clone());
-            tasks.spawn(ending.clone().run_until_cancelled_owned(phones));
+            spawn_until(&tasks, &ending, phones);
         }
-        tasks.spawn(closing.clone().run_until_cancelled_owned(keep_time(receiver.clone())));
+        spawn_until(&tasks, &closing, keep_time(receiver.clone()));
         if !receiver.config.proxy.keep_alive.is_zero() {
-            tasks.spawn(closing.clone().run_until_cancelled_owned(keep_flows(receiver.clone())));
+            spawn_until(&tasks, &closing, keep_flows(receiver.clone()));
         }
         info!(listeners = ?self.listeners, inner = %self.inner_address, "The dispatcher is started");
         let (possible, wanted) = (receiver.descriptors.for_phones(), receiver.config.limits.connections);
@@ -403,7 +417,7 @@ async fn open_hops(
     closing: CancellationToken,
 ) {
     while let Some(link) = wanted.recv().await {
-        tasks.spawn(closing.clone().run_until_cancelled_owned(hop_link::run(link, receiver.clone())));
+        spawn_until(&tasks, &closing, hop_link::run(link, receiver.clone()));
     }
 }
 
@@ -447,4 +461,9 @@ async fn all_answered(receiver: &Receiver) {
     while receiver.proxy.lock().pending() > 0 {
         sleep(receiver.config.timings.last_answers / 100).await;
     }
+}
+
+/// Starts a task that ends at `end`. It is boxed, so that all such tasks share one copy of tokio's code.
+fn spawn_until(tasks: &TaskTracker, end: &CancellationToken, task: impl Future + Send + 'static) {
+    tasks.spawn(end.clone().run_until_cancelled_owned(task.map(drop).boxed()));
 }

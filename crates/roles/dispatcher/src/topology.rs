@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use metrics::{counter, gauge};
 use placement::{ClusterId, host_port};
-use proto::v1::directory_client::DirectoryClient;
 use proto::v1::{DirectoryState, FollowRequest};
+use rpc::v1::directory_client::DirectoryClient;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Endpoint;
@@ -87,7 +87,7 @@ pub fn follow_cluster(
         foreign_clusters: ForeignClusters::default(),
         has_asked_all: false,
     };
-    tokio::spawn(async move {
+    threads::spawn(async move {
         tokio::select! {
             () = watcher.run() => {}
             () = locator.run(locate::look_up) => {}

@@ -8,12 +8,13 @@ use std::sync::{Arc, OnceLock};
 
 use anyhow::Context;
 use cluster::{DiskSpace, Group, GroupEvents, HISTORY_FOLDER, Members, Node, Startup};
+use futures_util::future::BoxFuture;
 use history::Recorder;
 use placement::rendezvous;
 use proto::SupportReporter;
-use proto::v1::people_server::People;
-use proto::v1::presence_server::Presence;
 use router::RouterLimits;
+use rpc::v1::people_server::People;
+use rpc::v1::presence_server::Presence;
 use tls::{Incoming, Protocol};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
@@ -78,7 +79,11 @@ pub enum ManagerStartError {
 }
 
 impl Manager {
-    pub async fn bind(config: ManagerConfig) -> Result<Manager, ManagerStartError> {
+    pub fn bind(config: ManagerConfig) -> BoxFuture<'static, Result<Manager, ManagerStartError>> {
+        Box::pin(Manager::open(config))
+    }
+
+    async fn open(config: ManagerConfig) -> Result<Manager, ManagerStartError> {
         let listen = |setting, address| move |error| ManagerStartError::Listen { setting, address, error };
         let sip = bind(config.sip).map_err(listen("manager.sip", config.sip))?;
         let grpc = TcpListener::bind(config.grpc).await.map_err(listen("manager.grpc", config.grpc))?;
@@ -178,13 +183,17 @@ impl Manager {
 
     /// Serves until `shutdown`, then completes pending requests and closes the log. If a group fails, the whole
     /// node stops: it would otherwise accept requests that it cannot answer.
-    pub async fn serve(self, shutdown: CancellationToken) -> anyhow::Result<()> {
+    pub fn serve(self, shutdown: CancellationToken) -> BoxFuture<'static, anyhow::Result<()>> {
+        Box::pin(self.run(shutdown))
+    }
+
+    async fn run(self, shutdown: CancellationToken) -> anyhow::Result<()> {
         let connections = CancellationToken::new();
         let routes = self.services.add_to(self.startup.routes());
         let routes = self.groups.add_to(routes);
         let routes = self.pbx_links.add_to(routes);
         let incoming = self.config.node.internal_tls.accept(self.grpc, Protocol::Grpc);
-        let grpc = tokio::spawn(serve_grpc(incoming, routes, connections.clone(), shutdown.clone()));
+        let grpc = threads::spawn(serve_grpc(incoming, routes, connections.clone(), shutdown.clone()));
         let entered = tokio::select! {
             () = shutdown.cancelled() => None,
             entered = self.startup.run() => Some(entered),
@@ -249,7 +258,9 @@ impl ActiveManager {
         let recorder = self.open_history().await;
         let integrations =
             Integrations::new(self.config.connectors.clone(), self.config.pbxs.clone(), egress.clone());
-        tokio::spawn(connections.clone().run_until_cancelled_owned(integrations.clone().start_after_hold()));
+        threads::spawn(
+            connections.clone().run_until_cancelled_owned(integrations.clone().start_after_hold()),
+        );
         let (collected, work) = watch::channel(Vec::new());
         let (adopted, is_adopted) = watch::channel(false);
         let history_reader = recorder.clone().map(|recorder| HistoryReader::new(recorder, is_adopted));
@@ -277,21 +288,21 @@ impl ActiveManager {
             pbx_client: PbxClient::new(links.clone(), &self.config),
             work,
         });
-        tokio::spawn(
+        threads::spawn(
             connections.clone().run_until_cancelled_owned(crate::tasks::pbx_kinds::run(self.api.clone())),
         );
-        tokio::spawn(
+        threads::spawn(
             connections.clone().run_until_cancelled_owned(crate::tasks::logins::run(self.api.clone())),
         );
-        tokio::spawn(
+        threads::spawn(
             shutdown.clone().run_until_cancelled_owned(crate::tasks::tenants::run(self.api.clone())),
         );
         let (supplied, supply) = watch::channel(None);
         let supplying = self
             .auth
             .clone()
-            .map(|auth| tokio::spawn(crate::tasks::supplier::run(self.api.clone(), auth, supplied)));
-        let collecting = tokio::spawn(crate::health::work::collect(
+            .map(|auth| threads::spawn(crate::tasks::supplier::run(self.api.clone(), auth, supplied)));
+        let collecting = threads::spawn(crate::health::work::collect(
             self.api.clone(),
             self.config.node.declared.members.clone(),
             self.config.node.internal_tls.clone(),
@@ -299,21 +310,21 @@ impl ActiveManager {
             supply,
             collected,
         ));
-        let copying = tokio::spawn(crate::compat::domain_copies::keep_equal(self.api.clone()));
+        let copying = threads::spawn(crate::compat::domain_copies::keep_equal(self.api.clone()));
         let adopting = history_reader.map(|history_reader| {
             threads::spawn_in_pool(crate::tasks::adoption::run(self.api.clone(), history_reader, adopted))
         });
         let sharing =
-            tokio::spawn(backup_health.share(self.node.members(), self.node.topology(), self.node.id()));
+            threads::spawn(backup_health.share(self.node.members(), self.node.topology(), self.node.id()));
         let filling = recorder.clone().map(|recorder| {
             let members = self.node.members();
             let topology = self.node.topology();
             let filler = GapFiller { recorder, members, topology, me: self.node.system().node() };
             threads::spawn_in_pool(filler.run())
         });
-        let following = self.auth.clone().map(|auth| tokio::spawn(auth.follow(self.demux.clone())));
-        let fresh = tokio::spawn(self.config.connectors.clone().keep_fresh());
-        let fresh_ami = self.config.pbxs.tls.clone().map(|tls| tokio::spawn(tls.keep_fresh()));
+        let following = self.auth.clone().map(|auth| threads::spawn(auth.follow(self.demux.clone())));
+        let fresh = threads::spawn(self.config.connectors.clone().keep_fresh());
+        let fresh_ami = self.config.pbxs.tls.clone().map(|tls| threads::spawn(tls.keep_fresh()));
         let mut peers = JoinSet::new();
         let own_domain = self.config.domains.first().cloned().unwrap_or_default();
         for server in self.config.peers.clone() {
@@ -325,9 +336,9 @@ impl ActiveManager {
             ));
         }
         let (sender, shortage) = watch::channel(None);
-        tokio::spawn(shortage::monitor(self.config.node.data.clone(), self.reloader.subscribe(), sender));
+        threads::spawn(shortage::monitor(self.config.node.data.clone(), self.reloader.subscribe(), sender));
         let data = self.config.node.data.clone();
-        let vitals = tokio::spawn(crate::health::vitals::record(
+        let vitals = threads::spawn(crate::health::vitals::record(
             self.api.clone(),
             self.services.admin.vitals.clone(),
             data,
@@ -339,7 +350,7 @@ impl ActiveManager {
             shortage: shortage.clone(),
             supports,
         });
-        tokio::spawn(
+        threads::spawn(
             shutdown.clone().run_until_cancelled_owned(self.services.admin.clone().publish_verdicts()),
         );
         let pbx_hubs = PbxHubs {
@@ -349,7 +360,7 @@ impl ActiveManager {
             integrations: integrations.clone(),
             service: self.pbx_links.clone(),
         };
-        tokio::spawn(connections.clone().run_until_cancelled_owned(pbx_hubs.clone().hold_while_leading()));
+        threads::spawn(connections.clone().run_until_cancelled_owned(pbx_hubs.clone().hold_while_leading()));
         let neighbours = Neighbours {
             pbx_hubs,
             topology: self.node.topology(),
@@ -376,14 +387,14 @@ impl ActiveManager {
             stop: connections.clone(),
         });
         self.groups.set_links(managers.clone());
-        tokio::spawn(managers.run());
+        threads::spawn(managers.run());
         let limit = self.config.limits.group_subscriptions;
-        let splitting =
-            (limit > 0).then(|| tokio::spawn(crate::groups::splits::split_outgrown(self.api.clone(), limit)));
+        let splitting = (limit > 0)
+            .then(|| threads::spawn(crate::groups::splits::split_outgrown(self.api.clone(), limit)));
         let mut drivers = JoinSet::new();
         let mut waiting = groups;
         self.start_drivers(&mut waiting, &mut drivers, &neighbours, shutdown);
-        let links = tokio::spawn(accepting);
+        let links = threads::spawn(accepting);
         let outcome = self.until_drivers_end(drivers, waiting, &neighbours, shutdown).await;
         fresh.abort();
         [
@@ -492,7 +503,7 @@ impl ActiveManager {
         let mut limits = self.config.record;
         let folder = data.join(HISTORY_FOLDER);
         let cluster = self.node.topology().borrow().cluster.0;
-        let opened = tokio::task::spawn_blocking(move || {
+        let opened = threads::spawn_blocking(move || {
             if limits.keep_days == 0 {
                 return if folder.exists() {
                     std::fs::remove_dir_all(&folder).map(|()| None)
@@ -560,5 +571,5 @@ fn bind(address: SocketAddr) -> std::io::Result<TcpSocket> {
 /// Reads the remaining events of a group. A group whose events are not read stops, and then cannot transfer its
 /// leadership. The events are in the log, so none is lost.
 fn drain_events(mut events: GroupEvents) {
-    tokio::spawn(async move { while events.next().await.is_some() {} });
+    threads::spawn(async move { while events.next().await.is_some() {} });
 }

@@ -1,7 +1,7 @@
 //! The gRPC statuses of refused changes of the catalogue.
 
 use people::{BadChange, BadChangeKind};
-use proto::RefusalCause;
+use rpc::RefusalCause;
 use tonic::{Code, Status};
 
 pub fn refusal(BadChange { kind, fault, remedy }: BadChange) -> Status {

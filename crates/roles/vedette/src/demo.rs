@@ -5,12 +5,12 @@ use std::path::Path;
 use anyhow::Context;
 use auth_adapter::Accounts;
 use futures_util::TryStreamExt;
-use proto::v1::people_server::People;
-use proto::v1::presence_server::Presence;
 use proto::v1::{
     AuditEntry, ConnectorRights, Contact, FindPeopleRequest, ImportRequest, ImportRow, PersonFields,
     PublishRequest,
 };
+use rpc::v1::people_server::People;
+use rpc::v1::presence_server::Presence;
 use tonic::Request;
 
 pub const USERS: [&str; 3] = ["alice", "bob", "carol"];
@@ -128,7 +128,7 @@ pub async fn fill(
 fn by_demo<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     let actor = AuditEntry { who: "demo".to_owned(), door: "grpc".to_owned(), ..AuditEntry::default() };
-    proto::WriteMetadata { actor: Some(actor), ..Default::default() }.add_to(request.metadata_mut());
+    rpc::WriteMetadata { actor: Some(actor), ..Default::default() }.add_to(request.metadata_mut());
     request
 }
 

@@ -85,7 +85,11 @@ impl Process {
 
     /// Offers the report of a process that has no inner gRPC port to one of these managers.
     pub fn attach_to(&self, managers: impl Fn() -> Vec<String> + Send + 'static, settings: &Settings) {
-        tokio::spawn(support::stay_attached(managers, settings.internal_tls.clone(), self.report.reporter()));
+        threads::spawn(support::stay_attached(
+            managers,
+            settings.internal_tls.clone(),
+            self.report.reporter(),
+        ));
     }
 
     /// Reloads the settings until the process ends. `load` reads them again, and rejects a wrong file.

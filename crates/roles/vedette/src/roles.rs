@@ -65,8 +65,8 @@ pub async fn manager(args: RoleArgs) -> anyhow::Result<()> {
     let drained = shutdown::after_drain(&shutdown, settings.http.drain_time());
     info!(name = own.name, "The manager is starting");
     let (members, promoted) = (manager.members(), manager.promoted());
-    let leaving = tokio::spawn(leave_or_stop(kubernetes, members.clone(), drained, stop.clone()));
-    tokio::spawn(promotion::order_stops(promoted.clone(), stop.clone(), closed));
+    let leaving = threads::spawn(leave_or_stop(kubernetes, members.clone(), drained, stop.clone()));
+    threads::spawn(promotion::order_stops(promoted.clone(), stop.clone(), closed));
     let served = manager.serve(stop).await;
     if promoted.is_cancelled() {
         promotion::found_cluster(data.clone()).await?;
@@ -169,7 +169,7 @@ fn start(args: &RoleArgs) -> anyhow::Result<(Settings, Process, CancellationToke
         warn!("This build is {}", build_info::NOT_OPTIMISED);
     }
     settings.internal_tls = settings.tls.internal_tls()?;
-    tokio::spawn(settings.internal_tls.clone().keep_fresh());
+    threads::spawn(settings.internal_tls.clone().keep_fresh());
     let shutdown = process.shutdown.clone();
     Ok((settings, process, shutdown))
 }
@@ -201,7 +201,7 @@ async fn serve_http(
     process: &mut Process,
     stop: &CancellationToken,
 ) -> anyhow::Result<JoinHandle<()>> {
-    let Some(listen) = settings.http.listen else { return Ok(tokio::spawn(async {})) };
+    let Some(listen) = settings.http.listen else { return Ok(threads::spawn(async {})) };
     let (ready, stop) = (shutdown::ready_until(&process.shutdown, ready), stop.clone());
     if settings.http.managers.is_empty() {
         let server = web::server::HttpServer::bind(listen).await?;
@@ -222,7 +222,7 @@ fn stop_after(
 ) -> (JoinHandle<Result<(), JoinError>>, CancellationToken) {
     let stop = CancellationToken::new();
     let token = stop.clone();
-    let http = tokio::spawn(async move {
+    let http = threads::spawn(async move {
         drained.cancelled().await;
         let result = http.await;
         token.cancel();

@@ -8,7 +8,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use http_api::json::{self, ErrorCode};
 use http_api::names::{ERROR_CODE, REQUEST_ID};
-use proto::RefusalCause;
+use rpc::RefusalCause;
 use sip::TooOften;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};

@@ -46,6 +46,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
+use futures_util::future::BoxFuture;
 use parking_lot::RwLock;
 use tokio_util::sync::CancellationToken;
 
@@ -138,7 +139,11 @@ impl Web {
     }
 
     /// Serves until `shutdown`, then finishes the requests in progress. Event streams end at once.
-    pub async fn serve(self, shutdown: CancellationToken) {
+    pub fn serve(self, shutdown: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(self.run(shutdown))
+    }
+
+    async fn run(self, shutdown: CancellationToken) {
         let Web { config, server, managers, access, sessions, brand, languages, reloader } = self;
         let service = Arc::new(Service::new(managers.clone(), access, &config, shutdown.clone()));
         let ready = if config.needs_manager { both(config.ready, managers.clone()) } else { config.ready };

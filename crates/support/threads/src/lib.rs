@@ -5,12 +5,16 @@
 //!
 //! | started with | runs | for |
 //! |---|---|---|
-//! | `tokio::spawn` | where its parent runs | short steps: heartbeats, timers |
+//! | [`spawn`] | where its parent runs | short steps: heartbeats, timers |
 //! | [`movable`] | on the main thread, and in the pool while the process is busy | work that grows with the phones |
 //! | [`in_pool`], [`spawn_in_pool`] | in the pool | work that must not delay phones: pages, imports, searches |
+//! | [`spawn_blocking`] | on a thread of its own | work that blocks, such as reading a file |
 //!
 //! A task on the main thread must not block. Outside [`run`] all tasks run on the current runtime.
+//!
+//! tokio compiles some hundred functions for each type of task. So every function here boxes its task, and tasks share that code.
 
+use std::any::Any;
 use std::future::{pending, poll_fn};
 use std::pin::Pin;
 use std::sync::OnceLock;
@@ -22,7 +26,7 @@ use std::time::{Duration, Instant};
 use std::{io, panic};
 
 use tokio::runtime::{Builder, Handle};
-use tokio::task::{JoinHandle, block_in_place, yield_now};
+use tokio::task::{JoinError, JoinHandle, block_in_place, yield_now};
 use tokio::time::{Sleep, sleep, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -87,32 +91,38 @@ pub fn run<T>(workers: usize, on_idle: fn(), main: impl Future<Output = T>) -> i
     Ok(output)
 }
 
+/// Starts a task where its parent runs.
+pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+    tokio::spawn(boxed(task))
+}
+
 /// Starts a task in the pool. The tasks, sockets and timers that it creates belong to the pool too.
 pub fn spawn_in_pool<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
     match RUNTIMES.get() {
-        Some(runtimes) => runtimes.pool.spawn(task),
-        None => tokio::spawn(task),
+        Some(runtimes) => runtimes.pool.spawn(boxed(task)),
+        None => spawn(task),
     }
 }
 
+/// Starts work that may block. The work goes on if the future of its output is dropped.
+pub fn spawn_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> impl Future<Output = Result<T, JoinError>> + Send + 'static {
+    let output = spawn_any_blocking(Box::new(|| Box::new(work())));
+    async { Ok(*output.await?.downcast().expect("the work returns a T")) }
+}
+
 /// Runs `work` in the pool and returns its output. Dropping the future ends the work.
-pub async fn in_pool<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> T {
-    match AbortOnDropHandle::new(spawn_in_pool(work)).await {
-        Ok(output) => output,
-        Err(error) if error.is_panic() => panic::resume_unwind(error.into_panic()),
-        // The runtime shuts down, and drops the caller too.
-        Err(_) => pending().await,
-    }
+pub fn in_pool<T: Send + 'static>(
+    work: impl Future<Output = T> + Send + 'static,
+) -> impl Future<Output = T> + Send + 'static {
+    await_in_pool(boxed(work))
 }
 
 /// Runs `task` on the main thread, and in the pool while the process is busy. The tasks, sockets and timers that it creates belong to the main
 /// thread, so nothing stays in the pool after a burst.
-pub fn movable<F>(task: F) -> impl Future<Output = F::Output> + Send + 'static
-where
-    F: Future + Send + 'static,
-    F::Output: Send + 'static,
-{
-    move_with_load(Box::pin(task))
+pub fn movable<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> BoxedTask<T> {
+    boxed(move_with_load(boxed(task)))
 }
 
 /// Lets the other tasks run after a [`movable`] task has worked without a pause since `began`. If all turns together take long, the movable
@@ -159,6 +169,24 @@ pub fn started() -> Instant {
 }
 
 type BoxedTask<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+type AnyOutput = Box<dyn Any + Send>;
+
+fn boxed<T>(task: impl Future<Output = T> + Send + 'static) -> BoxedTask<T> {
+    Box::pin(task)
+}
+
+fn spawn_any_blocking(work: Box<dyn FnOnce() -> AnyOutput + Send>) -> JoinHandle<AnyOutput> {
+    tokio::task::spawn_blocking(work)
+}
+
+async fn await_in_pool<T: Send + 'static>(work: BoxedTask<T>) -> T {
+    match AbortOnDropHandle::new(spawn_in_pool(work)).await {
+        Ok(output) => output,
+        Err(error) if error.is_panic() => panic::resume_unwind(error.into_panic()),
+        // The runtime shuts down, and drops the caller too.
+        Err(_) => pending().await,
+    }
+}
 
 async fn move_with_load<T: Send + 'static>(mut task: BoxedTask<T>) -> T {
     let Some(runtimes) = RUNTIMES.get() else { return task.await };

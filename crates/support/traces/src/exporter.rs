@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use proto::otlp::trace_service_client::TraceServiceClient;
 use proto::otlp::{ExportTraceServiceRequest, KeyValue, Resource, ResourceSpans, Scope, ScopeSpans, Span};
+use rpc::otlp::trace_service_client::TraceServiceClient;
 use tls::{ExternalTls, InternalTls, Protocol};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
@@ -120,7 +120,7 @@ impl Exporter {
                     }
                     metrics::lost(count);
                     if !std::mem::replace(&mut self.is_failing, true) {
-                        let reason = proto::reason(&status);
+                        let reason = rpc::reason(&status);
                         warn!(
                             url = self.url,
                             reason, "The collector accepts no traces: they are lost until it does"

@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use proto::v1::account_list_server::{AccountList, AccountListServer};
-use proto::v1::auth_server::{Auth, AuthServer};
 use proto::v1::{
     AuthoriseRequest, AuthoriseResponse, InvalidateAccountsRequest, InvalidatedAccounts, ListAccountsRequest,
     ListedAccounts,
 };
+use rpc::v1::account_list_server::{AccountList, AccountListServer};
+use rpc::v1::auth_server::{Auth, AuthServer};
 use tokio::net::TcpListener;
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use placement::PresentityKey;
-use proto::v1::account_list_client::AccountListClient;
-use proto::v1::auth_client::AuthClient;
 use proto::v1::{
     AuthoriseRequest, AuthoriseResponse, Decision, InvalidateAccountsRequest, InvalidatedAccounts,
     ListAccountsRequest, Proof,
 };
+use rpc::v1::account_list_client::AccountListClient;
+use rpc::v1::auth_client::AuthClient;
 use tls::{ExternalTlsFiles, GrpcChannel, Protocol};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -272,7 +272,7 @@ async fn forward(
                 }
             }
             Ok(None) => return "it ended".to_owned(),
-            Err(status) => return proto::reason(&status),
+            Err(status) => return rpc::reason(&status),
         }
         next = stream.message().await;
     }
@@ -297,7 +297,7 @@ fn changed(message: &InvalidatedAccounts) -> Vec<AccountChange> {
 }
 
 fn failure(status: &Status) -> BillingFailure {
-    let reason = proto::reason(status);
+    let reason = rpc::reason(status);
     let transport = std::error::Error::source(status).is_some();
     match status.code() {
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::ResourceExhausted => {
@@ -312,7 +312,7 @@ impl NoStream {
     fn of(status: &Status) -> NoStream {
         match status.code() {
             Code::Unimplemented => NoStream::Unsupported,
-            _ => NoStream::Failed(proto::reason(status)),
+            _ => NoStream::Failed(rpc::reason(status)),
         }
     }
 }

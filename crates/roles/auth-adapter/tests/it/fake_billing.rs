@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex};
 
 use auth_adapter::AccountSource;
 use futures_util::{Stream, StreamExt, stream};
-use proto::v1::auth_server::{Auth, AuthServer};
 use proto::v1::{
     AuthoriseRequest, AuthoriseResponse, Decision, InvalidateAccountsRequest, InvalidatedAccounts,
 };
+use rpc::v1::auth_server::{Auth, AuthServer};
 use tls::ExternalTlsFiles;
 use tokio::runtime::Runtime;
 use tokio::sync::{broadcast, watch};

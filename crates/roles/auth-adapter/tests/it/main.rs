@@ -11,10 +11,10 @@ mod service;
 use std::time::Duration;
 
 use auth_adapter::{AccountSource, Accounts, AdapterConfig, AuthAdapter, BreakerRules, Rules};
-use proto::v1::auth_client::AuthClient;
 use proto::v1::{
     AuthoriseRequest, AuthoriseResponse, Digest, InvalidateAccountsRequest, InvalidatedAccounts, Proof,
 };
+use rpc::v1::auth_client::AuthClient;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Status, Streaming};

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use auth_adapter::{AccountSource, AuthAdapter};
 use futures_util::{StreamExt, stream};
-use proto::v1::auth_stream_client::AuthStreamClient;
 use proto::v1::{AuthoriseRequest, Decision, NumberedAuthoriseRequest};
+use rpc::v1::auth_stream_client::AuthStreamClient;
 use sip::digest::{Algorithm, ha1};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Endpoint;

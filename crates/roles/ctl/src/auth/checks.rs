@@ -125,7 +125,7 @@ impl Check {
                 Err(status) if status.code() == tonic::Code::Unimplemented => Outcome::Skipped(
                     "UNIMPLEMENTED, which is fine: people come from `holder` or from an import",
                 ),
-                Err(status) => Outcome::Failed(format!("{:?}: {}", status.code(), proto::reason(&status))),
+                Err(status) => Outcome::Failed(format!("{:?}: {}", status.code(), rpc::reason(&status))),
             },
             How::All(check) => check(script, &server.exchanges),
         }

@@ -101,7 +101,7 @@ pub fn describe(request: &TestRequest, answer: &Answer) -> String {
     let response = match answer {
         Ok(response) => response,
         Err(status) => {
-            return format!("{:?}: {}", status.code(), cut(&printable(&proto::reason(status)), 80));
+            return format!("{:?}: {}", status.code(), cut(&printable(&rpc::reason(status)), 80));
         }
     };
     let decision = match response.decision() {

@@ -51,7 +51,7 @@ impl Report {
         Report { as_json, document: Document { server: server.to_owned(), ..Document::default() } }
     }
 
-    pub fn add(&mut self, out: &mut impl Write, check: &Check, outcome: Outcome) -> io::Result<()> {
+    pub fn add(&mut self, out: &mut dyn Write, check: &Check, outcome: Outcome) -> io::Result<()> {
         let document = &mut self.document;
         let (count, outcome, came) = match outcome {
             Outcome::Passed(came) => (&mut document.passed, "pass", came),
@@ -72,7 +72,7 @@ impl Report {
         Ok(())
     }
 
-    pub fn end(mut self, out: &mut impl Write, server: &mut Server) -> Result<(), Failure> {
+    pub fn end(mut self, out: &mut dyn Write, server: &mut Server) -> Result<(), Failure> {
         let document = &mut self.document;
         document.latency_ms =
             Latencies { alone: Latency::of(&mut server.alone), together: Latency::of(&mut server.together) };

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use auth_adapter::backend::billing::{PIECE_TIMEOUT, PING_EVERY};
 use futures_util::future::join_all;
-use proto::v1::account_list_client::AccountListClient;
-use proto::v1::auth_client::AuthClient;
 use proto::v1::{InvalidateAccountsRequest, InvalidatedAccounts, ListAccountsRequest, ListedAccounts};
+use rpc::v1::account_list_client::AccountListClient;
+use rpc::v1::auth_client::AuthClient;
 use tls::{ExternalTls, ExternalTlsFiles, Protocol};
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
@@ -74,7 +74,7 @@ impl Server {
             _ => return Err(format!("{url:?} has an unsupported scheme: write http:// or https://")),
         };
         let channel = connected.map_err(|error| {
-            let reason = proto::reason(&Status::from_error(Box::new(error)));
+            let reason = rpc::reason(&Status::from_error(Box::new(error)));
             format!("cannot connect to {url}: {reason}")
         })?;
         Ok(Server {
@@ -128,7 +128,7 @@ impl Server {
             Ok(Ok(Some(stream))) => left_idle(stream, self.idle).await,
             Ok(Ok(None)) => Stream::Broken("the stream ended without a message".to_owned()),
             Ok(Err(status)) if status.code() == Code::Unimplemented => Stream::Unsupported,
-            Ok(Err(status)) => Stream::Broken(format!("{:?}: {}", status.code(), proto::reason(&status))),
+            Ok(Err(status)) => Stream::Broken(format!("{:?}: {}", status.code(), rpc::reason(&status))),
             Err(_) => Stream::Broken("no message within 2 s".to_owned()),
         }
     }
@@ -162,7 +162,7 @@ async fn left_idle(mut stream: Streaming<InvalidatedAccounts>, idle: Duration) -
             Err(_) => return Stream::Open(idle),
             Ok(Ok(Some(_))) => continue,
             Ok(Ok(None)) => "the server ended the stream".to_owned(),
-            Ok(Err(status)) => format!("{:?}: {}", status.code(), proto::reason(&status)),
+            Ok(Err(status)) => format!("{:?}: {}", status.code(), rpc::reason(&status)),
         };
         return Stream::Broken(format!("the stream broke after {} s: {why}", opened.elapsed().as_secs()));
     }

@@ -61,7 +61,7 @@ pub struct Add {
     force: bool,
 }
 
-pub async fn add(client: &Client, args: Add, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn add(client: &Client, args: Add, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let domain = &args.domain;
     let present = match client.call(routes::PBX.at([domain])).await {
         Ok(pbx) => Value::Object(pbx.settings),
@@ -95,7 +95,7 @@ pub async fn check(
     client: &Client,
     domain: Option<String>,
     as_json: bool,
-    out: &mut impl Write,
+    out: &mut dyn Write,
 ) -> Result<(), Failure> {
     let domain = match domain {
         Some(domain) => domain,

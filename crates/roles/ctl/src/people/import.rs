@@ -84,7 +84,7 @@ enum Origin {
     Waiting,
 }
 
-pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut impl Write) -> Result<(), Failure> {
+pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let content = args.file.as_deref().map(calls::bytes).transpose()?.unwrap_or_default();
     if let Some(file) = args.file.filter(|_| content.is_empty()) {
         return Err(Failure::Usage(format!(

@@ -119,7 +119,7 @@ async fn serve(link: &Arc<Link>, stream: tls::Stream, address: SocketAddr, recei
 
     // In a task of its own a message polls none of the events that end the connection.
     let exchanging = exchange(link.clone(), stream, receiver.clone(), outbox.clone());
-    let exchanging = AbortOnDropHandle::new(tokio::spawn(threads::movable(exchanging)));
+    let exchanging = AbortOnDropHandle::new(threads::spawn(threads::movable(exchanging)));
     let failure = tokio::select! {
         _ = exchanging => "the connection broke",
         () = ping(link, address, receiver, &outbox) => "no answer to pings",

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use proto::v1::people_client::PeopleClient;
 use proto::v1::{AddedDomains, FollowDomainsRequest, UpstreamPbx};
+use rpc::v1::people_client::PeopleClient;
 use tls::InternalTls;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use placement::secrets::{self, SecretConflict};
-use proto::v1::membership_client::MembershipClient;
 use proto::v1::{DirectoryMember, HelloRequest};
+use rpc::v1::membership_client::MembershipClient;
 use tokio::time::timeout;
 use tonic::transport::Endpoint;
 use tracing::error;

@@ -6,11 +6,11 @@ use std::time::Duration;
 use dispatcher::ManagerAddress;
 use dispatcher::topology::{self, AddressError, TopologyTimings};
 use futures_util::FutureExt;
-use proto::v1::directory_server::{Directory, DirectoryServer};
-use proto::v1::membership_server::{Membership, MembershipServer};
 use proto::v1::{
     DirectoryMember, DirectoryRecord, DirectoryState, FollowRequest, HelloRequest, Introduction, JoinRequest,
 };
+use rpc::v1::directory_server::{Directory, DirectoryServer};
+use rpc::v1::membership_server::{Membership, MembershipServer};
 use sip::Method;
 use tls::InternalTls;
 use tokio::net::TcpListener;

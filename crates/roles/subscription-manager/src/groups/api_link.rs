@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cluster::{Clocks, Group, Members, Splits};
 use facts::Fact;
 use presence_agent::api::{AddressUser, ApiReply, ApiRequest, CatalogueState, Cause, SetDocument, Write};
-use proto::RefusalCause;
+use rpc::RefusalCause;
 
 use placement::{GroupId, PresentityKey, Slot, SlotTable, Topology};
 use presence::position::Position;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use presence_agent::api::Write;
-use proto::RefusalCause;
 use proto::v1::AuditEntry;
+use rpc::RefusalCause;
 use tracing::warn;
 
 use crate::groups::api_link::ApiLink;

@@ -508,8 +508,8 @@ impl Driver {
         let Some(recorder) = self.shell.history.recorder().cloned() else {
             return reply.send(Box::new(snapshot.chunks()));
         };
-        tokio::spawn(async move {
-            let synced = tokio::task::spawn_blocking(move || recorder.sync());
+        threads::spawn(async move {
+            let synced = threads::spawn_blocking(move || recorder.sync());
             let _ = tokio::time::timeout(HISTORY_SYNC_TIMEOUT, synced).await;
             reply.send(Box::new(snapshot.chunks()));
         });

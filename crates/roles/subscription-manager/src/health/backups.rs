@@ -12,8 +12,8 @@ use cluster::{Clocks, Members};
 use futures_util::future::join_all;
 use placement::{NodeId, Topology};
 use prost::Message;
-use proto::v1::backup_health_client::BackupHealthClient;
 use proto::v1::{Health, Work};
+use rpc::v1::backup_health_client::BackupHealthClient;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::warn;
@@ -108,7 +108,7 @@ impl BackupHealth {
     async fn save(&self, health: &Health) -> bool {
         let path = self.path.clone();
         let bytes = health.encode_to_vec();
-        let saved = tokio::task::spawn_blocking(move || {
+        let saved = threads::spawn_blocking(move || {
             let unfinished = path.with_extension("unfinished");
             let mut file = fs::File::create(&unfinished)?;
             file.write_all(&bytes)?;

@@ -119,7 +119,7 @@ pub async fn monitor(
         let now = Instant::now();
         let measures_disk = disk_due <= now;
         let keeps_reserve = measures_disk && !shortage.disk && reserve_due <= now;
-        let measured = tokio::task::spawn_blocking(move || {
+        let measured = threads::spawn_blocking(move || {
             let reserve = if keeps_reserve { cluster::keep_reserve(&folder) } else { Ok(()) };
             let disk = measures_disk.then(|| DiskSpace::of(&folder).ok()).flatten();
             (Memory::measure(&files, own_limit), disk, reserve)

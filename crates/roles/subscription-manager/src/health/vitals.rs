@@ -127,7 +127,7 @@ pub async fn record(link: ApiLink, vitals: Vitals, data: PathBuf, dispatchers: D
     let of_disk = async {
         loop {
             let data = data.clone();
-            let disk = tokio::task::spawn_blocking(move || DiskSpace::of(&data).ok()).await;
+            let disk = threads::spawn_blocking(move || DiskSpace::of(&data).ok()).await;
             recent.lock().disk = disk.ok().flatten();
             threads::tick(MEASURE_DISK_EVERY).await;
         }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use cluster::Members;
 use history::{Gap, Recorder, SourceChange, day_of};
 use placement::{NodeId, Topology};
-use proto::v1::record_client::RecordClient;
+use rpc::v1::record_client::RecordClient;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tonic::{Code, Status};
@@ -77,7 +77,7 @@ impl GapFiller {
                 // It keeps no record, or runs an older release.
                 Err(status) if status.code() == Code::Unimplemented => {}
                 Err(status) => {
-                    debug!(manager = %node, reason = proto::reason(&status), "Cannot fill a gap of the record yet");
+                    debug!(manager = %node, reason = rpc::reason(&status), "Cannot fill a gap of the record yet");
                     is_lost = false;
                 }
             }
@@ -129,7 +129,7 @@ impl GapFiller {
 
     async fn store(&self, changes: Vec<SourceChange>) -> Result<(), Status> {
         let recorder = self.recorder.clone();
-        let stored = tokio::task::spawn_blocking(move || recorder.store().fill(changes)).await;
+        let stored = threads::spawn_blocking(move || recorder.store().fill(changes)).await;
         let stored = stored.map_err(|error| Status::internal(error.to_string()))?;
         stored.map_err(|error| {
             warn!(%error, "Cannot store changes of another manager");
@@ -140,7 +140,7 @@ impl GapFiller {
     /// Returns whether that was stored.
     async fn replace(&self, gap: Gap, rest: Vec<Gap>) -> bool {
         let recorder = self.recorder.clone();
-        let replaced = tokio::task::spawn_blocking(move || recorder.replace_gap(gap, &rest)).await;
+        let replaced = threads::spawn_blocking(move || recorder.replace_gap(gap, &rest)).await;
         matches!(replaced, Ok(Ok(())))
     }
 }

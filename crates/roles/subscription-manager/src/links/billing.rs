@@ -19,13 +19,13 @@ use presence_agent::auth::{
     Authorisation, AuthorisationPriority, AuthorisationRequest, Invalidated, LoginRefused,
 };
 use presence_agent::{Ticket, driver};
-use proto::v1::account_list_client::AccountListClient;
-use proto::v1::auth_client::AuthClient;
-use proto::v1::billing_health_client::BillingHealthClient;
 use proto::v1::{
     AuthoriseRequest, AuthoriseResponse, BillingHealthRequest, Health, InvalidateAccountsRequest,
     ListAccountsRequest, ListedAccount,
 };
+use rpc::v1::account_list_client::AccountListClient;
+use rpc::v1::auth_client::AuthClient;
+use rpc::v1::billing_health_client::BillingHealthClient;
 use tls::LogLimit;
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::task::{AbortHandle, JoinSet};
@@ -128,7 +128,7 @@ impl AuthLink {
     ) {
         counter!(QUESTIONS).increment(1);
         let link = self.clone();
-        tokio::spawn(async move {
+        threads::spawn(async move {
             let authorisation = match link.authorisation(question, source, priority).await {
                 Ok(authorisation) => {
                     if link.is_silent.swap(false, Ordering::Relaxed) {
@@ -439,7 +439,7 @@ mod tests {
     use placement::PresentityKey;
     use presence_agent::auth::{Proof, Subject};
     use proto::v1::InvalidatedAccounts;
-    use proto::v1::auth_server::{Auth, AuthServer};
+    use rpc::v1::auth_server::{Auth, AuthServer};
     use tokio::net::TcpListener;
     use tokio_stream::wrappers::TcpListenerStream;
     use tonic::{Request, Response};

@@ -65,7 +65,7 @@ impl JobLink {
                         .cloned()
                         .ok_or("this system trusts no CA"),
                 };
-                tokio::spawn(read_calendar(client, order, driver.clone()));
+                threads::spawn(read_calendar(client, order, driver.clone()));
             }
             JobOutput::Unmoved(settings) => self.integrations.set_unmoved(self.group.id(), *settings),
             JobOutput::Report { connector, report } => {
@@ -153,7 +153,7 @@ impl Running {
         let clock = move || Timestamp(clocks.wall_time()).date();
         let has_lease = move || group.leads_with_lease(term);
         let connector = connector.with_descriptions(descriptions).with_clock(clock);
-        tokio::spawn(connectors::run(connector, received, has_lease, stop.clone()));
+        threads::spawn(connectors::run(connector, received, has_lease, stop.clone()));
         Running {
             document,
             connections,

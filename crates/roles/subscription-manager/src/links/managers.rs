@@ -112,7 +112,7 @@ impl ManagerLinks {
                 RouterOutput::Connect { stream, node, group, level } => {
                     let caller =
                         caller::run(self.clone(), self.demux.open_stream(stream), node, group, level);
-                    tokio::spawn(threads::movable(caller));
+                    threads::spawn(threads::movable(caller));
                 }
                 RouterOutput::Close(stream, reason) => {
                     debug!(stream = stream.0, %reason, "Closed a stream between managers");

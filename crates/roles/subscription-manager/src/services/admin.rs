@@ -7,17 +7,18 @@ use cluster::{
     BackupOrder, BackupRepeats, Backups, MemberAction, NotChanged, NotRaised, NotSwitched, Upgrade,
 };
 use futures_util::future::{join_all, try_join_all};
-use futures_util::stream::{self, BoxStream};
+use futures_util::stream;
 use futures_util::{StreamExt, TryStreamExt};
 use placement::{GroupId, NodeId};
 use presence_agent::api::AgentCounts;
-use proto::v1::admin_server::Admin;
 use proto::v1::{
     BackupPiece, BackupRequest, ChangeMemberRequest, ConfirmTimeRequest, Diverged, FinishUpgradeRequest,
     GroupStatus, Health, MembersRequest, MembersStatus, NodeStatus, NodeVitals, PromoteRequest, Promoted,
     SplitGroupRequest, SplitInProgress, StatusRequest, SwitchSitesRequest, SwitchoverBegun, TimeConfirmed,
-    UpgradeRequest, UpgradeStatus, VitalsRequest, backup_health_server,
+    UpgradeRequest, UpgradeStatus, VitalsRequest,
 };
+use rpc::ReplyStream;
+use rpc::v1::admin_server::Admin;
 use tokio::sync::watch;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
@@ -157,11 +158,8 @@ impl AdminService {
     }
 }
 
-#[tonic::async_trait]
 impl Admin for AdminService {
-    type BackupStream = BoxStream<'static, Result<BackupPiece, Status>>;
-
-    async fn backup(&self, _: Request<BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
+    async fn backup(&self, _: Request<BackupRequest>) -> Result<Response<ReplyStream<BackupPiece>>, Status> {
         let controls = self.controls.get()?;
         let health = controls.backup_health.clone();
         let reader = self.history.reader.get()?.clone();
@@ -376,7 +374,7 @@ impl Admin for AdminService {
 }
 
 #[tonic::async_trait]
-impl backup_health_server::BackupHealth for AdminService {
+impl rpc::v1::backup_health_server::BackupHealth for AdminService {
     async fn exchange(&self, request: Request<Health>) -> Result<Response<Health>, Status> {
         let backups = &self.controls.get()?.backup_health;
         backups.merge(request.into_inner());

@@ -9,11 +9,11 @@ use facts::Fact;
 use futures_util::future::join_all;
 use metrics::counter;
 use presence_agent::shard::Level;
-use proto::v1::connectors_server::Connectors;
 use proto::v1::{
     Connector, ConnectorList, ConnectorRemoved, ConnectorRights, ListConnectorsRequest,
     RemoveConnectorRequest, SetConnectorRequest,
 };
+use rpc::v1::connectors_server::Connectors;
 use tonic::{Code, Request, Response, Status};
 
 use crate::groups::api_link::{Api, ApiLink, refused};
@@ -28,7 +28,6 @@ pub struct ConnectorsService {
     pub link: ApiLink,
 }
 
-#[tonic::async_trait]
 impl Connectors for ConnectorsService {
     async fn list(&self, request: Request<ListConnectorsRequest>) -> Result<Response<ConnectorList>, Status> {
         let rights = request.into_inner().rights.unwrap_or_default();
@@ -163,7 +162,7 @@ fn checked(
         return Err(refused(Code::FailedPrecondition, error, hint));
     }
     if !stored.runs_at_level_3() && Level::new(api.topology.borrow().level) < Level::FOURTH {
-        return Err(proto::RefusalCause::needs_level(Level::FOURTH.number()));
+        return Err(rpc::RefusalCause::needs_level(Level::FOURTH.number()));
     }
     let served = api.domains()?;
     let is_served = |domain: &&String| !served.contains(&connectors::normalized(domain));

@@ -3,16 +3,16 @@
 use bytes::Bytes;
 use facts::Fact;
 use futures_util::future::join_all;
-use futures_util::stream::BoxStream;
 use history::{Query, Who};
 use people::Served;
 use placement::GroupId;
 use presence_agent::api::ApiRequest;
-use proto::v1::record_server::Record;
 use proto::v1::{
     DeleteHistoryRequest, DeleteHistoryResponse, ExportPiece, ExportRequest, FillPiece, HistoryRequest,
     HistoryResponse, RecordGap,
 };
+use rpc::ReplyStream;
+use rpc::v1::record_server::Record;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status};
 
@@ -26,8 +26,6 @@ use crate::services::writes::checked_write;
 
 /// The changes of an answer without a limit.
 const LATEST: usize = 32;
-
-type Pieces<T> = BoxStream<'static, Result<T, Status>>;
 
 #[derive(Clone)]
 pub struct HistoryService {
@@ -93,12 +91,11 @@ impl HistoryService {
     }
 }
 
-#[tonic::async_trait]
 impl Record for HistoryService {
-    type ExportStream = Pieces<ExportPiece>;
-    type FillStream = Pieces<FillPiece>;
-
-    async fn export(&self, request: Request<ExportRequest>) -> Result<Response<Self::ExportStream>, Status> {
+    async fn export(
+        &self,
+        request: Request<ExportRequest>,
+    ) -> Result<Response<ReplyStream<ExportPiece>>, Status> {
         let ExportRequest { domains, from, to } = request.into_inner();
         let reader = self.kept_reader()?;
         let place = reader.reserve()?;
@@ -154,7 +151,7 @@ impl Record for HistoryService {
         Ok(Response::new(DeleteHistoryResponse { position: position.to_string() }))
     }
 
-    async fn fill(&self, request: Request<RecordGap>) -> Result<Response<Self::FillStream>, Status> {
+    async fn fill(&self, request: Request<RecordGap>) -> Result<Response<ReplyStream<FillPiece>>, Status> {
         let gap = gap(request.into_inner());
         let reader = self.kept_reader()?;
         let place = reader.reserve()?;

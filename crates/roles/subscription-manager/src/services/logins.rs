@@ -11,9 +11,9 @@ use placement::PresentityKey;
 use presence_agent::api::Write;
 use presence_agent::shard::Level;
 use prost::Message as _;
-use proto::v1::logins_server::Logins;
 use proto::v1::roster_change::Kind;
 use proto::v1::{self, AuditEntry, Holder, LoginState, Person};
+use rpc::v1::logins_server::Logins;
 use sip::Secret;
 use tonic::{Code, Request, Response, Status};
 use tracing::warn;
@@ -42,7 +42,6 @@ pub struct LoginsService {
     pub(super) state_key: Secret,
 }
 
-#[tonic::async_trait]
 impl Logins for LoginsService {
     async fn check_password(&self, request: Request<v1::CheckPasswordRequest>) -> Answer<Holder> {
         let served = self.link.catalogue().newest().await?;

@@ -13,11 +13,11 @@ use metrics::counter;
 use pbx::{BadPbx, CallOrder, CheckedPbx, PbxAuthor, PbxSettings, StoredPbx};
 use presence_agent::api::{ApiReply, BoardReader};
 use presence_agent::shard::{Capability, Level, WatcherStatus};
-use proto::v1::pbxs_server::Pbxs;
 use proto::v1::{
     CallStarted, CheckPbxRequest, ConnectorRights, ListPbxsRequest, Pbx, PbxCheck, PbxLink, PbxList,
     PbxRemoved, RemovePbxRequest, SetPbxRequest, StartCallRequest,
 };
+use rpc::v1::pbxs_server::Pbxs;
 use sip::PbxKind;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -39,7 +39,6 @@ pub struct PbxsService {
     checker: PbxChecker,
 }
 
-#[tonic::async_trait]
 impl Pbxs for PbxsService {
     async fn list(&self, request: Request<ListPbxsRequest>) -> Result<Response<PbxList>, Status> {
         let ListPbxsRequest { rights, domain } = request.into_inner();
@@ -197,12 +196,12 @@ impl Pbxs for PbxsService {
         let is_audited = api.catalogue.borrow().as_ref().is_some_and(|state| state.audits_calls);
         let link = self.link.clone();
         // A client that closes its connection must not keep its call out of the audit log.
-        let started = tokio::spawn(async move {
+        let started = threads::spawn(async move {
             let answer = answer.await.map_err(|_| Status::deadline_exceeded("the PBX did not answer"));
             let started = answer.and_then(|answer| answer.map_err(call_refused));
             let is_refused = started.as_ref().is_err_and(|status| status.code() != Code::DeadlineExceeded);
             if is_audited && !is_refused {
-                tokio::spawn(crate::groups::audit::note(link, entry));
+                threads::spawn(crate::groups::audit::note(link, entry));
             }
             started
         });

@@ -12,9 +12,9 @@ mod tenants;
 use std::sync::Arc;
 
 use connectors::guard::GuardedClient;
-use futures_util::stream::BoxStream;
-use proto::v1::people_server::People;
 use proto::v1::{self, AuditEntry, ConnectorRights, RosterChanged};
+use rpc::ReplyStream;
+use rpc::v1::people_server::People;
 use tokio::sync::{Mutex, Semaphore};
 use tonic::{Request, Response, Status};
 
@@ -27,7 +27,6 @@ use crate::services::writes::{checked_write, write_of};
 pub const MAX_REQUEST: usize = 128 << 20;
 
 type Answer<T> = Result<Response<T>, Status>;
-type Pieces<T> = BoxStream<'static, Result<T, Status>>;
 
 #[derive(Clone)]
 pub struct PeopleService {
@@ -42,12 +41,7 @@ pub struct PeopleService {
     pub(super) import_locks: Arc<[Arc<Mutex<()>>]>,
 }
 
-#[tonic::async_trait]
 impl People for PeopleService {
-    type ImportStream = Pieces<v1::ImportPiece>;
-    type FollowDomainsStream = Pieces<v1::AddedDomains>;
-    type AuditStream = Pieces<v1::AuditPiece>;
-
     async fn find_people(&self, request: Request<v1::FindPeopleRequest>) -> Answer<v1::FoundPeople> {
         let request = request.into_inner();
         if request.scim.is_some() && request.reader.is_none() {
@@ -89,7 +83,7 @@ impl People for PeopleService {
         persons::erase(&self.link, &write, request.into_inner()).await.map(Response::new)
     }
 
-    async fn import(&self, request: Request<v1::ImportRequest>) -> Answer<Self::ImportStream> {
+    async fn import(&self, request: Request<v1::ImportRequest>) -> Answer<ReplyStream<v1::ImportPiece>> {
         let write = checked_write(&self.link, &request)?;
         imports::import(self, write, request.into_inner()).await.map(Response::new)
     }
@@ -107,7 +101,7 @@ impl People for PeopleService {
     async fn follow_domains(
         &self,
         request: Request<v1::FollowDomainsRequest>,
-    ) -> Answer<Self::FollowDomainsStream> {
+    ) -> Answer<ReplyStream<v1::AddedDomains>> {
         let api = self.link.api()?;
         for domain in &request.get_ref().upstream_domains {
             self.link.ruled_domains().relayed.add(domain);
@@ -178,7 +172,7 @@ impl People for PeopleService {
         Ok(Response::new(RosterChanged { version }))
     }
 
-    async fn audit(&self, request: Request<v1::AuditRequest>) -> Answer<Self::AuditStream> {
+    async fn audit(&self, request: Request<v1::AuditRequest>) -> Answer<ReplyStream<v1::AuditPiece>> {
         audit_log::read(self, request.into_inner()).await.map(Response::new)
     }
 }

@@ -2,19 +2,19 @@
 
 use call_rules::{BadRules, CallRules};
 use facts::Fact;
-use futures_util::stream::BoxStream;
 use placement::{GroupId, PresentityKey};
 use presence::package;
 use presence_agent::api::{AddressUser, ApiReply, ApiRequest, SetDocument, SetSource, Write};
 use presence_agent::shard::{Capability, Level};
-use proto::v1::call_policy_server::CallPolicy;
-use proto::v1::presence_server::Presence;
 use proto::v1::{
     CallDecision, DecideRequest, DialRequest, DialResponse, Document, ExplainRequest, Explanation,
     GetDocumentRequest, GetRequest, HistoryRequest, HistoryResponse, LogInRequest, LogInResponse,
     PresentityState, PublishRequest, PublishResponse, RemoveRequest, SetDocumentRequest, SourcesRequest,
     SourcesResponse, WatchRequest, WatchersRequest, WatchersResponse,
 };
+use rpc::ReplyStream;
+use rpc::v1::call_policy_server::CallPolicy;
+use rpc::v1::presence_server::Presence;
 use tonic::{Request, Response, Status};
 
 use crate::groups::addresses;
@@ -34,10 +34,7 @@ pub struct PresenceService {
     pub(super) readers: ReadersService,
 }
 
-#[tonic::async_trait]
 impl Presence for PresenceService {
-    type WatchStream = BoxStream<'static, Result<PresentityState, Status>>;
-
     async fn publish(&self, request: Request<PublishRequest>) -> Result<Response<PublishResponse>, Status> {
         let write = checked_write(&self.link, &request)?;
         let change = codec::set_source(request.into_inner(), write, &self.link.api()?.domains()?);
@@ -170,12 +167,14 @@ impl Presence for PresenceService {
         self.readers.begin_session(request.into_inner()).await.map(Response::new)
     }
 
-    async fn watch(&self, request: Request<WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
+    async fn watch(
+        &self,
+        request: Request<WatchRequest>,
+    ) -> Result<Response<ReplyStream<PresentityState>>, Status> {
         boards::watch(&self.link, request.into_inner()).await.map(Response::new)
     }
 }
 
-#[tonic::async_trait]
 impl CallPolicy for PresenceService {
     async fn decide(&self, request: Request<DecideRequest>) -> Result<Response<CallDecision>, Status> {
         let is_trial = request.metadata().contains_key("vedette-trial");

@@ -15,8 +15,9 @@ use presence_agent::api::{ApiReply, ApiRequest, LogIn, Write};
 use presence_agent::shard::WatcherStatus;
 use prost::Message as _;
 use proto::v1;
-use proto::v1::readers_server::Readers;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use rpc::ReplyStream;
+use rpc::v1::readers_server::Readers;
 use sip::Secret;
 use tonic::{Request, Response, Status};
 
@@ -105,14 +106,11 @@ impl ReadersService {
     }
 }
 
-#[tonic::async_trait]
 impl Readers for ReadersService {
-    type FollowBoardStream = stream::BoxStream<'static, Result<v1::BoardChanges, Status>>;
-
     async fn follow_board(
         &self,
         request: Request<v1::FollowBoardRequest>,
-    ) -> Answer<Self::FollowBoardStream> {
+    ) -> Answer<ReplyStream<v1::BoardChanges>> {
         boards::open(&self.link, request.into_inner()).await.map(Response::new)
     }
 

@@ -10,10 +10,10 @@ use futures_util::{Stream, StreamExt};
 use metrics::counter;
 use parking_lot::Mutex;
 use proto::SupportReporter;
-use proto::v1::support_client::SupportClient;
-use proto::v1::support_links_server::SupportLinks;
-use proto::v1::support_server::Support;
 use proto::v1::{CollectReportsRequest, CollectedReports, SupportReport};
+use rpc::v1::support_client::SupportClient;
+use rpc::v1::support_links_server::SupportLinks;
+use rpc::v1::support_server::Support;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
@@ -43,7 +43,6 @@ pub struct SupportService {
 type ReportReply = oneshot::Sender<SupportReport>;
 type ReportRequest = Result<CollectReportsRequest, Status>;
 
-#[tonic::async_trait]
 impl Support for SupportService {
     async fn collect_reports(
         &self,
@@ -112,7 +111,7 @@ impl SupportService {
         let (process, replies) = mpsc::channel(MAX_WAITING);
         let (requests, stream) = mpsc::channel(1);
         attached.push(process);
-        tokio::spawn(relay(replies, requests, reports));
+        threads::spawn(relay(replies, requests, reports));
         Ok(ReceiverStream::new(stream))
     }
 }

@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use futures_util::stream::{self, BoxStream};
+use futures_util::stream;
 use people::Served;
 use presence_agent::api::ApiReply;
 use presence_agent::shard::Capability;
-use proto::v1::usage_server::Usage;
 use proto::v1::{UsageDay, UsageRequest};
+use rpc::ReplyStream;
+use rpc::v1::usage_server::Usage;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 use tonic::{Request, Response, Status};
@@ -43,7 +44,7 @@ impl UsageService {
         }
         let link = self.link.clone();
         // The task outlasts a request that stops waiting.
-        let counting = tokio::spawn(async move {
+        let counting = threads::spawn(async move {
             let records = tenants::record_usage(&link).await;
             let pause = records
                 .map_or(PAUSE_AFTER_FAILURE, |records| Duration::from_secs(records / RECORDS_PER_SECOND));
@@ -53,14 +54,11 @@ impl UsageService {
     }
 }
 
-#[tonic::async_trait]
 impl Usage for UsageService {
-    type GetUsageStream = BoxStream<'static, Result<UsageDay, Status>>;
-
     async fn get_usage(
         &self,
         request: Request<UsageRequest>,
-    ) -> Result<Response<Self::GetUsageStream>, Status> {
+    ) -> Result<Response<ReplyStream<UsageDay>>, Status> {
         let api = self.link.api()?;
         let request = request.into_inner();
         if !tenants::has_level(api) {

@@ -11,9 +11,9 @@ use http_api::json::ClusterStatus;
 use metrics::gauge;
 use parking_lot::Mutex;
 use placement::NodeId;
-use proto::v1::admin_client::AdminClient;
-use proto::v1::admin_server::Admin;
 use proto::v1::{NodeStatus, StatusRequest};
+use rpc::v1::admin_client::AdminClient;
+use rpc::v1::admin_server::Admin;
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Request, Status};
@@ -54,7 +54,7 @@ impl AdminService {
             let call = timeout(ANSWER_WAIT, self.status_of(api, *node));
             calls.push(async move {
                 let answer = call.await.unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out")));
-                (address, answer.map_err(|status| proto::reason(&status)))
+                (address, answer.map_err(|status| rpc::reason(&status)))
             });
         }
         ClusterStatus::without_verdict(join_all(calls).await).judge()

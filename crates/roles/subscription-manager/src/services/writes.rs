@@ -11,8 +11,9 @@ use presence::position::Position;
 use presence::repeat::IdempotencyKey;
 use presence::time::Timestamp;
 use presence_agent::api::{ApiReply, SetDocument, Write};
+use proto::UnmetCondition;
 use proto::v1::{ConnectorRights, PassKind};
-use proto::{RefusalCause, UnmetCondition, WriteMetadata};
+use rpc::{RefusalCause, WriteMetadata};
 use tonic::{Request, Status};
 use tracing::debug;
 

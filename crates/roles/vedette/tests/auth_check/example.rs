@@ -1,7 +1,7 @@
 //! The parts of the example billing server that the checks do not cover: its operator commands and their invalidations.
 
-use proto::v1::auth_client::AuthClient;
 use proto::v1::{AuthoriseRequest, Decision, InvalidateAccountsRequest, Proof};
+use rpc::v1::auth_client::AuthClient;
 use tonic::Streaming;
 use tonic::transport::{Channel, Endpoint};
 

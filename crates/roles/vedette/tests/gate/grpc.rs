@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::sync::LazyLock;
 
 use proto::v1;
-use proto::v1::call_policy_client::CallPolicyClient;
-use proto::v1::presence_client::PresenceClient;
-use proto::v1::states_client::StatesClient;
-use proto::v1::usage_client::UsageClient;
+use rpc::v1::call_policy_client::CallPolicyClient;
+use rpc::v1::presence_client::PresenceClient;
+use rpc::v1::states_client::StatesClient;
+use rpc::v1::usage_client::UsageClient;
 use tokio::runtime::Runtime;
 use tonic::transport::{Channel, Endpoint};
 

@@ -11,7 +11,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use proto::v1::StatusRequest;
-use proto::v1::admin_client::AdminClient;
+use rpc::v1::admin_client::AdminClient;
 use serde_json::Value;
 use tempfile::TempDir;
 use test_authority::Authority;

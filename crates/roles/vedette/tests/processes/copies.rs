@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use proto::v1::FollowBoardRequest;
-use proto::v1::readers_client::ReadersClient;
+use rpc::v1::readers_client::ReadersClient;
 
 use crate::cluster::{Cluster, Number, is_ready, until};
 use crate::kill::number;

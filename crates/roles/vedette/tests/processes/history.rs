@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use proto::v1::presence_client::PresenceClient;
 use proto::v1::{Change, HistoryRequest};
+use rpc::v1::presence_client::PresenceClient;
 use tonic::transport::Endpoint;
 
 use crate::cluster::{Cluster, until};

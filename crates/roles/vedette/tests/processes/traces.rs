@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use proto::otlp::any_value::Value;
-use proto::otlp::trace_service_server::{TraceService, TraceServiceServer};
 use proto::otlp::{ExportTraceServiceRequest, ExportTraceServiceResponse, Resource, Span};
+use rpc::otlp::trace_service_server::{TraceService, TraceServiceServer};
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Response, Status};
 

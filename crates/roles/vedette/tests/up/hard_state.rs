@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use proto::v1;
-use proto::v1::admin_client::AdminClient;
-use proto::v1::presence_client::PresenceClient;
+use rpc::v1::admin_client::AdminClient;
+use rpc::v1::presence_client::PresenceClient;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::phone::{Phone, pidf, tag};

@@ -16,9 +16,9 @@ use notation::{BadInput, DayEdge, ListedParty, Party};
 use placement::PresentityKey;
 use presence::position::Position;
 use proto::v1;
+use rpc::ReceivedStream;
 use serde::Serialize;
 use tokio::time::timeout;
-use tonic::Streaming;
 
 use super::WARNING;
 use super::csv::{self, CSV};
@@ -206,7 +206,7 @@ pub fn domain_of(text: &str) -> Result<String, ApiError> {
 async fn first_if_not_served(
     service: &Service,
     domain: &str,
-    pieces: &mut Streaming<v1::ExportPiece>,
+    pieces: &mut ReceivedStream<v1::ExportPiece>,
 ) -> Result<Option<v1::ExportPiece>, ApiError> {
     // Only the managers know the served domains, and they refuse to look up a document of another domain.
     let found = service.documents.stored(&PresentityKey::of_domain(domain), Fact::CallRules).await;

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use placement::PresentityKey;
-use proto::{RefusalCause, op, v1};
-use tonic::Streaming;
+use proto::{op, v1};
+use rpc::ReceivedStream;
+use rpc::RefusalCause;
 use tracing::warn;
 
 use crate::clients::caller::Caller;
@@ -29,7 +30,7 @@ impl AuditApi {
         &self,
         caller: &Caller,
         request: v1::AuditRequest,
-    ) -> Result<Streaming<v1::AuditPiece>, ApiError> {
+    ) -> Result<ReceivedStream<v1::AuditPiece>, ApiError> {
         let request = self.gate.admit::<op::Audit>(caller, request).await?;
         check_search(&request.search)?;
         Ok(self.managers.read::<op::Audit>(request).await?)
@@ -54,12 +55,12 @@ impl AuditApi {
             caller.rights.as_ref().and_then(|rights| rights.domains().first()).map(String::as_str).or(own);
         let domain = domain.or(own).unwrap_or_default().to_owned();
         let whom = if domain.is_empty() { String::new() } else { format!("@{domain}") };
-        tokio::spawn(self.clone().note_or_log(caller.clone(), what, whom, domain, 1));
+        threads::spawn(self.clone().note_or_log(caller.clone(), what, whom, domain, 1));
     }
 
     /// As [`Self::note_later`], for a change of the cluster. Such a change may leave the catalogue without a leader for a while.
     pub fn note_of_cluster(&self, caller: &Caller, what: &'static str, whom: String) {
-        tokio::spawn(self.clone().note_or_log(caller.clone(), what, whom, String::new(), MAX_ATTEMPTS));
+        threads::spawn(self.clone().note_or_log(caller.clone(), what, whom, String::new(), MAX_ATTEMPTS));
     }
 
     async fn note_or_log(

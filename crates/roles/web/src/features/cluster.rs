@@ -8,7 +8,8 @@ use axum::http::StatusCode;
 use futures_util::future::{join_all, try_join_all};
 use http_api::json::{ClusterStatus, Verdict};
 use proto::{op, v1};
-use tonic::{Code, Streaming};
+use rpc::ReceivedStream;
+use tonic::Code;
 use verdict::WorkArea;
 
 use crate::clients::caller::Caller;
@@ -243,7 +244,7 @@ impl ClusterApi {
     }
 
     /// Returns a backup of the cluster, in pieces, from a manager that has the most.
-    pub async fn backup(&self, caller: &Caller) -> Result<Streaming<v1::BackupPiece>, ApiError> {
+    pub async fn backup(&self, caller: &Caller) -> Result<ReceivedStream<v1::BackupPiece>, ApiError> {
         let request = self.gate.admit::<op::Backup>(caller, v1::BackupRequest {}).await?;
         let managers = self.managers.status().await;
         let ranked = managers

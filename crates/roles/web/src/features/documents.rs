@@ -6,7 +6,8 @@ use axum::body::Bytes;
 use axum::http::StatusCode;
 use facts::Fact;
 use placement::PresentityKey;
-use proto::{Operation, Precondition, RefusalCause, op, v1};
+use proto::{Operation, Precondition, op, v1};
+use rpc::RefusalCause;
 use tonic::{Code, Status};
 
 use crate::clients::caller::Caller;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use placement::PresentityKey;
 use proto::{op, v1};
-use tonic::Streaming;
+use rpc::ReceivedStream;
 
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
@@ -49,7 +49,7 @@ impl HistoryApi {
         domain: Option<&str>,
         from: u64,
         to: u64,
-    ) -> Result<(Streaming<v1::ExportPiece>, bool), ApiError> {
+    ) -> Result<(ReceivedStream<v1::ExportPiece>, bool), ApiError> {
         let request = self
             .gate
             .admit::<op::Export>(caller, v1::ExportRequest { domains: Vec::new(), from, to })

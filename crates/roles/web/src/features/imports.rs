@@ -13,9 +13,10 @@ use http_api::json::Imported;
 use http_api::query::{ImportOrigin, ImportQuery};
 use people::RowAction;
 use proto::{op, v1};
+use rpc::ReceivedStream;
 use tokio::sync::watch;
 use tokio::time::timeout;
-use tonic::{Code, Status, Streaming};
+use tonic::{Code, Status};
 
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
@@ -96,7 +97,7 @@ impl ImportApi {
             timeout(STEP_TIME, planned).await.map_err(|_| ApiError::timed_out())?.map_err(failed)?;
         let (sender, progress) = watch::channel(Progress { stored: plan.stored, failure: None });
         let managers = self.managers.clone();
-        tokio::spawn(async move {
+        threads::spawn(async move {
             match follow(pieces, plan.version, &sender).await {
                 Ok(version) => managers.reach(version).await,
                 Err(status) => sender.send_modify(|progress| progress.failure = Some(status)),
@@ -178,7 +179,7 @@ pub fn busy() -> ApiError {
 
 /// Reports the progress of an import. Returns the version of the catalogue at its end.
 async fn follow(
-    mut pieces: Streaming<v1::ImportPiece>,
+    mut pieces: ReceivedStream<v1::ImportPiece>,
     mut version: u64,
     progress: &watch::Sender<Progress>,
 ) -> Result<u64, Status> {
@@ -196,7 +197,7 @@ fn interrupted(status: Status, when: &str) -> ApiError {
     if status.code() == Code::FailedPrecondition {
         return status.into();
     }
-    let error = format!("the import was interrupted {when}: {}", proto::reason(&status));
+    let error = format!("the import was interrupted {when}: {}", rpc::reason(&status));
     let hint = "some people may be stored; send the same import again, which stores the others";
     ApiError::new(StatusCode::GATEWAY_TIMEOUT, error, hint)
 }

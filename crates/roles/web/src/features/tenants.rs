@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use http_api::json::UsageReport;
 use proto::{Precondition, op, v1};
-use tonic::Streaming;
+use rpc::ReceivedStream;
 
 use super::issuers;
 use crate::clients::caller::Caller;
@@ -84,7 +84,7 @@ impl TenantApi {
         &self,
         caller: &Caller,
         request: v1::UsageRequest,
-    ) -> Result<Streaming<v1::UsageDay>, ApiError> {
+    ) -> Result<ReceivedStream<v1::UsageDay>, ApiError> {
         let mut request = self.gate.admit::<op::GetUsage>(caller, request).await?;
         self.managers.check_level(LEVEL_OF_CUSTOMERS).await?;
         if let Some(tenant) = &caller.tenant {

@@ -15,6 +15,7 @@ use futures_util::future::try_join_all;
 use placement::PresentityKey;
 use proto::v1::{self, ConnectorRights};
 use proto::{Operation, OperationKind, Precondition, Right, op};
+use rpc::Call;
 use tokio::time::sleep;
 
 use crate::clients::caller::{Access, Caller, outside};
@@ -49,17 +50,13 @@ pub struct ApiGate {
 
 impl ApiGate {
     /// Admits a request, and performs it.
-    pub async fn call<O: Operation>(
-        &self,
-        caller: &Caller,
-        request: O::Request,
-    ) -> Result<O::Reply, ApiError> {
+    pub async fn call<O: Call>(&self, caller: &Caller, request: O::Request) -> Result<O::Reply, ApiError> {
         let request = self.admit::<O>(caller, request).await?;
         Ok(self.managers.perform::<O>(caller, request).await?)
     }
 
     /// Does the same for a write whose condition the manager decides.
-    pub async fn call_if<O: Operation>(
+    pub async fn call_if<O: Call>(
         &self,
         caller: &Caller,
         request: O::Request,
@@ -92,7 +89,8 @@ impl ApiGate {
         mut request: O::Request,
     ) -> Result<O::Request, ApiError> {
         let right = O::right(&request);
-        let scope = self.count_and_decide(O::INFO.kind, right, caller, O::address(&mut request)).await?;
+        let scope =
+            Box::pin(self.count_and_decide(O::INFO.kind, right, caller, O::address(&mut request))).await?;
         if let Some(field) = O::scope(&mut request) {
             *field = scope;
         }

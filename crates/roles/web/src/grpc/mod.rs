@@ -1,23 +1,21 @@
 //! The API over gRPC, `vedette.v1.Presence` and `vedette.v1.CallPolicy` on the same port: the service that managers offer internally, for clients
 //! with a token in the metadata (`authorization: Bearer TOKEN`).
 //!
+//! No stream of states ends with OK, after which clients would not call again.
+//!
 //! Passwords (`credentials`) are accepted only between this role and a manager; clients authenticate by a token.
 
 pub mod reflection;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::http::{HeaderMap, header};
 use axum::routing::{MethodRouter, any};
 use facts::Fact;
-use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, TryStreamExt};
 use presence::position::Position;
 use proto::op;
-use proto::v1::call_policy_server::{CallPolicy, CallPolicyServer};
-use proto::v1::presence_server::{Presence, PresenceServer};
-use proto::v1::states_server::{States, StatesServer};
-use proto::v1::usage_server::{Usage, UsageServer};
 use proto::v1::{
     CallDecision, DecideRequest, DialRequest, DialResponse, Document, ExplainRequest, Explanation,
     GetDocumentRequest, GetRequest, HistoryRequest, HistoryResponse, LogInRequest, LogInResponse,
@@ -25,8 +23,14 @@ use proto::v1::{
     SourcesRequest, SourcesResponse, StatesRequest, UsageDay, UsageRequest, WatchRequest, WatchersRequest,
     WatchersResponse,
 };
+use rpc::ReplyStream;
+use rpc::v1::call_policy_server::{CallPolicy, CallPolicyServer};
+use rpc::v1::presence_server::{Presence, PresenceServer};
+use rpc::v1::states_server::{States, StatesServer};
+use rpc::v1::usage_server::{Usage, UsageServer};
 use tokio::time::timeout;
 use tonic::codegen::Service as _;
+use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status};
 
 use crate::clients::caller::{Caller, Door};
@@ -72,15 +76,15 @@ impl Grpc {
         })
     }
 
-    pub fn states(service: Arc<Service>) -> StatesServer<Grpc> {
+    pub fn states(service: Arc<Service>) -> StatesServer {
         StatesServer::new(Grpc(service)).max_decoding_message_size(MAX_BODY)
     }
 
-    pub fn call_policy(service: Arc<Service>) -> CallPolicyServer<Grpc> {
+    pub fn call_policy(service: Arc<Service>) -> CallPolicyServer {
         CallPolicyServer::new(Grpc(service)).max_decoding_message_size(MAX_BODY)
     }
 
-    pub fn usage(service: Arc<Service>) -> UsageServer<Grpc> {
+    pub fn usage(service: Arc<Service>) -> UsageServer {
         UsageServer::new(Grpc(service)).max_decoding_message_size(MAX_BODY)
     }
 
@@ -91,41 +95,44 @@ impl Grpc {
         request: Request<T>,
         perform: impl AsyncFnOnce(Caller, T) -> Result<R, ApiError>,
     ) -> Answer<R> {
-        let guest = Caller::guest(request.extensions());
+        let (metadata, extensions, message) = request.into_parts();
+        let guest = Caller::guest(&extensions);
         let client = guest.as_ref().ok().map(|guest| guest.peer);
-        let answer = async {
-            let (metadata, _, message) = request.into_parts();
-            let route_role = match method {
-                "GetUsage" => Some(Role::Usage),
-                "Decide" | "Dial" => Some(Role::Pbx),
-                _ => None,
-            };
-            let guest = Caller { door: Door::Grpc, route_role, ..guest? };
-            let caller = self.0.gate.identify(&metadata.into_headers(), guest).await?;
-            perform(caller, message).await
-        };
+        let answer = async { perform(self.identify(method, metadata, guest?).await?, message).await };
         let answer = timeout(REQUEST_TIME, answer).await.unwrap_or_else(|_| Err(ApiError::timed_out()));
         let answer = answer.map(Response::new).map_err(Status::from);
-        if let Err(refusal) = &answer {
-            refusals::grpc(method, client, refusal);
-        }
-        let code = answer.as_ref().map_or_else(Status::code, |_| Code::Ok);
-        ::metrics::counter!(metrics::GRPC_RESPONSES, "method" => method, "code" => format!("{code:?}"))
-            .increment(1);
+        record(method, client, answer.as_ref().err());
         answer
+    }
+
+    async fn identify(&self, method: &str, metadata: MetadataMap, guest: Caller) -> Result<Caller, ApiError> {
+        let route_role = match method {
+            "GetUsage" => Some(Role::Usage),
+            "Decide" | "Dial" => Some(Role::Pbx),
+            _ => None,
+        };
+        let guest = Caller { door: Door::Grpc, route_role, ..guest };
+        self.0.gate.identify(&metadata.into_headers(), guest).await
     }
 }
 
+/// Counts an answer, and logs it if it is a refusal.
+fn record(method: &'static str, client: Option<SocketAddr>, refusal: Option<&Status>) {
+    if let Some(refusal) = refusal {
+        refusals::grpc(method, client, refusal);
+    }
+    let code = refusal.map_or(Code::Ok, Status::code);
+    ::metrics::counter!(metrics::GRPC_RESPONSES, "method" => method, "code" => format!("{code:?}"))
+        .increment(1);
+}
+
 type Answer<T> = Result<Response<T>, Status>;
-/// tonic ends a call at the first error. No stream of states ends with OK, after which clients would not call again.
-type Messages<T> = BoxStream<'static, Result<T, Status>>;
 
 fn no_passwords() -> ApiError {
     let hint = "leave `credentials` out and send `authorization: Bearer TOKEN`";
     ApiError::bad_request("passwords are not accepted here", hint)
 }
 
-#[tonic::async_trait]
 impl CallPolicy for Grpc {
     async fn decide(&self, request: Request<DecideRequest>) -> Answer<CallDecision> {
         self.answer("Decide", request, async |caller, message| {
@@ -138,10 +145,7 @@ impl CallPolicy for Grpc {
     }
 }
 
-#[tonic::async_trait]
 impl Presence for Grpc {
-    type WatchStream = Messages<PresentityState>;
-
     async fn publish(&self, request: Request<PublishRequest>) -> Answer<PublishResponse> {
         self.answer("Publish", request, async |caller, message| {
             if message.credentials.is_some() {
@@ -245,7 +249,7 @@ impl Presence for Grpc {
         self.answer("LogIn", request, async |_, _| Err(no_passwords())).await
     }
 
-    async fn watch(&self, request: Request<WatchRequest>) -> Answer<Self::WatchStream> {
+    async fn watch(&self, request: Request<WatchRequest>) -> Answer<ReplyStream<PresentityState>> {
         self.answer("Watch", request, async |caller, message| {
             let wanted = self.0.addresses.presentity(&message.presentity)?;
             let seen = match &*message.after {
@@ -264,10 +268,7 @@ impl Presence for Grpc {
     }
 }
 
-#[tonic::async_trait]
 impl States for Grpc {
-    type WatchStatesStream = Messages<PersonStates>;
-
     async fn get_states(&self, request: Request<StatesRequest>) -> Answer<PersonStates> {
         self.answer("GetStates", request, async |caller, message| {
             states::read(&self.0, &caller, &message.of).await
@@ -275,7 +276,7 @@ impl States for Grpc {
         .await
     }
 
-    async fn watch_states(&self, request: Request<StatesRequest>) -> Answer<Self::WatchStatesStream> {
+    async fn watch_states(&self, request: Request<StatesRequest>) -> Answer<ReplyStream<PersonStates>> {
         self.answer("WatchStates", request, async |caller, message| {
             Ok(states::follow(self.0.clone(), caller, &message.of).await?.map_err(Status::from).boxed())
         })
@@ -283,11 +284,8 @@ impl States for Grpc {
     }
 }
 
-#[tonic::async_trait]
 impl Usage for Grpc {
-    type GetUsageStream = Messages<UsageDay>;
-
-    async fn get_usage(&self, request: Request<UsageRequest>) -> Answer<Self::GetUsageStream> {
+    async fn get_usage(&self, request: Request<UsageRequest>) -> Answer<ReplyStream<UsageDay>> {
         self.answer("GetUsage", request, async |caller, message| {
             Ok(self.0.tenants.usage_days(&caller, message).await?.boxed())
         })

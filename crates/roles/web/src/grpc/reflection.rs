@@ -23,7 +23,7 @@ const MAX_TIME: Duration = Duration::from_secs(60);
 pub fn router(closing: CancellationToken) -> Router {
     let described = || {
         Builder::configure()
-            .register_encoded_file_descriptor_set(proto::API_DESCRIPTORS)
+            .register_encoded_file_descriptor_set(rpc::API_DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
     let valid = "the descriptors were compiled from valid files";

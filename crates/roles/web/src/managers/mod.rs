@@ -2,6 +2,8 @@
 //!
 //! Any manager can answer for any presentity, so requests are distributed in turn, to serving managers first. The
 //! [`OperationKind`] decides when a call is repeated at the next manager. A write fails with UNAVAILABLE only if it was certainly not stored.
+//!
+//! A generic method only encodes its request and decodes its reply, so the failover is compiled once for all operations.
 
 mod address_selection;
 pub mod announcement;
@@ -18,18 +20,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use axum::http::uri::PathAndQuery;
 use futures_util::future::join_all;
 use parking_lot::{Mutex, RwLock};
 use placement::host_port;
 use proto::OperationKind::{self, Control, Read, SlowRead, Write, WriteOnce, WriteSeries};
 use proto::v1::{ExportPiece, ExportRequest, RosterChanged};
-use proto::{Operation, OperationInfo, Unstamped, op};
+use proto::{OperationInfo, Unstamped, op};
+use rpc::{Call, EncodedReply, EncodedRequest, ReceivedStream};
 use tls::InternalTls;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
-use tonic::client::Grpc;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, ConnectError, IntoRequest, Request, Status, Streaming};
+use tonic::{Code, ConnectError, IntoRequest, Status};
 use tracing::debug;
 
 use crate::clients::caller::Caller;
@@ -48,8 +49,6 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(900);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Detects a manager that is suspended or disconnected on an idle event stream.
 const PING_INTERVAL: Duration = Duration::from_secs(2);
-/// The longest response, in bytes: the plan of the largest import.
-const MAX_ANSWER: usize = 128 * 1024 * 1024;
 
 /// The beginning of the error when no manager gave a reason of its own.
 pub const NO_ANSWER: &str = "no manager answers";
@@ -132,60 +131,50 @@ impl Managers {
     }
 
     /// Performs an operation for a caller whose rights were checked. This is the only way to send a write.
-    pub async fn perform<O: Operation>(
+    pub async fn perform<O: Call>(
         &self,
         caller: &Caller,
         request: impl IntoRequest<O::Request>,
     ) -> Result<O::Reply, Status> {
-        let mut request = request.into_request();
-        let kind = O::INFO.kind;
-        if !kind.is_write() {
-            self.check_level(O::INFO.level).await?;
-            return self.ask(self.in_turn(), kind, |channel| send::<O>(channel, &request)).await;
-        }
-        let bytes = O::encoded_len(request.get_ref());
-        let stamp = self.stamp(O::INFO, bytes, caller).await?;
-        stamp.metadata.add_to(request.metadata_mut());
-        self.write(kind, &stamp, |channel| send::<O>(channel, &request)).await
+        O::decode(Box::pin(self.perform_encoded(caller, EncodedRequest::new::<O>(request))).await?)
     }
 
     /// Asks one manager after another until one answers. Checks no rights.
-    pub async fn read<O: Unstamped>(
+    pub async fn read<O: Call + Unstamped>(
         &self,
         request: impl IntoRequest<O::Request>,
     ) -> Result<O::Reply, Status> {
-        self.read_preferring::<O>(|_| false, request).await
+        O::decode(Box::pin(self.read_encoded(self.in_turn(), EncodedRequest::new::<O>(request))).await?)
     }
 
     /// Does the same, and first asks the managers whose addresses are preferred.
-    pub async fn read_preferring<O: Unstamped>(
+    pub async fn read_preferring<O: Call + Unstamped>(
         &self,
         is_preferred: impl Fn(&str) -> bool,
         request: impl IntoRequest<O::Request>,
     ) -> Result<O::Reply, Status> {
-        let request = request.into_request();
         let mut order = self.in_turn();
         order.sort_by_key(|manager| !is_preferred(&manager.address));
-        self.ask(order, O::INFO.kind, |channel| send::<O>(channel, &request)).await
+        O::decode(Box::pin(self.read_encoded(order, EncodedRequest::new::<O>(request))).await?)
     }
 
     /// Calls only one manager, at an address from [`Self::status`]. That may be a member which no probe has reached yet.
-    pub async fn at<O: Unstamped>(&self, address: &str, request: O::Request) -> Result<O::Reply, Status> {
-        let request = Request::new(request);
+    pub async fn at<O: Call + Unstamped>(
+        &self,
+        address: &str,
+        request: O::Request,
+    ) -> Result<O::Reply, Status> {
         let manager = Manager::new(address, &self.internal_tls)
             .map_err(|error| Status::unavailable(error.to_string()))?;
-        self.ask(vec![Arc::new(manager)], O::INFO.kind, |channel| send::<O>(channel, &request)).await
+        O::decode(
+            Box::pin(self.read_encoded(vec![Arc::new(manager)], EncodedRequest::new::<O>(request))).await?,
+        )
     }
 
     /// Calls every serving manager and returns the answers that arrive in time.
-    pub async fn each<O: Unstamped>(&self, request: impl IntoRequest<O::Request>) -> Vec<O::Reply> {
-        let request = request.into_request();
-        self.find_members().await;
-        let used = self.used();
-        let serving = used.iter().filter(|manager| manager.is_serving());
-        let answers =
-            serving.map(|manager| timeout(PROBE_TIMEOUT, send::<O>(manager.channel.clone(), &request)));
-        join_all(answers).await.into_iter().flatten().flatten().collect()
+    pub async fn each<O: Call + Unstamped>(&self, request: impl IntoRequest<O::Request>) -> Vec<O::Reply> {
+        let replies = Box::pin(self.each_encoded(EncodedRequest::new::<O>(request))).await;
+        replies.into_iter().flat_map(O::decode).collect()
     }
 
     /// Waits until every serving manager has a version of the catalogue, so that the next request sees a change at any manager.
@@ -194,13 +183,16 @@ impl Managers {
     }
 
     /// Begins an export at a manager with a complete history, or at any if there is none. Also returns whether it is complete.
-    pub async fn export(&self, request: &ExportRequest) -> Result<(Streaming<ExportPiece>, bool), Status> {
+    pub async fn export(
+        &self,
+        request: &ExportRequest,
+    ) -> Result<(ReceivedStream<ExportPiece>, bool), Status> {
+        let request = EncodedRequest::new::<op::Export>(request.clone());
         let mut incomplete = None;
         let mut failures = Failures::default();
         for manager in self.in_turn() {
             let begun = timeout(READ_TIMEOUT, async {
-                let mut pieces =
-                    send::<op::Export>(manager.channel.clone(), &Request::new(request.clone())).await?;
+                let mut pieces = op::Export::decode(request.send(manager.channel.clone()).await?)?;
                 let first = pieces.message().await?.unwrap_or_default();
                 Ok((first, pieces))
             });
@@ -223,6 +215,37 @@ impl Managers {
         let used = self.used();
         let addresses: Vec<_> = used.iter().map(|manager| manager.address.as_str()).collect();
         addresses.join(", ")
+    }
+
+    async fn perform_encoded(
+        &self,
+        caller: &Caller,
+        mut request: EncodedRequest,
+    ) -> Result<EncodedReply, Status> {
+        let operation = request.operation;
+        if !operation.kind.is_write() {
+            self.check_level(operation.level).await?;
+            return self.read_encoded(self.in_turn(), request).await;
+        }
+        let stamp = self.stamp(operation, request.message.len(), caller).await?;
+        stamp.metadata.add_to(&mut request.metadata);
+        self.write(operation.kind, &stamp, |channel| request.send(channel)).await
+    }
+
+    async fn read_encoded(
+        &self,
+        order: Vec<Arc<Manager>>,
+        request: EncodedRequest,
+    ) -> Result<EncodedReply, Status> {
+        self.ask(order, request.operation.kind, |channel| request.send(channel)).await
+    }
+
+    async fn each_encoded(&self, request: EncodedRequest) -> Vec<EncodedReply> {
+        self.find_members().await;
+        let used = self.used();
+        let serving = used.iter().filter(|manager| manager.is_serving());
+        let answers = serving.map(|manager| timeout(PROBE_TIMEOUT, request.send(manager.channel.clone())));
+        join_all(answers).await.into_iter().flatten().flatten().collect()
     }
 
     /// Returns the stamp of a write whose request has so many bytes. Refuses a write that needs a higher level.
@@ -332,7 +355,7 @@ impl Failures {
             self.unsupported = Some(status);
             return;
         }
-        let reason = proto::reason(&status);
+        let reason = rpc::reason(&status);
         debug!(manager = manager.address, reason, "Asking the next manager");
         ::metrics::counter!(metrics::FAILOVERS).increment(1);
         if is_outage && (status.source().is_some() || !manager.is_placed.load(Ordering::Relaxed)) {
@@ -399,16 +422,6 @@ impl Manager {
     fn set_serving(&self, serving: bool) {
         self.serving.store(serving, Ordering::Relaxed);
     }
-}
-
-/// Sends a copy of a request to one manager.
-async fn send<O: Operation>(channel: Channel, request: &Request<O::Request>) -> Result<O::Reply, Status> {
-    let mut copy = Request::new(request.get_ref().clone());
-    copy.metadata_mut().clone_from(request.metadata());
-    let mut client = Grpc::new(channel).max_decoding_message_size(MAX_ANSWER);
-    client.ready().await.map_err(|error| Status::from_error(error.into()))?;
-    let response = client.server_streaming(copy, PathAndQuery::from_static(O::INFO.path), O::codec()).await?;
-    O::receive(response.into_inner()).await
 }
 
 /// Returns whether the manager did not take the call, or the connection failed. Only a status that was created locally

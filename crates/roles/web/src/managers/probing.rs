@@ -10,13 +10,14 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use placement::ClusterId;
 use proto::v1::{Member, NodeStatus, StatusRequest};
-use proto::{Operation, RefusalCause, op};
+use proto::{Operation, op};
+use rpc::{Call, EncodedRequest, RefusalCause};
 use tokio::time::{sleep, timeout};
+use tonic::Status;
 use tonic::metadata::MetadataMap;
-use tonic::{Request, Status};
 use tracing::{info, warn};
 
-use super::{Manager, Managers, PROBE_TIMEOUT, READ_TIMEOUT, send, timed_out};
+use super::{Manager, Managers, PROBE_TIMEOUT, READ_TIMEOUT, timed_out};
 use crate::managers::address_selection::{ObservedAddress, select, select_cluster};
 use crate::managers::announcement;
 use crate::managers::outages::{HealthChange, ProbeResult};
@@ -37,7 +38,7 @@ impl Managers {
         let used = self.used();
         let mut answers = join_all(used.iter().map(async |manager| {
             let answer = manager.status(READ_TIMEOUT).await.and_then(|status| self.own(manager, status));
-            (manager.address.clone(), answer.map_err(|status| proto::reason(&status)))
+            (manager.address.clone(), answer.map_err(|status| rpc::reason(&status)))
         }))
         .await;
         let knowing = latest(answers.iter().filter_map(|(_, answer)| answer.as_ref().ok()));
@@ -272,10 +273,10 @@ impl Manager {
     }
 
     async fn status_with(&self, metadata: &MetadataMap, limit: Duration) -> Result<NodeStatus, Status> {
-        let mut request = Request::new(StatusRequest {});
-        request.metadata_mut().clone_from(metadata);
-        let answer = timeout(limit, send::<op::Status>(self.channel.clone(), &request)).await;
-        answer.unwrap_or_else(|_| Err(timed_out()))
+        let mut request = EncodedRequest::new::<op::Status>(StatusRequest {});
+        request.metadata.clone_from(metadata);
+        let answer = timeout(limit, request.send(self.channel.clone())).await;
+        op::Status::decode(answer.map_err(|_| timed_out())??)
     }
 
     /// Returns the answer to a probe with its result. A manager that reports that it serves, but failed a call, counts as
@@ -288,7 +289,7 @@ impl Manager {
         self.set_serving(serves);
         let failed = self.has_failed.swap(false, Ordering::Relaxed);
         let problem = match &status {
-            Err(status) => Some(proto::reason(status)),
+            Err(status) => Some(rpc::reason(status)),
             Ok(status) if status.is_standby => Some("it is a standby".to_owned()),
             Ok(status) if !has_leaders(status) => {
                 Some("a group has no leader: an election is in progress, or no majority answers".to_owned())

@@ -7,7 +7,8 @@ use axum::body::Bytes;
 use limits::Cache;
 use parking_lot::Mutex;
 use placement::PresentityKey;
-use proto::{RefusalCause, op, v1};
+use proto::{op, v1};
+use rpc::RefusalCause;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 

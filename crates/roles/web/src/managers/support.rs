@@ -3,22 +3,22 @@
 use futures_util::future::join_all;
 use proto::op;
 use proto::v1::{CollectReportsRequest, CollectedReports};
+use rpc::{Call, EncodedRequest};
 use tokio::time::{Instant, timeout_at};
-use tonic::Request;
 
-use super::{Managers, OPERATE_TIMEOUT, send};
+use super::{Managers, OPERATE_TIMEOUT};
 
 impl Managers {
     /// Returns the answers that arrive in time.
     pub async fn collect_reports(&self, request: CollectReportsRequest) -> Vec<CollectedReports> {
         let deadline = Instant::now() + OPERATE_TIMEOUT;
-        let request = Request::new(request);
+        let request = EncodedRequest::new::<op::CollectReports>(request);
         self.find_members().await;
         let mut calls = Vec::new();
         for manager in self.in_turn() {
-            calls.push(timeout_at(deadline, send::<op::CollectReports>(manager.channel.clone(), &request)));
+            calls.push(timeout_at(deadline, request.send(manager.channel.clone())));
         }
-        join_all(calls).await.into_iter().flatten().flatten().collect()
+        join_all(calls).await.into_iter().flatten().flatten().flat_map(op::CollectReports::decode).collect()
     }
 
     /// Returns the addresses of the managers of this cluster.

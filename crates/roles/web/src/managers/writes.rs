@@ -9,8 +9,8 @@ use std::time::Duration;
 use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
-use proto::WriteMetadata;
 use proto::v1::NodeStatus;
+use rpc::WriteMetadata;
 use tokio::time::Instant;
 
 use crate::clients::caller::Caller;

@@ -22,6 +22,7 @@ use axum::http::{Extensions, HeaderValue, Version, header};
 use axum::middleware::Next;
 use axum::response::Response;
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use presence::format::pidf::DEFAULT_DOCUMENT_BYTES;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -76,7 +77,11 @@ impl HttpServer {
     }
 
     /// Serves until `shutdown`, then closes the port and idle connections, and waits a limited time for the others.
-    pub async fn serve(self, router: Router, shutdown: CancellationToken) {
+    pub fn serve(self, router: Router, shutdown: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(self.run(router, shutdown))
+    }
+
+    async fn run(self, router: Router, shutdown: CancellationToken) {
         let free = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         let open = TaskTracker::new();
         let start = |(stream, peer, permit): (TcpStream, ClientAddress, OwnedSemaphorePermit)| {

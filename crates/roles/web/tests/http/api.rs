@@ -2,7 +2,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use http_client::{Method, StatusCode, header};
-use proto::v1::{self, presence_client::PresenceClient};
+use proto::v1;
+use rpc::v1::presence_client::PresenceClient;
 use serde_json::{Value, json};
 use tonic::{Code, Status, Streaming};
 

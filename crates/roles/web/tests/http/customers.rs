@@ -1,8 +1,8 @@
 //! What a provider does with its customers: limits, suspension, removal and usage.
 
 use http_client::{Method, StatusCode};
-use proto::v1::presence_client::PresenceClient;
-use proto::v1::usage_client::UsageClient;
+use rpc::v1::presence_client::PresenceClient;
+use rpc::v1::usage_client::UsageClient;
 use serde_json::{Value, json};
 use subscription_manager::{Auth, ManagerConfig};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use http_api::names::{ERROR_CODE, REQUEST_ID};
 use http_client::Method;
 use proto::v1::PublishRequest;
-use proto::v1::presence_client::PresenceClient;
+use rpc::v1::presence_client::PresenceClient;
 use serde_json::Value;
 use tonic::transport::Endpoint;
 

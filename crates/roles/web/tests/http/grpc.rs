@@ -1,10 +1,10 @@
 //! The API over gRPC on the same port.
 
-use proto::v1::presence_client::PresenceClient;
 use proto::v1::{
     Contact, Credentials, DialRequest, GetRequest, HistoryRequest, PublishRequest, RemoveRequest,
     WatchRequest, WatchersRequest,
 };
+use rpc::v1::presence_client::PresenceClient;
 use sip::Rate;
 use tokio::time::timeout;
 use tonic::metadata::MetadataValue;

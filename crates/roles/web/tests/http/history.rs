@@ -3,7 +3,7 @@
 use http_client::{Method, StatusCode};
 use prost::Message;
 use proto::v1;
-use proto::v1::record_client::RecordClient;
+use rpc::v1::record_client::RecordClient;
 use tonic::Status;
 
 use crate::link::Fault;

@@ -1,10 +1,10 @@
 //! Delays every write in the list of operations on its way to the manager, and lets a later write or an erasure overtake it.
 
 use http_client::Method;
-use proto::v1::admin_client::AdminClient;
-use proto::v1::presence_client::PresenceClient;
 use proto::v1::{PublishRequest, StatusRequest};
 use proto::{OperationInfo, Right, op};
+use rpc::v1::admin_client::AdminClient;
+use rpc::v1::presence_client::PresenceClient;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tonic::Code;

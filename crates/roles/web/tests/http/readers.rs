@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use http_client::Method;
 use prost::Message;
-use proto::v1::presence_client::PresenceClient;
 use proto::v1::{LogInResponse, SetDocumentRequest, WatchRequest};
+use rpc::v1::presence_client::PresenceClient;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 use tonic::Code;

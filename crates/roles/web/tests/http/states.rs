@@ -1,9 +1,9 @@
 //! The statuses of many people for programs, the token that sees colleagues, and what a name means.
 
 use http_client::{Method, StatusCode};
-use proto::v1::people_client::PeopleClient;
-use proto::v1::states_client::StatesClient;
 use proto::v1::{self, StatesRequest, Visibility};
+use rpc::v1::people_client::PeopleClient;
+use rpc::v1::states_client::StatesClient;
 use serde_json::{Value, json};
 use tonic::transport::Channel;
 

@@ -2,8 +2,8 @@
 
 use http_client::{Method, StatusCode};
 use prost::Message;
-use proto::v1::presence_client::PresenceClient;
 use proto::v1::{AddPassRequest, AuditEntry, PublishRequest, SetDocumentRequest, WatchRequest};
+use rpc::v1::presence_client::PresenceClient;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use sip::Rate;

@@ -296,7 +296,7 @@ impl JsonClient {
             return self.exchange(http_request).await;
         };
         let (client, (sender, reply)) = (self.clone(), oneshot::channel());
-        tokio::spawn(async move {
+        threads::spawn(async move {
             let (_place, mut sender) = (place, sender);
             let mut exchange = std::pin::pin!(client.exchange(http_request));
             tokio::select! {

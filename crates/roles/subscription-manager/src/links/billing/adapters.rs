@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use parking_lot::{Mutex, RwLock};
-use proto::v1::auth_client::AuthClient;
 use proto::v1::{AuthoriseRequest, AuthoriseResponse};
+use rpc::v1::auth_client::AuthClient;
 use tls::{GrpcChannel, InternalTls};
 use tokio::time::Instant;
 use tonic::transport::Endpoint;

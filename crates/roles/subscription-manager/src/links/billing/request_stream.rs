@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prost::Message as _;
-use proto::v1::auth_stream_client::AuthStreamClient;
 use proto::v1::{AuthoriseRequest, AuthoriseResponse, NumberedAuthoriseRequest, NumberedAuthoriseResponse};
+use rpc::v1::auth_stream_client::AuthStreamClient;
 use tls::GrpcChannel;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;

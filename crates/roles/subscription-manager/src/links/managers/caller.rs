@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use placement::{GroupId, NodeId};
 use proto::v1::FollowGroup;
-use proto::v1::groups_client::GroupsClient;
-use proto::v1::routing_client::RoutingClient;
 use router::FromReplica;
+use rpc::v1::groups_client::GroupsClient;
+use rpc::v1::routing_client::RoutingClient;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
@@ -27,7 +27,7 @@ struct Caller {
 pub async fn run(links: Arc<ManagerLinks>, stream: StreamHandle, node: NodeId, group: GroupId, level: u32) {
     let caller = Caller { links, stream, group };
     if let Err(status) = caller.links.while_open(&caller.stream, caller.connect(node, level)).await {
-        let reason = proto::reason(&status);
+        let reason = rpc::reason(&status);
         debug!(stream = caller.stream.id.0, %group, %node, reason, "The stream to a replica has ended");
     }
 }
@@ -57,9 +57,8 @@ impl Caller {
         let GroupId(group) = self.group;
         let recorder = self.links.recorder.clone();
         let recorded = move || recorder.map_or(u64::MAX, |recorder| recorder.store().complete(group));
-        let recorded = tokio::task::spawn_blocking(recorded)
-            .await
-            .map_err(|error| Status::internal(error.to_string()))?;
+        let recorded =
+            threads::spawn_blocking(recorded).await.map_err(|error| Status::internal(error.to_string()))?;
         let slots = self.links.demux.slots().slots_of(self.group).map(|slot| slot.number().into()).collect();
         Ok(FollowGroup { cluster: self.links.topology.borrow().cluster.0, group, slots, recorded })
     }

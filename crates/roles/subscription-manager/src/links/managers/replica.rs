@@ -7,12 +7,12 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use placement::GroupId;
-use proto::v1::groups_server::{Groups, GroupsServer};
-use proto::v1::routing_server::{Routing, RoutingServer};
 use proto::v1::{
     FollowGroup, FromHolder, GroupServed, StoredSettings, ToHolder, WireFromReplica, WireToReplica,
 };
 use router::{FromReplica, StreamEnd};
+use rpc::v1::groups_server::{Groups, GroupsServer};
+use rpc::v1::routing_server::{Routing, RoutingServer};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
@@ -117,13 +117,13 @@ impl GroupsService {
         let mut replica =
             Replica { links: links.clone(), codec, begin, unsent: VecDeque::new(), settings: None };
         first_messages.into_iter().try_for_each(|message| replica.encode(message))?;
-        tokio::spawn(threads::movable(async move {
+        threads::spawn(threads::movable(async move {
             if let Err(status) =
                 links.while_open(&stream, replica.exchange(&stream, &outgoing, incoming)).await
             {
                 debug!(
                     stream = stream.id.0,
-                    reason = proto::reason(&status),
+                    reason = rpc::reason(&status),
                     "The stream of a manager has ended"
                 );
                 // Without room the other manager sees only the end.

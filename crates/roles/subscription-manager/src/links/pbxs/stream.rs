@@ -11,8 +11,8 @@ use control_link::{CallKind, CallRefusal};
 use futures_util::stream::BoxStream;
 use pbx::CallOrder;
 use proto::v1;
-use proto::v1::pbx_links_client::PbxLinksClient;
 use proto::v1::to_pbx_hub::Kind;
+use rpc::v1::pbx_links_client::PbxLinksClient;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
@@ -60,7 +60,8 @@ const MAX_CALLS: usize = 1_024;
 impl HubStream {
     pub fn start(hubs: PbxHubs, group: Group, term: u64, driver: mpsc::Sender<Input>, run: u64) -> HubStream {
         let (orders, received) = mpsc::unbounded_channel();
-        let task = tokio::spawn(StreamTask { hubs, group, term, driver, run, orders: received }.follow_hub());
+        let task =
+            threads::spawn(StreamTask { hubs, group, term, driver, run, orders: received }.follow_hub());
         HubStream { orders, call_permits: Arc::new(Semaphore::new(MAX_CALLS)), task: task.abort_handle() }
     }
 
@@ -116,7 +117,7 @@ impl StreamTask {
                 Err(status) => debug!(
                     group = begin.group,
                     ?place,
-                    reason = proto::reason(&status),
+                    reason = rpc::reason(&status),
                     "Cannot open the PBX stream"
                 ),
             }

@@ -9,10 +9,11 @@ use people::Served;
 use placement::PresentityKey;
 use prost::Message as _;
 use proto::v1::{AuditEntries, AuditEntry, AuditLine, AuditPiece, AuditRequest};
+use rpc::ReplyStream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::{PeopleService, Pieces};
+use super::PeopleService;
 use crate::routing::input::Input;
 use crate::services::codec;
 
@@ -20,7 +21,7 @@ use crate::services::codec;
 const PIECE: usize = 1_000;
 const INCOMPLETE: &str = "some presence servers do not answer, so the latest entries may be missing";
 
-pub async fn read(service: &PeopleService, request: AuditRequest) -> Result<Pieces<AuditPiece>, Status> {
+pub async fn read(service: &PeopleService, request: AuditRequest) -> Result<ReplyStream<AuditPiece>, Status> {
     let link = &service.link;
     let api = link.api()?;
     let reader = service.history.kept_reader()?;

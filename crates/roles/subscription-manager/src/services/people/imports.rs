@@ -10,12 +10,13 @@ use placement::PresentityKey;
 use presence_agent::api::{ApiReply, Write};
 use presence_agent::shard::{Capability, CommandRefusal};
 use proto::v1::{self, ConnectorRights, ImportPiece, ImportRow, ImportSource, PersonFields};
+use rpc::ReplyStream;
 use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, mpsc};
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Code, Status};
 
-use super::{PeopleService, Pieces};
+use super::PeopleService;
 use crate::config::LinkLimits;
 use crate::groups::api_link::{Api, ApiLink, failure, refused};
 use crate::groups::catalogue_link::{new_id, refuse_lists};
@@ -32,7 +33,7 @@ pub async fn import(
     service: &PeopleService,
     write: Write,
     mut request: v1::ImportRequest,
-) -> Result<Pieces<ImportPiece>, Status> {
+) -> Result<ReplyStream<ImportPiece>, Status> {
     let link = &service.link;
     let api = link.api()?;
     let source = request.source();
@@ -204,12 +205,12 @@ fn store_in_task(
     write: Write,
     first: ImportPiece,
     turn: (OwnedSemaphorePermit, Option<OwnedMutexGuard<()>>),
-) -> Pieces<ImportPiece> {
+) -> ReplyStream<ImportPiece> {
     let all = rows_to_store(&first);
     // There is a piece for each command, so the queue is shorter than the rows.
     let (sender, pieces) = mpsc::unbounded_channel();
     let _ = sender.send(Ok(first));
-    tokio::spawn(async move {
+    threads::spawn(async move {
         let _turn = turn;
         let piece =
             |stored: usize, version| ImportPiece { stored: stored as u32, version, ..ImportPiece::default() };

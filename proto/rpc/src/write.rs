@@ -1,10 +1,9 @@
 //! The gRPC metadata of a write. The first door fixes it, and every attempt at every manager has the same.
 
 use prost::Message as _;
+use proto::Precondition;
+use proto::v1::AuditEntry;
 use tonic::metadata::{BinaryMetadataValue, MetadataMap};
-
-use crate::Precondition;
-use crate::v1::AuditEntry;
 
 const IDEMPOTENCY_KEY: &str = "vedette-repeat-key";
 const DEADLINE: &str = "vedette-deadline";
