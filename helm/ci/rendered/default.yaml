@@ -2,7 +2,7 @@
 # Source: vedette/templates/pdb.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -11,7 +11,7 @@ spec:
 # Source: vedette/templates/pdb.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -20,7 +20,7 @@ spec:
 # Source: vedette/templates/pdb.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {name: vedette-auth, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+metadata: {name: vedette-auth, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -29,7 +29,7 @@ spec:
 # Source: vedette/templates/pdb.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {name: vedette-api, labels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+metadata: {name: vedette-api, labels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -39,12 +39,12 @@ spec:
 # A manager that shuts down reads the replica count of the StatefulSet. If its pod is being removed, it leaves the cluster.
 apiVersion: v1
 kind: ServiceAccount
-metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 ---
 # Source: vedette/templates/auth.yaml
 apiVersion: v1
 kind: Secret
-metadata: {name: vedette-demo-accounts, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+metadata: {name: vedette-demo-accounts, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 stringData:
   accounts.toml: |
     [[account]]
@@ -60,7 +60,7 @@ stringData:
 # Source: vedette/templates/secret.yaml
 apiVersion: v1
 kind: Secret
-metadata: {name: vedette-secret, labels: {"app.kubernetes.io/component":"secret","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {helm.sh/resource-policy: keep}}
+metadata: {name: vedette-secret, labels: {"app.kubernetes.io/component":"secret","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {helm.sh/resource-policy: keep}}
 data:
   secret: (made)
   token: (made)
@@ -68,14 +68,14 @@ data:
 # Source: vedette/templates/tls.yaml
 apiVersion: v1
 kind: Secret
-metadata: {name: vedette-ca, labels: {"app.kubernetes.io/component":"tls","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {"helm.sh/resource-policy":"keep"}}
+metadata: {name: vedette-ca, labels: {"app.kubernetes.io/component":"tls","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {"helm.sh/resource-policy":"keep"}}
 type: kubernetes.io/tls
 data: {"tls.crt":"(made)","tls.key":"(made)"}
 ---
 # Source: vedette/templates/tls.yaml
 apiVersion: v1
 kind: Secret
-metadata: {name: vedette-tls, labels: {"app.kubernetes.io/component":"tls","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {"helm.sh/resource-policy":"keep","vedette/renewed":""}}
+metadata: {name: vedette-tls, labels: {"app.kubernetes.io/component":"tls","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {"helm.sh/resource-policy":"keep","vedette/renewed":""}}
 type: kubernetes.io/tls
 data: {"ca.crt":"(made)","tls.crt":"(made)","tls.key":"(made)"}
 ---
@@ -84,7 +84,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: vedette-config
-  labels: {"app.kubernetes.io/component":"config","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}
+  labels: {"app.kubernetes.io/component":"config","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}
 data:
   vedette.yaml: |
     auth:
@@ -116,20 +116,20 @@ data:
 # Source: vedette/templates/managers.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
-metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 rules: [{apiGroups: [apps], resources: [statefulsets], resourceNames: [vedette-manager], verbs: [get]}]
 ---
 # Source: vedette/templates/managers.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
-metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: vedette-manager}
 subjects: [{kind: ServiceAccount, name: vedette-manager, namespace: sip}]
 ---
 # Source: vedette/templates/api.yaml
 apiVersion: v1
 kind: Service
-metadata: {name: vedette-api, labels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+metadata: {name: vedette-api, labels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 spec:
   selector: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
   ports: [{name: http, port: 80, targetPort: http, protocol: TCP}]
@@ -137,7 +137,7 @@ spec:
 # Source: vedette/templates/auth.yaml
 apiVersion: v1
 kind: Service
-metadata: {name: vedette-auth, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+metadata: {name: vedette-auth, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 spec:
   clusterIP: None                       # managers balance their requests over the pods
   selector: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
@@ -146,7 +146,7 @@ spec:
 # Source: vedette/templates/dispatchers.yaml
 apiVersion: v1
 kind: Service
-metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {}}
+metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {}}
 spec:
   selector: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
   ports: [{"name":"sip-udp","port":5060,"protocol":"UDP","targetPort":"sip-udp"},{"name":"sip","port":5060,"protocol":"TCP","targetPort":"sip"}]
@@ -154,7 +154,7 @@ spec:
 # Source: vedette/templates/managers.yaml
 apiVersion: v1
 kind: Service
-metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true        # managers must find each other before they are ready
@@ -165,7 +165,7 @@ spec:
 # An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
 apiVersion: v1
 kind: Service
-metadata: {name: vedette-manager-0, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+metadata: {name: vedette-manager-0, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 spec:
   publishNotReadyAddresses: true
   selector: {statefulset.kubernetes.io/pod-name: vedette-manager-0}
@@ -175,7 +175,7 @@ spec:
 # An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
 apiVersion: v1
 kind: Service
-metadata: {name: vedette-manager-1, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+metadata: {name: vedette-manager-1, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 spec:
   publishNotReadyAddresses: true
   selector: {statefulset.kubernetes.io/pod-name: vedette-manager-1}
@@ -185,7 +185,7 @@ spec:
 # An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
 apiVersion: v1
 kind: Service
-metadata: {name: vedette-manager-2, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+metadata: {name: vedette-manager-2, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 spec:
   publishNotReadyAddresses: true
   selector: {statefulset.kubernetes.io/pod-name: vedette-manager-2}
@@ -194,7 +194,7 @@ spec:
 # Source: vedette/templates/api.yaml
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: vedette-api, labels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {vedette/replicas: "2"}}
+metadata: {name: vedette-api, labels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "2"}}
 spec:
   replicas: 2
   strategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
@@ -225,7 +225,7 @@ spec:
               name: vedette-config
         - name: VEDETTE_HTTP__TOKEN_FILE
           value: /etc/vedette/token
-        image: vedette:0.4.0
+        image: vedette:0.5.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6
@@ -310,7 +310,7 @@ spec:
 # Source: vedette/templates/auth.yaml
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: vedette-auth, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {vedette/replicas: "2"}}
+metadata: {name: vedette-auth, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "2"}}
 spec:
   replicas: 2
   strategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
@@ -336,7 +336,7 @@ spec:
           value: $(POD_IP)
         - name: VEDETTE_AUTH__DRAIN_SECONDS
           value: "40"
-        image: vedette:0.4.0
+        image: vedette:0.5.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6
@@ -421,7 +421,7 @@ spec:
 # Source: vedette/templates/dispatchers.yaml
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {vedette/replicas: "2"}}
+metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "2"}}
 spec:
   replicas: 2
   strategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
@@ -456,7 +456,7 @@ spec:
           value: 0.0.0.0:7000
         - name: VEDETTE_DISPATCHER__LISTEN
           value: $(POD_IP):5060
-        image: vedette:0.4.0
+        image: vedette:0.5.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6
@@ -550,7 +550,7 @@ spec:
 # Source: vedette/templates/managers.yaml
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {vedette/replicas: "3"}}
+metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "3"}}
 spec:
   serviceName: vedette-manager
   replicas: 3
@@ -589,7 +589,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.labels['topology.kubernetes.io/zone']
-        image: vedette:0.4.0
+        image: vedette:0.5.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6
@@ -686,7 +686,7 @@ spec:
 # Source: vedette/templates/settings-check.yaml
 apiVersion: v1
 kind: Secret
-metadata: {name: vedette-settings-check, labels: {"app.kubernetes.io/component":"settings-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {"helm.sh/hook":"pre-install,pre-upgrade","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded","helm.sh/hook-weight":"-2"}}
+metadata: {name: vedette-settings-check, labels: {"app.kubernetes.io/component":"settings-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {"helm.sh/hook":"pre-install,pre-upgrade","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded","helm.sh/hook-weight":"-2"}}
 data:
   accounts.toml: (made)
   ca.crt: (made)
@@ -701,7 +701,7 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: vedette-test-api
-  labels: {"app.kubernetes.io/component":"test","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}
+  labels: {"app.kubernetes.io/component":"test","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}
   annotations: {"helm.sh/hook":"test","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded"}
 spec:
   automountServiceAccountToken: false
@@ -717,7 +717,7 @@ spec:
         secretKeyRef:
           key: token
           name: vedette-secret
-    image: vedette:0.4.0
+    image: vedette:0.5.0
     imagePullPolicy: IfNotPresent
     name: ctl
     resources:
@@ -749,7 +749,7 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: vedette-test-tcp
-  labels: {"app.kubernetes.io/component":"test","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}
+  labels: {"app.kubernetes.io/component":"test","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}
   annotations: {"helm.sh/hook":"test","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded"}
 spec:
   automountServiceAccountToken: false
@@ -770,7 +770,7 @@ spec:
         secretKeyRef:
           key: token
           name: vedette-secret
-    image: vedette:0.4.0
+    image: vedette:0.5.0
     imagePullPolicy: IfNotPresent
     name: ctl
     resources:
@@ -802,7 +802,7 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: vedette-test-udp
-  labels: {"app.kubernetes.io/component":"test","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}
+  labels: {"app.kubernetes.io/component":"test","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}
   annotations: {"helm.sh/hook":"test","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded"}
 spec:
   automountServiceAccountToken: false
@@ -823,7 +823,7 @@ spec:
         secretKeyRef:
           key: token
           name: vedette-secret
-    image: vedette:0.4.0
+    image: vedette:0.5.0
     imagePullPolicy: IfNotPresent
     name: ctl
     resources:
@@ -856,7 +856,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   name: vedette-settings-check
-  labels: {"app.kubernetes.io/component":"settings-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}
+  labels: {"app.kubernetes.io/component":"settings-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}
   annotations: {"helm.sh/hook":"pre-install,pre-upgrade","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded","helm.sh/hook-output-log-policy":"hook-failed","helm.sh/hook-weight":"-1"}
 spec:
   backoffLimit: 0
@@ -893,7 +893,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.labels['topology.kubernetes.io/zone']
-        image: vedette:0.4.0
+        image: vedette:0.5.0
         imagePullPolicy: IfNotPresent
         name: manager
         resources:
@@ -934,7 +934,7 @@ spec:
           value: 0.0.0.0:7000
         - name: VEDETTE_DISPATCHER__LISTEN
           value: $(POD_IP):5060
-        image: vedette:0.4.0
+        image: vedette:0.5.0
         imagePullPolicy: IfNotPresent
         name: dispatcher
         resources:
@@ -969,7 +969,7 @@ spec:
           value: $(POD_IP)
         - name: VEDETTE_AUTH__DRAIN_SECONDS
           value: "40"
-        image: vedette:0.4.0
+        image: vedette:0.5.0
         imagePullPolicy: IfNotPresent
         name: auth
         resources:
@@ -1006,7 +1006,7 @@ spec:
           value: vedette-manager-0.sip.svc:7201,vedette-manager-1.sip.svc:7201,vedette-manager-2.sip.svc:7201
         - name: VEDETTE_HTTP__TOKEN_FILE
           value: /etc/vedette/token
-        image: vedette:0.4.0
+        image: vedette:0.5.0
         imagePullPolicy: IfNotPresent
         name: api
         resources:
@@ -1136,7 +1136,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   name: vedette-upgrade-check
-  labels: {"app.kubernetes.io/component":"upgrade-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}
+  labels: {"app.kubernetes.io/component":"upgrade-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}
   annotations:
     helm.sh/hook: pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -1163,7 +1163,7 @@ spec:
             secretKeyRef:
               key: token
               name: vedette-secret
-        image: vedette:0.4.0
+        image: vedette:0.5.0
         imagePullPolicy: IfNotPresent
         name: ctl
         resources:

@@ -11,8 +11,8 @@
 +metadata: {name: data-vedette-manager-0, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}, annotations: {helm.sh/resource-policy: keep}}
 +spec: {"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"5Gi"}}}
 
--metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {vedette/replicas: "3"}}
-+metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {vedette/replicas: "0"}}
+-metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "3"}}
++metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "0"}}
 
 -  replicas: 3
 +  replicas: 0
@@ -20,7 +20,7 @@
 -# Source: vedette/templates/settings-check.yaml
 -apiVersion: v1
 -kind: Secret
--metadata: {name: vedette-settings-check, labels: {"app.kubernetes.io/component":"settings-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {"helm.sh/hook":"pre-install,pre-upgrade","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded","helm.sh/hook-weight":"-2"}}
+-metadata: {name: vedette-settings-check, labels: {"app.kubernetes.io/component":"settings-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {"helm.sh/hook":"pre-install,pre-upgrade","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded","helm.sh/hook-weight":"-2"}}
 -data:
 -  accounts.toml: (made)
 -  ca.crt: (made)
@@ -32,7 +32,7 @@
 +# Source: vedette/templates/restore.yaml
 +apiVersion: batch/v1
 +kind: Job
-+metadata: {name: vedette-restore, labels: {"app.kubernetes.io/component":"restore","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {vedette/manager: vedette-manager-0}}
++metadata: {name: vedette-restore, labels: {"app.kubernetes.io/component":"restore","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/manager: vedette-manager-0}}
 +spec:
 +  backoffLimit: 0
 +  template:
@@ -51,7 +51,7 @@
 +        - --drill
 +        - --identity
 +        - /etc/vedette-backup/identity
-+        image: vedette:0.4.0
++        image: vedette:0.5.0
 +        imagePullPolicy: IfNotPresent
 +        name: restore
 +        resources:
@@ -149,7 +149,7 @@
 -kind: Job
 -metadata:
 -  name: vedette-settings-check
--  labels: {"app.kubernetes.io/component":"settings-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}
+-  labels: {"app.kubernetes.io/component":"settings-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}
 -  annotations: {"helm.sh/hook":"pre-install,pre-upgrade","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded","helm.sh/hook-output-log-policy":"hook-failed","helm.sh/hook-weight":"-1"}
 -spec:
 -  backoffLimit: 0
@@ -186,7 +186,7 @@
 -          valueFrom:
 -            fieldRef:
 -              fieldPath: metadata.labels['topology.kubernetes.io/zone']
--        image: vedette:0.4.0
+-        image: vedette:0.5.0
 -        imagePullPolicy: IfNotPresent
 -        name: manager
 -        resources:
@@ -227,7 +227,7 @@
 -          value: 0.0.0.0:7000
 -        - name: VEDETTE_DISPATCHER__LISTEN
 -          value: $(POD_IP):5060
--        image: vedette:0.4.0
+-        image: vedette:0.5.0
 -        imagePullPolicy: IfNotPresent
 -        name: dispatcher
 -        resources:
@@ -262,7 +262,7 @@
 -          value: $(POD_IP)
 -        - name: VEDETTE_AUTH__DRAIN_SECONDS
 -          value: "40"
--        image: vedette:0.4.0
+-        image: vedette:0.5.0
 -        imagePullPolicy: IfNotPresent
 -        name: auth
 -        resources:
@@ -299,7 +299,7 @@
 -          value: vedette-manager-0.sip.svc:7201,vedette-manager-1.sip.svc:7201,vedette-manager-2.sip.svc:7201
 -        - name: VEDETTE_HTTP__TOKEN_FILE
 -          value: /etc/vedette/token
--        image: vedette:0.4.0
+-        image: vedette:0.5.0
 -        imagePullPolicy: IfNotPresent
 -        name: api
 -        resources:
@@ -429,7 +429,7 @@
 -kind: Job
 -metadata:
 -  name: vedette-upgrade-check
--  labels: {"app.kubernetes.io/component":"upgrade-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}
+-  labels: {"app.kubernetes.io/component":"upgrade-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}
 -  annotations:
 -    helm.sh/hook: pre-upgrade
 -    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -456,7 +456,7 @@
 -            secretKeyRef:
 -              key: token
 -              name: vedette-secret
--        image: vedette:0.4.0
+-        image: vedette:0.5.0
 -        imagePullPolicy: IfNotPresent
 -        name: ctl
 -        resources:

@@ -3,7 +3,7 @@
 +# Source: vedette/templates/networkpolicy.yaml
 +apiVersion: networking.k8s.io/v1
 +kind: NetworkPolicy
-+metadata: {name: vedette-api, labels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++metadata: {name: vedette-api, labels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 +spec:
 +  podSelector: {matchLabels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
 +  policyTypes: [Ingress]
@@ -13,7 +13,7 @@
 +# Source: vedette/templates/networkpolicy.yaml
 +apiVersion: networking.k8s.io/v1
 +kind: NetworkPolicy
-+metadata: {name: vedette-auth, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++metadata: {name: vedette-auth, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 +spec:
 +  podSelector: {matchLabels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
 +  policyTypes: [Ingress]
@@ -26,7 +26,7 @@
 +# Source: vedette/templates/networkpolicy.yaml
 +apiVersion: networking.k8s.io/v1
 +kind: NetworkPolicy
-+metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 +spec:
 +  podSelector: {matchLabels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
 +  policyTypes: [Ingress]
@@ -41,7 +41,7 @@
 +        - podSelector: {matchLabels: {"app.kubernetes.io/component":"api","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
 +    - ports: [{port: 8080, protocol: TCP}]
 
--metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+-metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 -spec:
 -  maxUnavailable: 1
 -  unhealthyPodEvictionPolicy: AlwaysAllow
@@ -55,7 +55,7 @@
 -# Source: vedette/templates/auth.yaml
 -apiVersion: v1
 -kind: Secret
--metadata: {name: vedette-demo-accounts, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
+-metadata: {name: vedette-demo-accounts, labels: {"app.kubernetes.io/component":"auth","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 -stringData:
 -  accounts.toml: |
 -    [[account]]
@@ -74,7 +74,7 @@
 -# Source: vedette/templates/dispatchers.yaml
 -apiVersion: v1
 -kind: Service
--metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {}}
+-metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {}}
 -spec:
 -  selector: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}
 -  ports: [{"name":"sip-udp","port":5060,"protocol":"UDP","targetPort":"sip-udp"},{"name":"sip","port":5060,"protocol":"TCP","targetPort":"sip"}]
@@ -84,7 +84,7 @@
 +# Source: vedette/templates/dispatchers.yaml
 +apiVersion: apps/v1
 +kind: DaemonSet
-+metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {vedette/replicas: "2"}}
++metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "2"}}
 +spec:
 +  updateStrategy: {rollingUpdate: {maxUnavailable: 1}}
 +  selector: {matchLabels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/name":"vedette"}}
@@ -120,7 +120,7 @@
 +          value: $(POD_IP):5060
 +        - name: VEDETTE_HTTP__LISTEN
 +          value: 0.0.0.0:8080
-+        image: vedette:0.4.0
++        image: vedette:0.5.0
 +        imagePullPolicy: IfNotPresent
 +        livenessProbe:
 +          failureThreshold: 6
@@ -203,7 +203,7 @@
 -# Source: vedette/templates/dispatchers.yaml
 -apiVersion: apps/v1
 -kind: Deployment
--metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {vedette/replicas: "2"}}
+-metadata: {name: vedette-dispatcher, labels: {"app.kubernetes.io/component":"dispatcher","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "2"}}
 -spec:
 -  replicas: 2
 -  strategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
@@ -238,7 +238,7 @@
 -          value: 0.0.0.0:7000
 -        - name: VEDETTE_DISPATCHER__LISTEN
 -          value: $(POD_IP):5060
--        image: vedette:0.4.0
+-        image: vedette:0.5.0
 -        imagePullPolicy: IfNotPresent
 -        livenessProbe:
 -          failureThreshold: 6
@@ -337,7 +337,7 @@
 -kind: Pod
 -metadata:
 -  name: vedette-test-tcp
--  labels: {"app.kubernetes.io/component":"test","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}
+-  labels: {"app.kubernetes.io/component":"test","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}
 -  annotations: {"helm.sh/hook":"test","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded"}
 -spec:
 -  automountServiceAccountToken: false
@@ -358,7 +358,7 @@
 -        secretKeyRef:
 -          key: token
 -          name: vedette-secret
--    image: vedette:0.4.0
+-    image: vedette:0.5.0
 -    imagePullPolicy: IfNotPresent
 -    name: ctl
 -    resources:
@@ -390,7 +390,7 @@
 -kind: Pod
 -metadata:
 -  name: vedette-test-udp
--  labels: {"app.kubernetes.io/component":"test","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}
+-  labels: {"app.kubernetes.io/component":"test","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}
 -  annotations: {"helm.sh/hook":"test","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded"}
 -spec:
 -  automountServiceAccountToken: false
@@ -411,7 +411,7 @@
 -        secretKeyRef:
 -          key: token
 -          name: vedette-secret
--    image: vedette:0.4.0
+-    image: vedette:0.5.0
 -    imagePullPolicy: IfNotPresent
 -    name: ctl
 -    resources:

@@ -10,7 +10,7 @@
 +# An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
 +apiVersion: v1
 +kind: Service
-+metadata: {name: vedette-manager-3, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++metadata: {name: vedette-manager-3, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 +spec:
 +  publishNotReadyAddresses: true
 +  selector: {statefulset.kubernetes.io/pod-name: vedette-manager-3}
@@ -20,7 +20,7 @@
 +# An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
 +apiVersion: v1
 +kind: Service
-+metadata: {name: vedette-manager-4, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++metadata: {name: vedette-manager-4, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 +spec:
 +  publishNotReadyAddresses: true
 +  selector: {statefulset.kubernetes.io/pod-name: vedette-manager-4}
@@ -30,7 +30,7 @@
 +# An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
 +apiVersion: v1
 +kind: Service
-+metadata: {name: vedette-manager-5, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++metadata: {name: vedette-manager-5, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 +spec:
 +  publishNotReadyAddresses: true
 +  selector: {statefulset.kubernetes.io/pod-name: vedette-manager-5}
@@ -40,7 +40,7 @@
 +# An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
 +apiVersion: v1
 +kind: Service
-+metadata: {name: vedette-manager-6, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++metadata: {name: vedette-manager-6, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 +spec:
 +  publishNotReadyAddresses: true
 +  selector: {statefulset.kubernetes.io/pod-name: vedette-manager-6}
@@ -50,7 +50,7 @@
 +# An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
 +apiVersion: v1
 +kind: Service
-+metadata: {name: vedette-manager-7, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++metadata: {name: vedette-manager-7, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 +spec:
 +  publishNotReadyAddresses: true
 +  selector: {statefulset.kubernetes.io/pod-name: vedette-manager-7}
@@ -60,7 +60,7 @@
 +# An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
 +apiVersion: v1
 +kind: Service
-+metadata: {name: vedette-manager-8, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++metadata: {name: vedette-manager-8, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 +spec:
 +  publishNotReadyAddresses: true
 +  selector: {statefulset.kubernetes.io/pod-name: vedette-manager-8}
@@ -70,7 +70,7 @@
 +# An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
 +apiVersion: v1
 +kind: Service
-+metadata: {name: vedette-manager-9, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++metadata: {name: vedette-manager-9, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 +spec:
 +  publishNotReadyAddresses: true
 +  selector: {statefulset.kubernetes.io/pod-name: vedette-manager-9}
@@ -80,13 +80,13 @@
 +# An address that exists before its pod does: a name server may cache for 30 s that a name has no address yet.
 +apiVersion: v1
 +kind: Service
-+metadata: {name: vedette-manager-10, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}}
++metadata: {name: vedette-manager-10, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}}
 +spec:
 +  publishNotReadyAddresses: true
 +  selector: {statefulset.kubernetes.io/pod-name: vedette-manager-10}
 
--metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {vedette/replicas: "3"}}
-+metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {vedette/replicas: "0"}}
+-metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "3"}}
++metadata: {name: vedette-manager, labels: {"app.kubernetes.io/component":"manager","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/replicas: "0"}}
 
 -  replicas: 3
 +  replicas: 0
@@ -94,7 +94,7 @@
 -# Source: vedette/templates/settings-check.yaml
 -apiVersion: v1
 -kind: Secret
--metadata: {name: vedette-settings-check, labels: {"app.kubernetes.io/component":"settings-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {"helm.sh/hook":"pre-install,pre-upgrade","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded","helm.sh/hook-weight":"-2"}}
+-metadata: {name: vedette-settings-check, labels: {"app.kubernetes.io/component":"settings-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {"helm.sh/hook":"pre-install,pre-upgrade","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded","helm.sh/hook-weight":"-2"}}
 -data:
 -  accounts.toml: (made)
 -  ca.crt: (made)
@@ -106,7 +106,7 @@
 +# Source: vedette/templates/restore.yaml
 +apiVersion: batch/v1
 +kind: Job
-+metadata: {name: vedette-restore, labels: {"app.kubernetes.io/component":"restore","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}, annotations: {vedette/manager: vedette-manager-10}}
++metadata: {name: vedette-restore, labels: {"app.kubernetes.io/component":"restore","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}, annotations: {vedette/manager: vedette-manager-10}}
 +spec:
 +  backoffLimit: 0
 +  template:
@@ -120,7 +120,7 @@
 +        - /var/lib/vedette
 +        - --data
 +        - /var/lib/vedette
-+        image: vedette:0.4.0
++        image: vedette:0.5.0
 +        imagePullPolicy: IfNotPresent
 +        name: restore
 +        resources:
@@ -161,7 +161,7 @@
 -kind: Job
 -metadata:
 -  name: vedette-settings-check
--  labels: {"app.kubernetes.io/component":"settings-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}
+-  labels: {"app.kubernetes.io/component":"settings-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}
 -  annotations: {"helm.sh/hook":"pre-install,pre-upgrade","helm.sh/hook-delete-policy":"before-hook-creation,hook-succeeded","helm.sh/hook-output-log-policy":"hook-failed","helm.sh/hook-weight":"-1"}
 -spec:
 -  backoffLimit: 0
@@ -198,7 +198,7 @@
 -          valueFrom:
 -            fieldRef:
 -              fieldPath: metadata.labels['topology.kubernetes.io/zone']
--        image: vedette:0.4.0
+-        image: vedette:0.5.0
 -        imagePullPolicy: IfNotPresent
 -        name: manager
 -        resources:
@@ -239,7 +239,7 @@
 -          value: 0.0.0.0:7000
 -        - name: VEDETTE_DISPATCHER__LISTEN
 -          value: $(POD_IP):5060
--        image: vedette:0.4.0
+-        image: vedette:0.5.0
 -        imagePullPolicy: IfNotPresent
 -        name: dispatcher
 -        resources:
@@ -274,7 +274,7 @@
 -          value: $(POD_IP)
 -        - name: VEDETTE_AUTH__DRAIN_SECONDS
 -          value: "40"
--        image: vedette:0.4.0
+-        image: vedette:0.5.0
 -        imagePullPolicy: IfNotPresent
 -        name: auth
 -        resources:
@@ -311,7 +311,7 @@
 -          value: vedette-manager-0.sip.svc:7201,vedette-manager-1.sip.svc:7201,vedette-manager-2.sip.svc:7201
 -        - name: VEDETTE_HTTP__TOKEN_FILE
 -          value: /etc/vedette/token
--        image: vedette:0.4.0
+-        image: vedette:0.5.0
 -        imagePullPolicy: IfNotPresent
 -        name: api
 -        resources:
@@ -441,7 +441,7 @@
 -kind: Job
 -metadata:
 -  name: vedette-upgrade-check
--  labels: {"app.kubernetes.io/component":"upgrade-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.4.0"}
+-  labels: {"app.kubernetes.io/component":"upgrade-check","app.kubernetes.io/instance":"vedette","app.kubernetes.io/managed-by":"Helm","app.kubernetes.io/name":"vedette","app.kubernetes.io/version":"0.5.0"}
 -  annotations:
 -    helm.sh/hook: pre-upgrade
 -    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -468,7 +468,7 @@
 -            secretKeyRef:
 -              key: token
 -              name: vedette-secret
--        image: vedette:0.4.0
+-        image: vedette:0.5.0
 -        imagePullPolicy: IfNotPresent
 -        name: ctl
 -        resources:
