@@ -2,8 +2,8 @@
 
     PYTHONPATH=scripts placed.py OLD_BINARY NEW_BINARY FOLDER
 
-Managers and API servers of both releases run side by side, all go back, and all are upgraded. The leader of the catalogue is killed while
-the documents move there. At the end the newer release restores a backup of the older one.
+Managers and API servers of both releases run side by side, all go back, and all are upgraded. The leader of the catalogue is killed as
+the level rises. At the end the newer release restores a backup of the older one.
 
 Phones publish all the time, and must get no error. After each step lists, the API, a connector and a PBX must show new states, and
 every acknowledged rule of a domain must be stored and apply.
@@ -26,11 +26,8 @@ from neighbours import Notes, Pbx, Phone, Webhook
 
 DOMAIN = "vedette.test"
 PBX_DOMAIN = "pbx.test"
-# So many that every group has rules to move.
 DOMAINS = [DOMAIN, PBX_DOMAIN, *(f"tenant-{number}.test" for number in range(22))]
 API_USERS = [f"program{number}" for number in range(10)]
-SLOTS = 1024
-UNMOVED_SLOTS = "vedette_manager_catalogue_unmoved_slots"
 # The counters of a manager that must stay 0.
 FAULTS = [
     "vedette_manager_replicas_diverged_total",
@@ -99,7 +96,7 @@ class Rehearsal:
             address = f"keys-{phone.user}@{DOMAIN}"
             await self.put("http-2", f"/v1/lists/{address}", {"entries": [f"all@{DOMAIN}"]})
             await phone.connect(("127.0.0.1", self.cluster.port("dispatcher", "sip")))
-            # A manager of 0.3.0 that has not applied the list yet serves its address as a user, until the refresh.
+            # A manager that has not applied the list yet serves its address as a user, until the refresh.
             await eventually(phone.subscribe_to_list, address)
 
     @contextlib.asynccontextmanager
@@ -124,24 +121,24 @@ class Rehearsal:
             await eventually(self.cluster.settled)
 
     async def finish_upgrade(self) -> None:
-        if not (await self.cluster.get("http-2", "/v1/upgrade")).get("next"):
+        level = (await self.cluster.get("http-2", "/v1/upgrade")).get("next")
+        if not level:
             say("both releases have the same level, so there is nothing to finish")
             return
         leader = await eventually(self.leader_of_catalogue)
 
         async def kill_leader() -> None:
-            # The one slot of the catalogue itself has nothing to copy, so wait for another group.
-            unmoved = await eventually(self.unmoved_slots, leader, SLOTS - 2, pause=0.005)
+            await eventually(self.has_level, leader, level, pause=0.005)
             self.cluster.kill(leader)
-            say(f"{leader} led the catalogue, and was killed with {unmoved} of {SLOTS} slots still to move")
+            say(f"{leader} led the catalogue, and was killed as the level rose to {level}")
 
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(kill_leader())
             await eventually(self.cluster.request, "http-2", "POST", "/v1/upgrade/finish")
             for domain, api in zip(DOMAINS, itertools.cycle(API_SERVERS)):
-                await self.block(api, domain, "during-the-move")
+                await self.block(api, domain, "during-the-rise")
         for survivor in set(MANAGERS) - {leader}:
-            await eventually(self.unmoved_slots, survivor, 0)
+            await eventually(self.has_level, survivor, level)
         await self.cluster.start(self.new, leader)
         await eventually(self.cluster.settled)
 
@@ -156,7 +153,6 @@ class Rehearsal:
         await self.cluster.start(self.new, first)
         await self.cluster.start(self.new, *others)
         await eventually(self.cluster.settled, timeout=PLACEMENT_TIMEOUT, pause=1)
-        await eventually(self.unmoved_slots, first, 0)
 
     async def check(self, step: str) -> None:
         self.step += 1
@@ -223,10 +219,8 @@ class Rehearsal:
                 return name
         raise Failure("the catalogue has no leader")
 
-    async def unmoved_slots(self, manager: str, at_most: int) -> int:
-        unmoved = int(max(await self.cluster.metric(manager, UNMOVED_SLOTS), default=SLOTS))
-        expect(unmoved <= at_most, f"{manager}: the documents of {unmoved} slots have not moved to the catalogue")
-        return unmoved
+    async def has_level(self, manager: str, level: int) -> None:
+        expect(await self.cluster.metric(manager, "vedette_cluster_level") == [level], f"{manager} is not at level {level}")
 
     async def block(self, api: str, domain: str, watcher: str) -> None:
         await self.put(api, f"/v1/rules/@{domain}/{watcher}", {"watchers": [f"{watcher}@{domain}"], "handling": "polite-block"})

@@ -11,11 +11,13 @@ use presence::position::Position;
 use presence::repeat::IdempotencyKey;
 use presence::status::Status;
 use presence::time::Timestamp;
-use presence_agent::AgentConfig;
-use presence_agent::api::{ApiReply, ApiRequest, Cause, SetDocument, SetSource, SourceState, Write};
+use presence_agent::api::{
+    ApiReply, ApiRequest, BoardAdmission, BoardReader, Cause, SetDocument, SetSource, SourceState, Write,
+};
 use presence_agent::auth::{BillingDecision as Billing, Invalidated};
 use presence_agent::driver::Input;
-use presence_agent::shard::{Capability, CommandRefusal, WatcherStatus};
+use presence_agent::shard::{CommandRefusal, WatcherStatus};
+use proto::v1::command::Kind;
 use sip::digest::Algorithm;
 
 use crate::phone::{PHONE, PRESENCE, authorization, nonce, notify, statuses, subscribe, text, to_tag, watch};
@@ -212,12 +214,18 @@ fn a_subscription_to_a_number_ends_when_the_number_gets_another_owner() {
 
 #[test]
 fn a_subscription_from_level_2_follows_its_number_after_a_refresh() {
-    let mut server = Server::with(AgentConfig { level: 2, ..config(false) });
+    let mut server = Server::with(config(false));
+    server.rewrite = Some(|command| {
+        if let Kind::Subscribe(subscribe) = command {
+            // Level 2 did not record that the watcher has named an alias.
+            (subscribe.is_by_further_address, subscribe.extensions) = (false, None);
+        }
+    });
     let owners = with_numbers(&mut server, &[("201", "alice")]);
     let sent = logged_in(&mut server, PHONE, "bob", &watch("bob", "201", 1, "", PRESENCE));
     let tag = to_tag(&sent[0]);
     server.accept(sent);
-    server.raise_level(3);
+    server.rewrite = None;
     server.exchange(&watch("bob", "201", 100, &tag, PRESENCE));
 
     owners.borrow_mut().insert(key("201"), key("carol"));
@@ -503,15 +511,36 @@ fn a_rule_finds_the_owner_of_an_address_although_billing_names_no_aliases() {
 }
 
 #[test]
+fn tiles_show_forwards_and_screens_hide_notes_in_a_new_cluster_and_in_an_older_one_on_request() {
+    for (founded_at, setting, expected) in [(4, None, true), (3, None, false), (3, Some(true), true)] {
+        let mut config = config(false);
+        config.settings.show_ends_and_forwards = setting;
+        config.settings.hide_notes_on_screens = setting;
+        let mut server = Server::founded_at(founded_at, config);
+        server.store("alice@lab.test", "call-rules", r#"{"forward":{"default":{"always":[{"to":"600"}]}}}"#);
+        let watch =
+            BoardAdmission { main: key("alice"), billing: WatcherStatus::Active, addresses: Vec::new() };
+
+        let reply = server.ask(ApiRequest::Glance(BoardReader::Token, vec![watch]));
+
+        let Some(ApiReply::Glanced(tiles)) = reply else { panic!("{reply:?}") };
+        assert_eq!(
+            [tiles[0].is_forwarded, server.catalogue.hides_notes],
+            [expected; 2],
+            "{founded_at} {setting:?}"
+        );
+    }
+}
+
+#[test]
 fn the_tenants_of_billing_separate_in_a_new_cluster_and_in_an_older_one_on_request() {
     let (active, rejected) = (WatcherStatus::Active, WatcherStatus::Rejected);
     for (founded_at, setting, expected) in
         [(3, None, rejected), (3, Some(false), active), (2, None, active), (2, Some(true), rejected)]
     {
-        let mut config = AgentConfig { level: founded_at, ..config(false) };
+        let mut config = config(false);
         config.settings.separate_tenants = setting;
-        let mut server = Server::with(config);
-        server.raise_level(3);
+        let mut server = Server::founded_at(founded_at, config);
         server.billing = Box::new(|subject, answer| {
             let tenant =
                 |address: &str| if address.starts_with("eve@") { "globex" } else { "acme" }.to_owned();
@@ -660,26 +689,10 @@ fn a_repeated_write_does_not_undo_a_later_one() {
 }
 
 #[test]
-fn a_domain_that_rings_through_needs_level_3() {
-    let rules = r#"{"ring_through":["@partner.test"]}"#;
-    let mut server = Server::with(AgentConfig { level: 2, ..config(false) });
-
-    server.store("alice@lab.test", "call-rules", rules);
-    assert_eq!(server.reply.take(), Some(ApiReply::NeedsLevel(Capability::CallerDomains.level())));
-    server.raise_level(3);
-    server.store("alice@lab.test", "call-rules", rules);
-
-    assert!(matches!(server.reply.take(), Some(ApiReply::Done(_))));
-}
-
-#[test]
-fn a_document_larger_than_a_command_is_stored_whole_and_below_level_3_refused_with_its_cause() {
+fn a_document_larger_than_a_command_is_stored_whole() {
     let list: Vec<_> = (0..2_000).map(|n| format!("{n:0>90}@lab.test")).collect();
-    let mut server = Server::with(AgentConfig { level: 2, ..config(false) });
+    let mut server = Server::with(config(false));
 
-    server.store("team@lab.test", "list", &list.join(" "));
-    assert_eq!(server.reply.take(), Some(ApiReply::NeedsLevel(Capability::DocumentParts.level())));
-    server.raise_level(3);
     server.store("team@lab.test", "list", &list.join(" "));
 
     let Some(ApiReply::Document(stored, _)) = server.ask(ApiRequest::Document(key("team"), Fact::List))

@@ -1,6 +1,5 @@
 //! Calls: the decision, the one status, and the keys of phones.
 
-use presence_agent::AgentConfig;
 use sip::control::{Offer, Onward};
 use sip::digest::Algorithm;
 use sip::{Message, Method, Name};
@@ -44,8 +43,7 @@ fn a_call_without_a_pbx_goes_to_the_last_phone_if_the_caller_may_watch() {
 
 #[test]
 fn an_upgraded_cluster_connects_no_calls_by_itself() {
-    let mut server = Server::with(AgentConfig { level: 2, ..config(false) });
-    server.raise_level(3);
+    let mut server = Server::founded_at(2, config(false));
     server.offer = Some(Offer::PhoneIfStrict);
 
     let call = watch("bob", "alice", 1, "", "").replace("SUBSCRIBE", "INVITE");
@@ -111,21 +109,6 @@ fn keys_and_programs_change_the_same_rules() {
     keys.press(&mut server, Some("203"));
     let sent = server.store(ALICE, "call-rules", "");
     assert_eq!((shown(&mut server, &sent), forwarded_to(&mut server)), (None, None));
-}
-
-#[test]
-fn at_level_2_keys_and_programs_end_the_forwards_of_each_other() {
-    let mut server = Server::with(AgentConfig { level: 2, ..config(true) });
-    let mut keys = Keys::subscribe(&mut server);
-
-    assert_eq!(keys.press(&mut server, Some("202")).as_deref(), Some("202"));
-    assert_eq!(forwarded_to(&mut server).as_deref(), Some("202"));
-    let sent = server.store(ALICE, "call-rules", "");
-    assert_eq!((shown(&mut server, &sent), forwarded_to(&mut server)), (None, None));
-
-    server.store(ALICE, "call-rules", FORWARD_TO_201);
-    assert_eq!(keys.press(&mut server, Some("202")).as_deref(), Some("202"));
-    assert_eq!((keys.press(&mut server, None), forwarded_to(&mut server)), (None, None));
 }
 
 #[test]

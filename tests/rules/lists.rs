@@ -346,21 +346,6 @@ fn lists_work_across_groups() {
     );
 }
 
-#[test]
-fn at_level_2_a_list_works_and_its_watchers_are_known_by_the_rules() {
-    let mut server = team(Server::with(AgentConfig { level: 2, ..config(true) }), 2);
-    let list = resource_lists::write(&[named("sip:u0@lab.test;user=phone", "U")]);
-
-    let (_, stored) = server.exchange(&watch("bob", "team", 1, "", LIST));
-    let requested = server.receive_bytes(&udp(PHONE), with_list("z9hG4bK1", &list));
-
-    assert_eq!(states(&stored), ["active"; 2]);
-    assert!(
-        body(&requested[1]).contains("\"sip:u0@lab.test;user=phone\"><instance id=\"1\" state=\"active\"")
-    );
-    assert_eq!(watchers(&mut server, "u0").len(), 2);
-}
-
 /// The servers of the groups of one manager, and its router.
 struct Groups(Vec<Server>, Router);
 

@@ -1,11 +1,10 @@
 //! The event package `reg` (RFC 3680), and registrations with push parameters (RFC 8599).
 
-use presence_agent::AgentConfig;
 use sip::Name;
 
 use crate::lamps::signed;
 use crate::phone::{PHONE, PRESENCE, body, header, publish, statuses, version, watch};
-use crate::server::{SECRET, Server, config, stream, udp};
+use crate::server::{SECRET, Server, stream, udp};
 
 const REG: &str = "Event: reg\nExpires: 3600\n";
 const APP: &str = "sip:alice@10.0.0.9;pn-provider=apns;pn-prid=secret-token;transport=tcp";
@@ -44,10 +43,7 @@ fn only_the_user_fetches_the_contacts_and_gets_the_present_ones() {
 }
 
 #[test]
-fn contacts_are_not_published_and_not_watched_below_level_3() {
-    let mut server = Server::with(AgentConfig { level: 2, ..config(true) });
-
-    assert_eq!(statuses(&server.receive(&udp(PHONE), &watch("alice", "alice", 1, "", REG))), [489]);
+fn contacts_are_not_published() {
     assert_eq!(statuses(&Server::open().receive(&udp(PHONE), &publish(1, REG, "<x/>"))), [489]);
 }
 

@@ -18,6 +18,9 @@ use presence_agent::config::AgentSettings;
 use presence_agent::driver::{Input, Shell};
 use presence_agent::exchange::ToRouter;
 use presence_agent::{Agent, AgentConfig, AgentOutput, LeaderView, LinkId, LogEntry, Now, Ticket};
+use prost::Message as _;
+use proto::v1;
+use proto::v1::command::Kind;
 use proxy::deliver::Deliverer;
 use proxy::forward::{self, Forwarder};
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
@@ -52,6 +55,8 @@ pub struct Lab {
     /// The term in which the manager leads.
     pub term: u64,
     proposed: Vec<(Ticket, Bytes)>,
+    /// Changes each proposed command, so that the log has what an older release would have written.
+    pub rewrite: Option<fn(&mut Kind)>,
     /// Commands are committed only by [`Server::commit_all`].
     pub log_paused: bool,
     /// Billing answers `Pending` for every watcher.
@@ -96,6 +101,21 @@ impl Server {
     }
 
     pub fn with(config: AgentConfig) -> Server {
+        let mut server = Server::before_boot(config);
+        server.settle();
+        server
+    }
+
+    /// Returns the server of a cluster that a release of this level has founded.
+    pub fn founded_at(level: u32, config: AgentConfig) -> Server {
+        let boot = Kind::Boot(v1::Boot { node: config.node.0, level, ..v1::Boot::default() });
+        let mut server = Server::before_boot(config);
+        server.lab.proposed.push((Ticket(u64::MAX), v1::Command { kind: Some(boot) }.encode_to_vec().into()));
+        server.settle();
+        server
+    }
+
+    fn before_boot(config: AgentConfig) -> Server {
         let secret = Secret::new(SECRET);
         let now =
             Now { monotonic: Instant(0), log: Timestamp(1_000_000), unix: 1_000, lease: Instant(u64::MAX) };
@@ -113,6 +133,7 @@ impl Server {
             index: 0,
             term: 1,
             proposed: Vec::new(),
+            rewrite: None,
             log_paused: false,
             approval_pending: false,
             billing: Box::new(|_, _| {}),
@@ -126,9 +147,7 @@ impl Server {
             offer: None,
             sent: Vec::new(),
         };
-        let mut server = Server { agent: Agent::new(config, now), lab };
-        server.settle();
-        server
+        Server { agent: Agent::new(config, now), lab }
     }
 
     /// Passes a phone's message to the server. Returns the messages to phones, in their order.
@@ -310,12 +329,6 @@ impl Server {
         self.take_sent()
     }
 
-    /// Finishes an upgrade to this level.
-    pub fn raise_level(&mut self, level: u32) {
-        self.agent.set_level(level);
-        self.settle();
-    }
-
     /// Begins the shutdown of the manager. Returns whether it can stop.
     pub fn drain(&mut self) -> bool {
         self.agent.drain();
@@ -391,7 +404,12 @@ impl Shell for Lab {
         self.now
     }
 
-    fn propose(&mut self, ticket: Ticket, command: Bytes, _: Urgency) -> bool {
+    fn propose(&mut self, ticket: Ticket, mut command: Bytes, _: Urgency) -> bool {
+        if let Some(rewrite) = self.rewrite {
+            let mut decoded = v1::Command::decode(command).expect("agents propose valid commands");
+            decoded.kind.iter_mut().for_each(rewrite);
+            command = decoded.encode_to_vec().into();
+        }
         self.proposed.push((ticket, command));
         true
     }

@@ -230,7 +230,7 @@ fn a_move_that_ends_before_its_copy_is_found() {
 fn a_domain_without_its_rules_during_the_move_is_found() {
     is_found(
         Mutant::AbsenceIsNoRules,
-        |shape| features(shape) && shape.level < 4,
+        |shape| shape.has_old_rules && shape.groups > 1,
         Rule::OnlyPermittedReaders,
         25,
     );
@@ -352,7 +352,7 @@ fn address_moves(shape: Shape) -> bool {
 }
 
 fn catalogue_moves(shape: Shape) -> bool {
-    shape.stress == Some(Stress::Catalogue) && shape.level < 4
+    shape.stress == Some(Stress::Catalogue) && shape.has_old_rules && shape.groups > 1
 }
 
 fn catalogue_lags(shape: Shape) -> bool {
@@ -360,9 +360,9 @@ fn catalogue_lags(shape: Shape) -> bool {
 }
 
 fn statuses(shape: Shape) -> bool {
-    shape.stress == Some(Stress::Statuses) && shape.has_faults && shape.level >= 3
+    shape.stress == Some(Stress::Statuses) && shape.has_faults
 }
 
 fn messages(shape: Shape) -> bool {
-    shape.stress == Some(Stress::Messages) && shape.has_faults && shape.level >= 3
+    shape.stress == Some(Stress::Messages) && shape.has_faults
 }

@@ -6,6 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use presence_agent::shard::Level;
+
 use crate::coverage::Seen::{self, *};
 use crate::shape::Shape;
 use crate::shape::Workload::{self, *};
@@ -52,7 +54,7 @@ const CASES: &[Case] = &[
     Case {
         rule: "a manager that starts after an upgrade recognises an earlier request",
         workload: Presence,
-        has_shape: |shape| shape.level < 2,
+        has_shape: |shape| shape.level < Level::HIGHEST.recorded(),
         situations: &[Upgraded, Replayed, RepeatInLog],
     },
     Case {
@@ -80,10 +82,10 @@ const CASES: &[Case] = &[
         situations: &[RulesStored, Forwarded, BillingUnavailable, Killed],
     },
     Case {
-        rule: "a list from below level 3 shows the lamp of a number whose user is in another group",
+        rule: "a list shows the lamp of a number whose user is in another group",
         workload: Lamps,
-        has_shape: |shape| shape.groups > 1 && shape.level < 3,
-        situations: &[Upgraded, LampInList],
+        has_shape: |shape| shape.groups > 1,
+        situations: &[LampInList],
     },
     Case {
         rule: "a list asks again if its question about the former user of an address is lost",

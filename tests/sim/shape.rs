@@ -12,6 +12,8 @@ pub struct Shape {
     pub groups: usize,
     /// The level at the start, as the topology records it. A cluster below the highest level is upgraded during the run.
     pub level: u32,
+    /// The logs begin with rules of the domain that a cluster at level 3 has stored, and that move to the catalogue during the run.
+    pub has_old_rules: bool,
     /// The managers hold different groups, and replicas move between them.
     pub is_placed: bool,
     pub splits_groups: bool,
@@ -74,17 +76,12 @@ impl Shape {
             _ => Workload::Lamps,
         };
         let is_placed = rng.percent(20);
-        let level = match rng.between(0, 9) {
-            _ if workload == Workload::Vouching => Level::HIGHEST.recorded(),
-            0..2 if !is_placed && workload == Workload::Presence => Level::FIRST.recorded(),
-            0..3 if !is_placed && workload != Workload::Directory => 2,
-            3..5 => 3,
-            _ => Level::HIGHEST.recorded(),
-        };
+        let is_upgraded = rng.between(0, 9) < 5 && workload != Workload::Vouching;
         let shape = Shape {
             workload,
             groups: if is_placed || rng.percent(35) { 3 } else { 1 },
-            level,
+            level: if is_upgraded { Level::LOWEST } else { Level::HIGHEST }.recorded(),
+            has_old_rules: is_upgraded && workload == Workload::Features,
             is_placed,
             splits_groups: rng.percent(25),
             changes_members: rng.percent(33),

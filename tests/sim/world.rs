@@ -41,6 +41,8 @@ pub struct World {
     pub options: Options,
     /// The time in which faults begin and end, if the shape has any.
     pub faults: Range<u64>,
+    /// Until then the catalogue gets no documents from other groups.
+    pub move_stalls_until: u64,
     pub network: Network,
 
     pub topology: TopologyState,
@@ -151,6 +153,7 @@ impl World {
                 Workload::Presence => ACTIONS.start..rng.between(FAULTS.start, FAULTS.end),
                 _ => FAULTS,
             },
+            move_stalls_until: 0,
             network: Network::new(Rng::new(rng.next())),
             splits: Splits::default(),
             groups: (0..shape.groups)
@@ -179,6 +182,9 @@ impl World {
 
     fn run(&mut self) {
         self.trace(|| format!("{:?}, faults within {:?}", self.shape, self.faults));
+        if self.shape.has_old_rules {
+            self.store_old_rules();
+        }
         for node in 0..self.shape.founders() {
             self.start(node);
         }

@@ -76,6 +76,17 @@ const ASK_EVERY: Duration = Duration::from_millis(500);
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 impl Members {
+    /// Returns why this node does not serve, if the level of the cluster is too low for that.
+    pub fn check_level(&self) -> Result<(), String> {
+        if self.local.is_level_too_low() {
+            return Err(format!(
+                "the cluster is at level {}, at which this release does not serve: start all managers, or run `vedette ctl upgrade finish`",
+                self.local.topology().level
+            ));
+        }
+        Ok(())
+    }
+
     pub(crate) fn new(
         local: LocalNode,
         requests: mpsc::Sender<ChangeRequest>,

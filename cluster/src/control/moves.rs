@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use metrics::gauge;
 use placement::plan::{Planner, Step};
-use placement::topology::{SPLIT_LEVEL, TopologyChange};
+use placement::topology::TopologyChange;
 use placement::{NodeId, Topology};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -95,10 +95,11 @@ impl Moves {
                 continue;
             }
             self.settle(&topology).await;
-            if !self.system.is_leader() || topology.is_switching_sites {
+            if !self.system.is_leader() || topology.is_switching_sites || self.splits.local.is_level_too_low()
+            {
                 continue;
             }
-            if copies != topology.copies && topology.level >= SPLIT_LEVEL {
+            if copies != topology.copies {
                 if self.commit(TopologyChange::CopiesSet(copies)).await && topology.copies > 0 {
                     warn!(
                         copies,

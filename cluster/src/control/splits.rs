@@ -53,6 +53,9 @@ impl Splits {
     /// Commits the split to the topology. The split ends some seconds later.
     pub async fn begin(&self, split: Split) -> Result<(), NotSplit> {
         let topology = self.local.topology();
+        if self.local.is_level_too_low() {
+            return Err(ChangeRefused::SplitLevel(topology.level).into());
+        }
         let is_leaving = topology.members.keys().any(|node| topology.is_leaving(*node));
         let is_steady = || self.groups.members(&topology).iter().all(|group| group.is_steady(&topology));
         if topology.splitting.is_none() && (is_leaving || !is_steady()) {

@@ -4,6 +4,10 @@
 //! the older release. An operator raises the level, or `raise_in_time` does after a trial period. Older builds cannot
 //! take part afterwards, so the change (`LevelRaised`) is proposed only while every member answers, and refused in
 //! the log if a member has restarted in between.
+//!
+//! A build does not serve below the level of the previous release. A cluster stands there if it has skipped a release, and then raises
+//! itself to that level as soon as every member answers. A silent member may run an older build, which the change would exclude without
+//! anybody's decision. So the cluster waits for that member, or for an operator.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +16,7 @@ use placement::NodeId;
 use placement::topology::{ChangeRefused, TopologyChange};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
 use crate::config::Levels;
 use crate::control::keeper::{self, ChangeOutcome, ChangeRequest};
@@ -20,6 +24,7 @@ use crate::groups::Group;
 use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
 use crate::membership::node_info::answer_by;
+use crate::membership::releases::lowest_level;
 
 /// Shows and raises the level. Clones share their state.
 #[derive(Clone)]
@@ -36,6 +41,8 @@ pub struct UpgradeStatus {
     pub level: u32,
     /// Version of the topology with these members.
     version: u64,
+    /// The lowest level at which this node serves.
+    lowest: u32,
     pub members: Vec<MemberSupport>,
 }
 
@@ -70,6 +77,10 @@ const COMMIT_WAIT: Duration = Duration::from_millis(1500);
 const REPEAT_FOR: Duration = Duration::from_millis(1500);
 /// Interval at which the members are asked during a trial period.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
+/// The same while the level is too low to serve.
+const ASK_EVERY: Duration = Duration::from_millis(200);
+/// Managers that are started together answer within this time, so a shorter wait is not logged.
+const WARN_AFTER: Duration = Duration::from_secs(5);
 
 impl Upgrade {
     pub(crate) fn new(
@@ -92,16 +103,22 @@ impl Upgrade {
             };
             MemberSupport { node: *node, name: member.name.clone(), supports }
         });
-        UpgradeStatus { level: topology.level, version: topology.version, members: members.collect() }
+        UpgradeStatus {
+            level: topology.level,
+            version: topology.version,
+            lowest: lowest_level(me.supports),
+            members: members.collect(),
+        }
     }
 
-    /// Raises the level to the highest one that every member supports. Returns the cluster's level afterwards.
+    /// Raises the level to [`UpgradeStatus::next_level`]. Returns the cluster's level afterwards.
     pub async fn finish(&self) -> Result<u32, NotRaised> {
         let deadline = Instant::now() + REPEAT_FOR;
         let mut topology = self.local.watch_topology();
         loop {
             let status = self.status().await;
-            let result = self.raise(&status).await;
+            let Some(level) = status.next_level()? else { return Ok(status.level) };
+            let result = self.raise(&status, level).await;
             if result != Err(NotRaised::Overtaken) || Instant::now() >= deadline {
                 return result;
             }
@@ -113,8 +130,35 @@ impl Upgrade {
         }
     }
 
-    async fn raise(&self, status: &UpgradeStatus) -> Result<u32, NotRaised> {
-        let Some(level) = status.next_level()? else { return Ok(status.level) };
+    /// Returns when the cluster has a level at which this node serves. The leader of the system group raises the level.
+    async fn reach_lowest_level(&self, system: &Group) {
+        let begun = Instant::now();
+        let mut reported = Vec::new();
+        while self.local.is_level_too_low() {
+            let status = self.status().await;
+            let awaited = status.awaited_members();
+            if awaited.is_empty() && system.is_leader() {
+                match self.raise(&status, status.lowest).await {
+                    Ok(level) => {
+                        info!(level, "Raised the cluster to the lowest level at which this release serves")
+                    }
+                    Err(reason) => debug!(%reason, "The level is still too low to serve"),
+                }
+            } else if !awaited.is_empty() && awaited != reported && begun.elapsed() >= WARN_AFTER {
+                warn!(
+                    level = status.level,
+                    needed = status.lowest,
+                    managers = awaited.join(", "),
+                    "The cluster does not serve until its level is raised. Start this release at the named managers; if they are \
+                     lost, run `vedette ctl upgrade finish`"
+                );
+                reported = awaited;
+            }
+            tokio::time::sleep(ASK_EVERY).await;
+        }
+    }
+
+    async fn raise(&self, status: &UpgradeStatus, level: u32) -> Result<u32, NotRaised> {
         let change = TopologyChange::LevelRaised { version: status.version, level };
         match keeper::commit(&self.requests, change, COMMIT_WAIT).await {
             ChangeOutcome::Committed(Ok(())) => {}
@@ -132,7 +176,8 @@ impl Upgrade {
 }
 
 impl UpgradeStatus {
-    /// Returns the level that the cluster can be raised to, or `None` if no member supports a higher one.
+    /// Returns the level that an operator can raise the cluster to, or `None` if no member supports a higher one. That is the highest
+    /// level that every member supports; with a silent member only the level that the cluster needs to serve.
     pub fn next_level(&self) -> Result<Option<u32>, NotRaised> {
         let supported = || self.members.iter().filter_map(|member| member.supports.as_ref().ok().copied());
         if supported().max().is_none_or(|highest| highest <= self.level) {
@@ -141,8 +186,18 @@ impl UpgradeStatus {
         let members: Vec<_> = self.members.iter().filter_map(|member| member.prevents(self.level)).collect();
         match members.is_empty() {
             true => Ok(supported().min()),
+            false if self.level < self.lowest && supported().all(|supports| supports >= self.lowest) => {
+                Ok(Some(self.lowest))
+            }
             false => Err(NotRaised::Prevented { level: self.level, members }),
         }
+    }
+
+    /// Returns the names of the members that are silent or run an older release.
+    fn awaited_members(&self) -> Vec<String> {
+        let is_new =
+            |member: &MemberSupport| member.supports.as_ref().is_ok_and(|supports| *supports > self.lowest);
+        self.members.iter().filter(|member| !is_new(member)).map(|member| member.name.clone()).collect()
     }
 
     fn has_older_build(&self) -> bool {
@@ -181,9 +236,9 @@ impl Trial {
     }
 }
 
-/// Raises the level when every member has supported a higher one for the trial period in `levels`. Every node
-/// measures the period, so a new leader does not start it again; the leader of the system group raises the level.
-/// Never returns.
+/// Raises a level that is too low to serve. Then raises the level when every member has supported a higher one for the trial period
+/// in `levels`. Every node measures the period, so a new leader does not start it again; the leader of the system group raises the
+/// level. Never returns.
 pub async fn raise_in_time(upgrade: Upgrade, system: Group, levels: Levels) {
     let (Levels { supports, raise_after }, mut topology) = (levels, upgrade.local.watch_topology());
     let mut trial = Trial::default();
@@ -191,6 +246,7 @@ pub async fn raise_in_time(upgrade: Upgrade, system: Group, levels: Levels) {
     loop {
         // It cannot be closed: `upgrade` holds its sender.
         let _ = topology.wait_for(|topology| topology.is_bootstrapped() && topology.level < supports).await;
+        upgrade.reach_lowest_level(&system).await;
         tokio::time::sleep(LOOK_EVERY.min(length)).await;
         let status = upgrade.status().await;
         let is_first = trial.since.is_none();
@@ -240,6 +296,19 @@ mod tests {
     }
 
     #[test]
+    fn a_cluster_below_its_lowest_level_awaits_every_member_and_an_operator_only_those_that_answer() {
+        let skipped = |third| UpgradeStatus { lowest: 4, ..status(3, &[Ok(5), Ok(5), third]) };
+        let [new, previous, old, silent] = [Ok(5), Ok(4), Ok(3), Err("does not answer")].map(skipped);
+
+        assert_eq!(new.awaited_members(), [""; 0]);
+        for status in [&previous, &old, &silent] {
+            assert_eq!(status.awaited_members(), ["m3"]);
+        }
+        assert_eq!([new.next_level(), silent.next_level()], [Ok(Some(5)), Ok(Some(4))]);
+        assert!(old.next_level().is_err());
+    }
+
+    #[test]
     fn the_trial_starts_with_the_last_upgraded_member_and_again_after_a_downgrade() {
         let (start, hour) = (Instant::now(), Duration::from_secs(3600));
         let at = |minutes: u64| start + Duration::from_secs(60 * minutes);
@@ -265,6 +334,11 @@ mod tests {
             name: format!("m{number}"),
             supports: supports.map_err(str::to_owned),
         };
-        UpgradeStatus { level, version: 10, members: (1..).zip(supports).map(member).collect() }
+        UpgradeStatus {
+            level,
+            version: 10,
+            lowest: level,
+            members: (1..).zip(supports).map(member).collect(),
+        }
     }
 }

@@ -18,6 +18,7 @@ use crate::config::{DeclaredMember, NodeConfig};
 use crate::machine;
 use crate::membership::data_folder::Identity;
 use crate::membership::node_info::{NodeInfo, recency};
+use crate::membership::releases;
 use crate::secrets::{Keys, Nonce, PROOF};
 
 /// Nonces that are kept; beyond this number those of non-members are dropped.
@@ -181,6 +182,11 @@ impl LocalNode {
 
     pub fn topology(&self) -> Arc<Topology> {
         self.0.topology.borrow().clone()
+    }
+
+    /// Returns whether the cluster must raise its level before this build serves it.
+    pub fn is_level_too_low(&self) -> bool {
+        self.0.topology.borrow().level < releases::lowest_level(self.0.supports)
     }
 
     pub fn is_standby(&self, node: NodeId) -> bool {

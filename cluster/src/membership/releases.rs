@@ -1,8 +1,8 @@
-//! Refuses to run beside a manager of a release before the previous one.
+//! Refuses to run beside a manager of an older release, unless the cluster is at the level of the previous release.
 //!
-//! A build has the code to work with its neighbouring releases only. The level of the cluster does not show which builds run: old data
-//! opens at its level in every later release. So the level that a manager supports decides. The newer process refuses, because the older
-//! build does not know this rule. A manager that starts does so before it opens its log, so the older release can still open its folder.
+//! A build serves at two levels: its own, and that of the previous release. Below them the previous release uses rules and messages that
+//! this build lacks, and a still older release always does. The newer process refuses, because the older build does not know this rule.
+//! A manager that starts does so before it opens its log, so the older release can still open its folder.
 
 use futures_util::future::join_all;
 use placement::Topology;
@@ -13,22 +13,27 @@ use crate::membership::node_info::NodeInfo;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{name} runs a release that supports level {supports} at most, and this release runs only beside one that supports level {needed}: \
-     upgrade one release at a time, with `vedette ctl upgrade finish` after each; or stop all processes, and start all with this release"
+    "{name} runs a release that supports level {supports} at most, the cluster is at level {level}, and this release runs beside an \
+     older one only from level {needed} on: upgrade one release at a time, with `vedette ctl upgrade finish` after each; or stop all \
+     processes, and start all with this release"
 )]
 pub struct ReleaseTooOld {
     name: String,
     supports: u32,
+    level: u32,
     needed: u32,
 }
 
 impl ReleaseTooOld {
-    /// Returns the refusal if the manager `name`, which supports the level `supports`, is too old for a build that supports `ours`.
-    pub fn of(name: &str, supports: u32, ours: u32) -> Option<ReleaseTooOld> {
-        is_too_old(supports, ours).then(|| ReleaseTooOld {
+    /// Returns the refusal of a build that supports the level `ours`, if the manager `name` supports only the level `supports`, and
+    /// its cluster is at `level`.
+    pub fn of(name: &str, supports: u32, level: u32, ours: u32) -> Option<ReleaseTooOld> {
+        let needed = lowest_level(ours);
+        (supports < ours && level < needed).then(|| ReleaseTooOld {
             name: name.to_owned(),
             supports,
-            needed: ours - 1,
+            level,
+            needed,
         })
     }
 }
@@ -57,14 +62,17 @@ pub fn check<'a>(
         topology
             .is_none_or(|topology| topology.members.contains_key(&node.id) && node.supports >= topology.level)
     };
-    let refusal =
-        nodes.filter(takes_part).find_map(|node| ReleaseTooOld::of(&node.name, node.supports, ours));
+    let refusal = nodes.filter(takes_part).find_map(|node| {
+        // A new cluster begins at the level of its oldest founder.
+        let level = topology.map_or(node.supports, |topology| topology.level);
+        ReleaseTooOld::of(&node.name, node.supports, level, ours)
+    });
     refusal.map_or(Ok(()), Err)
 }
 
-/// Returns whether `level` belongs to a release before the one that precedes the level `ours`.
-pub fn is_too_old(level: u32, ours: u32) -> bool {
-    level < ours.saturating_sub(1)
+/// Returns the lowest level at which a build serves whose highest level is `ours`.
+pub fn lowest_level(ours: u32) -> u32 {
+    ours.saturating_sub(1)
 }
 
 #[cfg(test)]
@@ -74,10 +82,11 @@ mod tests {
     use crate::membership::bootstrap::{self, BootstrapAction, StartRefusal};
 
     #[test]
-    fn the_build_of_a_member_decides_and_not_the_level_of_the_cluster() {
-        let accepted = [1, 2, 3, 4].map(|supports| is_accepted(&member(supports), 1));
+    fn the_previous_release_is_accepted_only_at_its_own_level() {
+        let accepted = |level| [2, 3, 4, 5].map(|supports| is_accepted(&member(supports), level));
 
-        assert_eq!(accepted, [false, false, true, true]);
+        assert_eq!(accepted(2), [false, false, true, true]);
+        assert_eq!(accepted(3)[1..], [true, true, true]);
     }
 
     #[test]

@@ -23,7 +23,7 @@ use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
 use crate::membership::node_info::newest_topology;
 use crate::membership::rejoin_check::{self, Phase, RejoinAction};
-use crate::membership::{releases, succession};
+use crate::membership::succession;
 use crate::node::opener::Opener;
 use crate::peers::Peers;
 use crate::raft::group::RaftGroup;
@@ -118,7 +118,7 @@ pub async fn recheck_membership(local: LocalNode, declared: Declared, ended: wat
         let has_other_site =
             lists_other_site || !local.topology().standby.is_empty() || !local.rivals().is_empty();
         // At this level a member can return with a build that is too old.
-        let admits_old_builds = releases::is_too_old(local.topology().level, local.info().supports);
+        let admits_old_builds = local.is_level_too_low();
         tokio::select! {
             () = local.recheck_requested() => {}
             () = tokio::time::sleep(ASK_UNPROMPTED), if has_other_site || admits_old_builds => {}

@@ -22,8 +22,6 @@ pub struct Answers {
     by_key: BTreeMap<IdempotencyKey, (String, u32)>,
     /// The last CSeq of each Call-ID.
     latest: BTreeMap<String, u32>,
-    /// The run upgrades the cluster. A fetch, a query or a refusal leaves nothing in the log by which a later copy is recognised.
-    pub is_upgraded: bool,
 }
 
 pub struct Request {
@@ -146,9 +144,7 @@ impl Answers {
         let first = request.received.first().cloned();
         request.received.push(received.clone());
         // Each challenge is new, decisions of billing change, and a copy sent after a 503 may be answered before it.
-        let is_read = matches!(request.draft.purpose, Purpose::Fetch | Purpose::Query);
-        let is_traceless = self.is_upgraded && (status >= 400 || is_read);
-        let lasting = |status: u16| !is_traceless && ![401, 403, 480, 503].contains(&status);
+        let lasting = |status: u16| ![401, 403, 480, 503].contains(&status);
         match first {
             _ if request.is_undone => Ok(()),
             Some(first) if first != received && is_latest && lasting(first.0) && lasting(status) => {
@@ -178,10 +174,6 @@ impl Answers {
     /// Checks that a request within a dialog gets 481 only if its subscription has ended in the log.
     fn check_subscription_ended(&self, name: &(String, u32), history: &History) -> Check {
         let Some(request) = self.requests.get(name) else { return Ok(()) };
-        // The 481 was true at its position. The phone's answer to the next NOTIFY ends what the later copy has refreshed.
-        if history.is_refused_before_upgrade(&request.keys) {
-            return Ok(());
-        }
         let (_, tag) = request.draft.to.split_once(";tag=").unwrap_or_default();
         let shard = history.shard();
         match shard.subscription_of(tag) {

@@ -1,6 +1,6 @@
 //! The rules of the domain on their way into the catalogue, and the versions of the catalogue that the groups record.
 //!
-//! Below level 4 each group has its own copy of the rules. The copy in the group of the domain's key moves, and then counts for all
+//! In the data of level 3 each group has its own copy of the rules. The copy in the group of the domain's key moves, and then counts for all
 //! groups. Its register goes on in the catalogue, so the invariants of writes hold across the move.
 
 use std::collections::BTreeMap;

@@ -80,7 +80,6 @@ impl World {
         write.effects.push(self.now);
         let register = write.register;
         let answer = write.answer;
-        let has_level_3 = write.has_level_3;
         if !matches!(write.value, Value::Message(to) if self.billing.users_of(to, 0).contains(&user)) {
             self.violated(Rule::MessageOnce, format!("{marker} goes to {}", Address::Main(user)));
         }
@@ -90,8 +89,7 @@ impl World {
 
         if let Some(first) = self.invariants.effects.delivered.insert((marker, user), identity.clone()) {
             self.seen.count(Seen::MessageRepeated);
-            // Below level 3 a removed message leaves no idempotency key, so a late copy of its request is a new message.
-            if first != identity && has_level_3 {
+            if first != identity {
                 self.violated(Rule::MessageOnce, format!("{marker} arrives as {first} and as {identity}"));
             }
             return self.pick(&[200, 482]);

@@ -1,7 +1,7 @@
 //! The committed commands of a group and the state that follows from them: the shard, the owners of each subscription and the newest
 //! documents over time. The other invariants compare against this.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use facts::Fact;
@@ -12,7 +12,7 @@ use presence::policy::{self, Handling, Ruleset};
 use presence::position::Position;
 use presence::repeat::IdempotencyKey;
 use presence::time::Timestamp;
-use presence_agent::shard::{Capability, CommandRefusal, Ended, Outcome, Presentity, Shard, SubscriptionId};
+use presence_agent::shard::{CommandRefusal, Ended, Outcome, Presentity, Shard, SubscriptionId};
 use proto::v1::command::Kind;
 
 use super::answers::key_of;
@@ -23,16 +23,12 @@ use crate::service::log::{self, Entry};
 pub struct History {
     shard: Shard,
     last: u64,
-    /// The index of the entry that raised the group to each level.
-    levels: BTreeMap<u32, u64>,
     /// When the group recorded each version of the catalogue.
     catalogues: BTreeMap<u64, u64>,
     /// The last stamp, and when it was committed.
     stamped: (u64, u64),
     /// The log indices of each request.
     requests: BTreeMap<IdempotencyKey, Vec<u64>>,
-    /// The refreshes that were refused at a level without [`Capability::LateRefreshes`].
-    late_refreshes: BTreeSet<IdempotencyKey>,
     /// The documents of each presentity, oldest first.
     documents: BTreeMap<String, Vec<Document>>,
     /// By the local tag of the dialog.
@@ -104,19 +100,13 @@ impl History {
         let key = key_of(&kind);
         let applied = self.shard.apply(kind, position, Timestamp(entry.stamp));
         self.catalogues.entry(self.shard.recorded_rights().version).or_insert(now);
-        self.levels.entry(self.shard.level().number()).or_insert(entry.index);
         if applied.outcome == Outcome::Refused(CommandRefusal::Late) {
             seen.count(Seen::CommandLate);
         }
-        if matches!(applied.outcome, Outcome::Refused(CommandRefusal::OutdatedId | CommandRefusal::Moved))
+        if applied.outcome == Outcome::Refused(CommandRefusal::Moved)
             && let Some(indices) = key.and_then(|key| self.requests.get_mut(&key))
         {
             indices.pop();
-        }
-        if applied.outcome == Outcome::Refused(CommandRefusal::UnknownSubscription)
-            && !self.shard.level().has(Capability::LateRefreshes)
-        {
-            self.late_refreshes.extend(key);
         }
         if let Some(end) = end {
             if end.stale {
@@ -143,11 +133,9 @@ impl History {
         let mut child = History {
             shard: Shard::restore(chunks.clone(), index).expect("a shard has written the state"),
             last: index,
-            levels: self.levels.clone(),
             catalogues: self.catalogues.clone(),
             stamped: self.stamped,
             requests: self.requests.clone(),
-            late_refreshes: self.late_refreshes.clone(),
             documents: self.documents.clone(),
             ownerships: self.ownerships.clone(),
             boots: self.boots.clone(),
@@ -164,11 +152,6 @@ impl History {
         self.last = index;
         self.record_documents(now);
         self.record_ownerships(index);
-    }
-
-    /// Returns the index of the first entry at or above a level.
-    pub fn index_of_level(&self, level: u32) -> Option<u64> {
-        self.levels.range(level..).next().map(|(_, index)| *index)
     }
 
     /// Returns the version of the catalogue that the group had recorded before a time.
@@ -216,16 +199,6 @@ impl History {
     pub fn contains(&self, request: &[IdempotencyKey], at: u64) -> bool {
         let mut found = request.iter().filter_map(|key| self.requests.get(key));
         found.any(|indices| indices.first().is_some_and(|first| *first <= at))
-    }
-
-    /// Returns whether the log has refused one copy of a refresh, and has another one from a level that admits late refreshes.
-    pub fn is_refused_before_upgrade(&self, request: &[IdempotencyKey]) -> bool {
-        let Some(upgrade) = self.index_of_level(Capability::LateRefreshes.level().number()) else {
-            return false;
-        };
-        let is_refused = request.iter().any(|key| self.late_refreshes.contains(key));
-        let mut indices = request.iter().filter_map(|key| self.requests.get(key)).flatten();
-        is_refused && indices.any(|index| *index >= upgrade)
     }
 
     pub fn documents(&self, presentity: &str) -> &[Document] {

@@ -71,7 +71,7 @@ pub enum Rule {
     AcknowledgedIsStored,
     /// A write that was answered "not stored" is never stored.
     RefusedIsNotStored,
-    /// From level 3 a write with an unknown result does not replace a write that began after that answer and was acknowledged.
+    /// A write with an unknown result does not replace a write that began after that answer and was acknowledged.
     NoLateWrite,
     /// A change of a person never adds the person, and an addition replaces no person.
     ConditionHolds,

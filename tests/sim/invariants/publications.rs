@@ -19,7 +19,6 @@ pub struct Publications {
     live: BTreeMap<String, Live>,
     /// The outcome of each request, at each of its log indices.
     outcomes: BTreeMap<IdempotencyKey, Vec<(u64, Outcome)>>,
-    is_level_2: bool,
     /// The publications that have run out. A backup has those that the leader had not removed yet.
     run_out: BTreeMap<String, Live>,
     /// After a restore no publication ends before this time.
@@ -35,7 +34,7 @@ struct Live {
     source: String,
     document: bytes::Bytes,
     expires_at: u64,
-    /// Call-ID and From-tag of its client, and the last CSeq; zeros before level 2.
+    /// Call-ID and From-tag of its client, and the last CSeq.
     call: u64,
     cseq: u32,
 }
@@ -59,7 +58,6 @@ impl Publications {
                     touched.push(publish.presentity.clone());
                     self.publish(publish, Position::new(entry.index, offset), entry.stamp);
                 }
-                Kind::Boot(boot) => self.is_level_2 |= boot.level >= 2,
                 _ => {}
             }
         }
@@ -111,10 +109,6 @@ impl Publications {
 
     fn publish(&mut self, publish: v1::Publish, at: Position, stamp: u64) {
         let key = IdempotencyKey::from_bytes(&publish.repeat_key);
-        // Identified before the level rose: its manager identifies it again.
-        if self.is_level_2 && publish.call == 0 && !self.outcomes.contains_key(&key) {
-            return;
-        }
         let outcome = match self.outcomes.contains_key(&key) {
             true => self.repeated(key),
             false => self.first(publish, key, at, stamp),

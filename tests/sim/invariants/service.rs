@@ -124,7 +124,7 @@ impl World {
             }
         }
         let unmoved = self.catalogue().documents().unmoved_slots();
-        if self.topology.level >= 4 && unmoved > 0 {
+        if unmoved > 0 {
             return Rule::Recovery
                 .broken("the move to the catalogue has not ended", format!("{unmoved} slots"));
         }

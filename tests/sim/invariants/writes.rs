@@ -9,6 +9,7 @@ use facts::Fact;
 use placement::{PresentityKey, Slot, Split};
 use presence::position::Position;
 use presence_agent::feature_code;
+use presence_agent::shard::Level;
 
 use super::{Rule, Timeline};
 use crate::coverage::Seen;
@@ -74,8 +75,6 @@ pub struct Write {
     pub answer: Option<Answer>,
     /// When it took effect, in ms.
     pub effects: Vec<u64>,
-    /// Every replica was at level 3 when it began.
-    pub has_level_3: bool,
 }
 
 /// What the committed state has in a register.
@@ -173,7 +172,6 @@ impl World {
             return None;
         }
         let key = register.key();
-        let has_level_3 = self.has_level(3);
         let marker = Marker(self.invariants.writes.all.len());
         let group =
             if let Register::DomainRules(group) = register { group } else { self.topology.group_of(&key) };
@@ -182,7 +180,7 @@ impl World {
         let empty =
             Contents { key, group, positions: Vec::new(), markers: Vec::new(), history: Timeline::new(None) };
         writes.registers.entry(register).or_insert(empty);
-        writes.all.push(Write { register, value, answer: None, effects: Vec::new(), has_level_3 });
+        writes.all.push(Write { register, value, answer: None, effects: Vec::new() });
         Some(marker)
     }
 
@@ -215,7 +213,7 @@ impl World {
         let moved = self.invariants.versions.moved.map(|(origin, _)| Register::DomainRules(origin));
         let has_catalogue = group == self.topology.group_of(&people::catalogue_key());
         let committed = &self.groups[group].committed;
-        let is_frozen = committed.index_of_level(4).is_some();
+        let is_frozen = committed.shard().level() >= Level::FOURTH;
         for (&register, contents) in &mut self.invariants.writes.registers {
             let documents: Vec<_> = match moved {
                 Some(moved) if moved == register && has_catalogue => {
@@ -263,7 +261,7 @@ impl World {
         self.trace(|| format!("{marker} takes effect"));
         let writes = &mut self.invariants.writes;
         writes.all[marker.0].effects.push(self.now);
-        let write @ &Write { register, answer, has_level_3, .. } = &writes.all[marker.0];
+        let write @ &Write { register, answer, .. } = &writes.all[marker.0];
         self.seen.count(match register {
             _ if write.is_removal() => Seen::Removed,
             Register::Calendar(_) => Seen::CalendarStored,
@@ -276,13 +274,11 @@ impl World {
         if matches!(answer, Some(Answer::Unknown | Answer::Open)) {
             self.seen.count(Seen::UnknownStored);
         }
-        // Below level 3 only sources have idempotency keys.
-        let is_repeat = write.effects.len() > 1
-            && (has_level_3 || matches!(register, Register::Status(_) | Register::Dialled(_)));
+        let is_repeat = write.effects.len() > 1;
         let later = writes
             .of(register)
             .find(|(other, write)| *other > marker && write.answer == Some(Answer::Stored));
-        let later = later.map(|(later, _)| later).filter(|_| has_level_3 && answer == Some(Answer::Unknown));
+        let later = later.map(|(later, _)| later).filter(|_| answer == Some(Answer::Unknown));
         writes
             .registers
             .get_mut(&register)

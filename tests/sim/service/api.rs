@@ -1,6 +1,6 @@
 //! The model of the API server: sends an operation to one manager after another, as `web` does.
 //!
-//! A write has one idempotency key and one deadline for all attempts. After an unknown result it is retried only from level 3. If no
+//! A write has one idempotency key and one deadline for all attempts. After an unknown result it is retried. If no
 //! attempt succeeds then, it is answered after its deadline.
 
 use std::collections::BTreeMap;
@@ -120,10 +120,8 @@ impl World {
             Outcome::Refused => self.give_up(&attempt),
             Outcome::Unknown if attempt.marker.is_some() && !only_reads => {
                 attempt.may_be_stored = true;
-                if self.topology.level >= 3 {
-                    self.seen.count(Seen::WriteRetried);
-                    self.try_next_manager(attempt);
-                }
+                self.seen.count(Seen::WriteRetried);
+                self.try_next_manager(attempt);
             }
             Outcome::Unavailable | Outcome::Unknown => self.try_next_manager(attempt),
         }

@@ -51,18 +51,6 @@ impl Group {
 }
 
 impl World {
-    /// Returns whether every replica has applied the rise to a level.
-    pub fn has_level(&self, level: u32) -> bool {
-        self.groups.iter().enumerate().all(|(number, group)| {
-            let mut nodes =
-                (0..self.managers.len()).filter(|node| self.managers[*node].replicas.contains_key(&number));
-            group
-                .committed
-                .index_of_level(level)
-                .is_some_and(|index| nodes.all(|node| index <= group.log.applied(node)))
-        })
-    }
-
     /// Performs the outputs of a log.
     pub fn perform_log(&mut self, group: usize) {
         for output in self.groups[group].log.take_outputs() {

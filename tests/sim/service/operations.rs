@@ -41,7 +41,7 @@ pub enum Operation {
     SetDocument {
         fact: Fact,
         document: Bytes,
-        /// Below level 4 every group has a copy of the documents of a domain.
+        /// The group that has the rules of the domain until they move to the catalogue.
         copy_in: Option<usize>,
     },
     View {

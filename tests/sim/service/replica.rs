@@ -289,7 +289,8 @@ impl World {
         for output in outputs {
             self.perform(place, output, has_lease);
         }
-        for message in routed {
+        for mut message in routed {
+            self.stall_move(&mut message);
             if let ToRouter::Request(_, request) = &message {
                 self.seen.count(if request.main.is_some() { Seen::Forwarded } else { Seen::PassedOn });
             }

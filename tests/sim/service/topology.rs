@@ -120,11 +120,7 @@ impl World {
         if self.shape.splits_groups {
             for _ in 0..self.rng.between(1, 3) {
                 let time = self.rng.between(self.faults.start, self.faults.end + 4_000);
-                self.at(time, |world| {
-                    if world.has_level(3) {
-                        world.topology.changes.push_back(Change::Split);
-                    }
-                });
+                self.at(time, |world| world.topology.changes.push_back(Change::Split));
             }
         }
         if self.shape.is_placed {
@@ -153,9 +149,6 @@ impl World {
     /// Performs one step of the oldest change.
     pub fn change_topology(&mut self) {
         let Some(change) = self.topology.changes.front().copied() else { return };
-        if self.topology.level < 2 {
-            return;
-        }
         let is_completed = match change {
             Change::Join(node) => self.join(node),
             Change::Leave(node) => self.leave(node),

@@ -41,9 +41,7 @@ impl World {
         match self.rng.between(0, 9) {
             0..5 => self.write_person(number, Value::Marker),
             5..7 => self.call_api(address, None, Operation::ErasePerson),
-            // Below level 4 a status does not name the catalogue that admitted it.
-            _ if self.has_level(4) => self.set_own_status(address, stored.id),
-            _ => {}
+            _ => self.set_own_status(address, stored.id),
         }
     }
 

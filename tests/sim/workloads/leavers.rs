@@ -29,10 +29,6 @@ pub enum LeaverEvent {
 
 impl World {
     pub fn plan_leavers(&mut self) {
-        // Below level 3 a late copy of a write could store its document again.
-        if self.shape.level < 3 {
-            return;
-        }
         for leaver in 0..LEAVERS {
             let erased_at = self.rng.between(FAULTS.start + 1_000, FAULTS.end);
             self.after(ACTIONS.start, move |world| world.at_leaver(LeaverEvent::Store(leaver)));

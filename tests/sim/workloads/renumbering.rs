@@ -126,7 +126,7 @@ impl World {
 
     /// Sends what is not stored yet.
     fn prepare_desks(&mut self) {
-        if !self.has_level(4) || !self.rng.percent(25) {
+        if !self.rng.percent(25) {
             return;
         }
         if self.colleagues().is_empty() {

@@ -37,7 +37,7 @@ struct Manager {
 }
 
 fn main() {
-    let agent = Agent::new(AgentConfig { level: 1, ..config() }, NOW);
+    let agent = Agent::new(config(), NOW);
     let mut manager = Manager { agent, index: 0, now: NOW, longest: Duration::ZERO, steps: 0 };
     for node in 1..=REPLICAS {
         manager.boot(node, 1);
@@ -46,8 +46,6 @@ fn main() {
         let presentity = format!("user{}@lab.test", n / WATCHERS_OF_EACH);
         manager.commit(vec![Kind::Subscribe(subscribe(n, &presentity, 1 + n % REPLICAS))]);
     }
-    // The commands of the lab are those of level 1.
-    manager.step(Box::new(|agent, _| agent.set_level(2)));
     let upto = Position::last_of(manager.index).0;
     for node in 2..=REPLICAS {
         manager.commit(vec![Kind::Delivered(v1::Delivered { node, upto, ..Default::default() })]);
@@ -69,7 +67,7 @@ fn main() {
     println!("{:40} {:8.1} ms", "a snapshot", millis(started.elapsed()));
     let chunks: Vec<_> = snapshot.chunks().collect();
     let index = manager.index;
-    manager.agent = Agent::new(AgentConfig { level: 2, incarnation: 2, ..config() }, manager.now);
+    manager.agent = Agent::new(AgentConfig { incarnation: 2, ..config() }, manager.now);
     while manager.agent.poll_output().is_some() {}
     manager.measure("a snapshot of the leader", |manager| {
         manager.step(Box::new(|agent, now| agent.restore(chunks, index, now)));
@@ -119,7 +117,12 @@ impl Manager {
     }
 
     fn boot(&mut self, node: u64, incarnation: u64) {
-        self.commit(vec![Kind::Boot(v1::Boot { node, incarnation, level: 1, ..v1::Boot::default() })]);
+        self.commit(vec![Kind::Boot(v1::Boot {
+            node,
+            incarnation,
+            level: config().level,
+            ..v1::Boot::default()
+        })]);
     }
 
     fn owns(&self, node: u64) -> bool {

@@ -2,13 +2,17 @@
 //!
 //! A command that older builds do not know, or apply differently, is proposed only once the group has its capability. A
 //! manager's Boot raises the level after all members have announced support for the level. A level never falls.
+//!
+//! Managers serve only from [`Level::LOWEST`] on. So only `Shard::apply` and the decoders ask for the capabilities up to that level, to
+//! replay old logs.
 
 use presence::package::{self, Package};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Level(u32);
 
-/// What a level adds. Level 1 is release f011ab3, level 2 is release ff99d2f, level 3 is version 0.3.0.
+/// What a level adds. Level 1 is release f011ab3, level 2 is release ff99d2f, and from level 3 on the
+/// level is the second number of the version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Capability {
     // Level 2
@@ -100,8 +104,11 @@ impl Level {
     pub const SECOND: Level = Level(2);
     pub const THIRD: Level = Level(3);
     pub const FOURTH: Level = Level(4);
+    pub const FIFTH: Level = Level(5);
+    /// The lowest level at which this build serves: that of the previous release.
+    pub const LOWEST: Level = Level(Level::HIGHEST.0 - 1);
     /// The highest level that this build supports.
-    pub const HIGHEST: Level = Level::FOURTH;
+    pub const HIGHEST: Level = Level::FIFTH;
 
     /// 0 is level 1, which writes no level.
     pub fn new(recorded: u32) -> Level {

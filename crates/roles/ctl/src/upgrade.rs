@@ -93,9 +93,9 @@ impl State {
     /// Returns why this build would refuse to run beside a manager.
     fn too_old(&self) -> Option<ReleaseTooOld> {
         // Only a build of level 1 cannot report what it supports.
-        let Some(upgrade) = &self.upgrade else { return ReleaseTooOld::of("the cluster", 1, LEVEL) };
+        let Some(upgrade) = &self.upgrade else { return ReleaseTooOld::of("the cluster", 1, 1, LEVEL) };
         let mut answering = upgrade.members.iter().filter(|member| member.error.is_empty());
-        answering.find_map(|member| ReleaseTooOld::of(&member.name, member.supports, LEVEL))
+        answering.find_map(|member| ReleaseTooOld::of(&member.name, member.supports, upgrade.level, LEVEL))
     }
 }
 
@@ -112,17 +112,19 @@ mod tests {
     }
 
     #[test]
-    fn no_upgrade_begins_from_a_release_before_the_previous_one() {
-        let supporting = |supports| {
+    fn no_upgrade_begins_below_the_level_of_the_previous_release() {
+        let supporting = |supports, level| {
             let mut state = healthy();
             let member = MemberSupport { node: 2, name: "m2".into(), supports, error: String::new() };
-            state.upgrade.as_mut().unwrap().members.push(member);
+            state.upgrade =
+                Some(UpgradeStatus { level, next: 0, prevented: String::new(), members: vec![member] });
             state.obstacles()
         };
         let first_release = State { upgrade: None, members: None, ..healthy() };
 
-        assert_eq!(supporting(LEVEL - 1), [""; 0]);
-        assert!(supporting(LEVEL - 2).concat().starts_with("m2 runs a release"));
+        assert_eq!(supporting(LEVEL - 1, LEVEL - 1), [""; 0]);
+        assert!(supporting(LEVEL - 1, LEVEL - 2).concat().starts_with("m2 runs a release"));
+        assert!(supporting(LEVEL - 2, LEVEL - 2).concat().starts_with("m2 runs a release"));
         assert!(first_release.obstacles().concat().contains("one release at a time"));
     }
 

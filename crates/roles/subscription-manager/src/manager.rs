@@ -139,6 +139,7 @@ impl Manager {
         let waiting = self.startup.waiting();
         move || match (demux.get(), members.get()) {
             (Some(demux), Some(members)) => {
+                members.check_level()?;
                 members.votes_here()?;
                 let serves_own = members.needed_groups().into_iter().all(|group| demux.serves(group));
                 if demux.serves_all() && serves_own || members.is_standby() {

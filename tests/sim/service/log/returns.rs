@@ -1,4 +1,4 @@
-//! A node on an older copy of its disk, and a log that is restored from a backup.
+//! A node on an older copy of its disk, a log that is restored from a backup, and a log that an older release has written.
 //!
 //! The model keeps the id of such a node. It has only the contract: the node neither votes nor leads until it has the leader's log again.
 //! The simulation of `cluster` covers how the cluster finds that node, and lets it join again.
@@ -34,6 +34,16 @@ impl Log {
         log.committed.push(Rc::new(Entry { term: 0, index, stamp, commands: Vec::new() }));
         log.disks[founder] = Disk::after(Snapshot { index, term: 0, stamp, chunks });
         log
+    }
+
+    /// Gives all members of an empty log its first entry, as a snapshot with the state after that entry.
+    pub fn begin_with(&mut self, entry: Entry, chunks: Chunks) {
+        let snapshot =
+            Snapshot { index: entry.index, term: entry.term, stamp: entry.stamp, chunks: Rc::new(chunks) };
+        self.committed.push(Rc::new(entry));
+        for node in Vec::from_iter(self.members()) {
+            self.disks[node] = Disk::after(snapshot.clone());
+        }
     }
 
     /// Lets the node on an older disk vote again if it has the whole log of a leader with a majority.

@@ -1,6 +1,7 @@
 //! Users with rules, lists, statuses, forwards, calendars and messages, through the API and through SIP: one random action of a user
 //! or of billing after another.
 
+mod old_rules;
 pub mod rules;
 mod stress;
 
@@ -35,7 +36,7 @@ impl World {
             9..13 => self.write_list(),
             13..18 => self.register(user),
             18..27 => {
-                let group = self.rng.percent(35).then(|| self.any_copy_of_domain());
+                let group = self.rng.percent(35).then(|| self.group_of_domain());
                 self.write_rules(user, group);
             }
             27..42 => self.write_status(user),
@@ -103,11 +104,6 @@ impl World {
             Some(marker),
             Operation::SetDocument { fact: Fact::Rules, document: document.into(), copy_in: group },
         );
-    }
-
-    /// Below level 4 the copies are written one by one, so they differ as after a write that has failed halfway.
-    fn any_copy_of_domain(&mut self) -> usize {
-        if self.topology.level >= 4 { self.group_of_domain() } else { self.rng.index(self.groups.len()) }
     }
 
     fn write_status(&mut self, user: User) {

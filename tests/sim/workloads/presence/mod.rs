@@ -31,11 +31,10 @@ pub struct Presence {
 
 impl World {
     pub fn plan_presence(&mut self) {
-        // Level 1 has neither lists nor observed calls.
-        let has_lists = self.shape.level >= 2 && self.rng.percent(10);
+        let has_lists = self.rng.percent(10);
         // A restore drops the observed calls, and a dispatcher that is killed loses its unsent reports.
         let loses_calls = matches!(self.shape.returns, Some(Return::FromBackup | Return::WithoutAddress));
-        if self.shape.level >= 2 && !loses_calls && self.rng.percent(15) {
+        if !loses_calls && self.rng.percent(15) {
             self.plan_calls();
         }
         let has_rules = self.rng.percent(10);
@@ -72,7 +71,6 @@ impl World {
                 self.plan_lost_group(group);
             }
         }
-        self.invariants.answers.is_upgraded = self.shape.level < 2;
         self.at(self.faults.end, World::await_final_presence);
     }
 

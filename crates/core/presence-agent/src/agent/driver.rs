@@ -18,6 +18,7 @@ use crate::auth::{Authorisation, AuthorisationPriority, AuthorisationRequest, In
 use crate::exchange::{FromRouter, RoutedAnswer, ToRouter};
 use crate::features::quotas;
 use crate::jobs::{JobInput, RemoteService};
+use crate::shard::Level;
 use crate::{Agent, AgentOutput, LinkId, Now, Ticket};
 
 /// What an agent receives, besides its log and the time.
@@ -149,7 +150,9 @@ impl Agent {
     }
 
     fn submit(&mut self, shell: &mut impl Shell, ticket: Ticket, command: Bytes) {
-        if !shell.propose(ticket, command, self.urgency_of(ticket)) {
+        // Below this level the log must stay readable for builds whose rules this agent lacks. Without its Boot the agent does not serve.
+        let may_propose = Level::new(self.env.level) >= Level::LOWEST;
+        if !may_propose || !shell.propose(ticket, command, self.urgency_of(ticket)) {
             self.handle_failed(ticket, shell.now(self.applied()));
         }
     }

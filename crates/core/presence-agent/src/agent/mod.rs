@@ -231,7 +231,8 @@ impl Agent {
         self.status.unavailable_reason(self.catalogue.version.lags() && self.lacks_catalogue()).is_none()
     }
 
-    /// Proposes to raise the level of the group to that of the cluster.
+    /// Proposes to raise the level of the group to that of the cluster. While that is below `Level::LOWEST`, the agent applies its log,
+    /// and neither proposes nor serves.
     pub fn set_level(&mut self, level: u32) {
         if level > self.env.level {
             self.env.level = level;

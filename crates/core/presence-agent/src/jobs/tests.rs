@@ -20,7 +20,6 @@ use crate::agent::testing::config;
 use crate::api::{ApiRequest, ApiTicket, SetDocument, Write};
 use crate::config::AgentConfig;
 use crate::context::AgentOutput;
-use crate::shard::Level;
 use crate::values::{LeaderView, LogEntry, Now, Ticket};
 
 /// Monday, 2 March 2026, 09:00 UTC.
@@ -221,16 +220,6 @@ fn a_url_that_is_sent_again_keeps_its_last_success_and_another_one_does_not() {
 
     assert!(first > 0);
     assert_eq!([last_success(URL, None), last_success("https://other.test/", None)], [first, 0]);
-}
-
-#[test]
-fn at_level_2_a_stored_calendar_stays_readable_for_that_release() {
-    let mut leader = Leader::after(None, Level::SECOND);
-    leader.store(&UserCalendar { url: URL.into(), ..UserCalendar::default() });
-
-    leader.answer_read(None);
-
-    assert_eq!((leader.last_read(), leader.agent.calendars_health().failing), (None, 1));
 }
 
 #[test]
@@ -539,7 +528,7 @@ struct Leader {
 
 impl Leader {
     fn start() -> Leader {
-        Leader::after(None, Level::HIGHEST)
+        Leader::after(None)
     }
 
     /// Returns a leader that has reported Anna as away.
@@ -554,14 +543,14 @@ impl Leader {
 
     /// Returns the leader of the next term, which has nothing but a snapshot.
     fn successor(&self) -> Leader {
-        Leader::after(Some(self), Level::HIGHEST)
+        Leader::after(Some(self))
     }
 
-    fn after(former: Option<&Leader>, level: Level) -> Leader {
+    fn after(former: Option<&Leader>) -> Leader {
         let index = former.map_or(0, |former| former.index);
         let term = former.map_or(1, |former| former.term + 1);
         let time = former.map_or(0, |former| former.time);
-        let config = AgentConfig { level: level.number(), incarnation: term, ..config(true) };
+        let config = AgentConfig { incarnation: term, ..config(true) };
         let mut agent = Agent::new(config, clocks(time, true));
         if let Some(former) = former {
             agent.restore(former.agent.snapshot().chunks().collect(), index, clocks(time, true));

@@ -5,6 +5,7 @@ mod http;
 mod level_1;
 mod level_2;
 mod level_3;
+mod level_4;
 mod office;
 
 use std::path::Path;
@@ -27,6 +28,13 @@ fn finish_upgrade(server: &Server) {
     let result = attempts.find(|result| !result.as_ref().is_err_and(is_interrupted));
     let finished = result.expect("the members stop changing").expect("the upgrade finishes");
     assert!(finished.contains("the highest that its managers support"), "{finished}");
+}
+
+/// Checks that the cluster stands at the level of the previous release, to which it raises older data by itself.
+fn assert_upgrade_unfinished(server: &Server) {
+    let shown = server.ctl(&["upgrade"]);
+    let expected = format!("the cluster is at level {} and can be raised", cluster::LEVEL - 1);
+    assert!(shown.starts_with(&expected), "{shown}");
 }
 
 fn back_up(server: &Server, backup: &Path) {

@@ -79,17 +79,8 @@ async fn a_condition_that_was_true_at_the_door_is_decided_at_the_write() {
 }
 
 #[tokio::test]
-async fn a_condition_about_a_person_is_refused_while_a_manager_might_ignore_it() {
-    let (_manager, api) = Api::with_setup(Setup::at_level(3)).await;
-    api.add_person("bob", "Bob").await;
-    let read = etag(&api, BOB).await;
-
-    assert_eq!(send(&api, Method::PATCH, BOB, ("if-match", &read), &name("Rob")).await.0, 409);
-}
-
-#[tokio::test]
-async fn a_change_of_a_person_that_arrives_after_its_504_is_not_stored_also_at_level_3() {
-    let (manager, api) = Api::with_setup(Setup::at_level(3)).await;
+async fn a_change_of_a_person_that_arrives_after_its_504_is_not_stored() {
+    let (manager, api) = Api::with_manager().await;
     api.add_person("bob", "Bob").await;
     let before = etag(&api, BOB).await;
     let delayed = manager.link.hold("People/SetPerson");

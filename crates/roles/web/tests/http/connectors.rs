@@ -131,16 +131,6 @@ async fn a_tenant_neither_sees_nor_checks_nor_leaves_the_operators_switch() {
     }
 }
 
-#[tokio::test]
-async fn a_pbx_gets_no_field_that_level_3_cannot_read() {
-    let (_manager, api) = Api::with_setup(Setup::at_level(3)).await;
-    let sent = json!({ "server": nowhere().await, "kind": "asterisk" });
-
-    let (status, refusal) = api.ask(Method::PUT, "/v1/pbxs/vedette.test", TOKEN, &sent).await;
-
-    assert!(status == 409 && refusal.to_string().contains("level 4"), "{refusal}");
-}
-
 /// Also returns the settings of a webhook on this machine, which only the operator may store.
 async fn with_webhook() -> (TestManager, Api, Value) {
     let (manager, api) = Api::with_setup(Setup { adjust: allow_loopback, ..Setup::default() }).await;

@@ -42,19 +42,6 @@ async fn rows_are_passed_over_and_decided_by_their_lines_or_addresses() {
 }
 
 #[tokio::test]
-async fn during_an_upgrade_choices_are_refused_and_disabled_accounts_are_passed_over() {
-    let (_manager, api) = Api::with_setup(Setup::at_level(3)).await;
-    let file = "phone,name,accountEnabled\n201,Anna,True\n202,Ben,False\n,Cy,True\n";
-
-    let (_, refusal) = import(&api, "skip=2", file).await;
-    let (_, preview) = import(&api, "preview=true", file).await;
-
-    assert!(refusal.to_string().contains("upgrade"), "{refusal}");
-    assert_eq!(preview["added"], 1, "{preview}");
-    assert!(preview["warnings"].to_string().contains("passed over: 3, 4"), "{preview}");
-}
-
-#[tokio::test]
 async fn the_page_hides_many_people_only_after_showing_them_and_after_a_confirmation() {
     let (_manager, api) = Api::with_setup(Setup::without_billing()).await;
     import(&api, "", STAFF).await;

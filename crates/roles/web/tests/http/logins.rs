@@ -67,9 +67,13 @@ async fn a_second_file_of_invitations_spoils_the_first_links_only_on_request() {
 }
 
 #[tokio::test]
-async fn a_screen_gets_notes_only_by_its_token_or_in_an_older_cluster() {
-    for (level, notes, is_shown) in [(4, false, false), (4, true, true), (3, false, true)] {
-        let (manager, api) = Api::with_setup(Setup::at_level(level)).await;
+async fn a_screen_gets_notes_only_by_its_token_or_by_a_setting() {
+    let showing =
+        Setup { adjust: |config| config.agent.hide_notes_on_screens = Some(false), ..Setup::default() };
+    for (setup, notes, is_shown) in
+        [(Setup::default(), false, false), (Setup::default(), true, true), (showing, false, true)]
+    {
+        let (manager, api) = Api::with_setup(setup).await;
         manager.show("alice", "away", "Ill until Friday").await;
         let made = api
             .operate(Method::POST, "/v1/tokens", json!({"name": "lobby", "role": "screen", "notes": notes}))
@@ -85,7 +89,7 @@ async fn a_screen_gets_notes_only_by_its_token_or_in_an_older_cluster() {
                 text += &String::from_utf8_lossy(&chunk);
             }
 
-            assert_eq!(text.contains("Ill until"), is_shown, "{path} at level {level}: {text}");
+            assert_eq!(text.contains("Ill until"), is_shown, "{path}: {text}");
         }
         let logged_in = Browser::new(&api).log_in_with(token).await;
         assert!(logged_in.headers()["set-cookie"].to_str().unwrap().contains("Max-Age=34560000"));

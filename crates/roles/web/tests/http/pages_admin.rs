@@ -63,9 +63,9 @@ async fn the_forms_have_no_word_of_the_data_model_and_no_action_that_would_be_re
 }
 
 #[tokio::test]
-async fn an_operator_keeps_the_list_of_extensions_by_links_also_without_a_directory() {
-    for (level, token) in [(2, TOKEN), (cluster::LEVEL, TOKEN), (cluster::LEVEL, TENANT)] {
-        let (_manager, api) = Api::with_setup(Setup::at_level(level)).await;
+async fn an_operator_keeps_the_list_of_extensions_by_links() {
+    for token in [TOKEN, TENANT] {
+        let (_manager, api) = Api::with_manager().await;
         let mut browser = Browser::new(&api);
         browser.log_in_with(token).await;
 
@@ -79,7 +79,7 @@ async fn an_operator_keeps_the_list_of_extensions_by_links_also_without_a_direct
         assert_eq!([saved, refused].map(|answer| answer.status().is_client_error()), [false, true]);
         let page = browser.text(&statuses).await;
         let shown = page.split("data-who=\"").skip(1).filter_map(|rest| rest.split('@').next());
-        assert_eq!(Vec::from_iter(shown), ["bob", "101", "102"], "level {level}");
+        assert_eq!(Vec::from_iter(shown), ["bob", "101", "102"]);
     }
 }
 

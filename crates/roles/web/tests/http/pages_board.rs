@@ -52,10 +52,10 @@ async fn a_page_that_polls_gets_all_people_and_the_end_of_the_stream() {
 }
 
 #[tokio::test]
-async fn the_tiles_of_an_existing_cluster_show_ends_and_forwards_only_by_a_setting() {
-    let turned_on =
-        Setup { adjust: |config| config.agent.show_ends_and_forwards = Some(true), ..Setup::at_level(3) };
-    for (setup, is_shown) in [(Setup::at_level(3), false), (turned_on, true), (Setup::default(), true)] {
+async fn tiles_show_ends_and_forwards_unless_a_setting_hides_them() {
+    let turned_off =
+        Setup { adjust: |config| config.agent.show_ends_and_forwards = Some(false), ..Setup::default() };
+    for (setup, is_shown) in [(turned_off, false), (Setup::default(), true)] {
         let (manager, api) = Api::with_setup(setup).await;
         let away = json!({ "status": "away", "expires": 3600 });
         api.operate(Method::PUT, "/v1/presence/bob@vedette.test/sources/portal", away).await;
@@ -97,20 +97,6 @@ async fn behind_an_upstream_the_pages_promise_no_forward_that_needs_a_registered
 
     until("the PBX has asked", async || browser.text("/reception?of=bob").await.contains(MARK)).await;
     assert!(browser.text("/me").await.contains("may ignore the forwards"));
-}
-
-#[tokio::test]
-async fn without_a_directory_the_reception_names_the_upgrade_and_my_status_works() {
-    let (_manager, api) = Api::with_setup(Setup::at_level(2)).await;
-    let mut browser = Browser::new(&api);
-    assert_eq!(browser.get("/reception/events").await.status(), 401);
-    browser.log_in(PASSWORD).await;
-
-    let (reception, own) = (browser.get("/reception").await, browser.text("/me").await);
-
-    let refusal = reception.text().await.unwrap();
-    assert!(refusal.contains("upgrade"), "{refusal}");
-    assert!(own.contains("Office hours"), "{own}");
 }
 
 #[tokio::test]

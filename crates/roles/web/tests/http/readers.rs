@@ -5,7 +5,7 @@ use std::time::Duration;
 use http_client::Method;
 use prost::Message;
 use proto::v1::presence_client::PresenceClient;
-use proto::v1::{LogInResponse, SetDocumentRequest, WatchRequest};
+use proto::v1::{SetDocumentRequest, WatchRequest};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 use tonic::Code;
@@ -15,7 +15,7 @@ use crate::client::Response;
 use crate::link::Fault;
 use crate::manager::{PASSWORD, Setup, TestManager};
 use crate::pages::{Browser, next};
-use crate::server::{ALICE, Api, MAX_WAIT, TENANT, TOKEN, config, until};
+use crate::server::{ALICE, Api, MAX_WAIT, TENANT, TOKEN, config};
 
 const ALICE_URI: &str = "sip:alice@vedette.test";
 const BOB_URI: &str = "sip:bob@vedette.test";
@@ -150,25 +150,6 @@ async fn a_log_out_that_was_not_recorded_says_so_and_removes_the_cookie() {
 
     assert_eq!((answer.status().as_u16(), &*browser.cookie), (503, "vedette_session="));
     assert!(answer.text().await.unwrap().contains("Logged out in this browser only"));
-}
-
-#[tokio::test]
-async fn a_session_without_a_proof_ends_at_level_3() {
-    let (older, before) = Api::with_setup(Setup::at_level(2)).await;
-    let (_newer, after) = start().await;
-    // The first call gets the challenge.
-    let without_proof = LogInResponse { account: ALICE_URI.into(), ..Default::default() };
-    older.link.fail_after(
-        1,
-        "Presence/LogIn",
-        Fault::Answer(vec![without_proof.encode_to_vec()], tonic::Status::ok("")),
-    );
-    let (mut browser, mut later) = (Browser::new(&before), Browser::new(&after));
-    browser.log_in(PASSWORD).await;
-    later.cookie = browser.cookie.clone();
-
-    assert_eq!(browser.get("/me").await.status(), 200);
-    until("the session ends", async || later.get("/me").await.status() == 303).await;
 }
 
 #[tokio::test]

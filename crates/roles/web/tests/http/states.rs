@@ -130,17 +130,13 @@ async fn only_a_token_with_colleagues_reads_what_the_phone_of_its_user_sees() {
 }
 
 #[tokio::test]
-async fn colleagues_are_only_for_the_token_of_a_user_and_need_level_4() {
-    for (level, role, scope, expected, reason) in
-        [(3, "user", "alice@vedette.test", 409, "level 4"), (4, "screen", "vedette.test", 400, "colleagues")]
-    {
-        let (_manager, api) = Api::with_setup(Setup::at_level(level)).await;
-        let token = json!({ "name": "crm", "role": role, "scope": scope, "colleagues": true });
+async fn colleagues_are_only_for_the_token_of_a_user() {
+    let (_manager, api) = Api::with_manager().await;
+    let token = json!({ "name": "crm", "role": "screen", "scope": "vedette.test", "colleagues": true });
 
-        let (status, refusal) = api.ask(Method::POST, "/v1/tokens", TOKEN, &token).await;
+    let (status, refusal) = api.ask(Method::POST, "/v1/tokens", TOKEN, &token).await;
 
-        assert!(status == expected && refusal["error"].as_str().unwrap().contains(reason), "{refusal}");
-    }
+    assert!(status == 400 && refusal["error"].as_str().unwrap().contains("colleagues"), "{refusal}");
 }
 
 #[tokio::test]

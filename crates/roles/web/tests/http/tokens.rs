@@ -12,7 +12,7 @@ use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
 use web::{ApiConfig, Rates};
 
-use crate::manager::{Setup, TestManager};
+use crate::manager::TestManager;
 use crate::server::{ALICE, Api, MAX_WAIT, TENANT, TOKEN, config};
 
 const PRESENCE: &str = "/v1/presence/alice@vedette.test";
@@ -94,16 +94,6 @@ async fn a_server_without_configured_tokens_checks_stored_tokens() {
 
     assert_eq!(status(&api, Method::PUT, PORTAL, &token).await, 200);
     assert_eq!(status(&api, Method::GET, PRESENCE, "vdt_wrong").await, 401);
-}
-
-#[tokio::test]
-async fn below_level_3_the_routes_of_people_name_the_upgrade() {
-    let (_manager, api) = Api::with_setup(Setup::at_level(2)).await;
-
-    let (refused, body) = api.ask(Method::GET, "/v1/people", TOKEN, &Value::Null).await;
-
-    assert_eq!(refused, StatusCode::CONFLICT);
-    assert!(body["hint"].as_str().unwrap().contains("upgrade finish"), "{body}");
 }
 
 #[tokio::test]

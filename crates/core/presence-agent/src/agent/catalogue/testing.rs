@@ -6,6 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use placement::{GroupId, NodeId, Slot, SlotTable, Urgency};
 use presence::time::Timestamp;
+use prost::Message as _;
+use proto::v1;
+use proto::v1::command::Kind;
 use sip::{Instant, Message, MessageLimits, ResponseWriter};
 
 use crate::agent::driver::{Input, Shell};
@@ -44,7 +47,12 @@ pub struct Surroundings {
 }
 
 impl TwoManagers {
-    pub fn start(level: Level) -> TwoManagers {
+    pub fn start() -> TwoManagers {
+        TwoManagers::start_after(Level::HIGHEST, Vec::new())
+    }
+
+    /// Starts the managers on logs that an older release has left at `level`. That of [`USERS`] has these commands.
+    pub fn start_after(level: Level, commands: Vec<Kind>) -> TwoManagers {
         let of_users = Slot::all().filter(|slot| *slot != Slot::of(&people::catalogue_key()));
         let slots = SlotTable::round_robin(1).with_moved(of_users.map(|slot| (slot, USERS)));
         let agents = [(ONE, HOME), (ONE, USERS), (TWO, HOME), (TWO, USERS)].map(|(node, group)| {
@@ -60,7 +68,7 @@ impl TwoManagers {
             agent.handle(Input::Router(FromRouter::BeginAgain), now());
             ((node, group), agent)
         });
-        let lab = Surroundings {
+        let mut lab = Surroundings {
             now: now(),
             lost: None,
             reply: None,
@@ -69,13 +77,22 @@ impl TwoManagers {
             driven: (ONE, HOME),
             passed: Vec::new(),
         };
+        if level < Level::LOWEST {
+            let boot = Kind::Boot(v1::Boot { node: ONE.0, level: level.recorded(), ..v1::Boot::default() });
+            let entry = |kind| {
+                (NodeId(0), Ticket(0), v1::Command { kind: Some(kind) }.encode_to_vec().into(), now().log)
+            };
+            lab.logs.insert(HOME, vec![entry(boot.clone())]);
+            lab.logs.insert(USERS, [boot].into_iter().chain(commands).map(entry).collect());
+        }
         let mut managers = TwoManagers { agents: agents.into(), leader: ONE, paused: BTreeSet::new(), lab };
         managers.run(20);
         managers
     }
 
-    pub fn finish_upgrade(&mut self) {
-        self.agents.values_mut().for_each(|agent| agent.set_level(Level::FOURTH.recorded()));
+    /// Raises the cluster to the lowest level at which the agents serve.
+    pub fn raise_level(&mut self) {
+        self.agents.values_mut().for_each(|agent| agent.set_level(Level::LOWEST.recorded()));
     }
 
     pub fn pass(&mut self, replica: Replica, input: Input) {

@@ -2,28 +2,44 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use facts::Fact;
-use placement::{GroupId, PresentityKey, Slot};
+use placement::{GroupId, NodeId, PresentityKey, Slot};
 use presence::position::Position;
 use presence::status::Status;
 use proto::v1;
 use proto::v1::roster_change::Kind::SetPerson;
 
 use super::testing::{HOME, ONE, TWO, TwoManagers, USERS, parse};
-use crate::LinkId;
 use crate::agent::driver::Input;
-use crate::api::{ApiReply, ApiRequest, ChangeRoster, SetDocument, SetSource, SourceState, Write};
-use crate::shard::{CommandRefusal, Founding, Level, MAX_PART, Shard};
+use crate::agent::testing::now;
+use crate::api::{ApiReply, ApiRequest, Cause, ChangeRoster, SetDocument, SetSource, SourceState, Write};
+use crate::shard::{CommandRefusal, Founding, Level, MAX_PART, Shard, in_parts};
+use crate::{Agent, LinkId};
+
+#[test]
+fn below_the_lowest_level_the_agents_propose_nothing_and_do_not_serve() {
+    let mut managers = at_level_3();
+    let applied = |managers: &TwoManagers| Vec::from_iter(managers.agents.values().map(Agent::applied));
+    let before = applied(&managers);
+
+    let refused = managers.ask(USERS, ApiRequest::SetDocument(rules("mallory", Position(0))));
+    managers.run(100);
+
+    assert_eq!(refused, ApiReply::Unavailable(Cause::NotServing));
+    assert_eq!(applied(&managers), before);
+    assert!(!managers.agents.values().any(Agent::is_serving));
+    begin_to_serve(&mut managers, &[(ONE, HOME), (ONE, USERS), (TWO, HOME), (TWO, USERS)]);
+}
 
 #[test]
 fn a_change_of_the_leader_at_any_step_of_the_move_loses_no_document_and_restores_no_old_document() {
     let mut undisturbed = at_level_3();
-    undisturbed.finish_upgrade();
+    undisturbed.raise_level();
     let steps = undisturbed.until(has_moved);
 
     for step in 0..=steps {
         let mut managers = at_level_3();
         let before = documents(&managers);
-        managers.finish_upgrade();
+        managers.raise_level();
         managers.run(step);
 
         managers.paused = [(ONE, HOME), (ONE, USERS)].into();
@@ -44,7 +60,7 @@ fn a_change_of_the_leader_at_any_step_of_the_move_loses_no_document_and_restores
 fn a_frozen_document_is_changed_in_the_catalogue_by_its_old_position_which_never_returns() {
     let mut managers = at_level_3();
     let old = documents(&managers)[0].1;
-    managers.finish_upgrade();
+    begin_to_serve(&mut managers, &[(ONE, USERS)]);
 
     let refused = managers.ask(USERS, ApiRequest::SetDocument(rules("mallory", old)));
     assert_eq!(refused, ApiReply::Refused(CommandRefusal::Frozen));
@@ -60,7 +76,7 @@ fn a_frozen_document_is_changed_in_the_catalogue_by_its_old_position_which_never
 fn the_catalogue_takes_no_change_of_a_document_whose_group_has_not_handed_it_over() {
     let mut managers = at_level_3();
     managers.paused = [(ONE, USERS), (TWO, USERS)].into();
-    managers.finish_upgrade();
+    begin_to_serve(&mut managers, &[(ONE, HOME)]);
 
     let reply = managers.ask(HOME, ApiRequest::SetInCatalogue(rules("mallory", Position(0))));
 
@@ -71,7 +87,7 @@ fn the_catalogue_takes_no_change_of_a_document_whose_group_has_not_handed_it_ove
 fn a_group_offers_no_slot_that_a_split_has_taken_from_it() {
     let mut managers = at_level_3();
     assert!(managers.agents[&(ONE, USERS)].shard.frozen_documents(Slot::all()).is_none());
-    managers.finish_upgrade();
+    managers.raise_level();
     managers.run(2);
     let mut parent = managers.agents[&(ONE, USERS)].shard.clone();
 
@@ -88,7 +104,7 @@ fn a_group_offers_no_slot_that_a_split_has_taken_from_it() {
 
 #[test]
 fn a_narrowing_write_succeeds_only_after_the_reachable_groups_have_recorded_it() {
-    let mut managers = TwoManagers::start(Level::FOURTH);
+    let mut managers = TwoManagers::start();
     let write = || ApiRequest::SetInCatalogue(rules("eve", Position(0)));
     managers.paused = [(ONE, USERS), (TWO, USERS)].into();
 
@@ -112,7 +128,7 @@ fn a_narrowing_write_succeeds_only_after_the_reachable_groups_have_recorded_it()
 
 #[test]
 fn an_owner_with_an_older_catalogue_sends_nothing_and_gives_up_its_subscriptions() {
-    let mut managers = TwoManagers::start(Level::FOURTH);
+    let mut managers = TwoManagers::start();
     subscribe_eve(&mut managers);
     managers.paused.insert((TWO, HOME));
 
@@ -131,7 +147,7 @@ fn an_owner_with_an_older_catalogue_sends_nothing_and_gives_up_its_subscriptions
 
 #[test]
 fn a_group_serves_by_its_recorded_version_while_the_catalogue_has_no_majority() {
-    let mut managers = TwoManagers::start(Level::FOURTH);
+    let mut managers = TwoManagers::start();
     managers.ask(HOME, ApiRequest::SetInCatalogue(rules("mallory", Position(0))));
     managers.paused = [(ONE, HOME), (TWO, HOME)].into();
     managers.run(100);
@@ -173,7 +189,7 @@ fn a_backup_with_the_catalogue_from_before_the_move_and_a_group_from_after_an_er
 fn frozen_documents_outlast_the_move_by_some_minutes() {
     let mut managers = at_level_3();
     let before = documents(&managers);
-    managers.finish_upgrade();
+    managers.raise_level();
     managers.run(100);
     assert!(has_moved(&managers) && managers.agents[&(ONE, USERS)].shard.has_frozen());
 
@@ -186,7 +202,7 @@ fn frozen_documents_outlast_the_move_by_some_minutes() {
 #[test]
 fn a_snapshot_keeps_the_catalogue_and_a_restore_forgets_the_recorded_version() {
     let mut managers = at_level_3();
-    managers.finish_upgrade();
+    managers.raise_level();
     managers.until(has_moved);
     let home = &managers.agents[&(ONE, HOME)].shard;
     let founding =
@@ -202,15 +218,27 @@ fn a_snapshot_keeps_the_catalogue_and_a_restore_forgets_the_recorded_version() {
     assert!(loaded.is_ahead_of(&older) && !restored.is_ahead_of(&older));
 }
 
-/// Returns managers with a connector, a PBX, and rules that take several commands.
+/// Returns managers with the logs of level 3, which have a connector, a PBX, and rules that take several commands.
 fn at_level_3() -> TwoManagers {
-    let mut managers = TwoManagers::start(Level::THIRD);
     let large = [&blocking("eve")[..], &vec![b' '; 2 * MAX_PART]].concat();
+    let mut commands = Vec::new();
     for ((key, fact), document) in names().into_iter().zip([large.into(), "hook".into(), "pbx".into()]) {
-        let change = SetDocument { key, fact, document, replaces: Position(0), write: Write::internal() };
-        assert!(matches!(managers.ask(USERS, ApiRequest::SetDocument(change)), ApiReply::Done(_)));
+        let set = v1::SetDocument {
+            presentity: key.to_string(),
+            name: fact.name().to_owned(),
+            document,
+            deadline: now().log.0 + 1_000,
+            ..v1::SetDocument::default()
+        };
+        commands.extend(in_parts(set, 1));
     }
-    managers
+    TwoManagers::start_after(Level::THIRD, commands)
+}
+
+/// Raises the level, and returns as soon as these replicas serve.
+fn begin_to_serve(managers: &mut TwoManagers, replicas: &[(NodeId, GroupId)]) {
+    managers.raise_level();
+    managers.until(|managers| replicas.iter().all(|replica| managers.agents[replica].is_serving()));
 }
 
 fn domain() -> PresentityKey {
@@ -270,10 +298,11 @@ fn set_eve(managers: &mut TwoManagers, person: v1::Person) -> ApiReply {
 }
 
 fn erase_eve_during_the_move(managers: &mut TwoManagers) {
+    begin_to_serve(managers, &[(ONE, HOME)]);
     let ApiReply::CatalogueAt(revision) = set_eve(managers, v1::Person::default()) else {
         panic!("not added")
     };
-    managers.finish_upgrade();
+    assert!(!has_moved(managers));
     set_eve(managers, v1::Person { revision, erasure: 1, ..v1::Person::default() });
     managers.until(|managers| managers.agents[&(ONE, HOME)].shard.catalogue().is_empty());
 }

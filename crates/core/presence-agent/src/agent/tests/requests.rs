@@ -19,8 +19,8 @@ fn recorded(secret: &str) -> String {
     format!("<sip:{}@10.0.0.1:7000;transport=tcp;lr>", flow.seal(&Secret::new(secret).derive("flow")))
 }
 
-fn manager(secret: Secret, level: u32, incarnation: u64, state: Option<&Manager>) -> Manager {
-    Manager::start(AgentConfig { secret, level, incarnation, ..config(true) }, state)
+fn manager(secret: Secret, incarnation: u64, state: Option<&Manager>) -> Manager {
+    Manager::start(AgentConfig { secret, incarnation, ..config(true) }, state)
 }
 
 #[test]
@@ -84,26 +84,24 @@ fn a_promoted_site_accepts_the_retransmission_of_a_request_that_the_lost_one_has
 
 #[test]
 fn a_dialog_continues_after_the_secret_that_signed_it_was_replaced() {
-    for level in [1, 2] {
-        let mut before = manager(Secret::new(OLD), level, 1, None);
-        let route = |secret| format!("Call-ID: w\r\nRecord-Route: {}\r\n", recorded(secret));
-        assert_eq!(before.request("SUBSCRIBE sip:bob@lab.test", &route(OLD), ""), 200);
-        assert!(before.sent.contains(&recorded(OLD)), "{}", before.sent);
-        let to = format!("To: {}\r\n", before.header("To"));
+    let mut before = manager(Secret::new(OLD), 1, None);
+    let route = |secret| format!("Call-ID: w\r\nRecord-Route: {}\r\n", recorded(secret));
+    assert_eq!(before.request("SUBSCRIBE sip:bob@lab.test", &route(OLD), ""), 200);
+    assert!(before.sent.contains(&recorded(OLD)), "{}", before.sent);
+    let to = format!("To: {}\r\n", before.header("To"));
 
-        let mut after = manager(Secret::new(NEW), level, 2, Some(&before));
+    let mut after = manager(Secret::new(NEW), 2, Some(&before));
 
-        assert!(after.sent.starts_with("NOTIFY") && after.sent.contains(&recorded(NEW)), "{}", after.sent);
-        let refresh = format!("{to}{}", route(NEW));
-        assert_eq!(after.request("SUBSCRIBE sip:bob@lab.test", &refresh, ""), 200, "level {level}");
-        let forged = refresh.replace("Call-ID: w", "Call-ID: x");
-        assert_eq!(after.request("SUBSCRIBE sip:bob@lab.test", &forged, ""), 481, "level {level}");
-    }
+    assert!(after.sent.starts_with("NOTIFY") && after.sent.contains(&recorded(NEW)), "{}", after.sent);
+    let refresh = format!("{to}{}", route(NEW));
+    assert_eq!(after.request("SUBSCRIBE sip:bob@lab.test", &refresh, ""), 200);
+    let forged = refresh.replace("Call-ID: w", "Call-ID: x");
+    assert_eq!(after.request("SUBSCRIBE sip:bob@lab.test", &forged, ""), 481);
 }
 
 #[test]
 fn a_flow_signed_with_an_unknown_secret_is_refused() {
-    let mut manager = manager(Secret::new(NEW), 2, 1, None);
+    let mut manager = manager(Secret::new(NEW), 1, None);
 
     let route = format!("Record-Route: {}\r\n", recorded(OLD));
 
@@ -117,7 +115,7 @@ fn a_flow_signed_with_an_unknown_secret_is_refused() {
 
 #[test]
 fn another_copy_of_a_request_answered_503_is_answered_503_whatever_transport_the_phone_uses() {
-    let mut manager = manager(Secret::new(NEW), 2, 1, None);
+    let mut manager = manager(Secret::new(NEW), 1, None);
     let room = manager.agent.env.config.limits.pending;
     for transport in ["UDP", "TCP"] {
         let text = format!(

@@ -693,18 +693,6 @@ fn a_subscribe_that_a_restarted_pbx_accepts_again_with_another_tag_is_repeated()
 }
 
 #[test]
-fn the_subscriptions_begin_with_level_3() {
-    let mut office = Office::start(AgentConfig { level: 2, ..config(false) });
-    set(&mut office, Some(Pbx { listed: [key(DESK)].into(), ..pbx() }));
-    assert_eq!(office.subscribed().len(), 0);
-
-    office.agent.set_level(3);
-    office.wait(3_000);
-
-    assert_eq!(office.subscribed().len(), 3);
-}
-
-#[test]
 fn few_questions_about_owners_are_open_at_a_time_also_across_terms_and_all_are_asked() {
     let mut office = with_slow_billing();
     office.billing = |subject, answer| {

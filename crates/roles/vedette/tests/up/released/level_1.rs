@@ -4,7 +4,7 @@ use std::path::Path;
 
 use toml::Table;
 
-use super::{back_up, finish_upgrade, restore, restore_in_place, unpack};
+use super::{assert_upgrade_unfinished, back_up, finish_upgrade, restore, restore_in_place, unpack};
 use crate::phone::{Dialog, Phone, tag};
 use crate::ports::free_address;
 use crate::server::Server;
@@ -21,7 +21,7 @@ fn data_of_the_first_release_is_complete_before_and_after_the_upgrade_is_finishe
 
     let (mut alice, mut bob) =
         (Phone::new("alice", sip).with_cseq(100), Phone::new("bob", sip).with_cseq(100));
-    assert!(server.ctl(&["upgrade"]).starts_with("the cluster is at level 1 and can be raised"));
+    assert_upgrade_unfinished(&server);
     known.assert_complete(&server, &mut alice, &mut bob);
     finish_upgrade(&server);
     known.assert_complete(&server, &mut alice, &mut bob);

@@ -2,7 +2,7 @@
 
 use super::fixture::Fixture;
 use super::office::Office;
-use super::{back_up, finish_upgrade, restore, restore_in_place};
+use super::{assert_upgrade_unfinished, back_up, finish_upgrade, restore, restore_in_place};
 
 const ARCHIVE: &str = "ff99d2f.tar.gz";
 
@@ -12,7 +12,7 @@ fn the_data_folder_is_complete_before_the_upgrade_is_finished() {
 
     let server = fixture.start();
 
-    assert!(server.ctl(&["upgrade"]).starts_with("the cluster is at level 2"));
+    assert_upgrade_unfinished(&server);
     fixture.assert_contents(&server);
     fixture.assert_whole_record(&server);
     fixture.assert_effects(&server);

@@ -11,7 +11,7 @@ use sip::{Message, MessageLimits, Name, ResponseWriter, digest};
 
 use super::fixture::{Fixture, address};
 use super::office::{Office, list, text};
-use super::{back_up, finish_upgrade, http, restore, restore_in_place};
+use super::{assert_upgrade_unfinished, back_up, finish_upgrade, http, restore, restore_in_place};
 use crate::server::Server;
 
 #[test]
@@ -20,7 +20,7 @@ fn the_data_folder_is_complete_before_the_upgrade_is_finished() {
 
     let server = fixture.start();
 
-    assert!(server.ctl(&["upgrade"]).starts_with("the cluster is at level 3 and can be raised"));
+    assert_upgrade_unfinished(&server);
     assert_contents(&fixture, &server);
     fixture.assert_effects(&server);
 }
@@ -66,7 +66,7 @@ fn the_data_folder_is_complete_in_a_new_cluster_that_is_restored_from_it() {
 }
 
 #[test]
-fn the_rules_of_a_domain_keep_their_etag_and_can_be_changed_during_the_move() {
+fn the_rules_of_a_domain_can_be_changed_by_their_etag_as_soon_as_the_cluster_serves() {
     let fixture = unpack();
     let server = fixture.start();
     let path = "/v1/rules/@vedette.test";
@@ -80,7 +80,6 @@ fn the_rules_of_a_domain_keep_their_etag_and_can_be_changed_during_the_move() {
         http::request(&server, "PUT", &format!("{path}/office1"), &condition, &rule.to_string())
     };
 
-    finish_upgrade(&server);
     let changed = block("sip:eve2@vedette.test");
 
     assert_eq!(changed.status(), "200", "{changed:?}");
@@ -99,13 +98,17 @@ fn wait_for_the_move(server: &Server) {
 }
 
 fn unpack() -> Fixture {
-    let mut fixture = Fixture::unpack("10f1ab4.tar.gz");
+    unpack_with_tenants("10f1ab4.tar.gz")
+}
+
+pub fn unpack_with_tenants(archive: &str) -> Fixture {
+    let mut fixture = Fixture::unpack(archive);
     // The offices have watchers whom no rule names.
     fixture.settings = "manager.confirm_unlisted_watchers = false\n";
     fixture
 }
 
-fn assert_contents(fixture: &Fixture, server: &Server) {
+pub fn assert_contents(fixture: &Fixture, server: &Server) {
     // This check is first, because the pauses between the requests to a silent PBX grow.
     fixture.offices.iter().for_each(assert_pbx_gets_its_password);
     let status = http::get(server, "/v1/status").json();
