@@ -213,9 +213,8 @@ impl GroupStarter {
         );
         let not_started = |reason| StartError::Group { group: id, reason };
         let mut applier = applier.await.map_err(|error| not_started(error.to_string()))?;
-        let level = self.local.topology().level;
         let first_snapshot = match child {
-            Some(child) => child.begin(&mut applier, snapshots.clone(), level).await?,
+            Some(child) => child.begin(&mut applier, snapshots.clone()).await?,
             None => None,
         };
         let attached = log.attach(snapshots.clone()).await;

@@ -21,7 +21,6 @@ use tokio::time::Instant;
 use tracing::info;
 
 use super::group::RaftGroup;
-use crate::clocks::TWO_CLOCKS_LEVEL;
 use crate::leadership::election_timer::SYNCS;
 use crate::leadership::leader_balancer::{GroupHealth, LeaderBalancer};
 use crate::leadership::transfer_order::{TransferOrder, preferred_leader};
@@ -101,8 +100,8 @@ impl RaftGroup {
             && self.leader_state().lease_until(u64::MAX).is_some();
         let mut live = self.live_voters();
         let is_well = leads && live.iter().all(|voter| members.has_caught_up(*voter));
-        // An unreachable leader keeps its lease, but receives no proposals. Below this level an idle member may send no requests.
-        let is_unreachable = !self.0.network.peers.local.is_reachable() && topology.level >= TWO_CLOCKS_LEVEL;
+        // An unreachable leader keeps its lease, but receives no proposals.
+        let is_unreachable = !self.0.network.peers.local.is_reachable();
         if !is_unreachable {
             live.insert(self.0.network.header.node);
         }

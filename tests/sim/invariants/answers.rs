@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use presence::repeat::IdempotencyKey;
 use presence_agent::DialogTags;
-use presence_agent::shard::Level;
 use proto::v1::command::Kind;
 use sip::{Message, Name};
 
@@ -26,8 +25,8 @@ pub struct Answers {
 
 pub struct Request {
     pub draft: Draft,
-    /// Its idempotency key in the log, by the rules of each feature level.
-    pub keys: [IdempotencyKey; 2],
+    /// Its idempotency key in the log.
+    pub key: IdempotencyKey,
     sent_at: u64,
     /// A dispatcher answered 503, and no copy has arrived since.
     refused: bool,
@@ -42,15 +41,14 @@ impl Answers {
     pub fn requested(&mut self, draft: &Draft, request: &Message, now: u64) {
         let tags = DialogTags::new(&names::secret(), names::CLUSTER);
         let checked = request.checked().ok();
-        let keys =
-            [Level::FIRST, Level::SECOND].map(|level| tags.request_id(request, checked.as_ref(), level).key);
+        let key = tags.request_id(request, checked.as_ref()).key;
         let name = (draft.call.id.clone(), draft.call.cseq);
         self.latest.insert(name.0.clone(), name.1);
-        self.by_key.extend(keys.map(|key| (key, name.clone())));
+        self.by_key.insert(key, name.clone());
         let draft = draft.clone();
         let request = Request {
             draft,
-            keys,
+            key,
             sent_at: now,
             refused: false,
             served: false,
@@ -90,7 +88,7 @@ impl Answers {
         }
         request.refused = true;
         if request.draft.purpose.is_recorded()
-            && groups.iter().any(|group| group.committed.contains(&request.keys, u64::MAX))
+            && groups.iter().any(|group| group.committed.contains(request.key, u64::MAX))
         {
             return Rule::AnswerIsTrue.broken(
                 "a request answered 503 is in the log",
@@ -124,7 +122,7 @@ impl Answers {
         let Some(request) = name(answer).and_then(|name| self.requests.get_mut(&name)) else { return Ok(()) };
         request.served |= !matches!(answer.status(), Some(401 | 503));
         let granted = matches!(answer.status(), Some(200..300));
-        if granted && request.draft.purpose.is_recorded() && !history.contains(&request.keys, applied) {
+        if granted && request.draft.purpose.is_recorded() && !history.contains(request.key, applied) {
             let draft = &request.draft;
             return Rule::AnswerIsTrue.broken(
                 "a request answered 2xx is not in the log",

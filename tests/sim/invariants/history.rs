@@ -196,9 +196,8 @@ impl History {
     }
 
     /// Returns whether a request was in the log at index `at`.
-    pub fn contains(&self, request: &[IdempotencyKey], at: u64) -> bool {
-        let mut found = request.iter().filter_map(|key| self.requests.get(key));
-        found.any(|indices| indices.first().is_some_and(|first| *first <= at))
+    pub fn contains(&self, request: IdempotencyKey, at: u64) -> bool {
+        self.requests.get(&request).and_then(|indices| indices.first()).is_some_and(|first| *first <= at)
     }
 
     pub fn documents(&self, presentity: &str) -> &[Document] {

@@ -77,7 +77,7 @@ impl World {
         self.invariants.answers.responded(place.node, message, applied, history)?;
         match self.invariants.answers.request_of(message) {
             Some(request) if request.draft.purpose.method() == "PUBLISH" => {
-                self.invariants.groups[&place.group].publications.responded(message, &request.keys, applied)
+                self.invariants.groups[&place.group].publications.responded(message, request.key, applied)
             }
             _ => Ok(()),
         }

@@ -72,13 +72,13 @@ impl Publications {
     }
 
     /// Checks that a node's answer is the outcome at a log index that the node has applied.
-    pub fn responded(&self, answer: &Message, keys: &[IdempotencyKey], applied: u64) -> Check {
+    pub fn responded(&self, answer: &Message, key: IdempotencyKey, applied: u64) -> Check {
         let answered = match answer.status() {
             Some(200) => Outcome::Granted(answer.text(Name::SipEtag).unwrap_or_default().to_owned()),
             Some(412) => Outcome::Refused,
             _ => return Ok(()),
         };
-        let outcomes: Vec<_> = keys.iter().filter_map(|key| self.outcomes.get(key)).flatten().collect();
+        let outcomes: Vec<_> = self.outcomes.get(&key).into_iter().flatten().collect();
         let mut true_ones = outcomes.iter().filter(|(index, _)| *index <= applied);
         if true_ones.any(|(_, outcome)| *outcome == answered || *outcome == Outcome::Late) {
             return Ok(());

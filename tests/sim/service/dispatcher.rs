@@ -107,8 +107,7 @@ impl Dispatcher {
             return;
         }
         self.topology = topology.published.clone();
-        let Topology { level, members, slots, replicas: holders, .. } = &*self.topology;
-        self.proxy.set_level(*level);
+        let Topology { members, slots, replicas: holders, .. } = &*self.topology;
         self.proxy
             .set_managers(members.iter().map(|(node, member)| (member.name.as_str(), ManagerId(node.0))));
         let ranks = |replicas: &GroupReplicas| {

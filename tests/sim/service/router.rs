@@ -97,7 +97,7 @@ impl World {
 
     fn perform_router(&mut self, node: usize, output: RouterOutput) {
         match output {
-            RouterOutput::Connect { stream, node: replica, group, .. } => {
+            RouterOutput::Connect { stream, node: replica, group } => {
                 self.connect(node, stream, node_number(replica), group)
             }
             RouterOutput::Close(id, _) => self.close_stream(node, id),

@@ -1,6 +1,6 @@
 //! The first snapshot of a group that a split has made.
 //!
-//! Writing it takes seconds, so from level 4 on the group votes and acknowledges before that. Its first state is on the disk all the same,
+//! Writing it takes seconds, so the group votes and acknowledges before that. Its first state is on the disk all the same,
 //! as the snapshot of the parent and the parent's log up to the split. Three rules keep that true:
 //!
 //! 1. The files of the parent are pinned until the child has a snapshot: the node writes and installs no later snapshot of the parent, and
@@ -32,8 +32,6 @@ use crate::raft::tail;
 use crate::snapshots::{Snapshots, path_of};
 use crate::start_error::{StartError, blocking};
 
-/// A build of a lower level cannot start with a child that has a log and no snapshot.
-const EARLY_START_LEVEL: u32 = 4;
 /// The name of the thread that writes.
 pub const THREAD: &str = "first-snapshot";
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -71,7 +69,6 @@ impl ChildStart {
         self,
         applier: &mut Applier,
         snapshots: Arc<Snapshots>,
-        level: u32,
     ) -> Result<Option<FirstSnapshot>, StartError> {
         // The start of the node has missed the snapshot, because its copy of the topology was older.
         if !snapshots.lacks_first() {
@@ -83,7 +80,7 @@ impl ChildStart {
         let group = GroupId(header.group);
         let inherited = applier.inherit(&header, state).await;
         inherited.map_err(|error| StartError::Group { group, reason: error.to_string() })?;
-        if is_parent_pinned && level >= EARLY_START_LEVEL {
+        if is_parent_pinned {
             return Ok(Some(FirstSnapshot { parent, index, snapshots, header, chunks }));
         }
         blocking(move || Ok(snapshots.write(header, chunks)?)).await?;

@@ -72,8 +72,6 @@ pub struct ImportOptions {
     pub actor: String,
     /// The addresses of stored lists. Their holders are not erased, because the erasure would remove the list.
     pub lists: BTreeSet<PresentityKey>,
-    /// Below level 4 a person has one id, no waiting row, and a fixed main address.
-    pub is_before_level_4: bool,
     /// Billing cannot list its accounts, so a known id at a new address may be a second account of the person.
     pub has_no_account_list: bool,
     /// An API server of 0.3.0 does not say whether an address is an extension, so its rows describe only the people at their addresses.

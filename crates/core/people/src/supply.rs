@@ -164,18 +164,13 @@ mod tests {
     #[test]
     fn an_account_that_returns_without_its_id_and_its_name_gets_no_role() {
         let hidden = supplied(&with_administrator(""), &[]);
-        let role = |name, is_before_level_4| {
-            let options = ImportOptions { is_before_level_4, ..complete() };
-            let served = stored(&hidden, editor(&hidden).supply(&[named(name, "")], options, || 9));
+        let role = |name| {
+            let served = stored(&hidden, editor(&hidden).supply(&[named(name, "")], complete(), || 9));
             served.catalogue.present("zoe@lab.test").map(|person| person.role())
         };
         let names = ["Zoe Quandt", "Yan Li", ""];
 
-        assert_eq!(names.map(|name| role(name, false)), [Some(Role::Administrator), None, None]);
-        assert_eq!(
-            names.map(|name| role(name, true)),
-            [Role::Administrator, Role::User, Role::User].map(Some)
-        );
+        assert_eq!(names.map(role), [Some(Role::Administrator), None, None]);
         let renamed = PersonFields { name: Some("Yan Li".into()), ..fields("zoe@lab.test") };
         assert_eq!(editor(&hidden).edit(&renamed, 9).unwrap().1.role(), Role::User);
     }

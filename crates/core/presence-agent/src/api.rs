@@ -22,7 +22,6 @@ use proto::v1;
 use sip::control::VouchFlaw;
 
 pub use self::person_edit::{PersonEdit, check_condition};
-pub use crate::shard::DomainDocuments;
 use crate::shard::{Bound, CommandRefusal, HistoryEntry, Level, SubscriptionId, WatcherStatus};
 
 /// Identifies an API request that waits for the log; chosen by the caller.
@@ -58,14 +57,12 @@ pub enum ApiRequest {
     Vouches(PresentityKey),
     /// A few users of these domains whose phones are registered without a vouch.
     Unvouched(Vec<String>),
-    /// What this group stores for all domains, unless that still has this version.
-    DomainDocuments(Option<u64>),
     /// Done once every command committed before is applied at this replica.
     CatchUp,
     LogIn(LogIn),
     /// The present user of an address.
     Resolve(PresentityKey),
-    /// What a subscription of this user to `presence` would be granted: `Admit` and `Show` in one request, as managers of level 3 send it.
+    /// What a subscription of this user to `presence` would be granted: `Admit` and `Show` in one request.
     View {
         watcher: PresentityKey,
         presentity: PresentityKey,
@@ -126,7 +123,6 @@ impl ApiRequest {
             | Self::StoredIn(_)
             | Self::Usage(_)
             | Self::Unvouched(_)
-            | Self::DomainDocuments(_)
             | Self::CatchUp
             | Self::LogIn(_)
             | Self::Resolve(_)
@@ -413,7 +409,6 @@ pub enum ApiReply {
     Usage(usize, Vec<DomainUsage>),
     Vouches(UserVouches),
     Unvouched(Vec<(PresentityKey, VouchFlaw)>),
-    DomainDocuments(Option<DomainDocuments>),
     /// The account whose credentials are right.
     LoggedIn(PresentityKey),
     /// The credentials are missing or outdated; the values of WWW-Authenticate.

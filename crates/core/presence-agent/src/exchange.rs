@@ -62,17 +62,7 @@ pub enum RoutedCall {
     Api(Box<ApiRequest>),
     Watches(WatchQuestion),
     /// Stores a copy of what level 1 stored under an old name. Done when the copy is committed.
-    ImportName {
-        state: Box<v1::MovePresentity>,
-        /// The messages of level 3 have no answer to this call. With `calls_back` the called group makes a [`Self::RetireName`] instead.
-        calls_back: bool,
-        fingerprint: u64,
-    },
-    /// Ends the state under an old name, if it still equals the copy with this fingerprint.
-    RetireName {
-        name: PresentityKey,
-        fingerprint: u64,
-    },
+    ImportName(Box<v1::MovePresentity>),
     /// Done after all applied changes were passed to the history. The shell of the agent passes them before the agent gets this call.
     FlushHistory,
 }
@@ -101,7 +91,7 @@ pub enum CallFailure {
 #[derive(Clone, Debug)]
 pub struct WatchQuestion {
     pub id: SubscriptionId,
-    /// The messages of level 3 pair an answer with its question by this generation of the list.
+    /// The generation of the list that asks.
     pub generation: u64,
     pub subscription: Arc<Subscription>,
     /// The aliases of the watcher.

@@ -39,7 +39,7 @@ use crate::context::{AgentOutput, Context};
 use crate::features::messages::Mailboxes;
 use crate::features::name_migration::NameMigration;
 use crate::notifier::ListWatchers;
-use crate::shard::{Capability, Effect, Outcome, Presentity, Shard};
+use crate::shard::{Effect, Outcome, Presentity, Shard};
 use crate::values::LinkId;
 
 pub use crate::values::jobs::{
@@ -109,22 +109,6 @@ const PAUSE: Duration = Duration::from_millis(5);
 const LEASE_CHECK: Duration = Duration::from_millis(50);
 /// At this number of commands without an outcome the visits wait, so that requests find room in the log's queue.
 const MAX_PROPOSED: usize = 256;
-
-/// Outputs the connectors and PBXs in this group, while the catalogue does not have those of all groups.
-pub(crate) fn report_unmoved(cx: &mut Context<'_>) {
-    if cx.env.served.catalogue.documents().unmoved_slots() == 0 {
-        return;
-    }
-    let mut settings = proto::v1::StoredSettings::default();
-    for (key, _, stored) in cx.shard.catalogued() {
-        if let Some(name) = facts::connector_name(key) {
-            settings.connectors.insert(name.to_owned(), stored.document.clone());
-        } else if let Some(domain) = facts::pbx_domain(key) {
-            settings.pbxs.insert(domain.to_owned(), stored.document.clone());
-        }
-    }
-    cx.outbox.push(AgentOutput::Job(JobOutput::Unmoved(Box::new(settings))));
-}
 
 impl Jobs {
     pub fn new(config: &AgentConfig) -> Jobs {
@@ -221,7 +205,7 @@ impl Jobs {
                 self.wake_voicemail(user.clone(), cx);
             }
             Effect::DocumentChanged(user, Fact::Message) => self.mailboxes.handle_change(cx, user),
-            Effect::DocumentChanged(_, Fact::Connector | Fact::Pbx) => report_unmoved(cx),
+            Effect::DocumentChanged(_, Fact::Connector | Fact::Pbx) => {}
             Effect::DocumentChanged(key, fact) => self.changed(key, Some(*fact), cx),
             _ => {}
         }
@@ -446,9 +430,7 @@ impl Jobs {
         let after = match self.job(name).visit(&key, cx) {
             Next::Propose(mut command) => {
                 // The command may wait for a leader for 32 s, and must not replace what the next leader has set by then.
-                if let Kind::SetSource(source) = &mut command
-                    && cx.shard.level().has(Capability::Deadlines)
-                {
+                if let Kind::SetSource(source) = &mut command {
                     source.term = term;
                 }
                 let command = crate::features::calls::with_call_times(cx, command);

@@ -14,7 +14,7 @@ use crate::context::{Context, Outbox};
 use crate::environment::Environment;
 use crate::features::ownership::{Ownership, rank_of};
 use crate::notifier::Notifier;
-use crate::shard::{Capability, Level, RecentChanges, Shard};
+use crate::shard::{Level, RecentChanges, Shard};
 use crate::values::{LeaderView, Now};
 
 /// When each task is due next. A command is proposed again only after the previous one ended.
@@ -163,7 +163,8 @@ impl Maintenance {
         }
     }
 
-    /// Proposes to remove the records that are due. Call it at the leader, while it has the lease.
+    /// Proposes to remove the records that are due. Call it at the leader, while it has the lease. The command has the `term`, so that it
+    /// is void in the log of a later leader, which may have decided otherwise.
     pub fn propose_expiry(&mut self, cx: &mut Context<'_>, term: u64) {
         let due = cx.shard.next_deadline().is_some_and(|at| !cx.shard.is_live(at, cx.now.log));
         let may_propose = cx.status.booted && !self.expiring;
@@ -171,7 +172,7 @@ impl Maintenance {
         if may_propose && (expires || cx.shard.is_behind_calendar(cx.now.log)) {
             let upto = if expires { cx.now.log.0 } else { 0 };
             self.expiring = true;
-            cx.outbox.propose(Waiting::Expire, Kind::Expire(v1::Expire { upto, term: decided_in(cx, term) }));
+            cx.outbox.propose(Waiting::Expire, Kind::Expire(v1::Expire { upto, term }));
         }
     }
 
@@ -203,7 +204,6 @@ impl Maintenance {
         if survivors.is_empty() {
             return present;
         }
-        let term = decided_in(cx, term);
         let silent = cx.shard.owners().filter(|node| silence(*node) >= SILENT);
         let silent: Vec<_> = silent.map(|node| (node, recorded(node))).collect();
         self.taking_over.retain(|node, _| silent.iter().any(|(silent, _)| silent == node));
@@ -215,12 +215,9 @@ impl Maintenance {
                 continue;
             }
             takeover.proposed += 1;
-            // Managers of level 1 move all subscriptions at once, and choose by the ids.
-            let (from_slot, to_slot, ranks) = if !cx.shard.level().has(Capability::Rebalancing) {
-                (0, 0, Vec::new())
-            } else {
-                (from.into(), cx.shard.slots_of(node, from, TAKEN_OVER).into(), ranks.clone())
-            };
+            let from_slot = from.into();
+            let to_slot: u32 = cx.shard.slots_of(node, from, TAKEN_OVER).into();
+            let ranks = ranks.clone();
             // New ones in earlier slots follow.
             takeover.next_slot = if to_slot < Slot::COUNT.into() { to_slot as u16 } else { 0 };
             let survivors = survivors.clone();
@@ -250,21 +247,14 @@ pub(crate) fn may_be_due_within(time: Duration, shard: &Shard, now: Now, leading
     expires || leading.silences.iter().any(|silence| silence.lasted.saturating_add(time) >= SILENT)
 }
 
-/// Returns the term that a decision of this leader carries. A later leader's log refuses it, because the later
-/// leader may have decided otherwise.
-fn decided_in(cx: &Context<'_>, term: u64) -> u64 {
-    if !cx.shard.level().has(Capability::LeaderTerms) { 0 } else { term }
-}
-
 /// Proposes the Boot of this start, which raises the epochs of this node's subscriptions from `from_slot` on.
 pub(crate) fn propose_boot(outbox: &mut Outbox, env: &Environment, from_slot: u16) {
-    let level = Level::new(env.level);
     let boot = v1::Boot {
         node: env.config.node.0,
         incarnation: env.config.incarnation,
-        level: level.recorded(),
+        level: Level::new(env.level).recorded(),
         from_slot: from_slot.into(),
-        is_only_group: level.has(Capability::Catalogue) && env.slots.groups().len() == 1,
+        is_only_group: env.slots.groups().len() == 1,
     };
     outbox.propose(Waiting::Boot, Kind::Boot(boot));
 }

@@ -114,8 +114,6 @@ pub struct Proxy {
     peer_servers: BTreeMap<usize, Vec<RemoteServer>>,
     /// Whether the upstreams that the managers add are still unknown.
     awaits_upstreams: bool,
-    /// The command level of the cluster.
-    level: u32,
     /// Whether the cluster was founded at level 4 or later.
     is_founded_at_4: bool,
     is_draining: bool,
@@ -169,7 +167,6 @@ impl Proxy {
             peer_connections: BTreeMap::new(),
             peer_servers: BTreeMap::new(),
             awaits_upstreams: false,
-            level: 0,
             is_founded_at_4: false,
             is_draining: false,
             local,
@@ -180,10 +177,6 @@ impl Proxy {
     /// Stops accepting new requests; pending ones are completed.
     pub fn drain(&mut self) {
         self.is_draining = true;
-    }
-
-    pub fn set_level(&mut self, level: u32) {
-        self.level = level;
     }
 
     /// Records that the cluster was founded at level 4 or later, which changes defaults.

@@ -452,7 +452,6 @@ impl Lab {
         proxy.set_managers([("manager-0", ManagerId(1))]);
         proxy.manager_connected(ManagerId(1));
         proxy.manager_answered(ManagerId(1), Pong::Serves, NOW, &mut sent);
-        proxy.set_level(3);
         Lab { proxy, local, sent }
     }
 

@@ -218,23 +218,30 @@ fn a_call_through_the_upstream_is_reported_in_signed_requests() {
 }
 
 #[test]
-fn a_phone_that_registers_before_the_level_is_known_is_observed() {
-    let (mut proxy, mut sent, server) = proxy_with_server();
-    let mut pass = |level: u32, method: &str, status: u16| {
-        proxy.set_level(level);
-        let request = SUBSCRIBE.replace("SUBSCRIBE", method).replace("z9hG4bK", &format!("z9hG4bK{method}"));
-        proxy.handle_phone_message(&parse(request), &phone(), at(1), &mut sent);
-        let request = parse(sent.to_servers.pop().unwrap());
-        let contact = "<sip:alice@198.51.100.7:40000>;expires=3600";
-        let answer = ResponseWriter::new(&request, status).to_tag("b").header("Contact", contact).finish();
-        proxy.handle_phone_message(&parse(answer), &server, at(1), &mut sent);
-        sent.to_managers.drain(..).map(|report| parse(report).method()).collect::<Vec<_>>()
-    };
+fn a_phone_that_registers_before_a_manager_has_answered_is_observed() {
+    let (mut proxy, mut sent) = (proxy_with(true), Sent::default());
+    let servers = vec![Server::only(vec![address(SERVER)])];
+    proxy.set_servers(ServerList::new(vec![Service { transport: Transport::Udp, servers }]));
+    proxy.handle_phone_message(
+        &parse(SUBSCRIBE.replace("SUBSCRIBE", "REGISTER")),
+        &phone(),
+        at(1),
+        &mut sent,
+    );
+    let request = parse(sent.to_servers.pop().unwrap());
+    let contact = "<sip:alice@198.51.100.7:40000>;expires=3600";
+    let answer = ResponseWriter::new(&request, 200).to_tag("b").header("Contact", contact).finish();
+    proxy.handle_phone_message(
+        &parse(answer),
+        &Flow { remote: address(SERVER), ..phone() },
+        at(1),
+        &mut sent,
+    );
+    sent.to_managers.clear();
 
-    assert_eq!(pass(0, "REGISTER", 200), []);
-    assert_eq!(pass(2, "INVITE", 180), [Method::Publish]);
     proxy.manager_answered(ManagerId(1), Pong::Serves, at(60), &mut sent);
     proxy.handle_timeout(at(60), &mut sent);
+
     assert!(sent.to_managers.iter().any(|report| parse(report).method() == Method::Register));
 }
 
@@ -422,7 +429,6 @@ fn proxy_with_server() -> (Proxy, Sent, Flow) {
     let (mut proxy, mut sent) = (proxy_with(true), Sent::default());
     let servers = vec![Server::only(vec![address(SERVER)])];
     proxy.set_servers(ServerList::new(vec![Service { transport: Transport::Udp, servers }]));
-    proxy.set_level(2);
     proxy.manager_answered(ManagerId(1), Pong::Serves, at(0), &mut sent);
     (proxy, sent, Flow { remote: address(SERVER), ..phone() })
 }

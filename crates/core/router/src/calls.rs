@@ -4,15 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use placement::GroupId;
-use presence_agent::exchange::{CallFailure, CallNumber, CallResult, RoutedCall};
+use presence_agent::exchange::{CallFailure, CallNumber, CallResult};
 use sip::Instant;
 
 use crate::messages::StreamId;
 
 /// Longer than a new group keeps its requests.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(40);
-/// The messages of level 3 have no answer to the calls about names.
-const NAME_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(crate) struct OpenCalls {
@@ -51,13 +49,9 @@ impl OpenCalls {
         self.open.len()
     }
 
-    pub fn open(&mut self, caller: Caller, call: &RoutedCall, now: Instant) -> CallNumber {
-        let timeout = match call {
-            RoutedCall::ImportName { .. } | RoutedCall::RetireName { .. } => NAME_TIMEOUT,
-            RoutedCall::Api(_) | RoutedCall::Watches(_) | RoutedCall::FlushHistory => ANSWER_TIMEOUT,
-        };
+    pub fn open(&mut self, caller: Caller, now: Instant) -> CallNumber {
         self.last.0 += 1;
-        self.open.insert(self.last, OpenCall { caller, callee: None, deadline: now + timeout });
+        self.open.insert(self.last, OpenCall { caller, callee: None, deadline: now + ANSWER_TIMEOUT });
         self.last
     }
 

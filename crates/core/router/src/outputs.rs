@@ -12,12 +12,11 @@ use crate::messages::StreamId;
 
 #[derive(Debug)]
 pub enum RouterOutput {
-    /// Opens a stream to the replica of a group at another manager, with the messages of this level of the cluster.
+    /// Opens a stream to the replica of a group at another manager.
     Connect {
         stream: StreamId,
         node: NodeId,
         group: GroupId,
-        level: u32,
     },
     /// Closes a stream, at either end. The router has forgotten the stream.
     Close(StreamId, StreamEnd),

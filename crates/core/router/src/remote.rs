@@ -1,6 +1,6 @@
 //! The groups that other managers serve for this one. Each has one stream to one of its replicas.
 //!
-//! When that replica is drained or gives the group away, or the level of the cluster rises, the next stream opens while the old stream
+//! When that replica is drained or gives the group away, the next stream opens while the old stream
 //! still serves. So no request waits for a new copy or a new connection.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -26,7 +26,7 @@ use crate::passed_requests::PassedRequests;
 const ACCEPT_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// For the next message of a replica, which sends several heartbeats in that time.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The same until the feed has begun. At level 3 one message has all lists of the group.
+/// The same until the feed has begun.
 const FIRST_FEED_TIMEOUT: Duration = Duration::from_secs(10);
 /// For the answers that are on their way when a stream is replaced.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -64,7 +64,6 @@ pub(crate) struct RemoteGroup {
 struct Stream {
     group: GroupId,
     node: NodeId,
-    level: u32,
     /// The connections of dispatchers, at the numbers that the replica knows.
     links: Vec<LinkId>,
     waited: Duration,
@@ -290,9 +289,7 @@ impl RemoteGroups {
         };
         let stays = |node| cx.topology.withdrawn_from(group).all(|withdrawn| withdrawn != node);
         let mut replicas = replicas_in_order(cx.topology, group, cx.node);
-        if let Some(present) = remote.serving.and_then(|id| self.streams.get(&id))
-            && present.level == cx.topology.level
-        {
+        if let Some(present) = remote.serving.and_then(|id| self.streams.get(&id)) {
             replicas.retain(|node| stays(*node) && !stays(present.node));
         }
         replicas.sort_by_key(|node| (Some(*node) == failed, !stays(*node)));
@@ -304,12 +301,11 @@ impl RemoteGroups {
         let Some(remote) = self.groups.get_mut(&group) else { return };
         let Some(node) = remote.untried.pop_front() else { return };
         let id = cx.outputs.next_stream();
-        let level = cx.topology.level;
         let stream =
-            Stream { group, node, level, links: Vec::new(), waited: Duration::ZERO, timeout: ACCEPT_TIMEOUT };
+            Stream { group, node, links: Vec::new(), waited: Duration::ZERO, timeout: ACCEPT_TIMEOUT };
         self.streams.insert(id, stream);
         remote.opening = Some(id);
-        cx.outputs.push(RouterOutput::Connect { stream: id, node, group, level });
+        cx.outputs.push(RouterOutput::Connect { stream: id, node, group });
     }
 
     fn start_serving(&mut self, cx: &mut Context<'_>, group: GroupId, id: StreamId) {

@@ -384,7 +384,7 @@ impl Router {
             if matches!(caller, Caller::Agent(..)) { self.limits.calls / 2 } else { self.limits.calls };
         // The call of another manager is never passed on, so it cannot go round between managers whose topologies differ.
         let may_leave = matches!(caller, Caller::Shell(_) | Caller::Agent(..));
-        let number = self.calls.open(caller, &call, now);
+        let number = self.calls.open(caller, now);
         if self.calls.len() > limit {
             self.outputs.note_full(RouterBound::Calls);
             self.calls.fail(number, CallFailure::Overloaded);

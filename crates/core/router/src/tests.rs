@@ -177,16 +177,6 @@ fn a_drained_replica_still_answers_its_calls_when_its_successor_serves() {
 }
 
 #[test]
-fn a_higher_level_replaces_the_stream_once() {
-    let mut lab = Lab::start();
-
-    lab.change(|topology| topology.level = 4);
-    lab.tick(30);
-
-    assert_eq!(lab.levels, [0, 4]);
-}
-
-#[test]
 fn a_slow_listener_gets_the_newest_value_of_each_key_after_the_answers() {
     let mut lab = Lab::start();
     lab.routers[0].handle_agent(NEAR, ToRouter::Call(FAR, CallNumber(1), RoutedCall::FlushHistory), lab.now);
@@ -301,7 +291,6 @@ struct Lab {
     without_lease: Vec<usize>,
     /// What the agent of [`FAR`] at each manager has got and not answered.
     received: [Vec<FromRouter>; 3],
-    levels: Vec<u32>,
     answers: Vec<(u64, Option<CallFailure>)>,
     responses: Vec<(LinkId, Bytes)>,
     events: Vec<RouterEvent>,
@@ -408,10 +397,9 @@ impl Lab {
 
     fn perform(&mut self, node: usize, output: RouterOutput) {
         match output {
-            RouterOutput::Connect { stream, node: NodeId(to), group: FAR, level } if node == 0 => {
+            RouterOutput::Connect { stream, node: NodeId(to), group: FAR } if node == 0 => {
                 let accepted = self.routers[to as usize].accept(FAR, self.now).unwrap();
                 self.streams.push((stream, to as usize, accepted));
-                self.levels.push(level);
             }
             RouterOutput::Close(id, _) => {
                 if let Some((peer, id)) = self.other_end(node, id) {

@@ -6,8 +6,6 @@
 //! Managers serve only from [`Level::LOWEST`] on. So only `Shard::apply` and the decoders ask for the capabilities up to that level, to
 //! replay old logs.
 
-use presence::package::{self, Package};
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Level(u32);
 
@@ -117,15 +115,6 @@ impl Level {
 
     pub fn has(self, capability: Capability) -> bool {
         self >= capability.level()
-    }
-
-    /// Returns whether all managers of this level know the package.
-    pub fn knows(self, package: &Package) -> bool {
-        match package.name {
-            package::PRESENCE => true,
-            package::REGISTRATIONS => self.has(Capability::Registrations),
-            _ => self.has(Capability::Packages),
-        }
     }
 
     pub fn number(self) -> u32 {

@@ -26,6 +26,6 @@ pub use records::{
 };
 pub use routes::{route_flow, route_uri, route_user};
 pub use state::{
-    Applied, BadSnapshot, DomainDocuments, Effect, Founding, FrozenDocuments, MAX_ENTRIES_AS_TEXT, MAX_PART,
-    NodeState, OldName, RecentChanges, Shard, ShardSnapshot, account_hash, entry_key, in_parts,
+    Applied, BadSnapshot, Effect, Founding, FrozenDocuments, MAX_PART, NodeState, OldName, RecentChanges,
+    Shard, ShardSnapshot, account_hash, entry_key, in_parts,
 };

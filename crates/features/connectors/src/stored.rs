@@ -150,16 +150,6 @@ impl StoredConnector {
         serde_json::to_vec(self).unwrap_or_default()
     }
 
-    /// Returns whether managers of level 2 can run it: they refuse the setting `success`.
-    pub fn runs_at_level_2(&self) -> bool {
-        !self.settings.contains_key("success")
-    }
-
-    /// Returns whether managers of level 3 can run it: they refuse the placeholder `{email}`.
-    pub fn runs_at_level_3(&self) -> bool {
-        !self.settings.values().any(|value| value.to_string().contains("{email}"))
-    }
-
     pub fn by_operator(&self) -> bool {
         self.by_operator
     }

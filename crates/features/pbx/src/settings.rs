@@ -71,10 +71,6 @@ impl PbxSettings {
         fields.into_iter().find(|(_, is_set)| *is_set).map(|(field, _)| field)
     }
 
-    pub fn needs_level_4(&self) -> bool {
-        self.kind.is_some() || self.field_for_operators().is_some()
-    }
-
     /// Returns whether managers subscribe at `server`. An upstream gets no subscriptions without an account: it must not trust the
     /// dispatchers' address, from which the requests of all phones come.
     pub fn is_subscribed(&self) -> bool {

@@ -134,8 +134,8 @@ impl CallRules {
         Decision::Ring { if_busy: first(&forwarding.busy).map(|forward| forward.to.clone()), if_unanswered }
     }
 
-    /// Returns the rules to store for a user's write at level 4: the forwards of do not disturb redirect, unless the write declines that.
-    /// Earlier levels stored such forwards without that effect, and their targets may be long forgotten.
+    /// Returns the rules to store for a user's write: the forwards of do not disturb redirect, unless the write declines that.
+    /// Levels below 4 stored such forwards without that effect, and their targets may be long forgotten.
     pub fn saved(mut self) -> CallRules {
         let has_target = !self.document.redirections().is_empty();
         let redirects = &mut self.document.do_not_disturb.redirects;
@@ -143,25 +143,9 @@ impl CallRules {
         self
     }
 
-    /// Returns the rules to store below level 4, where a forward never redirects, so that declining needs no field.
-    pub fn saved_at_level_3(mut self) -> CallRules {
-        self.document.do_not_disturb.redirects.take_if(|redirects| !*redirects);
-        self
-    }
-
-    /// Returns whether the rules have `do_not_disturb.redirects`, which managers of level 3 cannot read.
-    pub fn has_redirects(&self) -> bool {
-        self.document.do_not_disturb.redirects.is_some()
-    }
-
     /// Returns whether a user who is in a call counts as busy, so that the forward for a busy phone applies at once.
     pub fn is_busy_in_call(&self) -> bool {
         self.document.busy_in_call
-    }
-
-    /// Returns whether a list of callers has a whole domain, which managers of level 2 cannot read.
-    pub fn has_caller_domains(&self) -> bool {
-        self.document.callers().any(|callers| matches!(callers, Callers::Domain(_)))
     }
 
     /// Returns `None` if do not disturb depends on the status.

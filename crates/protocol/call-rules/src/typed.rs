@@ -147,7 +147,6 @@ mod tests {
             };
 
             assert!(callers.iter().copied().all(rings) && !rings(other), "{written}");
-            assert_eq!(stored.has_caller_domains(), written.contains("*@"));
             assert_eq!(typed(&rules.to_json()), Ok(rules));
         }
     }

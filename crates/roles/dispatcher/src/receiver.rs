@@ -290,7 +290,6 @@ impl Receiver {
 
     fn with_proxy<T>(&self, act: impl FnOnce(&mut Proxy, Instant, &mut Sender<'_>) -> T) -> T {
         let (mut proxy, now) = (self.proxy.lock(), self.now());
-        proxy.set_level(self.config.cluster.level());
         act(&mut proxy, now, &mut Sender(self))
     }
 }

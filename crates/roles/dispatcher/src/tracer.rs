@@ -20,9 +20,6 @@ pub struct Tracer {
     open: Mutex<OpenRequests<Key, (RequestKey, &'static str)>>,
 }
 
-/// From this level of the cluster on, managers use the same keys for requests.
-const KNOWN_BY_KEY: u32 = 2;
-
 impl Tracer {
     pub fn new(traces: Traces) -> Tracer {
         Tracer { traces, is_held: AtomicBool::new(false), keys: Mutex::default(), open: Mutex::default() }
@@ -36,7 +33,7 @@ impl Tracer {
     pub fn begin(&self, key: Key, request: &Message, cluster: &Cluster) {
         let sampling = self.traces.sampling();
         let is_recorded = matches!(request.method(), Method::Publish | Method::Subscribe | Method::Register);
-        if sampling.is_off() || !is_recorded || cluster.level() < KNOWN_BY_KEY {
+        if sampling.is_off() || !is_recorded || cluster.id() == 0 {
             return;
         }
         // The collector in the settings of a drill or of a held cluster may belong to production.

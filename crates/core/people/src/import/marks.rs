@@ -63,13 +63,6 @@ pub(super) fn list(
             .chain(&mail_owner)
             .filter_map(|address| holder_of(address));
         for holder in doubted.filter(|holder| holder.role() != Role::User) {
-            if options.is_before_level_4 {
-                warnings.push(format!(
-                    "line {}: another person may have the SIP password of {}, which opens the pages with a role; remove the role, or import again after `vedette ctl upgrade finish`",
-                    row.line, holder.address
-                ));
-                continue;
-            }
             warnings.push(format!(
                 "line {}: another person may have the SIP password of {}, so it does not open the pages until an administrator or the operator sets the role again",
                 row.line, holder.address
@@ -99,7 +92,7 @@ pub(super) fn list(
             holder.waiting.as_ref().filter(|stored| !mark.ends_waiting && !replaces(&row.record, stored));
         if earlier.is_some() {
             reason.push_str("; another row for this address is stored as waiting, so decide that row first");
-        } else if !options.is_before_level_4 {
+        } else {
             mark.waiting = Some(row.to_waiting());
             if holder.role() == Role::User && is_other_name(&holder.name, row.fields.name()) {
                 warnings.push(format!(

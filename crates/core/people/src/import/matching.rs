@@ -201,7 +201,7 @@ impl Matcher<'_> {
             row.address = format!("{user}@{}", domain_of(&main));
             row.fields.address.clone_from(&row.address);
         }
-        let doubt = self.doubt(row, &person, by).filter(|_| !self.options.is_before_level_4);
+        let doubt = self.doubt(row, &person, by);
         // The preview warns of another name also if the row does not wait, and offers this decision.
         let is_denied = row.has_other_name && row.choice == RowChoice::Successor;
         let Some(doubt) = doubt.or(is_denied.then_some("has another name")) else {
@@ -310,14 +310,11 @@ impl Matcher<'_> {
             return self.erase(row, holder).unwrap_or(Outcome::Adds);
         }
         row.matched = matched;
-        let cannot_wait = self.options.is_before_level_4 && self.options.source == RowSource::Supply;
         let outcome = match doubt {
             _ if row.choice == RowChoice::SamePerson => {
                 row.holder = label(&holder).to_owned();
                 Outcome::Describes
             }
-            Some(_) if cannot_wait && holder.is_supplied && !holder.is_missing => Outcome::Describes,
-            Some(_) if cannot_wait => Outcome::Resets,
             Some(doubt) => return waits(row, &holder, &format!("has this address, and {doubt}")),
             None if holder.is_missing && is_renamed => Outcome::Resets,
             None => Outcome::Describes,

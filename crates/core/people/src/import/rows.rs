@@ -216,7 +216,7 @@ pub(super) fn read(
     for typed in typed {
         let standing = typed.standing();
         let mut fields = typed.fields.unwrap_or_default();
-        let id = fields.supplier_id.take().filter(|_| supplier == UNNAMED || !options.is_before_level_4);
+        let id = fields.supplier_id.take();
         let record = match (options.source, typed.record) {
             (RowSource::Waiting, Some(record)) => record,
             (RowSource::Scim, Some(record)) => SupplierRecord { supplier: supplier.clone(), ..record },
@@ -253,8 +253,7 @@ pub(super) fn read(
 }
 
 fn supplier_of(editor: Editor<'_>, options: &ImportOptions) -> String {
-    let has_one_id =
-        ["", ImportOptions::OWN_SUPPLIER].contains(&options.supplier.as_str()) || options.is_before_level_4;
+    let has_one_id = ["", ImportOptions::OWN_SUPPLIER].contains(&options.supplier.as_str());
     match options.source {
         RowSource::Scim => SCIM.to_owned(),
         RowSource::Pbx => "pbx".to_owned(),

@@ -81,9 +81,6 @@ impl Agent {
             ApiRequest::Usage(slots) => operations::tenants::usage(cx, &slots),
             ApiRequest::Vouches(address) => ApiReply::Vouches(lookups::stored(cx, &address)),
             ApiRequest::Unvouched(domains) => ApiReply::Unvouched(lookups::unvouched(cx, &domains)),
-            ApiRequest::DomainDocuments(known) => {
-                ApiReply::DomainDocuments(self.shard.domain_documents(known))
-            }
             ApiRequest::CatchUp => return reads::read(cx, ticket),
             ApiRequest::LogIn(request) => {
                 return log_in::log_in(cx, &mut self.senders, &mut self.billing, ticket, request);

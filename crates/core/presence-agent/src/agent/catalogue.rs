@@ -14,7 +14,7 @@ use crate::auth::Invalidated;
 use crate::context::AgentOutput;
 use crate::environment::Environment;
 use crate::exchange::{FeedUpdate, ToRouter};
-use crate::shard::{Bound, Capability, Shard};
+use crate::shard::{Bound, Level, Shard};
 use crate::values::Now;
 
 /// The requests that wait for a newer catalogue, in their order, each with the time of its arrival.
@@ -38,11 +38,10 @@ impl Agent {
         }
         let catalogue = self.shard.catalogue().clone();
         let settings = &self.env.config.settings;
-        let locks_operator_entries =
-            settings.lock_operator_entries.unwrap_or(self.shard.is_founded_at(Capability::Customers.level()));
+        let is_founded_at_4 = self.shard.is_founded_at(Level::FOURTH);
+        let locks_operator_entries = settings.lock_operator_entries.unwrap_or(is_founded_at_4);
         let is_strict = self.shard.is_strict();
         let is_audited = settings.audit.unwrap_or(is_strict);
-        let is_founded_at_4 = self.shard.is_founded_at(crate::shard::Level::FOURTH);
         let audits_calls = settings.audit_calls.unwrap_or(is_audited && is_founded_at_4);
         let hides_notes = settings.hide_notes_on_screens.unwrap_or(is_founded_at_4);
         let is_supplied = settings.people_from_accounts.unwrap_or(is_strict);
@@ -98,12 +97,11 @@ impl Agent {
 
     /// Takes the subscriptions of this node once its Boot is in the log. Without the catalogue it would reject the watchers of some tenants.
     pub(super) fn begin_to_notify(&mut self, now: Now) {
-        let has_catalogue = self.status.has_catalogue || !self.shard.level().has(Capability::People);
         self.status.booted = self.shard.has_booted(self.env.config.node, self.env.config.incarnation)
-            && (has_catalogue || self.status.booted);
+            && (self.status.has_catalogue || self.status.booted);
         if self.status.booted {
+            debug_assert!(self.shard.level() >= Level::LOWEST, "the Boot of this start has raised the level");
             self.notifier.scan(&mut context!(self, now));
-            crate::jobs::report_unmoved(&mut context!(self, now));
             self.begin_feed(ToRouter::Publish, None, now);
         }
     }

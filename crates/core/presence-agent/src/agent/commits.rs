@@ -33,8 +33,6 @@ impl Agent {
             "each entry is applied once, in the order of the log, which begins at 0"
         );
         self.shard.begin_entry(entry.term, entry.calendar);
-        let level = self.shard.level();
-        let is_new = self.shard.is_new();
         for (offset, (ticket, command)) in entry.commands.into_iter().enumerate() {
             let position = Position::new(entry.index, offset);
             let Some(kind) = v1::Command::decode(command).ok().and_then(|command| command.kind) else {
@@ -66,9 +64,6 @@ impl Agent {
                     effect => self.handle_effect(effect, now),
                 }
             }
-        }
-        if self.shard.level() > level && !is_new {
-            self.status.raised_at = Some(now.monotonic);
         }
         self.ticks.end_rest();
         self.status.applied = entry.index;
@@ -157,9 +152,9 @@ impl Agent {
             Waiting::Expire | Waiting::Delivered | Waiting::TakeOver(_) => {
                 self.maintenance.handle_result(cx, &waiting, is_committed)
             }
-            Waiting::Import(number, call_back) => {
+            Waiting::Import(number) => {
                 let is_stored = outcome == Some(Outcome::Done);
-                name_migration::finish_import(cx, number, call_back, is_stored);
+                name_migration::finish_import(cx, number, is_stored);
             }
             Waiting::SetWatches(id) => self.notifier.lists_mut().handle_recorded(id),
             Waiting::ListRead => self.notifier.lists_mut().handle_read(cx, is_committed),

@@ -332,7 +332,7 @@ impl Agent {
         self.ticks.end_rest();
         self.status.applied = index;
         self.outbox.pending.note_snapshot();
-        self.status.raised_at = Some(now.monotonic);
+        self.status.restored_at = Some(now.monotonic);
         self.jobs.restart(&mut context!(self, now));
         self.follow_moved(now);
         if !(self.status.booted && broken(Mutant::SnapshotUnscanned)) {

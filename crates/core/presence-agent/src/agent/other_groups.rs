@@ -94,13 +94,7 @@ impl Agent {
             RoutedCall::Watches(question) => {
                 self.notifier.lists_mut().handle_question(&mut context!(self, now), number, question);
             }
-            RoutedCall::ImportName { state, calls_back, fingerprint } => {
-                name_migration::import(&mut self.outbox, number, *state, calls_back.then_some(fingerprint));
-            }
-            RoutedCall::RetireName { name, fingerprint } => {
-                name_migration::retire(&mut self.outbox, name.to_string(), Some(fingerprint));
-                self.outbox.answer(number, Ok(RoutedAnswer::Done));
-            }
+            RoutedCall::ImportName(state) => name_migration::import(&mut self.outbox, number, *state),
             RoutedCall::FlushHistory => self.outbox.answer(number, Ok(RoutedAnswer::Done)),
         }
     }

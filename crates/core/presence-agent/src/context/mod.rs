@@ -33,7 +33,7 @@ use crate::environment::Environment;
 use crate::gate::Gate;
 use crate::requests::dialog_tags::DialogTags;
 use crate::requests::summary::with_history;
-use crate::shard::{Bound, Capability, CommandRefusal, Level, Shard};
+use crate::shard::{Bound, CommandRefusal, Shard};
 use crate::values::Now;
 
 /// Valid during one input of the agent.
@@ -133,13 +133,12 @@ impl Outbox {
         self.push(AgentOutput::Propose { ticket, command });
     }
 
-    /// Proposes the change of a source or a document that a client asked for. From level 3 the change is refused in the log after
+    /// Proposes the change of a source or a document that a client asked for. The change is refused in the log after
     /// `deadline`, so it never takes effect over a change that the client made after it gave up.
-    pub fn propose_write(&mut self, waiting: Waiting, mut command: Kind, deadline: Timestamp, level: Level) {
+    pub fn propose_write(&mut self, waiting: Waiting, mut command: Kind, deadline: Timestamp) {
         match &mut command {
-            Kind::SetSource(set) if level.has(Capability::Deadlines) => set.deadline = deadline.0,
-            Kind::SetDocument(set) if level.has(Capability::DocumentRepeats) => set.deadline = deadline.0,
-            Kind::SetDocument(set) => set.repeat_key.clear(),
+            Kind::SetSource(set) => set.deadline = deadline.0,
+            Kind::SetDocument(set) => set.deadline = deadline.0,
             _ => {}
         }
         self.propose(waiting, command);

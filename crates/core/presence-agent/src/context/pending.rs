@@ -68,8 +68,8 @@ pub(crate) enum Waiting {
     Erasure,
     CatalogueVersion,
     CatalogueMove,
-    /// The copy of a presentity of another group. With the old name and the fingerprint if that group is called back.
-    Import(CallNumber, Option<(PresentityKey, u64)>),
+    /// The copy of a presentity of another group.
+    Import(CallNumber),
     /// The result has no consequence.
     Nothing,
     EndSubscription(SubscriptionId),

@@ -13,9 +13,8 @@ use crate::shard::Bound;
 pub(crate) struct ReplicaStatus {
     /// The index of the last log entry applied.
     pub applied: u64,
-    /// When this agent saw the level of the group rise after managers had served at a lower one, or loaded a snapshot: the
-    /// level may have risen just before, or a site may have been promoted.
-    pub raised_at: Option<Instant>,
+    /// When this agent last loaded a snapshot: a site may have been promoted just before.
+    pub restored_at: Option<Instant>,
     /// When this agent last saw slots leave its group.
     pub split_at: Option<Instant>,
     /// The Boot command of this start is in the log, so the CSeqs of the next NOTIFYs are unused. The agent has the catalogue.

@@ -26,7 +26,7 @@ use crate::context::pending::{AuthorisationPurpose, Waiting};
 use crate::context::{AgentOutput, Context};
 use crate::features::calls::rules;
 use crate::features::new_idempotency_key;
-use crate::shard::{Capability, Presentity};
+use crate::shard::Presentity;
 
 /// The addresses about which billing is still to be asked.
 #[derive(Debug, Default)]
@@ -71,7 +71,7 @@ impl Addresses {
     /// address in To if that is known to be its address, and otherwise asks billing for the next refresh.
     pub fn note_refresh(&mut self, cx: &Context<'_>, presentity: &mut PresentityKey, to: &str) {
         let is_same = to.strip_prefix("sip:") == Some(presentity.as_str());
-        if is_same || !cx.shard.level().has(Capability::AddressOwners) {
+        if is_same {
             return;
         }
         match PresentityKey::of_uri_in(to, presentity.domain())
@@ -85,7 +85,7 @@ impl Addresses {
     /// Gets a copy of an alias of another group under which a phone has registered, so that this group notices when the user loses it.
     pub fn note_registration(&mut self, cx: &Context<'_>, alias: &PresentityKey, main: &PresentityKey) {
         let copied = cx.shard.main_address(alias.as_str()).unwrap_or(alias);
-        if copied != main && cx.shard.level().has(Capability::Vouches) {
+        if copied != main {
             self.verify(cx, [alias.clone()]);
         }
     }
@@ -189,8 +189,7 @@ pub(crate) fn resolve(
         }
         BillingDecision::Allow | BillingDecision::Verify | BillingDecision::Pending => true,
     };
-    // Level 1 keeps the state under each address.
-    if !names_owner || !cx.shard.level().has(Capability::StoredDocuments) {
+    if !names_owner {
         return cx.shard.main_address(address.as_str()).unwrap_or(address).clone();
     }
     let main = answer.presentity.as_ref().unwrap_or(address);
@@ -201,7 +200,7 @@ pub(crate) fn resolve(
 /// Stores the main address of the user of `address`, or removes the copy if that is the main address.
 fn copy(cx: &mut Context<'_>, address: &PresentityKey, main: &str) {
     let copied = cx.shard.main_address(address.as_str()).unwrap_or(address);
-    if copied.as_str() == main || !cx.shard.level().has(Capability::StoredDocuments) {
+    if copied.as_str() == main {
         return;
     }
     remove_bindings_of_alias(cx, address);
@@ -245,10 +244,7 @@ fn remove_bindings_of_alias(cx: &mut Context<'_>, alias: &PresentityKey) {
 }
 
 fn remove_bindings(cx: &mut Context<'_>, user: &PresentityKey) {
-    let level = cx.shard.level();
-    if !level.has(Capability::RequestBranches)
-        || !cx.shard.presentity(user).is_some_and(Presentity::is_reachable)
-    {
+    if !cx.shard.presentity(user).is_some_and(Presentity::is_reachable) {
         return;
     }
     let call_id = cx.outbox.next_branch().to_string();
@@ -260,14 +256,10 @@ fn remove_bindings(cx: &mut Context<'_>, user: &PresentityKey) {
         remove_all: true,
         ..v1::Register::default()
     };
-    cx.outbox.propose_write(Waiting::Nothing, Kind::Register(remove), cx.now.write_deadline(), level);
+    cx.outbox.propose_write(Waiting::Nothing, Kind::Register(remove), cx.now.write_deadline());
 }
 
 fn remove_publications(cx: &mut Context<'_>, user: &PresentityKey) {
-    let level = cx.shard.level();
-    if !level.has(Capability::RemovablePublications) {
-        return;
-    }
     for publisher in cx.shard.presentity(user).map(publishers).unwrap_or_default() {
         let remove = v1::SetSource {
             presentity: user.to_string(),
@@ -275,7 +267,7 @@ fn remove_publications(cx: &mut Context<'_>, user: &PresentityKey) {
             repeat_key: new_idempotency_key(cx),
             ..v1::SetSource::default()
         };
-        cx.outbox.propose_write(Waiting::Nothing, Kind::SetSource(remove), cx.now.write_deadline(), level);
+        cx.outbox.propose_write(Waiting::Nothing, Kind::SetSource(remove), cx.now.write_deadline());
     }
 }
 

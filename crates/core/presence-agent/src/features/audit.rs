@@ -11,7 +11,6 @@ use proto::v1::{AuditEntries, AuditEntry};
 
 use crate::api::Actor;
 use crate::context::Context;
-use crate::shard::Capability;
 
 /// The longest detail, in bytes.
 const MAX_DETAIL: usize = 500;
@@ -80,8 +79,7 @@ fn has_later_choice(cx: &Context<'_>, user: &PresentityKey, source: &str) -> boo
 }
 
 fn encoded(cx: &Context<'_>, mut entry: AuditEntry) -> Bytes {
-    if !cx.shard.level().has(Capability::People) || !cx.config.settings.audit.unwrap_or(cx.shard.is_strict())
-    {
+    if !cx.config.settings.audit.unwrap_or(cx.shard.is_strict()) {
         return Bytes::new();
     }
     entry.detail.truncate(entry.detail.floor_char_boundary(MAX_DETAIL));

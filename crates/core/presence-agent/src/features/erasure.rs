@@ -26,7 +26,7 @@ use crate::context::Context;
 use crate::context::pending::Waiting;
 use crate::exchange::{CallNumber, CallResult};
 use crate::mutants::{Mutant, broken};
-use crate::shard::{Capability, Presentity, in_parts};
+use crate::shard::{Presentity, in_parts};
 
 #[derive(Debug, Default)]
 pub(crate) struct Erasure {
@@ -85,7 +85,7 @@ impl Erasure {
         let elsewhere =
             if broken(Mutant::ErasureEndsEarly) { u64::MAX } else { progress.erased_elsewhere(cx.env) };
         let upto = elsewhere.min(cx.shard.erased());
-        if cx.shard.level().has(Capability::Catalogue) && catalogue.documents().unmoved_slots() > 0 {
+        if catalogue.documents().unmoved_slots() > 0 {
             return false;
         }
         let Some(batch) = Batch::up_to(catalogue, upto) else { return false };

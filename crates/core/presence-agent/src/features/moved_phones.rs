@@ -14,7 +14,7 @@ use sip::Instant;
 use crate::context::pending::Waiting;
 use crate::context::{Context, Outbox};
 use crate::exchange::FeedUpdate;
-use crate::shard::{Capability, Shard, route_flow};
+use crate::shard::{Shard, route_flow};
 
 /// The latest move of each phone, by user.
 #[derive(Clone, Debug, Default)]
@@ -47,9 +47,7 @@ impl MovedPhones {
 
     /// Adds the moves of a user who has subscriptions in this group.
     pub fn handle_report(&mut self, shard: &Shard, user: &PresentityKey, moves: Vec<v1::MovePhone>) {
-        if shard.level().has(Capability::MovedPhones)
-            && shard.subscriptions_of(user.as_str()).next().is_some()
-        {
+        if shard.subscriptions_of(user.as_str()).next().is_some() {
             moves.into_iter().for_each(|moved| self.add(moved));
         }
     }

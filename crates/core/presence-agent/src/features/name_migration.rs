@@ -1,4 +1,4 @@
-//! Migrates names that level 1 stored as typed (see `shard/name_migration`), once the level allows it. The
+//! Migrates names that level 1 stored as typed (see `shard/name_migration`). The
 //! leader scans all slots, a few at a time, and moves one name after the other.
 
 use placement::{PresentityKey, Slot};
@@ -9,7 +9,7 @@ use crate::context::pending::{JobCommand, Waiting};
 use crate::context::{Context, Outbox};
 use crate::exchange::{CallFailure, CallNumber, CallResult, RoutedAnswer, RoutedCall};
 use crate::requests::publish::PublishRequest;
-use crate::shard::{Capability, OldName, Shard};
+use crate::shard::{OldName, Shard};
 
 #[derive(Debug, Default)]
 pub(crate) struct NameMigration {
@@ -42,7 +42,7 @@ impl NameMigration {
 
     /// Runs one step of the migration at the leader.
     pub fn step(&mut self, cx: &mut Context<'_>) {
-        if self.is_moving || !cx.shard.level().has(Capability::NameMigration) {
+        if self.is_moving {
             return;
         }
         let mut read = 0;
@@ -80,41 +80,24 @@ impl NameMigration {
         }
         // The other group commits a copy before this group removes its state.
         let (state, fingerprint) = cx.shard.copied(&from, to);
-        let call = RoutedCall::ImportName { state: Box::new(state), calls_back: false, fingerprint };
+        let call = RoutedCall::ImportName(Box::new(state));
         let number = cx.outbox.call(cx.env.slots.group_of(Slot::of(to)), call);
         self.export = Some((number, from, fingerprint));
     }
 }
 
-/// Takes over a presentity that another group stored under an old name. With a `fingerprint` that group is called back.
-pub(crate) fn import(
-    outbox: &mut Outbox,
-    number: CallNumber,
-    state: v1::MovePresentity,
-    fingerprint: Option<u64>,
-) {
-    let call_back = fingerprint.map(|fingerprint| (PresentityKey::restored(&state.from), fingerprint));
-    outbox.propose(Waiting::Import(number, call_back), Kind::MovePresentity(state));
+/// Takes over a presentity that another group stored under an old name.
+pub(crate) fn import(outbox: &mut Outbox, number: CallNumber, state: v1::MovePresentity) {
+    outbox.propose(Waiting::Import(number), Kind::MovePresentity(state));
 }
 
 /// Answers the call of an [`import`].
-pub(crate) fn finish_import(
-    cx: &mut Context<'_>,
-    number: CallNumber,
-    call_back: Option<(PresentityKey, u64)>,
-    is_stored: bool,
-) {
-    if !is_stored {
-        return cx.outbox.answer(number, Err(CallFailure::Lost));
-    }
-    if let Some((name, fingerprint)) = call_back {
-        cx.outbox.call(cx.env.slots.group_of(Slot::of(&name)), RoutedCall::RetireName { name, fingerprint });
-    }
-    cx.outbox.answer(number, Ok(RoutedAnswer::Done));
+pub(crate) fn finish_import(cx: &mut Context<'_>, number: CallNumber, is_stored: bool) {
+    cx.outbox.answer(number, if is_stored { Ok(RoutedAnswer::Done) } else { Err(CallFailure::Lost) });
 }
 
 /// Proposes to end all state under an old name; `fingerprint` is that of the copy in another group.
-pub(crate) fn retire(outbox: &mut Outbox, name: String, fingerprint: Option<u64>) {
+fn retire(outbox: &mut Outbox, name: String, fingerprint: Option<u64>) {
     outbox.propose(Waiting::Job(JobCommand::Rename), Kind::RetireName(v1::RetireName { name, fingerprint }));
 }
 
@@ -146,40 +129,27 @@ mod tests {
     const NORMAL: &str = "j%C3%B6rg@lab.test";
 
     #[test]
-    fn an_old_name_ends_only_when_the_other_group_has_answered_or_called_back() {
-        for calls_back in [false, true] {
-            let [mut old, mut new] = [1, 2].map(group);
-            let set = v1::SetSource {
-                presentity: TYPED.into(),
-                source: "desk".into(),
-                document: "open".into(),
-                repeat_key: vec![1; 16].into(),
-                ..Default::default()
-            };
-            old.apply(Kind::SetSource(set));
-            let mut migration = NameMigration::default();
-            let (lost, _) = next_call(&mut migration, &mut old);
-            old.with_context(|cx| migration.handle_answer(cx.outbox, lost, &Err(CallFailure::Lost)));
-            let (number, RoutedCall::ImportName { state, fingerprint, .. }) =
-                next_call(&mut migration, &mut old)
-            else {
-                panic!("no import")
-            };
+    fn an_old_name_ends_only_when_the_other_group_has_answered() {
+        let [mut old, mut new] = [1, 2].map(group);
+        let set = v1::SetSource {
+            presentity: TYPED.into(),
+            source: "desk".into(),
+            document: "open".into(),
+            repeat_key: vec![1; 16].into(),
+            ..Default::default()
+        };
+        old.apply(Kind::SetSource(set));
+        let mut migration = NameMigration::default();
+        let (lost, _) = next_call(&mut migration, &mut old);
+        old.with_context(|cx| migration.handle_answer(cx.outbox, lost, &Err(CallFailure::Lost)));
+        let (number, call) = next_call(&mut migration, &mut old);
 
-            new.receive(FromRouter::Call(number, RoutedCall::ImportName { state, calls_back, fingerprint }));
-            assert_eq!([sources(&mut old, TYPED), sources(&mut new, NORMAL)], [1, 1]);
-            match new.routed.remove(0) {
-                ToRouter::Call(GroupId(1), number, call) if calls_back => {
-                    old.receive(FromRouter::Call(number, call))
-                }
-                ToRouter::Answer(number, result) if !calls_back => {
-                    assert!(old.with_context(|cx| migration.handle_answer(cx.outbox, number, &result)));
-                }
-                other => panic!("{other:?}"),
-            }
+        new.receive(FromRouter::Call(number, call));
+        assert_eq!([sources(&mut old, TYPED), sources(&mut new, NORMAL)], [1, 1]);
+        let ToRouter::Answer(number, result) = new.routed.remove(0) else { panic!("no answer") };
+        assert!(old.with_context(|cx| migration.handle_answer(cx.outbox, number, &result)));
 
-            assert_eq!([sources(&mut old, TYPED), sources(&mut new, NORMAL)], [0, 1]);
-        }
+        assert_eq!([sources(&mut old, TYPED), sources(&mut new, NORMAL)], [0, 1]);
     }
 
     fn group(number: u32) -> Manager {

@@ -17,7 +17,7 @@ use sip::Instant;
 use crate::config::AgentConfig;
 use crate::context::Context;
 use crate::context::pending::Waiting;
-use crate::shard::{Capability, Subscription, SubscriptionId};
+use crate::shard::{Subscription, SubscriptionId};
 use crate::values::next_hop::NextHop;
 use crate::values::{LeaderView, LinkId, Silence};
 
@@ -113,7 +113,7 @@ impl Ownership {
     /// Commits the dispatchers that this node reaches, if they changed.
     pub fn propose_reached(&mut self, cx: &mut Context<'_>) {
         let is_settled = cx.now.monotonic - self.reached_since >= DISPATCHERS_SETTLE;
-        if self.is_proposed || !is_settled || !cx.shard.level().has(Capability::Rebalancing) {
+        if self.is_proposed || !is_settled {
             return;
         }
         let known = cx.shard.node(cx.config.node);
@@ -133,9 +133,6 @@ impl Ownership {
         present: &[NodeId],
         LeaderView { term, silences, .. }: LeaderView<'_>,
     ) {
-        if !cx.shard.level().has(Capability::Rebalancing) {
-            return;
-        }
         let manager = |node: &NodeId| {
             let reached = cx.shard.node(*node)?.dispatchers.clone();
             Some((rank_of(cx.config, *node, silences)?, Manager { node: *node, reached }))

@@ -22,7 +22,7 @@ use sip::Instant;
 use super::{Job, JobOutput, Next};
 use crate::context::{AgentOutput, Context};
 use crate::features::{new_idempotency_key, wall_time};
-use crate::shard::{Capability, MAX_PART, Presentity};
+use crate::shard::{MAX_PART, Presentity};
 use crate::values::jobs::{CalendarOrder, CalendarResult, CalendarVersion, CalendarsHealth};
 
 #[derive(Debug, Default)]
@@ -244,7 +244,7 @@ impl User {
 
     /// Returns the command that stores how the reading went, if the stored calendar shows something else.
     fn unstored_health(&self, key: &PresentityKey, cx: &Context<'_>) -> Option<v1::SetDocument> {
-        let read = self.last_read.as_ref().filter(|_| cx.shard.level().has(Capability::CalendarHealth))?;
+        let read = self.last_read.as_ref()?;
         let is_stored = self.calendar.last_read.as_ref().is_some_and(|stored| {
             let is_failing = |read: &LastRead| read.last_failure > read.last_success;
             let age = Duration::from_millis(last_attempt(read).saturating_sub(last_attempt(stored)));
@@ -291,7 +291,7 @@ impl User {
                 // In its last seconds the source may be that of the previous meeting.
                 let least = if now.seconds_after(meeting.span().start) > TOLERANCE { 0 } else { TOLERANCE };
                 let is_shown = source.is_some_and(|(_, left)| left > least);
-                (document, expires, is_shown && cx.shard.level().has(Capability::AmendedSources))
+                (document, expires, is_shown)
             }
             None if self.is_inherited => return None,
             None => {

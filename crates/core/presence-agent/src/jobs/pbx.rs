@@ -33,7 +33,7 @@ use crate::auth::{Authorisation, BillingDecision, Invalidated};
 use crate::config::AgentConfig;
 use crate::context::{AgentOutput, Context};
 use crate::features::addresses;
-use crate::shard::{Bound, Capability, SubscriptionId};
+use crate::shard::{Bound, SubscriptionId};
 use crate::subscriber::{self, Occasion, RemoteEvent, RemoteHealth, Subscriber};
 use crate::values::LinkId;
 use crate::values::jobs::{BY_AMI, BY_SIP, LoginPermit, Pbx, is_pbx_source};
@@ -56,8 +56,6 @@ pub(crate) struct PbxSources {
     /// What operators were last shown, and when that is compared next.
     shown: BTreeMap<String, RemoteHealth>,
     shows_at: Instant,
-    /// Whether the level of the group permitted the sources at the last tick.
-    has_level: bool,
     woken: Vec<PresentityKey>,
     /// The next tick wakes all names of these domains. The domains of a switch change together, and share one scan.
     woken_domains: BTreeSet<String>,
@@ -124,7 +122,6 @@ impl PbxSources {
             reported_all: BTreeSet::new(),
             shown: BTreeMap::new(),
             shows_at: Instant(0),
-            has_level: false,
             woken: Vec::new(),
             woken_domains: BTreeSet::new(),
         }
@@ -354,10 +351,6 @@ impl PbxSources {
     }
 
     pub fn tick(&mut self, cx: &mut Context<'_>) {
-        let has_level = cx.shard.level().has(Capability::PbxSources);
-        if std::mem::replace(&mut self.has_level, has_level) != has_level {
-            self.woken.extend(self.names.keys().cloned());
-        }
         let domains = std::mem::take(&mut self.woken_domains);
         if !domains.is_empty() {
             self.woken.extend(self.names.keys().filter(|key| domains.contains(key.domain())).cloned());

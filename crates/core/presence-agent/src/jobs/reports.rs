@@ -22,7 +22,7 @@ use sip::Instant;
 use super::{Job, JobOutput, Next};
 use crate::context::{AgentOutput, Context};
 use crate::gate::Reader;
-use crate::shard::{Capability, Presentity};
+use crate::shard::Presentity;
 use crate::values::jobs::{ConnectorReport, Room};
 
 #[derive(Debug, Default)]
@@ -87,7 +87,7 @@ impl Job for Reports {
         let is_needed = presentity.is_some_and(|presentity| self.needs_mark(key, presentity));
         let removal = self.removals.remove(key).unwrap_or(now + RECENT);
         let (document, replaces) = match (mark, is_needed) {
-            (None, true) if can_mark(cx) => (Bytes::from_static(b"1"), 0),
+            (None, true) => (Bytes::from_static(b"1"), 0),
             (Some(mark), false) => {
                 self.removals.insert(key.clone(), removal);
                 if now < removal {
@@ -179,7 +179,7 @@ impl Reports {
                 }
                 let presentity = cx.shard.presentity(&key);
                 // The commit of the mark makes the report due again.
-                if can_mark(cx) && presentity.is_some_and(|state| has_status(state) && !is_marked(state)) {
+                if presentity.is_some_and(|state| has_status(state) && !is_marked(state)) {
                     continue;
                 }
                 // The name and the mail address are those of the next user already. The `Erase` makes the report due again.
@@ -314,8 +314,4 @@ fn has_status(presentity: &Presentity) -> bool {
 
 fn is_marked(presentity: &Presentity) -> bool {
     presentity.documents.get(Fact::Reported).is_some()
-}
-
-fn can_mark(cx: &Context<'_>) -> bool {
-    cx.shard.level().has(Capability::StoredDocuments)
 }

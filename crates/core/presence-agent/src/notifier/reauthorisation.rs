@@ -12,7 +12,7 @@ use crate::auth::{Authorisation, AuthorisationRequest, Invalidated};
 use crate::context::pending::{AuthorisationPurpose, Waiting};
 use crate::context::{AgentOutput, Context, MetricEvent};
 use crate::features::addresses;
-use crate::shard::{Capability, Dialog, Ended, SubscriptionId, WatcherStatus, route_flow};
+use crate::shard::{Dialog, Ended, SubscriptionId, WatcherStatus, route_flow};
 use crate::subscription_log::log_subscription;
 
 /// No step begins while so many questions are open, so that billing keeps room for the requests of phones.
@@ -161,7 +161,7 @@ impl Notifier {
             .shard
             .subscription(id)
             .filter(|subscription| subscription.dialog.presentity() != main.as_str());
-        let Some(subscription) = moved.filter(|_| cx.shard.level().has(Capability::AddressOwners)) else {
+        let Some(subscription) = moved else {
             return false;
         };
         self.propose_subscription_state(

@@ -17,7 +17,7 @@ use crate::context::pending::Waiting;
 use crate::context::{AgentOutput, Context, MetricEvent};
 use crate::exchange::WatchState;
 use crate::requests::subscribe::{Condition, SubscribeRequest};
-use crate::shard::{Bound, Capability, Dialog, Ended, Subscription, SubscriptionId, WatcherStatus};
+use crate::shard::{Bound, Dialog, Ended, Subscription, SubscriptionId, WatcherStatus};
 use crate::subscription_log::log_subscription;
 use crate::values::next_hop::NextHop;
 
@@ -118,7 +118,7 @@ impl Notifier {
         let Some(id) = SubscriptionId::of(subscription.dialog.local_tag()) else { return };
         if subscription.dialog.is_list() {
             self.lists.own(cx, id, &subscription, 0);
-        } else if subscription.is_pending() && cx.shard.level().has(Capability::Watches) {
+        } else if subscription.is_pending() {
             // The presentity is to learn who waits (RFC 3857 section 4.7.1).
             cx.outbox.propose(
                 Waiting::SetWatches(id),

@@ -54,14 +54,12 @@ impl ListWatchers {
         keys.into_iter().map(|key| (key.clone(), self.of(&key).next().is_some())).collect()
     }
 
-    /// Takes the record of a subscription, `None` if it has ended. `entries` replace the recorded watches, and count as allowed by
-    /// billing. Returns the presentities whose watchers have changed.
+    /// Takes the record of a subscription, `None` if it has ended. Returns the presentities whose watchers have changed.
     pub fn set(
         &mut self,
         env: &Environment,
         id: SubscriptionId,
         subscription: Option<Arc<Subscription>>,
-        entries: Option<Vec<PresentityKey>>,
     ) -> Vec<PresentityKey> {
         let (known, before) = self.lists.remove(&id).unzip();
         let before = before.unwrap_or_default();
@@ -71,7 +69,7 @@ impl ListWatchers {
                 known.is_pending() == subscription.is_pending()
                     && known.dialog.has_watches_of(&subscription.dialog)
             };
-            if entries.is_none() && known.is_some_and(is_same) {
+            if known.is_some_and(is_same) {
                 self.lists.insert(id, (subscription.clone(), before));
                 return Vec::new();
             }
@@ -81,10 +79,8 @@ impl ListWatchers {
                     watch.billing().into(),
                 )
             });
-            let assumed = entries.into_iter().flatten().map(|key| (key, WatcherStatus::Active));
-            let here = recorded
-                .chain(assumed)
-                .filter(|(key, billing)| *billing != WatcherStatus::Rejected && env.holds(key));
+            let here =
+                recorded.filter(|(key, billing)| *billing != WatcherStatus::Rejected && env.holds(key));
             watches.extend(here.map(|(key, billing)| {
                 (key, if subscription.is_pending() { WatcherStatus::Pending } else { billing })
             }));

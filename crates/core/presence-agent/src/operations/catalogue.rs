@@ -6,14 +6,13 @@ use prost::Message as _;
 use proto::v1;
 use proto::v1::DocumentPlace;
 use proto::v1::command::Kind;
-use proto::v1::roster_change::Kind::{AddPass, RecordUsage, SetPerson, SetTenant};
+use proto::v1::roster_change::Kind::{AddPass, SetPerson};
 
 use crate::api::{ApiReply, ApiTicket, ChangeRoster};
 use crate::context::Context;
 use crate::context::pending::Waiting;
 use crate::mutants::{Mutant, broken};
 use crate::operations::writes;
-use crate::shard::Capability;
 
 pub(crate) fn change_catalogue(
     cx: &mut Context<'_>,
@@ -22,22 +21,6 @@ pub(crate) fn change_catalogue(
 ) {
     if !cx.admit_api(ticket) {
         return;
-    }
-    if !cx.shard.level().has(Capability::People) {
-        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::People.level()));
-    }
-    // A replica of level 3 would drop the field.
-    let shows_parties = |change: &v1::RosterChange| matches!(&change.kind, Some(SetTenant(tenant)) if tenant.shows_other_parties);
-    if !cx.shard.level().has(Capability::CallValues) && changes.iter().any(shows_parties) {
-        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::CallValues.level()));
-    }
-    let renumbers =
-        |change: &v1::RosterChange| matches!(change.kind, Some(v1::roster_change::Kind::Renumber(_)));
-    if !cx.shard.level().has(Capability::Renumbering) && changes.iter().any(renumbers) {
-        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::Renumbering.level()));
-    }
-    if !cx.shard.level().has(Capability::Customers) && changes.iter().any(is_about_customers) {
-        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::Customers.level()));
     }
     // An operator must be able to log in while a manager is short of room.
     let adds = |change: &v1::RosterChange| match &change.kind {
@@ -58,20 +41,6 @@ pub(crate) fn change_catalogue(
         audit: v1::AuditEntries { entries: audit }.encode_to_vec().into(),
     };
     cx.outbox.propose(Waiting::Api(ticket), Kind::ChangeRoster(command));
-}
-
-fn is_about_customers(change: &v1::RosterChange) -> bool {
-    match &change.kind {
-        Some(SetTenant(tenant)) => {
-            tenant.standing() != v1::TenantStanding::Active
-                || tenant.max_people > 0
-                || !tenant.operator_targets.is_empty()
-                || !tenant.import_columns.is_empty()
-                || tenant.login.is_some()
-        }
-        Some(RecordUsage(_)) => true,
-        _ => false,
-    }
 }
 
 /// Returns where this group stores a document for a key of its own.

@@ -7,7 +7,7 @@ use placement::PresentityKey;
 use presence::compositor::SourceOrigin;
 use presence::format::message_summary::MessageSummary;
 use presence::package;
-use presence::status::{PHONE, Status};
+use presence::status::Status;
 use presence::time::Timestamp;
 use proto::v1;
 use proto::v1::command::Kind;
@@ -19,14 +19,14 @@ use crate::context::Context;
 use crate::context::pending::{AuthorisationPurpose, Waiting};
 use crate::features::addresses::Addresses;
 use crate::features::audit;
-use crate::features::calls::{dial, feature_keys};
+use crate::features::calls::dial;
 use crate::features::erasure::names_renumbered;
 use crate::operations::log_in;
 use crate::requests::common::at_most;
 use crate::requests::feature_code::SOURCE;
 use crate::server::limits;
 use crate::server::senders::Senders;
-use crate::shard::{Capability, CommandRefusal, MAX_PART, in_parts};
+use crate::shard::{CommandRefusal, in_parts};
 
 /// Changes a source. With credentials, only if billing accepts them and they belong to the presentity, which the user may know by
 /// another address.
@@ -43,7 +43,7 @@ pub(crate) fn set_source(
     change.write.deadline.get_or_insert(cx.now.write_deadline());
     change.write.admitted_at = admitted_at(cx, &change.write);
     // State under an old name is being moved; the client finds the new key when it repeats the request.
-    if cx.shard.level().has(Capability::NameMigration) && change.presentity.renamed().is_some() {
+    if change.presentity.renamed().is_some() {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Moving));
     }
     if cx.env.served.catalogue.is_closed(change.presentity.as_str()) {
@@ -111,13 +111,6 @@ pub(crate) fn apply_program_authorisation(
 
 fn propose_source(cx: &mut Context<'_>, ticket: ApiTicket, change: SetSource) {
     let mailbox = change.state.as_ref().and_then(|state| state.voice_messages);
-    if mailbox.is_some() && !cx.shard.level().has(Capability::Packages) {
-        // Managers of level 1 would take it for a status.
-        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::Packages.level()));
-    }
-    if change.source.starts_with(PHONE) && !cx.shard.level().has(Capability::RemovablePublications) {
-        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(Capability::RemovablePublications.level()));
-    }
     let ends_choice = SourceOrigin::of_source(&change.source) == SourceOrigin::Person
         && change.state.as_ref().is_some_and(|state| state.status == Some(Status::Available));
     let actor = change
@@ -168,7 +161,7 @@ fn propose_source(cx: &mut Context<'_>, ticket: ApiTicket, change: SetSource) {
     if ends_choice {
         end_earlier_choice(cx, &change.presentity, &command, deadline);
     }
-    cx.outbox.propose_write(Waiting::Api(ticket), Kind::SetSource(command), deadline, cx.shard.level());
+    cx.outbox.propose_write(Waiting::Api(ticket), Kind::SetSource(command), deadline);
 }
 
 /// Ends the choice in another source as the feature code does. It would count again when `available` expires or is replaced.
@@ -194,7 +187,7 @@ fn end_earlier_choice(
         admitted_at: available.admitted_at,
         ..Default::default()
     };
-    cx.outbox.propose_write(Waiting::Nothing, Kind::SetSource(command), deadline, cx.shard.level());
+    cx.outbox.propose_write(Waiting::Nothing, Kind::SetSource(command), deadline);
 }
 
 /// Sets or removes a document about a presentity or a domain. The document has passed [`Fact::check`].
@@ -207,26 +200,9 @@ pub(crate) fn set_document(
     place: v1::DocumentPlace,
 ) {
     let SetDocument { key, fact, document, replaces, write } = change;
-    let needed = match fact {
-        _ if document.len() > MAX_PART => Capability::DocumentParts,
-        Fact::List | Fact::OwnLists if document.starts_with(b"<") => Capability::NamedLists,
-        Fact::CallRules if CallRules::parse(&document).is_ok_and(|rules| rules.has_redirects()) => {
-            Capability::CallValues
-        }
-        Fact::CallRules if String::from_utf8_lossy(&document).contains("\"busy_in_call\"") => {
-            Capability::BusyInCall
-        }
-        Fact::CallRules if CallRules::parse(&document).is_ok_and(|rules| rules.has_caller_domains()) => {
-            Capability::CallerDomains
-        }
-        _ => Capability::StoredDocuments,
-    };
     let deletes = document.is_empty() || matches!(fact, Fact::HistoryDeleted | Fact::EndedSessions);
     if !cx.admit_api(ticket) {
         return;
-    }
-    if !cx.shard.level().has(needed) {
-        return cx.outbox.reply(ticket, ApiReply::NeedsLevel(needed.level()));
     }
     if place == v1::DocumentPlace::Catalogue && !cx.shard.catalogue().documents().has_moved(&key, fact) {
         return cx.outbox.reply(ticket, ApiReply::Refused(CommandRefusal::Frozen));
@@ -259,7 +235,9 @@ pub(crate) fn set_document(
     }
     let deadline = write.deadline.unwrap_or(cx.now.write_deadline());
     let audit = write.actor.as_ref().map(|actor| audit::of_document(cx, actor, &key, fact, &document));
-    let mut set = v1::SetDocument {
+    let set = v1::SetDocument {
+        repeat_key: idempotency_key(cx, &write),
+        deadline: deadline.0,
         presentity: key.to_string(),
         name: fact.name().to_owned(),
         document,
@@ -270,15 +248,9 @@ pub(crate) fn set_document(
         ..v1::SetDocument::default()
     };
     let upload = cx.outbox.next_upload();
-    if cx.shard.level().has(Capability::DocumentRepeats) {
-        (set.repeat_key, set.deadline) = (idempotency_key(cx, &write), deadline.0);
-    }
     let mut commands = in_parts(set, upload);
     commands.reverse();
     propose_parts(cx, ticket, commands);
-    if fact == Fact::CallRules {
-        feature_keys::remove_sources(cx, &key, replaces);
-    }
 }
 
 /// Proposes the last of the commands. The others follow one by one.
@@ -308,7 +280,7 @@ pub(crate) fn knows_aliases(cx: &Context<'_>) -> bool {
 fn admitted_at(cx: &Context<'_>, write: &Write) -> Option<u64> {
     let own = cx.env.served.catalogue.version();
     let oldest = write.admitted_at.map_or(own, |earlier| earlier.min(own));
-    cx.shard.level().has(Capability::Admissions).then_some(oldest)
+    Some(oldest)
 }
 
 pub(super) fn idempotency_key(cx: &mut Context<'_>, write: &Write) -> Bytes {

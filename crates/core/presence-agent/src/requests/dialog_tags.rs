@@ -11,16 +11,14 @@ use placement::{ClusterId, Slot};
 use presence::repeat::{IdempotencyKey, RequestId};
 use sip::{CheckedHeaders, Message, Name, RequestKeys, Secret, hex};
 
-use crate::shard::{Capability, Level};
-
 #[derive(Clone, Debug)]
 pub struct DialogTags {
     /// For tags of level 1.
     old_seal: Secret,
     seal: Secret,
-    /// For idempotency keys of level 1.
+    /// For the idempotency keys of changes without a request.
     repeats: Secret,
-    /// For idempotency keys from level 2 on. Independent of the secret, so that a repeat is recognised after the secret
+    /// For the idempotency keys of requests. Independent of the secret, so that a repeat is recognised after the secret
     /// was replaced.
     requests: RequestKeys,
 }
@@ -33,15 +31,7 @@ impl DialogTags {
     }
 
     /// Returns the identity of a request. Repeats have the same one; a new request with the same content does not.
-    pub fn request_id(
-        &self,
-        request: &Message,
-        checked: Option<&CheckedHeaders<'_>>,
-        level: Level,
-    ) -> RequestId {
-        if !level.has(Capability::RequestBranches) {
-            return RequestId::of_key(self.idempotency_key(request, checked));
-        }
+    pub fn request_id(&self, request: &Message, checked: Option<&CheckedHeaders<'_>>) -> RequestId {
         // The phone's own Via is the last one. It may have no branch (RFC 2543).
         let via = match checked.filter(|_| request.values(Name::Via).nth(2).is_none()) {
             Some(checked) => checked.via_below.or(Some(checked.via)),
@@ -49,23 +39,6 @@ impl DialogTags {
         };
         let branch = placement::hash(via.and_then(|via| via.branch).unwrap_or_default().as_bytes());
         RequestId::new(IdempotencyKey(self.requests.key(request, checked)), branch)
-    }
-
-    /// Returns the idempotency key by the rules of level 1, which ignore Via.
-    fn idempotency_key(&self, request: &Message, checked: Option<&CheckedHeaders<'_>>) -> IdempotencyKey {
-        let number = checked.map_or(0, |checked| checked.cseq.number).to_be_bytes();
-        let from_tag = checked.and_then(|checked| checked.from.tag()).unwrap_or_default();
-        let body = request.body();
-        let parts: [&[u8]; 7] = [
-            request.method_text().as_bytes(),
-            request.request_uri().as_bytes(),
-            request.header(Name::CallId).unwrap_or_default(),
-            from_tag.as_bytes(),
-            &number,
-            request.header(Name::SipIfMatch).unwrap_or_default(),
-            &body,
-        ];
-        IdempotencyKey(self.repeats.fingerprint(&parts))
     }
 
     /// Returns the idempotency key of a change without a request. `name` must be unique.
@@ -76,8 +49,7 @@ impl DialogTags {
     /// Returns the tag of the dialog that `request` creates in `slot`.
     pub fn dialog_tag(&self, slot: Slot, request: &RequestId, call_id: &str, from_tag: &str) -> String {
         let mut tag = format!("{slot}-{}", hex(&request.key.0[..8]));
-        let secret = if request.has_branch() { &self.seal } else { &self.old_seal };
-        let seal = secret.sign(&[tag.as_bytes(), call_id.as_bytes(), from_tag.as_bytes()]);
+        let seal = self.seal.sign(&[tag.as_bytes(), call_id.as_bytes(), from_tag.as_bytes()]);
         tag.push('-');
         tag.push_str(&hex(&seal[..SEAL]));
         tag
@@ -108,9 +80,8 @@ mod tests {
     #[test]
     fn a_tag_is_valid_in_its_own_dialog_only() {
         let tags = tags("test");
-        for request in REQUESTS {
-            let tag = tags.dialog_tag(Slot::new(5).unwrap(), &request(), "call", "from");
 
+        for tag in [tag_of(&tags), tag_of(&as_at_level_1("test"))] {
             assert!(tags.verify(&tag, "call", "from"));
             assert!(!tags.verify(&tag, "call", "other"));
             assert!(!tags.verify(&tag.replacen("005", "006", 1), "call", "from"));
@@ -118,19 +89,21 @@ mod tests {
     }
 
     #[test]
-    fn from_level_2_on_the_tag_does_not_depend_on_the_secret() {
-        let [old, new] = REQUESTS.map(|request| {
-            ["old", "new"].map(|secret| tags(secret).dialog_tag(Slot::new(5).unwrap(), &request(), "c", "f"))
-        });
+    fn only_a_tag_of_level_1_depends_on_the_secret() {
+        let tag = tag_of(&tags("old"));
 
-        assert_ne!(old[0], old[1]);
-        assert_eq!(new[0], new[1]);
-        assert!(tags("new").verify(&new[0], "c", "f") && !tags("new").verify(&old[0], "c", "f"));
+        assert_eq!(tag, tag_of(&tags("new")));
+        assert!(tags("new").verify(&tag, "call", "from"));
+        assert!(!tags("new").verify(&tag_of(&as_at_level_1("old")), "call", "from"));
     }
 
-    /// A request at each level.
-    const REQUESTS: [fn() -> RequestId; 2] =
-        [|| RequestId::of_key(IdempotencyKey([1; 16])), || RequestId::new(IdempotencyKey([1; 16]), 7)];
+    fn tag_of(tags: &DialogTags) -> String {
+        tags.dialog_tag(Slot::new(5).unwrap(), &RequestId::new(IdempotencyKey([1; 16]), 7), "call", "from")
+    }
+
+    fn as_at_level_1(secret: &str) -> DialogTags {
+        DialogTags { seal: Secret::new(secret).derive("tag"), ..tags(secret) }
+    }
 
     fn tags(secret: &str) -> DialogTags {
         DialogTags::new(&Secret::new(secret), ClusterId(1))

@@ -58,11 +58,8 @@ impl ClientRequest {
         self.id.asking().into()
     }
 
-    /// Returns a hash of Call-ID and From tag, and the CSeq. Both are 0 before level 2.
+    /// Returns a hash of Call-ID and From tag, and the CSeq.
     pub fn call(&self) -> (u64, u32) {
-        if !self.id.has_branch() {
-            return (0, 0);
-        }
         let from = self.request.from().ok();
         let tag = from.as_ref().and_then(|from| from.tag()).unwrap_or_default();
         let call = [self.request.call_id().as_bytes(), b"\n", tag.as_bytes()].concat();

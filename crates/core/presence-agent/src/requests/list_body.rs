@@ -11,14 +11,12 @@ use sip::{Message, Name};
 
 use crate::config::AgentConfig;
 use crate::requests::responses::Refusal;
-use crate::shard::{Capability, IN_EXTENSIONS, Level, MAX_ENTRIES_AS_TEXT};
+use crate::shard::IN_EXTENSIONS;
 
 /// The option tag of requests with a list.
 pub(crate) const BODY_LISTS: &str = "recipient-list-subscribe";
 /// The bytes of a list in a command, which also has the dialog and at most 60 KiB.
 const MAX_RECORDED: usize = 40 * 1024;
-/// The longest URI that level 2 records as it was sent, in bytes.
-const MAX_URI_AS_TEXT: usize = 64;
 
 /// Returns whether the body is a list, without reading it.
 pub(crate) fn is_present(request: &Message, package: &Package) -> Result<bool, Refusal> {
@@ -48,51 +46,39 @@ pub(crate) fn read(
     request: &Message,
     watcher: &str,
     config: &AgentConfig,
-    level: Level,
 ) -> Result<(String, Bytes), Refusal> {
     let watcher = PresentityKey::restored(watcher);
-    let has_extensions = level.has(Capability::Watches);
     let entries = parse(request).map_err(|bad| match bad {
         BadDocument::TooLarge(_) => Refusal::BodyTooLarge,
         bad => Refusal::BadBody(bad.to_string()),
     })?;
     // A watcher may remove its last contact (RFC 4662 section 4.5).
-    let may_be_empty =
-        entries.is_empty() && has_extensions && request.to().is_ok_and(|to| to.tag().is_some());
+    let may_be_empty = entries.is_empty() && request.to().is_ok_and(|to| to.tag().is_some());
     let mut known = BTreeSet::new();
     let users = entries.into_iter().filter(|entry| entry.uri.len() <= PresentityKey::MAX_LENGTH);
-    let users =
-        users.filter_map(|entry| Some((PresentityKey::of_uri_in(&entry.uri, watcher.domain())?, entry)));
+    let users = users.filter(|entry| PresentityKey::of_uri_in(&entry.uri, watcher.domain()).is_some());
     // The watcher may know a user by two spellings.
-    let is_new = |(key, entry): &(PresentityKey, ResourceEntry)| {
-        known.insert(if has_extensions { entry.uri.clone() } else { key.to_string() })
-    };
-    let (keys, mut entries): (Vec<_>, Vec<_>) = users.filter(is_new).unzip();
+    let mut entries: Vec<_> = users.filter(|entry| known.insert(entry.uri.clone())).collect();
     let count = entries.len();
-    let max = config.limits.list_entries.min(if has_extensions { MAX_ENTRIES } else { MAX_ENTRIES_AS_TEXT });
+    let max = config.limits.list_entries.min(MAX_ENTRIES);
     if count == 0 && !may_be_empty {
         return Err(Refusal::BadBody("the list has no address of a user".to_owned()));
     }
     if count > max {
         return Err(Refusal::ListTooLong { count, max });
     }
-    let (text, list) = match has_extensions {
-        true => {
-            let deflated = |entries: &[ResourceEntry]| {
-                let document = resource_lists::write(entries);
-                (document.len() <= MAX_BYTES).then(|| resource_lists::deflate(document.as_bytes()))
-            };
-            let list = deflated(&entries).filter(|list| list.len() <= MAX_RECORDED).or_else(|| {
-                // The watcher knows the names that it has sent.
-                entries.iter_mut().for_each(|entry| entry.name.clear());
-                deflated(&entries)
-            });
-            (IN_EXTENSIONS.to_owned(), list.ok_or(Refusal::BodyTooLarge)?)
-        }
-        false => (keys.iter().zip(&entries).map(as_text).collect::<Vec<_>>().join(" "), Vec::new()),
+    let deflated = |entries: &[ResourceEntry]| {
+        let document = resource_lists::write(entries);
+        (document.len() <= MAX_BYTES).then(|| resource_lists::deflate(document.as_bytes()))
     };
-    match text.len() + list.len() {
-        0..=MAX_RECORDED => Ok((text, list.into())),
+    let list = deflated(&entries).filter(|list| list.len() <= MAX_RECORDED).or_else(|| {
+        // The watcher knows the names that it has sent.
+        entries.iter_mut().for_each(|entry| entry.name.clear());
+        deflated(&entries)
+    });
+    let list = list.ok_or(Refusal::BodyTooLarge)?;
+    match IN_EXTENSIONS.len() + list.len() {
+        0..=MAX_RECORDED => Ok((IN_EXTENSIONS.to_owned(), list.into())),
         size => Err(Refusal::ListTooLong { count, max: count * MAX_RECORDED / size }),
     }
 }
@@ -101,16 +87,5 @@ fn parse(request: &Message) -> Result<Vec<ResourceEntry>, BadDocument> {
     match request.values(Name::ContentEncoding).any(|coding| coding.eq_ignore_ascii_case(b"deflate")) {
         true => resource_lists::parse(&resource_lists::inflate(&request.body(), MAX_BYTES)?),
         false => resource_lists::parse(&request.body()),
-    }
-}
-
-/// Returns an entry as level 2 records it: its key, or its URI if that is short and differs.
-fn as_text<'a>((key, ResourceEntry { uri, .. }): (&'a PresentityKey, &'a ResourceEntry)) -> &'a str {
-    let is_short =
-        uri.len() <= MAX_URI_AS_TEXT && !uri.contains(|c: char| c.is_control() || " <>".contains(c));
-    if is_short && *uri != key.uri() && PresentityKey::of(uri).as_ref() == Some(key) {
-        uri
-    } else {
-        key.as_str()
     }
 }

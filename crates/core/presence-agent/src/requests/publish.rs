@@ -21,7 +21,7 @@ use crate::requests::common::{extensions, lifetime, served_resource};
 use crate::requests::intent::ClientRequest;
 use crate::requests::responses::Refusal;
 use crate::requests::summary;
-use crate::shard::{Capability, Shard};
+use crate::shard::Shard;
 
 #[derive(Debug)]
 pub(crate) struct PublishRequest {
@@ -168,7 +168,7 @@ impl PublishRequest {
             summary: summary::encode(&self.summary),
             call,
             cseq,
-            grace: if pbx.is_some() && shard.level().has(Capability::PublicationGrace) { GRACE } else { 0 },
+            grace: if pbx.is_some() { GRACE } else { 0 },
             ..v1::Publish::default()
         }
     }

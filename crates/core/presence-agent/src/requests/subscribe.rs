@@ -20,8 +20,8 @@ use crate::requests::list_body::{self, BODY_LISTS};
 use crate::requests::rates::Rates;
 use crate::requests::responses::Refusal;
 use crate::shard::{
-    Capability, Dialog, DialogFields, Level, PRESENCE_OF_LINPHONE, STORED, SharedValues, WatcherStatus,
-    route_uri, route_user,
+    Dialog, DialogFields, Level, PRESENCE_OF_LINPHONE, STORED, SharedValues, WatcherStatus, route_uri,
+    route_user,
 };
 
 #[derive(Debug)]
@@ -218,12 +218,12 @@ impl SubscribeRequest {
     }
 
     /// Returns the package as the watcher's NOTIFYs name it, with the rates that it wants.
-    fn event_in_notify(&self, request: &Message, level: Level) -> String {
+    fn event_in_notify(&self, request: &Message) -> String {
         let name = match self.package.name {
             package::PRESENCE if self.is_of_linphone && self.is_list() => PRESENCE_OF_LINPHONE,
             name => name,
         };
-        let event = request.event().ok().flatten().filter(|_| level.has(Capability::DialogValues));
+        let event = request.event().ok().flatten();
         let rates = event.map_or(Rates::default(), |event| Rates::requested(&event).within(self.expires));
         name.to_owned() + &rates.parameters()
     }
@@ -250,10 +250,9 @@ impl SubscribeRequest {
         request: &Message,
         watcher: &str,
         config: &AgentConfig,
-        level: Level,
     ) -> Result<(), Refusal> {
         if self.has_list_body {
-            (self.entries, self.extensions.list) = list_body::read(request, watcher, config, level)?;
+            (self.entries, self.extensions.list) = list_body::read(request, watcher, config)?;
         }
         self.extensions.accepts_deflate = self.is_list() && list_body::accepts_deflate(request);
         Ok(())
@@ -281,16 +280,10 @@ impl SubscribeRequest {
     }
 
     /// Returns the command that records this subscription with the owner `owner`, for a group with this level.
-    pub fn command(
-        &self,
-        request: &Message,
-        idempotency_key: Bytes,
-        owner: NodeId,
-        level: Level,
-    ) -> v1::Subscribe {
+    pub fn command(&self, request: &Message, idempotency_key: Bytes, owner: NodeId) -> v1::Subscribe {
         let Parties { local_party, remote_party, remote_tag, remote_target } = &self.parties;
         let routes = request.values(Name::RecordRoute);
-        let event = self.event_in_notify(request, level);
+        let event = self.event_in_notify(request);
         let fields = DialogFields {
             event_id: &self.event_id,
             remote_target,
@@ -322,13 +315,11 @@ impl SubscribeRequest {
             max_subscriptions: self.grant.max_subscriptions,
             is_informed: self.known_state.is_some(),
             is_vouched: self.is_vouched,
-            is_by_further_address: self.is_by_alias && level.has(Capability::AddressOwners),
-            extensions: (level.has(Capability::Watches)
-                && self.extensions != v1::DialogExtensions::default())
-            .then(|| self.extensions.clone()),
+            is_by_further_address: self.is_by_alias,
+            extensions: (self.extensions != v1::DialogExtensions::default()).then(|| self.extensions.clone()),
             ..v1::Subscribe::default()
         };
-        fields.write(&mut command, level);
+        fields.write(&mut command, Level::LOWEST);
         command
     }
 }

@@ -21,7 +21,7 @@ use crate::subscription_log::log_request;
 impl Server<'_> {
     pub(super) fn authorise(&mut self, cx: &mut Context<'_>, client: ClientRequest, intent: Intent) {
         let question = self.senders.authorisation_request(cx, &client, &intent, None);
-        match self.sender_to_look_up(cx, &client, &question) {
+        match self.sender_to_look_up(&client, &question) {
             Some(sender) => self.look_up_vouches(cx, client, intent, sender),
             None => self.ask_billing(cx, client, intent, question),
         }
@@ -210,7 +210,7 @@ impl Server<'_> {
                     log_request!(client, "The rules of the presentity or its tenant refuse the watcher");
                     return denied(403, String::new());
                 };
-                subscribe.read_list(request, account, cx.config, cx.shard.level())?;
+                subscribe.read_list(request, account, cx.config)?;
                 if subscribe.is_list() && subscribe.kind != SubscribeKind::InDialog {
                     self.notifier.lists().check_length(cx.env, &subscribe.presentity, account)?;
                 }

@@ -12,17 +12,17 @@ use sip::{Message, Signed};
 use tracing::debug;
 
 use crate::context::Context;
-use crate::shard::{Capability, Level, route_uri, route_user};
+use crate::shard::{Level, route_uri, route_user};
 
 /// Returns whether a request is such a report. A request that looks signed gets this far only with a valid signature.
-pub(super) fn is_report(cx: &Context<'_>, request: &Message) -> bool {
-    Signed::of(request) == Some(Signed::Report) && cx.shard.level().has(Capability::Vouches)
+pub(super) fn is_report(request: &Message) -> bool {
+    Signed::of(request) == Some(Signed::Report)
 }
 
 /// Returns whether this cluster records a finding.
 pub(super) fn is_wanted(cx: &Context<'_>, finding: BindingFinding) -> bool {
     let ends_dead_flows = cx.config.settings.end_dead_flows.unwrap_or(cx.shard.is_founded_at(Level::FOURTH));
-    cx.shard.level().has(Capability::Vouches) && (finding != BindingFinding::FlowDead || ends_dead_flows)
+    finding != BindingFinding::FlowDead || ends_dead_flows
 }
 
 /// Returns the command for a report, given the command for the same REGISTER of a phone.

@@ -19,7 +19,7 @@ use crate::requests::register::RegisterAction;
 use crate::requests::responses::{self, Refusal};
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest, supports_lists};
 use crate::server::{Server, bindings};
-use crate::shard::{Capability, CommandRefusal, Outcome, SubscriptionId, WatcherStatus};
+use crate::shard::{CommandRefusal, Outcome, SubscriptionId, WatcherStatus};
 
 impl Server<'_> {
     /// Proposes the command of the request. Reads are proposed too, so that the response is never older than an
@@ -42,17 +42,15 @@ impl Server<'_> {
         }
         if let Intent::Subscribe(subscribe) = &mut intent {
             recorded_watcher(cx, subscribe, account).clone_into(&mut subscribe.watcher);
-            if cx.shard.level().has(Capability::DialogValues) && subscribe.kind == SubscribeKind::InDialog {
+            if subscribe.kind == SubscribeKind::InDialog {
                 subscribe.known_state = self.notifier.known_state(cx, subscribe);
             }
             if let Some(change) = &subscribe.feature_change {
-                let level = cx.shard.level();
                 return match feature_keys::command(cx, &subscribe.presentity, change, client.id.key) {
                     Ok(key) => cx.outbox.propose_write(
                         Waiting::Commit { client, intent },
                         key,
                         cx.now.write_deadline(),
-                        level,
                     ),
                     Err(refusal) => self.responder.refuse(cx, client, &refusal),
                 };
@@ -61,19 +59,15 @@ impl Server<'_> {
         if let Intent::Publish(publish) = &mut intent {
             name_migration::find_publication(cx.shard, publish);
         }
-        if let Intent::Register(register) = &mut intent
-            && cx.shard.level().has(Capability::PhoneRoutes)
-        {
+        if let Intent::Register(register) = &mut intent {
             register.set_route(request, &cx.keys.flow);
         }
         let command = match &intent {
             Intent::Subscribe(subscribe) if subscribe.kind == SubscribeKind::Fetch => Kind::Read(v1::Read {}),
             Intent::Subscribe(subscribe) => {
                 let idempotency_key = client.idempotency_key();
-                let level = cx.shard.level();
-                let mut command = subscribe.command(request, idempotency_key, cx.config.node, level);
-                if !command.in_dialog && command.max_subscriptions > 0 && level.has(Capability::SharedQuotas)
-                {
+                let mut command = subscribe.command(request, idempotency_key, cx.config.node);
+                if !command.in_dialog && command.max_subscriptions > 0 {
                     command.moved_slots = Some(cx.shard.moved_count());
                     if cx.outbox.routing.has_other_groups {
                         let account = shard::account_hash(&subscribe.watcher);
@@ -94,7 +88,7 @@ impl Server<'_> {
                 Kind::Publish(publish.command(&client, account, cx.shard, cx.now.log))
             }
             Intent::Register(register) if register.action == RegisterAction::Query => Kind::Read(v1::Read {}),
-            Intent::Register(register) if bindings::is_report(cx, request) => {
+            Intent::Register(register) if bindings::is_report(request) => {
                 bindings::command(request, register.command(request, client.idempotency_key()))
             }
             Intent::Register(register) => Kind::Register(register.command(request, client.idempotency_key())),
@@ -116,7 +110,7 @@ impl Server<'_> {
         // Dispatchers order the reports of a call, and repeat each report until it is stored.
         let deadline =
             if matches!(intent, Intent::Observe(_)) { Timestamp::default() } else { cx.now.write_deadline() };
-        cx.outbox.propose_write(Waiting::Commit { client, intent }, command, deadline, cx.shard.level());
+        cx.outbox.propose_write(Waiting::Commit { client, intent }, command, deadline);
     }
 
     /// Continues a request whose command was applied.
@@ -130,7 +124,6 @@ impl Server<'_> {
         match (intent, outcome) {
             // Also after a read, whose answer would come from the state that has left.
             (intent, _) if cx.has_moved_intent(&intent) => self.responder.pass_on(cx, client, intent.slot()),
-            (_, Outcome::Refused(CommandRefusal::OutdatedId)) => self.restart_request(cx, client),
             // If the client still waits, its next repeat is proposed again.
             (_, Outcome::Refused(CommandRefusal::Late)) => {
                 self.responder.transactions.abandon(&client.transaction)
@@ -184,12 +177,7 @@ impl Server<'_> {
                 if cx.lacks_catalogue() {
                     return self.responder.refuse(cx, client, &Refusal::Unavailable);
                 }
-                let command = subscribe.command(
-                    &client.request,
-                    client.idempotency_key(),
-                    cx.config.node,
-                    cx.shard.level(),
-                );
+                let command = subscribe.command(&client.request, client.idempotency_key(), cx.config.node);
                 self.responder.answer_subscribe(cx, client, &subscribe, 0);
                 self.notifier.fetch(cx, command, subscribe.condition);
             }
@@ -203,7 +191,7 @@ impl Server<'_> {
             }
             // It is delivered later (RFC 3428 section 7).
             (Intent::Message(_), _) => self.responder.respond_plain(cx, client, 202),
-            (Intent::Register(register), _) if bindings::is_report(cx, &client.request) => {
+            (Intent::Register(register), _) if bindings::is_report(&client.request) => {
                 let stored = bindings::stored(cx, &client.request, &register.aor);
                 let bytes =
                     responses::reported(&client.request, &cx.keys.tags.response_tag(client.id.key), &stored);
@@ -236,7 +224,6 @@ impl Server<'_> {
             && presentity(client.request.request_uri(), cx.env)
                 .is_ok_and(|named| named == subscribe.presentity);
         if is_missed
-            && cx.shard.level().has(Capability::AddressOwners)
             && let Some(subscription) = cx.shard.subscription(id).filter(|stored| !stored.dialog.is_list())
         {
             let cause = "the address has become a list";

@@ -171,15 +171,6 @@ impl Server<'_> {
         self.decisions.ask(cx, question);
     }
 
-    /// Handles a request again that was identified before the level of the group rose.
-    fn restart_request(&mut self, cx: &mut Context<'_>, mut client: ClientRequest) {
-        let request = client.request.clone();
-        if let Ok(checked) = request.checked() {
-            client.id = cx.keys.tags.request_id(&request, Some(&checked), cx.shard.level());
-            self.start_request(cx, client, &checked);
-        }
-    }
-
     fn start_request(&mut self, cx: &mut Context<'_>, client: ClientRequest, checked: &CheckedHeaders<'_>) {
         if Signed::of(&client.request) == Some(Signed::Report) {
             return self.handle_report(cx, client, checked);

@@ -1,7 +1,6 @@
-//! Turns a request into what it asks for, and refuses what the level of the group does not support.
+//! Turns a request into what it asks for.
 
 use placement::PresentityKey;
-use presence::package::Package;
 use sip::{CheckedHeaders, Message, Method};
 
 use crate::context::Context;
@@ -15,7 +14,7 @@ use crate::requests::register::RegisterRequest;
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::{self, SubscribeRequest};
 use crate::server::Server;
-use crate::shard::{Bound, Capability, Dialog};
+use crate::shard::{Bound, Dialog};
 
 impl Server<'_> {
     /// Parses a request. Returns `None` if it needs only a 200.
@@ -53,7 +52,6 @@ impl Server<'_> {
         Ok(Some(match request.method() {
             Method::Publish | Method::Notify => {
                 let publish = PublishRequest::parse(request, cx.env)?;
-                check_package(cx, publish.package)?;
                 Intent::Publish(Box::new(publish))
             }
             Method::Register => Intent::Register(Box::new(RegisterRequest::parse(request, checked, cx.env)?)),
@@ -62,10 +60,7 @@ impl Server<'_> {
             }
             Method::Invite | Method::Message => match DialRequest::parse(client, cx.env) {
                 // No feature code.
-                Err(Refusal::UnknownPresentity)
-                    if request.method() == Method::Message
-                        && cx.shard.level().has(Capability::StoredDocuments) =>
-                {
+                Err(Refusal::UnknownPresentity) if request.method() == Method::Message => {
                     Intent::Message(Box::new(MessageRequest::parse(client, cx.env)?))
                 }
                 dial => Intent::Dial(Box::new(dial?)),
@@ -84,12 +79,6 @@ impl Server<'_> {
         let known = known_dialog(cx, request, checked);
         let mut subscribe =
             SubscribeRequest::parse(request, checked, known, &client.id, cx.env, &cx.keys.tags)?;
-        check_package(cx, subscribe.package)?;
-        let is_plain = subscribe.package.content_types.contains(&subscribe.accept);
-        if !cx.shard.level().has(Capability::Packages) && !is_plain {
-            // Managers of level 1 cannot write this form.
-            return Err(Refusal::NotAcceptable(subscribe.package.default_type()));
-        }
         // The sender is authenticated later.
         let sender = client.sender.as_ref().map_or("", PresentityKey::as_str);
         let is_refresh = known.is_some() && subscribe.expires > 0;
@@ -103,20 +92,12 @@ impl Server<'_> {
             }
             subscribe.watch_stored_list(request)?;
         }
-        if !cx.shard.level().has(Capability::DialogValues) && subscribe.is_list() {
-            return Err(Refusal::UnknownExtension(crate::requests::list_body::BODY_LISTS.to_owned()));
-        }
         subscribe.flow = subscribe::flow(request, &cx.keys.flow)?;
         if is_refresh && !subscribe.is_list() {
             self.addresses.note_refresh(cx, &mut subscribe.presentity, checked.to.uri);
         }
         Ok(subscribe)
     }
-}
-
-/// Refuses a package that some managers do not know.
-pub(super) fn check_package(cx: &Context<'_>, package: &Package) -> Result<(), Refusal> {
-    cx.shard.level().knows(package).then_some(()).ok_or(Refusal::UnknownEvent)
 }
 
 /// Returns the dialog of this request, if this replica has it.

@@ -2,7 +2,6 @@
 //! upstream keeps. They are signed and need no other authorisation.
 
 use placement::PresentityKey;
-use presence::package;
 use presence::registration::LOG_OUT;
 use presence::status::MAX_EXPIRES;
 use sip::control::BindingFinding;
@@ -16,7 +15,7 @@ use crate::requests::intent::{ClientRequest, Intent};
 use crate::requests::register::{RegisterAction, RegisterRequest};
 use crate::requests::report::ObservedCall;
 use crate::requests::responses::Refusal;
-use crate::server::{Server, bindings, limits, parsing};
+use crate::server::{Server, bindings, limits};
 
 /// The upstream has granted the lifetime of a reported binding. An app that is woken by push (RFC 8599) may get months.
 const REPORTED: Expires = Expires { min: 0, default: 3_600, max: MAX_EXPIRES };
@@ -114,7 +113,6 @@ fn parse_report(
         };
     }
     let call = ObservedCall::parse(request, cx.env)?;
-    parsing::check_package(cx, package::find(package::DIALOG).unwrap_or(package::presence()))?;
     Ok(Intent::Observe(Box::new(call)))
 }
 

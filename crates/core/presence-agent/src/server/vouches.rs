@@ -16,18 +16,16 @@ use crate::requests::intent::{ClientRequest, Intent};
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::SubscribeKind;
 use crate::server::Server;
-use crate::shard::Capability;
 
 impl Server<'_> {
     /// Returns the sender if a vouch could identify it. `question` follows from the request's own credentials.
     pub(super) fn sender_to_look_up(
         &self,
-        cx: &Context<'_>,
         client: &ClientRequest,
         question: &Result<AuthorisationRequest, Refusal>,
     ) -> Option<PresentityKey> {
         let is_identified = question.as_ref().is_ok_and(|question| !question.proof.is_digest());
-        if is_identified || !cx.shard.level().has(Capability::Vouches) {
+        if is_identified {
             return None;
         }
         self.senders.authenticator.vouchable_flow(&client.request)?;

@@ -21,8 +21,6 @@ pub enum JobOutput {
     Term(Option<u64>),
     /// Reads the URL of a calendar, and answers with [`JobInput::CalendarRead`].
     ReadCalendar(Box<CalendarOrder>),
-    /// All connectors and PBXs that this group stores itself, as groups do below level 4.
-    Unmoved(Box<proto::v1::StoredSettings>),
     /// Delivers a state, but only while this node leads in the present term and has the lease.
     Report { connector: String, report: ConnectorReport },
     /// The number of states that wait for room at a connector, for operators.

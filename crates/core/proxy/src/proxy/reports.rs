@@ -16,12 +16,6 @@ use crate::pending_requests::RequestPriority;
 
 /// Wait at least this long after the managers failed to record a report.
 const FAILED: Duration = Duration::from_secs(2);
-/// From this level of the cluster on, managers know these reports.
-const RECORDS_CALLS: u32 = 2;
-/// From this level on, managers know findings. An older manager would take a finding for a removal.
-const RECORDS_FINDINGS: u32 = 4;
-/// The level until a manager has reported it.
-const UNKNOWN: u32 = 0;
 
 impl Proxy {
     /// Passes a message to the observer, if there is one, and sends its reports.
@@ -34,17 +28,7 @@ impl Proxy {
         let Some(observer) = &mut self.observer else { return };
         observe(observer);
         while let Some(report) = self.observer.as_mut().and_then(Observer::poll_report) {
-            match (self.level, &mut self.observer) {
-                // The upstream may accept a phone before any manager has answered this proxy.
-                (UNKNOWN, Some(observer)) => observer.failed(report.key, FAILED, now),
-                (..RECORDS_CALLS, Some(observer)) => observer.confirmed(report.key, now),
-                (..RECORDS_FINDINGS, Some(observer))
-                    if matches!(report.change, ObservedChange::Finding { .. }) =>
-                {
-                    observer.confirmed(report.key, now)
-                }
-                _ => self.send_report(&report, now, network),
-            }
+            self.send_report(&report, now, network);
         }
     }
 

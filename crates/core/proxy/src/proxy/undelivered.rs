@@ -26,8 +26,6 @@ const WAITING: usize = 2_048;
 const LONGEST: usize = 16_384;
 /// How long a 202 waits for a manager: longer than one retry.
 const RECIPIENT_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// From this level of the cluster on, managers keep messages.
-const KEEPS_MESSAGES: u32 = 2;
 
 pub(super) struct Undelivered {
     /// The messages that were sent to the upstream. They stay here after the response, for retransmissions.
@@ -167,7 +165,7 @@ impl Proxy {
     ) -> bool {
         // Many PBXs take no messages at all, and many registrars answer 404 for a user who is offline.
         let is_undelivered = matches!(status, 404 | 405 | 408 | 430 | 480 | 500..=504);
-        let Some(undelivered) = self.undelivered.as_mut().filter(|_| self.level >= KEEPS_MESSAGES) else {
+        let Some(undelivered) = self.undelivered.as_mut() else {
             return false;
         };
         let Some(relayed) = undelivered.sent.peek(&key).cloned() else { return false };

@@ -28,14 +28,6 @@ const MAX_UPLOADED: usize = 8 << 20;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Uploads(BTreeMap<u64, (u64, Vec<u8>)>);
 
-/// The originals and the copies of the domains' documents in one group.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DomainDocuments {
-    /// Differs after each change.
-    pub version: u64,
-    pub hashes: BTreeMap<(PresentityKey, Fact), u64>,
-}
-
 impl Shard {
     pub fn document(&self, owner: &PresentityKey, fact: Fact) -> Option<&StoredDocument> {
         self.presentity(owner)?.documents.get(fact)
@@ -66,22 +58,6 @@ impl Shard {
             Some((key.clone(), presentity.documents.get(Fact::HistoryDeleted)?.changed_at))
         };
         self.presentities().filter_map(deleted).collect()
-    }
-
-    /// Returns `None` if the documents of the domains still have the version `known`.
-    pub fn domain_documents(&self, known: Option<u64>) -> Option<DomainDocuments> {
-        let mut all = Vec::new();
-        for key in self.indexes.domains.names().map(PresentityKey::of_domain) {
-            let documents = self.presentity(&key).into_iter().flat_map(|state| state.documents.iter());
-            all.extend(documents.filter_map(|(name, stored)| {
-                Some(((key.clone(), Fact::of_stored(name).filter(|fact| fact.is_copied(&key))?), stored))
-            }));
-        }
-        let positions: Vec<_> =
-            all.iter().flat_map(|(_, stored)| stored.changed_at.0.to_be_bytes()).collect();
-        let version = placement::hash(&positions);
-        let hashes = all.into_iter().map(|(name, stored)| (name, placement::hash(&stored.document)));
-        (known != Some(version)).then(|| DomainDocuments { version, hashes: hashes.collect() })
     }
 
     pub(super) fn set_document(&mut self, mut set: v1::SetDocument, moment: Moment) -> Applied {

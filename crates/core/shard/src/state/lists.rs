@@ -10,7 +10,7 @@ use super::{Applied, Effect, Shard};
 use crate::records::{CommandRefusal, Dialog, STORED, SubscriptionId};
 
 /// The entries of a list at level 2.
-pub const MAX_ENTRIES_AS_TEXT: usize = 1_000;
+const MAX_ENTRIES_AS_TEXT: usize = 1_000;
 
 /// Returns the key of an entry in a text of level 2: the key itself, or a URI.
 pub fn entry_key(entry: &str) -> PresentityKey {

@@ -61,7 +61,6 @@ fn do_not_disturb_redirects_only_by_its_own_forward_and_only_after_a_new_write()
     assert_eq!(decide(&saved, "100"), Decision::Ring { if_busy: None, if_unanswered: None });
     assert_eq!(decide(&saved, "600"), refused, "a call does not go back to its caller");
     assert!(saved.idle_redirection().is_none() && old.idle_redirection().is_some());
-    assert!(!declined.clone().saved_at_level_3().has_redirects());
     for rules in [old, declined.saved(), by_default.saved(), saved.without_forwards()] {
         assert_eq!(decide(&rules, "101"), refused, "{rules:?}");
     }

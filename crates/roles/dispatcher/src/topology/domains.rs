@@ -20,9 +20,7 @@ use tonic::transport::Endpoint;
 use super::PING_EVERY;
 use crate::cluster::Cluster;
 
-/// The first level with a directory of people.
-const LEVEL: u32 = 3;
-/// The first level at which a PBX can be an upstream.
+/// Data below this level has no PBX that is an upstream. So calls need not wait for a cluster that has yet to raise its level.
 const UPSTREAMS_LEVEL: u32 = 4;
 const TURN: Duration = Duration::from_secs(30);
 /// The time for the first list of a stream. A manager that has started without a majority sends no list.
@@ -71,9 +69,7 @@ pub async fn follow(
         }
         let id = cluster.id();
         let request = request();
-        if cluster.level() >= LEVEL
-            && let Ok(Some(opened)) = timeout(FIRST_LIST, open_any(addresses, &request, &internal_tls)).await
-        {
+        if let Ok(Some(opened)) = timeout(FIRST_LIST, open_any(addresses, &request, &internal_tls)).await {
             let Opened { address, first, mut changes } = opened;
             let mut take = |added| {
                 let merged = lists.merge(id, &address, added);

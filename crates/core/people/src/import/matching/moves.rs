@@ -66,8 +66,7 @@ impl Matcher<'_> {
     pub(super) fn renumber(&mut self, rows: &mut [Row], plan: &mut ImportPlan) -> Served {
         let mut served = self.editor.served.clone();
         served.catalogue = self.catalogue.without(self.erased.values());
-        let movers =
-            rows.iter().filter(|row| row.outcome == Outcome::Moves && !self.options.is_before_level_4);
+        let movers = rows.iter().filter(|row| row.outcome == Outcome::Moves);
         let mut moves: BTreeMap<_, _> = movers
             .filter_map(|row| Some((row.matched.as_ref()?.address.clone(), row.address.clone())))
             .collect();

@@ -117,9 +117,9 @@ impl<'a> Matcher<'a> {
         warnings
     }
 
-    /// Below level 4 no row can be decided.
+    /// A row that is matched only by its address cannot be decided.
     fn can_propose(&self) -> bool {
-        !self.options.is_before_level_4 && !self.options.is_by_address_only
+        !self.options.is_by_address_only
     }
 
     /// Returns for each tenant the people without a row whose addresses have other names in the list.

@@ -79,7 +79,6 @@ impl Matcher<'_> {
         // With a leaver's mail address, later lists would take the next user for the leaver.
         let keeps_mail = by != MatchedBy::Id
             && self.editor.has_accounts
-            && !self.options.is_before_level_4
             && !person.email.is_empty()
             && row.fields.email().is_empty();
         let reasons = [
@@ -111,8 +110,7 @@ impl Matcher<'_> {
         let has_other_account = self.listed_ids.contains(&key)
             || self.options.has_no_account_list
                 && self.with_id(row, &holder.supplier_id).iter().any(|other| other.address != holder.address);
-        // Below level 4 the holder cannot move, and the row cannot wait.
-        !has_other_account || self.options.is_before_level_4
+        !has_other_account
     }
 
     fn by_id(&self, row: &Row) -> Option<Person> {
@@ -126,8 +124,7 @@ impl Matcher<'_> {
         }
         let holder = self.holder(&row.address);
         let holder = holder.filter(|holder| has_id(holder, &record.supplier, &record.id) == Some(true));
-        let cannot_move = self.options.is_before_level_4 || self.options.has_no_account_list;
-        if holder.is_some() || row.is_account && cannot_move {
+        if holder.is_some() || row.is_account && self.options.has_no_account_list {
             return holder;
         }
         self.only_one(row, self.with_id(row, &record.id).into_iter())

@@ -1,28 +1,11 @@
-//! Imports below level 4, and what they have stored.
+//! Imports after those of level 3, which stored every id without its supplier.
 
 use super::*;
 
 #[test]
-fn below_level_4_nothing_new_is_stored() {
-    let served = administrator(&import(&empty(), &["101,Anna,anna", "102,Ben,ben"]), "101");
-    let options =
-        ImportOptions { is_before_level_4: true, supplier: "entra".into(), ..ImportOptions::default() };
-
-    let plan = plan(&served, rows(&["101,Zoe,zoe", "105,Ben,ben", "106,Cy,cy,c"]), &options);
-
-    assert_eq!(actions(&plan), ["waits", "skipped", "add"]);
-    assert!(plan.marks.is_empty() && plan.warnings.iter().any(|warning| warning.contains("remove the role")));
-    assert!(
-        plan.renumberings.is_empty()
-            && plan.people().all(|person| person.waiting.is_none() && person.suppliers.is_empty())
-    );
-}
-
-#[test]
 fn an_id_that_was_stored_at_level_3_still_matches() {
     let entra = ImportOptions { supplier: "entra".into(), ..ImportOptions::default() };
-    let at_level_3 = ImportOptions { is_before_level_4: true, ..entra.clone() };
-    let served = stored(&empty(), plan(&empty(), rows(&["102,Ben,ben,b"]), &at_level_3));
+    let served = stored(&empty(), plan(&empty(), rows(&["102,Ben,ben,b"]), &ImportOptions::default()));
 
     assert_eq!(plan(&served, rows(&[",Ben Neu,neu,b"]), &entra).rows[0].matched_by, "id");
 }
@@ -30,8 +13,7 @@ fn an_id_that_was_stored_at_level_3_still_matches() {
 #[test]
 fn an_id_that_was_stored_at_level_3_stops_a_successor() {
     let staff = ImportOptions { supplier: "employee id".into(), ..ImportOptions::default() };
-    let at_level_3 = ImportOptions { is_before_level_4: true, ..staff.clone() };
-    let served = stored(&empty(), plan(&empty(), rows(&["110,Karl,,7"]), &at_level_3));
+    let served = stored(&empty(), plan(&empty(), rows(&["110,Karl,,7"]), &ImportOptions::default()));
 
     assert_eq!(actions(&plan(&served, rows(&["110,Nora,,8"]), &staff)), ["waits"]);
 }
@@ -50,9 +32,10 @@ fn the_rows_of_an_older_api_server_describe_only_the_people_at_their_addresses()
 #[test]
 fn an_id_that_was_stored_at_level_3_stops_a_namesake_in_a_list_of_the_same_system() {
     let staff = ImportOptions { supplier: "employee id".into(), ..ImportOptions::default() };
-    let at_level_3 = ImportOptions { is_before_level_4: true, ..staff.clone() };
-    let served =
-        stored(&empty(), plan(&empty(), rows(&["110,Karl,,7", "111,Di,,9", "112,Eva,,1"]), &at_level_3));
+    let served = stored(
+        &empty(),
+        plan(&empty(), rows(&["110,Karl,,7", "111,Di,,9", "112,Eva,,1"]), &ImportOptions::default()),
+    );
     let served = administrator(&served, "110");
     let from_waiting = ImportOptions { source: RowSource::Waiting, ..ImportOptions::default() };
 

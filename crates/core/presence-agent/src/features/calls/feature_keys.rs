@@ -19,12 +19,11 @@ use super::dial::dialled;
 use super::rules;
 use crate::api::Actor;
 use crate::context::Context;
-use crate::context::pending::Waiting;
-use crate::features::{audit, new_idempotency_key};
+use crate::features::audit;
 use crate::gate::Reader;
 use crate::requests::feature_code::SOURCE;
 use crate::requests::responses::Refusal;
-use crate::shard::{Capability, Presentity};
+use crate::shard::Presentity;
 
 /// Returns the command for the change that the request with this key contains. If the log refuses the command because the call rules
 /// have changed meanwhile, call this again.
@@ -39,24 +38,17 @@ pub(crate) fn command(
         // As if the user had dialled the feature code.
         FeatureChange::DoNotDisturb(is_on) => {
             let status = if *is_on { Status::DoNotDisturb } else { Status::Available };
-            Ok(set_source(user, SOURCE, "", dialled(cx.shard, user, status, None), idempotency_key))
+            Ok(Kind::SetSource(v1::SetSource {
+                presentity: user.to_string(),
+                source: SOURCE.to_owned(),
+                document: dialled(cx.shard, user, status, None),
+                repeat_key: idempotency_key,
+                ..v1::SetSource::default()
+            }))
         }
         FeatureChange::Forward(key) => {
             set_forward(cx, user, key, idempotency_key).map_err(|bad| Refusal::BadBody(bad.to_string()))
         }
-    }
-}
-
-/// Proposes to remove the sources of keys after a write of the call rules, whose writer has read the sources as part of the rules.
-/// From level 3 the write removes them itself.
-pub(crate) fn remove_sources(cx: &mut Context<'_>, user: &PresentityKey, replaces: Position) {
-    let state = cx.shard.presentity(user);
-    if cx.shard.level().has(Capability::CallRulesOnKeys) || replaces < rules::position(state) {
-        return;
-    }
-    for (name, _) in rules::key_sources(state) {
-        let removal = set_source(user, name, package::FEATURE_KEYS, Bytes::new(), new_idempotency_key(cx));
-        cx.outbox.propose(Waiting::Nothing, removal);
     }
 }
 
@@ -86,21 +78,10 @@ fn set_forward(
     if let Some(limits) = cx.env.served.target_limits(user.domain()).filter(|_| key.is_active) {
         stored.clone().within(&limits).pressed(&key, status, &own)?.check_targets(&limits)?;
     }
-    if cx.shard.level().has(Capability::CallRulesOnKeys) {
-        let mut set = set_rules(user, state, &pressed, idempotency_key);
-        let actor = Actor { who: user.to_string(), door: "phone".to_owned(), ..Default::default() };
-        set.audit = audit::of_document(cx, &actor, user, Fact::CallRules, &set.document);
-        return Ok(Kind::SetDocument(set));
-    }
-
-    // Managers of level 2 show the sources on the keys, and follow them only where the rules have no forward.
-    let cleared = stored.clone().pressed(&Forward { is_active: false, ..key.clone() }, status, &own)?;
-    if cleared != stored {
-        let rules = stored.pressed(&key, status, &own)?;
-        cx.outbox.propose(Waiting::Nothing, Kind::SetDocument(set_rules(user, state, &rules, Bytes::new())));
-    }
-    let document = key.document(user.as_str()).into();
-    Ok(set_source(user, key.kind.as_str(), package::FEATURE_KEYS, document, idempotency_key))
+    let mut set = set_rules(user, state, &pressed, idempotency_key);
+    let actor = Actor { who: user.to_string(), door: "phone".to_owned(), ..Default::default() };
+    set.audit = audit::of_document(cx, &actor, user, Fact::CallRules, &set.document);
+    Ok(Kind::SetDocument(set))
 }
 
 fn set_rules(
@@ -117,24 +98,4 @@ fn set_rules(
         repeat_key: idempotency_key,
         ..v1::SetDocument::default()
     }
-}
-
-fn set_source(
-    user: &PresentityKey,
-    source: &str,
-    event: &str,
-    document: Bytes,
-    idempotency_key: Bytes,
-) -> Kind {
-    let presentity = user.to_string();
-    let source = source.to_owned();
-    let event = event.to_owned();
-    Kind::SetSource(v1::SetSource {
-        presentity,
-        source,
-        event,
-        document,
-        repeat_key: idempotency_key,
-        ..v1::SetSource::default()
-    })
 }

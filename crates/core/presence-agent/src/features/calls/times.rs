@@ -6,7 +6,6 @@ use proto::v1;
 use proto::v1::command::Kind;
 
 use crate::context::Context;
-use crate::shard::Capability;
 
 /// Returns any other command than the report of a call unchanged.
 pub(crate) fn with_call_times(cx: &Context<'_>, mut command: Kind) -> Kind {
@@ -14,7 +13,6 @@ pub(crate) fn with_call_times(cx: &Context<'_>, mut command: Kind) -> Kind {
     | Kind::SetSource(v1::SetSource { presentity, event, document, .. }) = &mut command
         && *event == package::DIALOG
         && !document.is_empty()
-        && cx.shard.level().has(Capability::CallValues)
     {
         let mut stored: Vec<&[u8]> = Vec::new();
         if let Some(state) = cx.shard.presentity_of(presentity) {

@@ -16,7 +16,7 @@ use tracing::debug;
 use crate::context::Context;
 use crate::context::pending::Waiting;
 use crate::mutants::{Mutant, broken};
-use crate::shard::{Capability, FrozenDocuments, Outcome, in_parts};
+use crate::shard::{FrozenDocuments, Outcome, in_parts};
 
 #[derive(Debug, Default)]
 pub(crate) struct DocumentMover {
@@ -48,7 +48,7 @@ impl DocumentMover {
 
     /// Takes an offer, if this is the catalogue's group.
     pub fn handle_frozen(&mut self, cx: &mut Context<'_>, group: GroupId, frozen: Arc<FrozenDocuments>) {
-        if cx.env.holds(&people::catalogue_key()) && cx.shard.level().has(Capability::Catalogue) {
+        if cx.env.holds(&people::catalogue_key()) {
             self.offers.insert(group, frozen);
             self.propose_next(cx);
         }

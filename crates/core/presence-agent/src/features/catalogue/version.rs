@@ -13,7 +13,6 @@ use tracing::debug;
 
 use crate::context::Context;
 use crate::context::pending::Waiting;
-use crate::shard::Capability;
 
 #[derive(Debug, Default)]
 pub(crate) struct VersionRecorder {
@@ -44,7 +43,7 @@ impl VersionRecorder {
 
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         let node = cx.config.node;
-        if !cx.shard.level().has(Capability::Catalogue) || !cx.shard.has_booted(node, cx.config.incarnation) {
+        if !cx.shard.has_booted(node, cx.config.incarnation) {
             return;
         }
         self.measure_lag(cx);

@@ -17,7 +17,7 @@ use self::subscriptions::VouchedSubscriptions;
 use crate::context::Context;
 use crate::exchange::{CallNumber, CallResult, FeedUpdate};
 use crate::mutants::{Mutant, broken};
-use crate::shard::{Capability, Effect};
+use crate::shard::Effect;
 
 #[derive(Default)]
 pub(crate) struct VouchDuties {
@@ -74,7 +74,6 @@ impl VouchDuties {
 
     /// `term` is given while this agent leads. `is_list` finds the addresses of lists, which no person may take.
     pub fn tick(&mut self, cx: &mut Context<'_>, term: Option<u64>, is_list: impl Fn(&str) -> bool) {
-        let term = term.filter(|_| cx.shard.level().has(Capability::Vouches));
         if term != self.term {
             if self.term.is_some() {
                 *self = VouchDuties::default();

@@ -15,7 +15,7 @@ use sip::Instant;
 use super::PbxSources;
 use crate::context::Context;
 use crate::context::pending::Waiting;
-use crate::shard::{Bound, Capability};
+use crate::shard::Bound;
 
 #[derive(Debug, Default)]
 pub(super) struct BoardUsers {
@@ -44,11 +44,8 @@ impl PbxSources {
                 due.push(user.to_string());
             }
         }
-        if cx.shard.level().has(Capability::PbxEntries) {
-            for users in due.chunks(MAX_USERS_PER_COMMAND) {
-                cx.outbox
-                    .propose(Waiting::Nothing, Kind::NoteBoards(v1::NoteBoards { users: users.to_vec() }));
-            }
+        for users in due.chunks(MAX_USERS_PER_COMMAND) {
+            cx.outbox.propose(Waiting::Nothing, Kind::NoteBoards(v1::NoteBoards { users: users.to_vec() }));
         }
     }
 

@@ -21,7 +21,7 @@ use crate::features::new_idempotency_key;
 use crate::gate::Reader;
 use crate::jobs::{Job, Next};
 use crate::mutants::{Mutant, broken};
-use crate::shard::{Bound, Capability, Presentity};
+use crate::shard::{Bound, Presentity};
 use crate::subscriber::Topic;
 use crate::values::jobs::{JobOutput, LIGHTS_LAMP, LoginReport};
 
@@ -56,8 +56,7 @@ impl Job for PbxSources {
 
     fn visit(&mut self, key: &PresentityKey, cx: &mut Context<'_>) -> Next {
         let now = cx.now.monotonic;
-        let pbx =
-            self.pbxs.get(key.domain()).filter(|_| cx.shard.level().has(Capability::PbxSources)).cloned();
+        let pbx = self.pbxs.get(key.domain()).cloned();
         // Slow billing delays a lamp only until the question would be repeated.
         let is_overdue = |known: &Known| known.main.is_none() && known.ask_at <= now;
         if self.owners.is_waiting(key) && self.names.get(key).is_some_and(is_overdue) {

@@ -14,7 +14,7 @@ use super::{Lists, SOURCE};
 use crate::context::Context;
 use crate::environment::Environment;
 use crate::exchange::{FeedUpdate, ListDocuments};
-use crate::shard::{Capability, Subscription, SubscriptionId};
+use crate::shard::{Subscription, SubscriptionId};
 
 /// The feeds of the other groups.
 #[derive(Debug)]
@@ -190,11 +190,7 @@ impl Lists {
         id: SubscriptionId,
         subscription: Option<Arc<Subscription>>,
     ) {
-        // Below level 3 the log lacks billing's decisions, so the rules alone tell the state of each watch.
-        let unrecorded = subscription.as_ref().filter(|_| !cx.shard.level().has(Capability::Watches));
-        let entries = unrecorded.map(|subscription| self.stored.expand(cx, &subscription.dialog).0);
-        let entries = entries.map(|entries| entries.into_iter().map(|entry| entry.key).collect());
-        for key in self.watchers.set(cx.env, id, subscription, entries) {
+        for key in self.watchers.set(cx.env, id, subscription) {
             self.woken.extend(cx.shard.watcher_info_subscriptions(&key));
         }
     }

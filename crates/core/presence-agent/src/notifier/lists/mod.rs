@@ -34,7 +34,7 @@ use crate::environment::Environment;
 use crate::exchange::{FeedUpdate, WatchQuestion, WatchState};
 use crate::mutants::{Mutant, broken};
 use crate::requests::responses::Refusal;
-use crate::shard::{Capability, Subscription, SubscriptionId};
+use crate::shard::{Subscription, SubscriptionId};
 
 /// The lists that this node notifies, and what it knows of all lists of all groups.
 #[derive(Debug)]
@@ -53,8 +53,6 @@ pub(crate) struct Lists {
     /// The lists that are made again from the catalogue, a few with each tick.
     outdated: BTreeSet<SubscriptionId>,
     generations: u64,
-    /// Whether the log took billing's decisions at the last tick.
-    is_recorded: bool,
 }
 
 /// The number of a watch in its list.
@@ -136,7 +134,6 @@ impl Lists {
             woken: BTreeSet::new(),
             outdated: BTreeSet::new(),
             generations: 0,
-            is_recorded: false,
         }
     }
 
@@ -267,11 +264,6 @@ impl Lists {
         while let Some(id) = (entries < EXPANDED_PER_TICK).then(|| self.outdated.pop_first()).flatten() {
             self.expand(cx, id);
             entries += self.lists.get(&id).map_or(0, |list| list.watches.len());
-        }
-        // The group of an entry's main address learns of the watch only from the record.
-        if !self.is_recorded && cx.shard.level().has(Capability::Watches) {
-            self.is_recorded = true;
-            self.timers.extend(self.lists.keys().map(|id| (cx.now.monotonic, *id)));
         }
         let later = self.timers.split_off(&(Instant(cx.now.monotonic.0 + 1), SubscriptionId(0)));
         for (_, id) in std::mem::replace(&mut self.timers, later) {

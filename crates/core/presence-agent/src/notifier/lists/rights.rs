@@ -17,7 +17,7 @@ use super::{List, Lists, Place, Queue};
 use crate::auth::{Authorisation, AuthorisationRequest};
 use crate::context::Context;
 use crate::context::pending::{AuthorisationPurpose, EntryId, Waiting};
-use crate::shard::{Capability, SubscriptionId, WatcherStatus};
+use crate::shard::{SubscriptionId, WatcherStatus};
 use crate::subscription_log::log_subscription;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -219,7 +219,7 @@ impl Lists {
             && self.groups.have_started();
         let subscription =
             cx.shard.subscription(id).filter(|subscription| is_due && subscription.ended.is_none());
-        let Some(subscription) = subscription.filter(|_| cx.shard.level().has(Capability::Watches)) else {
+        let Some(subscription) = subscription else {
             return;
         };
         let decided = watches.iter().filter_map(|watch| {
