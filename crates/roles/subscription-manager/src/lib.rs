@@ -3,9 +3,8 @@
 //! This crate has no rules of presence. Each group has a driver, a task that owns the group's agent. All other
 //! tasks send their inputs to the driver through one bounded queue. The crate `router` connects the groups, here and at other managers.
 //!
-//! A module imports only those before it: `wire`, `compat`, `routing`, `history`, `links`, `groups`, `health`, `tasks`, `services`, `manager`.
+//! A module imports only those before it: `wire`, `routing`, `history`, `links`, `groups`, `health`, `tasks`, `services`, `manager`.
 
-mod compat;
 pub mod config;
 mod groups;
 mod health;

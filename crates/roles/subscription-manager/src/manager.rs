@@ -300,7 +300,6 @@ impl ActiveManager {
             supply,
             collected,
         ));
-        let copying = tokio::spawn(crate::compat::domain_copies::keep_equal(self.api.clone()));
         let adopting = history_reader.map(|history_reader| {
             threads::spawn_in_pool(crate::tasks::adoption::run(self.api.clone(), history_reader, adopted))
         });
@@ -371,7 +370,6 @@ impl ActiveManager {
             members: self.node.members(),
             dispatchers: links.clone(),
             boards: neighbours.boards.clone(),
-            integrations: neighbours.integrations.clone(),
             recorder: neighbours.recorder.clone(),
             undeleted: Default::default(),
             stop: connections.clone(),
@@ -395,7 +393,6 @@ impl ActiveManager {
             adopting,
             fresh_ami,
             Some(collecting),
-            Some(copying),
             Some(sharing),
             Some(vitals),
         ]

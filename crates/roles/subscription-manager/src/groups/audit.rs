@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use presence_agent::api::Write;
-use proto::RefusalCause;
 use proto::v1::AuditEntry;
 use tracing::warn;
 
@@ -18,12 +17,11 @@ pub fn is_on(link: &ApiLink) -> bool {
     link.api().is_ok_and(|api| api.catalogue.borrow().as_ref().is_some_and(|state| state.is_audited))
 }
 
-/// Stores an entry about something that has happened, so a failure is only logged. Below level 3 there is no audit log.
+/// Stores an entry about something that has happened, so a failure is only logged.
 pub async fn note(link: ApiLink, entry: AuditEntry) {
     for attempt in 1..=MAX_ATTEMPTS {
         match link.catalogue().change(Write::internal(), Vec::new(), vec![entry.clone()]).await {
             Ok(_) => return,
-            Err(status) if RefusalCause::Level.is_cause_of(&status) => return,
             Err(status) if attempt == MAX_ATTEMPTS => {
                 warn!(what = entry.what, error = status.message(), "The audit log lacks an entry");
             }

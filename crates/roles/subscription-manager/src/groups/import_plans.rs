@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use people::{ImportOptions, ImportPlan, Served};
 use presence_agent::api::{CatalogueState, Write};
-use presence_agent::shard::{Capability, Level};
 use tokio::time::timeout;
 use tonic::Status;
 
@@ -19,12 +18,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Returns the options that follow from the state of the cluster.
 pub async fn options(link: &ApiLink) -> Result<ImportOptions, Status> {
-    let level = Level::new(link.api()?.topology.borrow().level);
-    Ok(ImportOptions {
-        lists: link.catalogue().stored_lists().await?,
-        is_before_level_4: !level.has(Capability::Reconciliation),
-        ..ImportOptions::default()
-    })
+    Ok(ImportOptions { lists: link.catalogue().stored_lists().await?, ..ImportOptions::default() })
 }
 
 /// Stores a plan that was made from `served`. `progress` gets the number of stored `changes` and the version after each of their

@@ -9,18 +9,12 @@ use pbx::StoredPbx;
 use people::{BadChangeKind, DomainUsage};
 use placement::{GroupId, PresentityKey, Slot};
 use presence_agent::api::{ApiRequest, Write};
-use presence_agent::shard::{Capability, Level};
 use tonic::Status;
 use tracing::warn;
 
 use crate::groups::api_link::{Api, ApiLink, call};
 use crate::metrics::USAGE_COUNTS;
 use crate::refusals::refusal;
-
-/// Returns whether the cluster stores the standing, the limits and the usage of tenants.
-pub fn has_level(api: &Api) -> bool {
-    Level::new(api.topology.borrow().level).has(Capability::Customers)
-}
 
 /// Counts the usage of all tenants, and stores the figures that rise. Returns the number of phones and subscriptions.
 ///

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use cluster::DeclaredMember;
 use futures_util::future::join_all;
 use metrics::gauge;
-use presence_agent::shard::{Capability, Level};
 use proto::v1::{Health, Work};
 use tokio::sync::watch;
 
@@ -82,7 +81,7 @@ pub async fn collect(
 /// Returns nothing while the catalogue is complete and has a majority, and during the start of this manager.
 fn catalogue(api: &Api) -> Option<Work> {
     let version = api.catalogue.borrow().as_ref()?.served.catalogue.version();
-    if api.members.is_standby() || !Level::new(api.topology.borrow().level).has(Capability::Catalogue) {
+    if api.members.is_standby() {
         return None;
     }
     let reason = if api.demux.serves(api.home()) {

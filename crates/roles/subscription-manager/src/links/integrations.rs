@@ -15,15 +15,13 @@ use parking_lot::Mutex;
 use pbx::metrics::PBXS;
 use pbx::{CheckedPbx, Pbxs, Resolved, StoredPbx};
 use people::{CatalogueDocuments, Layered};
-use placement::{GroupId, PresentityKey};
-use presence_agent::shard::{Capability, Level};
-use proto::v1::{StoredSettings, UpstreamPbx};
+use placement::PresentityKey;
+use proto::v1::UpstreamPbx;
 use sip::PbxKind;
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{info, warn};
 
-use crate::compat::group_settings::GroupSettings;
 use crate::links::egress::Egress;
 use crate::metrics::UNMOVED_SLOTS;
 
@@ -76,9 +74,7 @@ pub struct LocatedPbx {
 #[derive(Default)]
 struct Sources {
     catalogue: Arc<CatalogueDocuments>,
-    unmoved: GroupSettings,
     served_domains: Arc<[String]>,
-    level: Level,
     /// The domains for which the settings of a dispatcher have an upstream, and when a dispatcher last named them.
     own_upstreams: Option<(Vec<String>, Instant)>,
 }
@@ -86,7 +82,6 @@ struct Sources {
 /// A dispatcher follows each manager in turn, for 30 s.
 const OWN_UPSTREAMS_VALID: Duration = Duration::from_secs(300);
 const NEWER_RELEASE: &str = "a newer release stored it; finish the upgrade";
-const NEEDS_LEVEL_4: &str = "it needs level 4; finish the upgrade with `vedette ctl upgrade finish`";
 
 impl Integrations {
     pub fn new(connectors: Connectors, pbxs: Pbxs, egress: Egress) -> Integrations {
@@ -157,23 +152,6 @@ impl Integrations {
         }
     }
 
-    pub fn raise_level(&self, level: Level) {
-        let mut sources = self.sources.lock();
-        if level > sources.level {
-            sources.level = level;
-            for (domain, pbx) in self.pbx_settings.in_file() {
-                if pbx.settings.needs_level_4() && !level.has(Capability::PbxEntries) {
-                    warn!(
-                        domain,
-                        reason = NEEDS_LEVEL_4,
-                        "A PBX of the settings is not used, and no phone is relayed to it"
-                    );
-                }
-            }
-            self.derive(&sources);
-        }
-    }
-
     /// Takes the domains for which a dispatcher's settings have an upstream; `*` is `dispatcher.upstream`.
     pub fn set_dispatcher_upstreams(&self, domains: &[String]) {
         // API servers follow the domains too, and name none.
@@ -201,22 +179,6 @@ impl Integrations {
         stored.map(|stored| stored.changed_at.to_string()).unwrap_or_default()
     }
 
-    /// Takes the connectors and PBXs that a group stores itself. They count until the catalogue has marked their slots.
-    pub fn set_unmoved(&self, group: GroupId, settings: StoredSettings) {
-        let mut sources = self.sources.lock();
-        sources.unmoved.set(group, settings);
-        self.derive(&sources);
-    }
-
-    pub fn knows_unmoved(&self, group: GroupId) -> bool {
-        self.sources.lock().unmoved.has_reported(group)
-    }
-
-    /// Returns what another manager passes to its [`Self::set_unmoved`].
-    pub fn stored_settings(&self, slots: &[u32]) -> StoredSettings {
-        self.sources.lock().unmoved.in_slots(slots)
-    }
-
     fn derive(&self, sources: &Sources) {
         let connectors = sources.documents(Fact::Connector, facts::connector_name);
         let pbxs = sources.documents(Fact::Pbx, facts::pbx_domain);
@@ -231,13 +193,12 @@ impl Integrations {
                     warn!(domain, reason, "A PBX from the API cannot be used at this manager");
                 })
             });
-            self.start_pbxs_of_settings(entries, sources.level);
+            self.start_pbxs_of_settings(entries);
             entries.assign_domains(&sources.served_domains);
         });
     }
 
-    /// An entry with fields of level 4 waits for that level, because the other managers may not have the entry yet.
-    fn start_pbxs_of_settings(&self, entries: &mut IntegrationEntries, level: Level) {
+    fn start_pbxs_of_settings(&self, entries: &mut IntegrationEntries) {
         for (domain, pbx) in self.pbx_settings.in_file() {
             let stored = entries.pbxs.stored.get(domain).and_then(|entry| entry.runnable.as_ref().ok());
             if stored.is_some_and(|stored| pbx.is_completed_by(&stored.checked)) {
@@ -247,11 +208,7 @@ impl Integrations {
             if entries.pbxs.in_settings.get(domain).is_some_and(|entry| entry.runnable.is_ok()) {
                 continue;
             }
-            let runnable = if pbx.settings.needs_level_4() && !level.has(Capability::PbxEntries) {
-                Err(NEEDS_LEVEL_4.to_owned())
-            } else {
-                Ok(self.locate(pbx.clone()))
-            };
+            let runnable = Ok(self.locate(pbx.clone()));
             entries.pbxs.in_settings.insert(domain.clone(), Integration { document: Bytes::new(), runnable });
         }
     }
@@ -395,11 +352,12 @@ impl Integration<LocatedPbx> {
 }
 
 impl Sources {
-    /// Returns the documents of one kind that count, by name.
+    /// Returns the documents of one kind, by name.
     fn documents(&self, kind: Fact, name_of: fn(&PresentityKey) -> Option<&str>) -> BTreeMap<&str, &Bytes> {
-        let moved = self.catalogue.of_kind(kind).map(|(key, stored)| (key, &stored.document));
-        let unmoved = self.unmoved.of_kind(kind).filter(|(key, _)| !self.catalogue.has_moved(key, kind));
-        moved.chain(unmoved).filter_map(|(key, document)| Some((name_of(key)?, document))).collect()
+        self.catalogue
+            .of_kind(kind)
+            .filter_map(|(key, stored)| Some((name_of(key)?, &stored.document)))
+            .collect()
     }
 }
 
@@ -454,15 +412,13 @@ pub mod tests {
     }
 
     #[tokio::test]
-    async fn a_pbx_runs_on_during_its_move_and_its_frozen_document_does_not_outlast_a_removal() {
+    async fn a_pbx_runs_on_while_its_document_is_unchanged_and_ends_with_its_removal() {
         let known = known(&[]);
         let stored = StoredPbx::new("a.test", br#"{"server": "127.0.0.1"}"#, None, PbxAuthor::Operator);
-        let document = Bytes::from(stored.unwrap().document());
-        let pbxs = [("a.test".to_owned(), document.clone())].into();
-        known.set_unmoved(GroupId(1), StoredSettings { pbxs, ..StoredSettings::default() });
+        store(&known, facts::pbx_key("a.test"), Fact::Pbx, &stored.unwrap().document());
         let before = known.entries().pbx("a.test").unwrap();
 
-        store(&known, facts::pbx_key("a.test"), Fact::Pbx, &document);
+        store_connector(&known, "other", &webhook("other", "https://api.test"));
         assert!(Arc::ptr_eq(&before, &known.entries().pbx("a.test").unwrap()));
 
         store(&known, facts::pbx_key("a.test"), Fact::Pbx, b"");
@@ -484,15 +440,12 @@ pub mod tests {
     }
 
     #[tokio::test]
-    async fn a_switch_of_the_settings_is_an_upstream_from_level_4_and_gets_new_domains() {
+    async fn a_switch_of_the_settings_is_an_upstream_and_gets_new_domains() {
         let sent = br#"{"server": "127.0.0.1", "upstream": true, "domains": ["*"]}"#;
         let mut pbxs = Pbxs::clone(&known(&[]).pbx_settings);
         pbxs.add(StoredPbx::new("a.test", sent, None, PbxAuthor::Operator).unwrap().settings()).unwrap();
         let known = Integrations::new(Connectors::default(), pbxs, Egress::open());
-        known.raise_level(Level::THIRD);
-        assert!(known.entries().upstreams().is_empty());
 
-        known.raise_level(Level::FOURTH);
         known.set_detected_kind(&known.entries().pbx("a.test").unwrap(), PbxKind::FreeSwitch);
         known.set_served_domains(&["a.test", "b.test"].map(String::from).into());
 

@@ -67,7 +67,6 @@ impl JobLink {
                 };
                 tokio::spawn(read_calendar(client, order, driver.clone()));
             }
-            JobOutput::Unmoved(settings) => self.integrations.set_unmoved(self.group.id(), *settings),
             JobOutput::Report { connector, report } => {
                 if let Some(running) = self.running.get_mut(&connector) {
                     running.room.reports = running.room.reports.saturating_sub(1);

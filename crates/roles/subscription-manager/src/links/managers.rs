@@ -2,8 +2,7 @@
 //!
 //! # Contract
 //!
-//! [`ManagerLinks::run`] gives the router the topology and its ticks. Each stream has a task at both ends (`caller`, `replica`), with the
-//! codec of the level at which the stream was opened. Such a task:
+//! [`ManagerLinks::run`] gives the router the topology and its ticks. Each stream has a task at both ends (`caller`, `replica`). Such a task:
 //!
 //! - always reads, and passes each message to the router, so two managers never wait for each other;
 //! - polls the router only when all that it polled before has left, so a slow stream gets fewer updates instead of a longer queue;
@@ -33,7 +32,6 @@ use tracing::{debug, info, warn};
 pub use self::replica::GroupsService;
 use crate::history::codec;
 use crate::links::dispatchers::Links;
-use crate::links::integrations::Integrations;
 use crate::metrics::{FULL, REPLICA_REACHED, ROUTED, ROUTER_DROPPED};
 use crate::routing::boards::Boards;
 use crate::routing::demux::{Demux, StreamHandle};
@@ -43,8 +41,6 @@ use crate::wire::WireError;
 const QUEUE: usize = 16;
 /// The interval of ticks while all managers have all groups. The router then has no stream that needs heartbeats.
 const IDLE_TICK: Duration = Duration::from_secs(1);
-/// From this level on every manager has the service `Routing`.
-const ROUTING_LEVEL: u32 = 4;
 
 pub struct ManagerLinks {
     pub demux: Demux,
@@ -52,7 +48,6 @@ pub struct ManagerLinks {
     pub members: Members,
     pub dispatchers: Links,
     pub boards: Boards,
-    pub integrations: Integrations,
     pub recorder: Option<Recorder>,
     /// Locked while outputs are performed, which keeps their order.
     pub undeleted: Mutex<Undeleted>,
@@ -109,9 +104,8 @@ impl ManagerLinks {
         });
         for output in outputs {
             match output {
-                RouterOutput::Connect { stream, node, group, level } => {
-                    let caller =
-                        caller::run(self.clone(), self.demux.open_stream(stream), node, group, level);
+                RouterOutput::Connect { stream, node, group } => {
+                    let caller = caller::run(self.clone(), self.demux.open_stream(stream), node, group);
                     tokio::spawn(threads::movable(caller));
                 }
                 RouterOutput::Close(stream, reason) => {
@@ -198,7 +192,7 @@ pub fn note_dropped(input: UnexpectedInput) {
     debug!(reason, "The router dropped a message");
 }
 
-/// Counts and logs a message that a codec has refused. Returns the reason for the other manager.
+/// Counts and logs a message that the codec has refused. Returns the reason for the other manager.
 fn note_refused(error: &WireError) -> Status {
     static LOGGED: LogLimit<&str> = LogLimit::new();
     counter!(ROUTER_DROPPED, "reason" => error.fault.label()).increment(1);
@@ -208,7 +202,7 @@ fn note_refused(error: &WireError) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
-/// Returns the failure of the call whose message a codec has refused, or else why the stream ends.
+/// Returns the failure of the call whose message the codec has refused, or else why the stream ends.
 fn fail_call(error: WireError) -> Result<FromReplica, Status> {
     let reason = note_refused(&error);
     error.call.map(|call| FromReplica::Answer(call, Err(CallFailure::Lost))).ok_or(reason)

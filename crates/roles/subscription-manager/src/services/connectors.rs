@@ -8,7 +8,6 @@ use connectors::{Author, BadConnectors, BadRequest, BadSettings, ConnectorSettin
 use facts::Fact;
 use futures_util::future::join_all;
 use metrics::counter;
-use presence_agent::shard::Level;
 use proto::v1::connectors_server::Connectors;
 use proto::v1::{
     Connector, ConnectorList, ConnectorRemoved, ConnectorRights, ListConnectorsRequest,
@@ -156,14 +155,6 @@ fn checked(
         return Err(Status::invalid_argument(format!(
             "`domains`: the connector is for one tenant; write {own}"
         )));
-    }
-    if !stored.runs_at_level_2() && Level::new(api.topology.borrow().level) < Level::THIRD {
-        let error = "`success` needs level 3, and the upgrade of the cluster is not finished".to_owned();
-        let hint = "leave it out, or ask the operator to run `vedette ctl upgrade finish`";
-        return Err(refused(Code::FailedPrecondition, error, hint));
-    }
-    if !stored.runs_at_level_3() && Level::new(api.topology.borrow().level) < Level::FOURTH {
-        return Err(proto::RefusalCause::needs_level(Level::FOURTH.number()));
     }
     let served = api.domains()?;
     let is_served = |domain: &&String| !served.contains(&connectors::normalized(domain));

@@ -9,7 +9,6 @@ use logins::{LoginRefusal, Providers, Workers};
 use people::{Maker, Served, domain_of};
 use placement::PresentityKey;
 use presence_agent::api::Write;
-use presence_agent::shard::Level;
 use prost::Message as _;
 use proto::v1::logins_server::Logins;
 use proto::v1::roster_change::Kind;
@@ -115,9 +114,7 @@ impl Logins for LoginsService {
         let identity = Some(user.identity.clone());
         let invited = (!invitation.is_empty()).then(|| logins::invited(&served, &invitation, now));
         let invited = invited.transpose().map_err(status)?;
-        // A replica of level 3 would drop the field.
-        let stores_oid = Level::new(api.topology.borrow().level) >= Level::FOURTH;
-        let identity_oid = user.oid.clone().filter(|_| stores_oid).unwrap_or_default();
+        let identity_oid = user.oid.clone().unwrap_or_default();
         let person = logins::bind(&served, &tenant, &user, invited).map_err(status)?;
         let mut holder = self.admitted(&served, &person).await?;
         if person.identity != identity || person.identity_oid != identity_oid || !invitation.is_empty() {

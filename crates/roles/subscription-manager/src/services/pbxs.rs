@@ -11,8 +11,8 @@ use facts::Fact;
 use futures_util::future::join_all;
 use metrics::counter;
 use pbx::{BadPbx, CallOrder, CheckedPbx, PbxAuthor, PbxSettings, StoredPbx};
-use presence_agent::api::{ApiReply, BoardReader};
-use presence_agent::shard::{Capability, Level, WatcherStatus};
+use presence_agent::api::BoardReader;
+use presence_agent::shard::WatcherStatus;
 use proto::v1::pbxs_server::Pbxs;
 use proto::v1::{
     CallStarted, CheckPbxRequest, ConnectorRights, ListPbxsRequest, Pbx, PbxCheck, PbxLink, PbxList,
@@ -25,7 +25,7 @@ use tonic::{Code, Request, Response, Status};
 
 use self::check::PbxChecker;
 use crate::groups::addresses;
-use crate::groups::api_link::{Api, ApiLink, failure, refused};
+use crate::groups::api_link::{Api, ApiLink, refused};
 use crate::groups::documents;
 use crate::links::integrations::{Integration, LocatedPbx};
 use crate::links::pbxs::names_in;
@@ -74,9 +74,6 @@ impl Pbxs for PbxsService {
         let api = self.link.api()?;
         let rights = rights.unwrap_or_default();
         let domain = opened(&rights, &domain)?;
-        if !has_level(api) {
-            return Err(failure(ApiReply::NeedsLevel(Capability::PbxSources.level())));
-        }
         check_settable(api, &domain)?;
         let kind = self.proposed_kind(api, &rights, &domain, &settings).await;
         let _turn = api.integrations.turn.lock().await;
@@ -260,9 +257,6 @@ fn planned(
     let refusal = |bad| bad_request(&bad, author);
     let stored = StoredPbx::new(domain, sent, before.as_ref(), author).map_err(refusal)?;
     let pbx = api.integrations.pbx_settings.check(&stored).map_err(refusal)?;
-    if pbx.settings.needs_level_4() && !Level::new(api.topology.borrow().level).has(Capability::PbxEntries) {
-        return Err(failure(ApiReply::NeedsLevel(Capability::PbxEntries.level())));
-    }
     if pbx_of_flag(api, domain).is_some_and(|of_flag| !of_flag.is_completed_by(&pbx)) {
         let error = format!("the PBX of {domain} is set by --pbx, which wins");
         let hint = "keep its `server`, `kind`, `upstream`, `vouches` and `domains`, or start the managers without the flag";
@@ -332,10 +326,6 @@ fn opened(rights: &ConnectorRights, domain: &str) -> Result<String, Status> {
     }
 }
 
-fn has_level(api: &Api) -> bool {
-    Level::new(api.topology.borrow().level).has(Capability::PbxSources)
-}
-
 fn refuse_if_in_file(api: &Api, domain: &str) -> Result<(), Status> {
     if api.integrations.entries().pbxs.is_in_settings(domain) {
         let error = format!("the PBX of {domain} is in the settings file of the managers, which wins");
@@ -363,8 +353,7 @@ fn listed(api: &Api, domain: &str, entry: &Integration<LocatedPbx>, groups: &[Pb
         Ok(_) if served.is_suspended(domain) && entry.domains().all(|domain| served.is_suspended(domain)) => {
             "the service for this customer is suspended".to_owned()
         }
-        Ok(_) if has_level(api) => String::new(),
-        Ok(_) => "it needs level 3; finish the upgrade with `vedette ctl upgrade finish`".to_owned(),
+        Ok(_) => String::new(),
         Err(problem) => problem.clone(),
     };
     for health in groups {

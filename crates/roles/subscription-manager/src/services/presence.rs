@@ -6,7 +6,6 @@ use futures_util::stream::BoxStream;
 use placement::{GroupId, PresentityKey};
 use presence::package;
 use presence_agent::api::{AddressUser, ApiReply, ApiRequest, SetDocument, SetSource, Write};
-use presence_agent::shard::{Capability, Level};
 use proto::v1::call_policy_server::CallPolicy;
 use proto::v1::presence_server::Presence;
 use proto::v1::{
@@ -214,10 +213,7 @@ impl PresenceService {
         if fact == Fact::CallRules
             && let Ok(rules) = CallRules::parse(&document)
         {
-            let level = Level::new(self.link.api()?.topology.borrow().level);
-            let saved =
-                if level.has(Capability::CallValues) { rules.saved() } else { rules.saved_at_level_3() };
-            document = saved.to_json().into();
+            document = rules.saved().to_json().into();
             // With the added field the rules may be too large to be written again.
             if document.len() > CallRules::MAX_BYTES {
                 return Err(Status::invalid_argument(BadRules::TooLarge(document.len()).to_string()));

@@ -6,8 +6,6 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use people::Served;
-use presence_agent::api::ApiReply;
-use presence_agent::shard::Capability;
 use proto::v1::usage_server::Usage;
 use proto::v1::{UsageDay, UsageRequest};
 use tokio::sync::Mutex;
@@ -15,7 +13,7 @@ use tokio::time::{Instant, timeout};
 use tonic::{Request, Response, Status};
 use tracing::debug;
 
-use crate::groups::api_link::{ApiLink, failure};
+use crate::groups::api_link::ApiLink;
 use crate::groups::tenants;
 use crate::refusals::refusal;
 
@@ -63,9 +61,6 @@ impl Usage for UsageService {
     ) -> Result<Response<Self::GetUsageStream>, Status> {
         let api = self.link.api()?;
         let request = request.into_inner();
-        if !tenants::has_level(api) {
-            return Err(failure(ApiReply::NeedsLevel(Capability::Customers.level())));
-        }
         if Served::usage_includes_today(&request, api.catalogue_time()).map_err(refusal)?
             && timeout(COUNT_TIMEOUT, self.count()).await.is_err()
         {

@@ -1,9 +1,8 @@
-//! Starts the PBXs that wait for a level, and detects the kind of each upstream whose entry states none, such as that of `--pbx`.
+//! Detects the kind of each upstream whose entry states none, such as that of `--pbx`.
 
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use presence_agent::shard::Level;
 use tokio::time::sleep;
 use tracing::{debug, info};
 
@@ -15,19 +14,15 @@ const RETRY: Duration = Duration::from_millis(250);
 
 pub async fn run(link: ApiLink) {
     let Ok(api) = link.api() else { return };
-    let mut topology = api.topology.clone();
     let mut changes = api.integrations.changes();
     let mut dispatchers = api.pbx_client.dispatchers();
     loop {
-        let level = Level::new(topology.borrow_and_update().level);
-        api.integrations.raise_level(level);
         let entries = changes.borrow_and_update().clone();
         let unknown: Vec<_> =
             entries.usable_pbxs().filter(|pbx| pbx.checked.settings.upstream && pbx.kind.is_none()).collect();
         let detections: Vec<_> = unknown.iter().map(|pbx| detect(api, pbx)).collect();
         join_all(detections).await;
         tokio::select! {
-            Ok(()) = topology.changed() => {}
             Ok(()) = changes.changed() => {}
             Ok(()) = dispatchers.changed() => {}
             () = sleep(RETRY), if !unknown.is_empty() => {}

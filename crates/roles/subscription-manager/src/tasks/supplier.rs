@@ -9,13 +9,12 @@ use std::time::Duration;
 
 use people::{Editor, ImportOptions, ImportPlan, PeopleRoom, Served};
 use presence_agent::api::{Actor, Write};
-use presence_agent::shard::{Capability, Level};
 use proto::v1::{ConnectorRights, Health, ListedAccount};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::Status;
 
-use crate::groups::api_link::{Api, ApiLink};
+use crate::groups::api_link::ApiLink;
 use crate::groups::catalogue_link::new_id;
 use crate::groups::import_plans;
 use crate::links::billing::AuthLink;
@@ -58,7 +57,7 @@ pub async fn run(link: ApiLink, auth: AuthLink, health: watch::Sender<Option<Hea
     while let Ok(api) = link.api() {
         threads::tick(STEP).await;
         let named_accounts = auth.take_accounts();
-        let Some(state) = api.catalogue().ok().filter(|state| state.is_supplied && has_level(api)) else {
+        let Some(state) = api.catalogue().ok().filter(|state| state.is_supplied) else {
             continue;
         };
         if !named_accounts.is_empty() {
@@ -232,8 +231,4 @@ async fn store(link: &ApiLink, served: Served, plan: ImportPlan) -> Result<(), S
 
 fn has_closed_addresses(served: &Served) -> bool {
     served.catalogue.leaving().next().is_some() || served.catalogue.has_renumberings()
-}
-
-fn has_level(api: &Api) -> bool {
-    Level::new(api.topology.borrow().level).has(Capability::People)
 }

@@ -32,7 +32,7 @@ async fn count_hourly(link: &ApiLink) {
     let Ok(api) = link.api() else { return };
     sleep(COUNT_SOON).await;
     loop {
-        if api.leads_home() && tenants::has_level(api) && tenants::record_usage(link).await.is_err() {
+        if api.leads_home() && tenants::record_usage(link).await.is_err() {
             sleep(COUNT_SOON).await;
             continue;
         }

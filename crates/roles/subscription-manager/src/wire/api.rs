@@ -32,7 +32,6 @@ oneof! { api::ApiRequest, v1::WireApiRequest, v1::wire_api_request::Kind {
     Usage(slots) = Usage(v1::WireSlots { slots }),
     Vouches(address) = Vouches(address),
     Unvouched(domains) = Unvouched(v1::Addresses { addresses: domains }),
-    DomainDocuments(version) = DomainDocuments(v1::WireKnownVersion { version }),
     CatchUp = CatchUp(()),
     LogIn(login) = LogIn(login),
     Resolve(address) = Resolve(address),
@@ -87,7 +86,6 @@ oneof! { api::ApiReply, v1::WireApiReply, v1::wire_api_reply::Kind {
     Usage(slots, domains) = Usage(v1::WireUsage { slots, domains }),
     Vouches(vouches) = Vouches(vouches),
     Unvouched(users) = Unvouched(v1::WireUnvouched { users }),
-    DomainDocuments(documents) = DomainDocuments(v1::WireChangedDocuments { documents }),
     LoggedIn(account) = LoggedIn(account),
     Challenge(challenges) = Challenge(v1::WireChallenges { challenges }),
     WrongCredentials = WrongCredentials(()),
@@ -139,7 +137,6 @@ oneof! { Decision, v1::WireDecision, v1::wire_decision::Kind {
 }}
 
 fields! { api::Glance, v1::WireGlance { granted, status, notes, since, until, calls, is_forwarded, has_phone } }
-fields! { api::DomainDocuments, v1::WireDomainDocuments { version, hashes } }
 fields! { api::AddressUser, v1::WireUser { main, addresses, is_account, is_denied, is_blocked } }
 fields! { api::Explanation, v1::WireExplanation {
     decided_by, rules, handling, document, status, position, subscriptions,
@@ -157,9 +154,6 @@ fields! { api::AgentCounts, v1::WireCounts {
     presentities, publications, sources, bindings, subscriptions, mailboxes, owned, dirty,
 }}
 tuple! { (ForwardTarget, u32), v1::WireLateForward { target, seconds } }
-tuple! { ((PresentityKey, Fact), u64), v1::WireDocumentHash { document, hash } }
-tuple! { (PresentityKey, Fact), v1::GetDocumentRequest { presentity, name } }
-required!((PresentityKey, Fact), v1::GetDocumentRequest);
 
 enumeration! { api::Cause, v1::WireCause {
     NotServing, NoMajority, NoLeader, Overloaded, Billing, Moving, Erasure,

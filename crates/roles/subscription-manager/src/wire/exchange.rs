@@ -18,8 +18,7 @@ use super::form::{
 variants! { RoutedCall, v1::wire_call::Kind {
     Api(request) = Api(request),
     Watches(question) = Watches(question),
-    ImportName { state, calls_back, fingerprint } = ImportName(v1::WireImport { state, calls_back, fingerprint }),
-    RetireName { name, fingerprint } = RetireName(v1::WireRetirement { name, fingerprint }),
+    ImportName(state) = ImportName(v1::WireImport { state }),
     FlushHistory = FlushHistory(()),
 }}
 

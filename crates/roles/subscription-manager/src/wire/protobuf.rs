@@ -1,6 +1,5 @@
-//! The codec of the gRPC service `Routing`.
+//! The codec of the gRPC service `Routing`. Each message of the router is one protobuf message.
 
-use bytes::Bytes;
 use placement::PresentityKey;
 use presence_agent::exchange::{CallNumber, CallResult, RoutedCall};
 use proto::v1::wire_from_replica::Kind as Reported;
@@ -10,124 +9,87 @@ use router::{FromReplica, ToReplica};
 use sip::Message;
 
 use super::form::WireForm;
-use super::{CallerCodec, MAX_MESSAGE_BYTES, ReplicaCodec, WireError, WireFault};
+use super::{MAX_MESSAGE_BYTES, WireError, WireFault};
 
-/// Has no state, because each message of the router is one protobuf message.
-#[derive(Debug, Default)]
-pub struct ProtobufCodec;
+/// Returns the first message of a stream.
+pub fn begin(group: v1::FollowGroup) -> WireToReplica {
+    WireToReplica { kind: Some(Asked::Begin(group)) }
+}
 
-impl CallerCodec for ProtobufCodec {
-    type Sent = WireToReplica;
-    type Received = WireFromReplica;
-
-    fn begin(group: v1::FollowGroup) -> WireToReplica {
-        WireToReplica { kind: Some(Asked::Begin(group)) }
+/// Reads the first message of a stream.
+pub fn accept(first: WireToReplica) -> Result<v1::FollowGroup, WireError> {
+    match first.kind {
+        Some(Asked::Begin(group)) => Ok(group),
+        _ => Err(WireFault::invalid("a stream must name its group first").into()),
     }
+}
 
-    fn settings_in(message: &WireFromReplica) -> Option<&v1::StoredSettings> {
-        match &message.kind {
-            Some(Reported::Settings(settings)) => Some(settings),
-            _ => None,
+pub fn encode_to_replica(message: ToReplica) -> Result<WireToReplica, WireError> {
+    let kind = match message {
+        ToReplica::Call(number, call) => {
+            return encode_call(number, &call).map_err(|fault| fault.in_call(number));
         }
-    }
-
-    fn encode(&mut self, message: ToReplica) -> Result<WireToReplica, WireError> {
-        let kind = match message {
-            ToReplica::Call(number, call) => {
-                return encode_call(number, &call).map_err(|fault| fault.in_call(number));
-            }
-            ToReplica::Request { link, message, main } => {
-                Asked::Request(passed_request(link, &message, main))
-            }
-            ToReplica::BeginAgain => Asked::BeginAgain(()),
-        };
-        Ok(WireToReplica { kind: Some(kind) })
-    }
-
-    fn decode(&mut self, message: WireFromReplica) -> Result<Vec<FromReplica>, WireError> {
-        let message = match message.kind.ok_or(WireFault::Unknown("kind"))? {
-            Reported::Heartbeat(()) => FromReplica::Heartbeat,
-            Reported::Response(PassedMessage { link, message, .. }) => {
-                FromReplica::Response { link, message }
-            }
-            Reported::Answer(answer) => {
-                let number = CallNumber(answer.number);
-                let result = CallResult::from_wire(answer.kind).map_err(|fault| fault.in_call(number))?;
-                FromReplica::Answer(number, result)
-            }
-            Reported::Feed(feed) => FromReplica::Feed(WireForm::from_wire(feed.updates)?),
-            Reported::History(part) => FromReplica::History(part),
-            Reported::Settings(_) => return Ok(Vec::new()),
-        };
-        Ok(vec![message])
-    }
-}
-
-impl ReplicaCodec for ProtobufCodec {
-    type Sent = WireFromReplica;
-    type Received = WireToReplica;
-
-    fn accept(first: WireToReplica) -> Result<(Self, v1::FollowGroup), WireError> {
-        match first.kind {
-            Some(Asked::Begin(group)) => Ok((ProtobufCodec, group)),
-            _ => Err(WireFault::invalid("a stream must name its group first").into()),
+        ToReplica::Request { link, message, main } => {
+            let main = main.map(|main| main.to_string()).unwrap_or_default();
+            Asked::Request(PassedMessage { link, message: message.bytes().clone(), main })
         }
-    }
+        ToReplica::BeginAgain => Asked::BeginAgain(()),
+    };
+    Ok(WireToReplica { kind: Some(kind) })
+}
 
-    fn settings(settings: v1::StoredSettings) -> WireFromReplica {
-        WireFromReplica { kind: Some(Reported::Settings(settings)) }
-    }
-
-    fn encode(&mut self, message: FromReplica) -> Result<Vec<WireFromReplica>, WireError> {
-        let kind = match message {
-            // The headers of the gRPC response say this.
-            FromReplica::Accepted => return Ok(Vec::new()),
-            FromReplica::Answer(number, result) => {
-                let answer = encode_answer(number, &result).map_err(|fault| fault.in_call(number))?;
-                return Ok(vec![answer]);
-            }
-            FromReplica::Heartbeat => Reported::Heartbeat(()),
-            FromReplica::Response { link, message } => Reported::Response(passed_response(link, message)),
-            FromReplica::Feed(updates) => Reported::Feed(v1::WireFeed { updates: updates.to_wire()? }),
-            FromReplica::History(part) => Reported::History(part),
-        };
-        Ok(vec![within_limit(WireFromReplica { kind: Some(kind) })?])
-    }
-
-    fn decode(
-        &mut self,
-        message: WireToReplica,
-        limits: &sip::MessageLimits,
-    ) -> Result<Vec<ToReplica>, WireError> {
-        let message = match message.kind.ok_or(WireFault::Unknown("kind"))? {
-            Asked::Request(request) => request_of(request, limits)?,
-            Asked::Call(call) => {
-                let number = CallNumber(call.number);
-                let call = RoutedCall::from_wire(call.kind).map_err(|fault| fault.in_call(number))?;
-                ToReplica::Call(number, call)
-            }
-            Asked::BeginAgain(()) => ToReplica::BeginAgain,
-            Asked::Begin(_) => {
-                return Err(WireFault::invalid("a stream must name its group only once").into());
-            }
-        };
-        Ok(vec![message])
+pub fn decode_to_replica(
+    message: WireToReplica,
+    limits: &sip::MessageLimits,
+) -> Result<ToReplica, WireError> {
+    match message.kind.ok_or(WireFault::Unknown("kind"))? {
+        Asked::Request(PassedMessage { link, message, main }) => {
+            let message = Message::parse(message, limits).map_err(WireFault::invalid)?;
+            let main = (!main.is_empty()).then(|| PresentityKey::restored(&main));
+            Ok(ToReplica::Request { link, message, main })
+        }
+        Asked::Call(call) => {
+            let number = CallNumber(call.number);
+            let call = RoutedCall::from_wire(call.kind).map_err(|fault| fault.in_call(number))?;
+            Ok(ToReplica::Call(number, call))
+        }
+        Asked::BeginAgain(()) => Ok(ToReplica::BeginAgain),
+        Asked::Begin(_) => Err(WireFault::invalid("a stream must name its group only once").into()),
     }
 }
 
-pub fn passed_request(link: u32, request: &Message, main: Option<PresentityKey>) -> PassedMessage {
-    let main = main.map(|main| main.to_string()).unwrap_or_default();
-    PassedMessage { link, message: request.bytes().clone(), main }
+/// Returns `None` for the acceptance of the stream, which the headers of the gRPC response report.
+pub fn encode_from_replica(message: FromReplica) -> Result<Option<WireFromReplica>, WireError> {
+    let kind = match message {
+        FromReplica::Accepted => return Ok(None),
+        FromReplica::Answer(number, result) => {
+            return encode_answer(number, &result).map(Some).map_err(|fault| fault.in_call(number));
+        }
+        FromReplica::Heartbeat => Reported::Heartbeat(()),
+        FromReplica::Response { link, message } => {
+            Reported::Response(PassedMessage { link, message, main: String::new() })
+        }
+        FromReplica::Feed(updates) => Reported::Feed(v1::WireFeed { updates: updates.to_wire()? }),
+        FromReplica::History(part) => Reported::History(part),
+    };
+    Ok(Some(within_limit(WireFromReplica { kind: Some(kind) })?))
 }
 
-pub fn passed_response(link: u32, message: Bytes) -> PassedMessage {
-    PassedMessage { link, message, main: String::new() }
-}
-
-pub fn request_of(passed: PassedMessage, limits: &sip::MessageLimits) -> Result<ToReplica, WireFault> {
-    let message = Message::parse(passed.message, limits).map_err(WireFault::invalid)?;
-    let main = (!passed.main.is_empty()).then(|| PresentityKey::restored(&passed.main));
-    Ok(ToReplica::Request { link: passed.link, message, main })
+/// Returns `None` for the connectors and PBXs that a manager of 0.4.0 reports. This manager takes them from the catalogue.
+pub fn decode_from_replica(message: WireFromReplica) -> Result<Option<FromReplica>, WireError> {
+    let message = match message.kind.ok_or(WireFault::Unknown("kind"))? {
+        Reported::Heartbeat(()) => FromReplica::Heartbeat,
+        Reported::Response(PassedMessage { link, message, .. }) => FromReplica::Response { link, message },
+        Reported::Answer(answer) => {
+            let number = CallNumber(answer.number);
+            let result = CallResult::from_wire(answer.kind).map_err(|fault| fault.in_call(number))?;
+            FromReplica::Answer(number, result)
+        }
+        Reported::Feed(feed) => FromReplica::Feed(WireForm::from_wire(feed.updates)?),
+        Reported::History(part) => FromReplica::History(part),
+        Reported::Settings(_) => return Ok(None),
+    };
+    Ok(Some(message))
 }
 
 fn encode_call(number: CallNumber, call: &RoutedCall) -> Result<WireToReplica, WireFault> {

@@ -1,5 +1,3 @@
-//! The tests of `compat::wire` also send every recorded request, reply and report through this codec.
-
 use std::fmt::Debug;
 
 use bytes::Bytes;
@@ -13,10 +11,35 @@ use proto::v1::{self, WireFromReplica, WireToReplica};
 use router::{FromReplica, ToReplica};
 use sip::{Message, MessageLimits};
 
-use super::{CallerCodec, MAX_MESSAGE_BYTES, ProtobufCodec, ReplicaCodec, WireError, WireFault};
+use super::{
+    MAX_MESSAGE_BYTES, WireError, WireFault, decode_from_replica, decode_to_replica, encode_from_replica,
+    encode_to_replica,
+};
 
-pub const LIMITS: MessageLimits = MessageLimits { message: 1_000, start_line: 100, headers: 10, header: 100 };
+const LIMITS: MessageLimits = MessageLimits { message: 1_000, start_line: 100, headers: 10, header: 100 };
 const NUMBER: CallNumber = CallNumber(7);
+
+#[test]
+fn each_message_of_the_previous_release_is_read_and_written_with_the_same_bytes() {
+    let samples: Vec<_> = include_str!("samples.txt").lines().filter(|line| !line.starts_with('#')).collect();
+    assert!(samples.len() > 100);
+
+    for sample in samples {
+        let [direction, name, hex] = Vec::from_iter(sample.split(' '))[..] else { panic!("{sample}") };
+        let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+        let bytes: Vec<_> = (0..hex.len()).step_by(2).map(byte).collect();
+
+        let written = if direction == "to" {
+            let read = decode_to_replica(WireToReplica::decode(&bytes[..]).unwrap(), &LIMITS).unwrap();
+            encode_to_replica(read).unwrap().encode_to_vec()
+        } else {
+            let read = decode_from_replica(WireFromReplica::decode(&bytes[..]).unwrap()).unwrap().unwrap();
+            encode_from_replica(read).unwrap().unwrap().encode_to_vec()
+        };
+
+        assert_eq!(written, bytes, "{name}");
+    }
+}
 
 #[test]
 fn messages_to_a_replica_arrive_unchanged() {
@@ -28,11 +51,10 @@ fn messages_to_a_replica_arrive_unchanged() {
 
     for message in [
         ToReplica::Request { link: 3, message: request.clone(), main: None },
-        ToReplica::Request { link: 3, message: request, main: Some(alice.clone()) },
+        ToReplica::Request { link: 3, message: request, main: Some(alice) },
         ToReplica::BeginAgain,
         ToReplica::Call(NUMBER, RoutedCall::FlushHistory),
-        ToReplica::Call(NUMBER, RoutedCall::ImportName { state, calls_back: true, fingerprint: 9 }),
-        ToReplica::Call(NUMBER, RoutedCall::RetireName { name: alice, fingerprint: 9 }),
+        ToReplica::Call(NUMBER, RoutedCall::ImportName(state)),
         ToReplica::Call(NUMBER, RoutedCall::Api(Box::new(without_domains))),
     ] {
         assert_same(&sent_to_replica(message.clone()), &message);
@@ -61,7 +83,7 @@ fn messages_from_a_replica_arrive_unchanged() {
 }
 
 #[test]
-fn the_values_that_level_4_adds_arrive_unchanged() {
+fn admissions_and_their_refusals_arrive_unchanged() {
     let presentity = PresentityKey::restored("alice@lab.test");
     let write = Write { admitted_at: Some(0), ..Write::internal() };
     let change = SetSource { presentity, source: "desk".into(), state: None, credentials: None, write };
@@ -73,7 +95,7 @@ fn the_values_that_level_4_adds_arrive_unchanged() {
     for reply in [
         ApiReply::Refused(CommandRefusal::Erased),
         ApiReply::Refused(CommandRefusal::Frozen),
-        ApiReply::NeedsLevel(Level::FOURTH),
+        ApiReply::NeedsLevel(Level::HIGHEST),
     ] {
         let message = FromReplica::Answer(NUMBER, Ok(RoutedAnswer::Api(Box::new(reply))));
         assert_same(&sent_from_replica(message.clone()), &message);
@@ -85,7 +107,7 @@ fn an_unknown_call_fails_alone() {
     // call { number: 7, field 15: {} }
     let message = WireToReplica::decode(&b"\x1a\x04\x08\x07\x7a\x00"[..]).unwrap();
 
-    let error = ReplicaCodec::decode(&mut ProtobufCodec, message, &LIMITS).unwrap_err();
+    let error = decode_to_replica(message, &LIMITS).unwrap_err();
 
     assert_eq!((error.call, error.fault.label()), (Some(NUMBER), "unknown"));
 }
@@ -113,7 +135,7 @@ fn an_answer_above_the_limit_fails_alone() {
     let reply = ApiReply::Document(vec![0; MAX_MESSAGE_BYTES].into(), Position(1));
     let answer = FromReplica::Answer(NUMBER, Ok(RoutedAnswer::Api(Box::new(reply))));
 
-    let error = ReplicaCodec::encode(&mut ProtobufCodec, answer).err();
+    let error = encode_from_replica(answer).err();
 
     assert!(
         matches!(error, Some(WireError { call: Some(NUMBER), fault: WireFault::TooLarge(_) })),
@@ -122,30 +144,24 @@ fn an_answer_above_the_limit_fails_alone() {
 }
 
 /// Returns the message as the other end reads it from the bytes.
-pub fn sent_to_replica(message: ToReplica) -> ToReplica {
-    let bytes = CallerCodec::encode(&mut ProtobufCodec, message).unwrap().encode_to_vec();
+fn sent_to_replica(message: ToReplica) -> ToReplica {
+    let bytes = encode_to_replica(message).unwrap().encode_to_vec();
     let received = WireToReplica::decode(&bytes[..]).unwrap();
-    only(ReplicaCodec::decode(&mut ProtobufCodec, received, &LIMITS).unwrap())
+    decode_to_replica(received, &LIMITS).unwrap()
 }
 
-pub fn sent_from_replica(message: FromReplica) -> FromReplica {
-    let bytes = only(ReplicaCodec::encode(&mut ProtobufCodec, message).unwrap()).encode_to_vec();
+fn sent_from_replica(message: FromReplica) -> FromReplica {
+    let bytes = encode_from_replica(message).unwrap().unwrap().encode_to_vec();
     let received = WireFromReplica::decode(&bytes[..]).unwrap();
-    only(CallerCodec::decode(&mut ProtobufCodec, received).unwrap())
-}
-
-#[track_caller]
-pub fn only<T>(mut items: Vec<T>) -> T {
-    assert_eq!(items.len(), 1);
-    items.remove(0)
+    decode_from_replica(received).unwrap().unwrap()
 }
 
 /// The messages of the router have no `PartialEq`.
 #[track_caller]
-pub fn assert_same<T: Debug>(found: &T, expected: &T) {
+fn assert_same<T: Debug>(found: &T, expected: &T) {
     assert_eq!(format!("{found:?}"), format!("{expected:?}"));
 }
 
 fn refusal_of(bytes: &[u8]) -> WireError {
-    CallerCodec::decode(&mut ProtobufCodec, WireFromReplica::decode(bytes).unwrap()).unwrap_err()
+    decode_from_replica(WireFromReplica::decode(bytes).unwrap()).unwrap_err()
 }

@@ -4,19 +4,17 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use placement::{GroupId, NodeId};
-use proto::v1::FollowGroup;
-use proto::v1::groups_client::GroupsClient;
 use proto::v1::routing_client::RoutingClient;
+use proto::v1::{FollowGroup, WireFromReplica, WireToReplica};
 use router::FromReplica;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 use tracing::debug;
 
-use super::{ManagerLinks, QUEUE, ROUTING_LEVEL, fail_call};
-use crate::compat::wire::{Level3Caller, MAX_LEVEL_3_BYTES};
+use super::{ManagerLinks, QUEUE, fail_call};
 use crate::routing::demux::StreamHandle;
-use crate::wire::{CallerCodec, MAX_MESSAGE_BYTES, ProtobufCodec};
+use crate::wire::{self, MAX_MESSAGE_BYTES};
 
 struct Caller {
     links: Arc<ManagerLinks>,
@@ -24,33 +22,27 @@ struct Caller {
     group: GroupId,
 }
 
-pub async fn run(links: Arc<ManagerLinks>, stream: StreamHandle, node: NodeId, group: GroupId, level: u32) {
+pub async fn run(links: Arc<ManagerLinks>, stream: StreamHandle, node: NodeId, group: GroupId) {
     let caller = Caller { links, stream, group };
-    if let Err(status) = caller.links.while_open(&caller.stream, caller.connect(node, level)).await {
+    if let Err(status) = caller.links.while_open(&caller.stream, caller.connect(node)).await {
         let reason = proto::reason(&status);
         debug!(stream = caller.stream.id.0, %group, %node, reason, "The stream to a replica has ended");
     }
 }
 
 impl Caller {
-    async fn connect(&self, node: NodeId, level: u32) -> Result<(), Status> {
+    async fn connect(&self, node: NodeId) -> Result<(), Status> {
         let channel = self
             .links
             .members
             .channel(node)
             .ok_or_else(|| Status::unavailable("the manager has no address"))?;
-        let begin = self.first_message().await?;
-        if level >= ROUTING_LEVEL {
-            let (outgoing, requests) = queue_with(ProtobufCodec::begin(begin));
-            let mut client = RoutingClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
-            let incoming = client.open(requests).await?.into_inner();
-            self.exchange::<ProtobufCodec>(outgoing, incoming).await
-        } else {
-            let (outgoing, requests) = queue_with(Level3Caller::begin(begin));
-            let mut client = GroupsClient::new(channel).max_decoding_message_size(MAX_LEVEL_3_BYTES);
-            let incoming = client.follow(requests).await?.into_inner();
-            self.exchange::<Level3Caller>(outgoing, incoming).await
-        }
+        let (outgoing, requests) = mpsc::channel(QUEUE);
+        // A new queue has room.
+        let _ = outgoing.try_send(wire::begin(self.first_message().await?));
+        let mut client = RoutingClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
+        let incoming = client.open(ReceiverStream::new(requests)).await?.into_inner();
+        self.exchange(outgoing, incoming).await
     }
 
     async fn first_message(&self) -> Result<FollowGroup, Status> {
@@ -64,20 +56,19 @@ impl Caller {
         Ok(FollowGroup { cluster: self.links.topology.borrow().cluster.0, group, slots, recorded })
     }
 
-    async fn exchange<C: CallerCodec>(
+    async fn exchange(
         &self,
-        outgoing: mpsc::Sender<C::Sent>,
-        mut incoming: Streaming<C::Received>,
+        outgoing: mpsc::Sender<WireToReplica>,
+        mut incoming: Streaming<WireFromReplica>,
     ) -> Result<(), Status> {
         let ended = || Status::unavailable("the replica has ended the stream");
-        let mut codec = C::default();
         let mut unsent = VecDeque::new();
         // The replica sends the header of its response when it has accepted the stream.
         self.pass([FromReplica::Accepted]);
         loop {
             tokio::select! {
-                message = incoming.message() => self.receive(&mut codec, message?.ok_or_else(ended)?)?,
-                () = self.stream.woken(), if unsent.is_empty() => unsent = self.poll(&mut codec)?,
+                message = incoming.message() => self.receive(message?.ok_or_else(ended)?)?,
+                () = self.stream.woken(), if unsent.is_empty() => unsent = self.poll()?,
                 room = outgoing.reserve_many(unsent.len().min(QUEUE)), if !unsent.is_empty() => {
                     for (permit, message) in room.map_err(|_| ended())?.zip(std::iter::from_fn(|| unsent.pop_front())) {
                         permit.send(message);
@@ -87,11 +78,11 @@ impl Caller {
         }
     }
 
-    fn poll<C: CallerCodec>(&self, codec: &mut C) -> Result<VecDeque<C::Sent>, Status> {
+    fn poll(&self) -> Result<VecDeque<WireToReplica>, Status> {
         let mut encoded = VecDeque::new();
         for message in self.links.demux.with_router(|router, now| router.poll_to_replica(self.stream.id, now))
         {
-            match codec.encode(message) {
+            match wire::encode_to_replica(message) {
                 Ok(message) => encoded.push_back(message),
                 Err(error) => self.pass([fail_call(error)?]),
             }
@@ -99,14 +90,9 @@ impl Caller {
         Ok(encoded)
     }
 
-    fn receive<C: CallerCodec>(&self, codec: &mut C, message: C::Received) -> Result<(), Status> {
-        if let Some(settings) = C::settings_in(&message)
-            && self.links.demux.with_router(|router, _| router.is_source(self.stream.id))
-        {
-            self.links.integrations.set_unmoved(self.group, settings.clone());
-        }
-        match codec.decode(message) {
-            Ok(messages) => self.pass(messages),
+    fn receive(&self, message: WireFromReplica) -> Result<(), Status> {
+        match wire::decode_from_replica(message) {
+            Ok(message) => self.pass(message),
             Err(error) => self.pass([fail_call(error)?]),
         }
         Ok(())
@@ -119,11 +105,4 @@ impl Caller {
             }
         });
     }
-}
-
-fn queue_with<T>(first: T) -> (mpsc::Sender<T>, ReceiverStream<T>) {
-    let (sender, receiver) = mpsc::channel(QUEUE);
-    // A new queue has room.
-    let _ = sender.try_send(first);
-    (sender, ReceiverStream::new(receiver))
 }

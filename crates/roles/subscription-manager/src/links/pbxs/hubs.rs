@@ -7,7 +7,6 @@ use cluster::{Group, Members};
 use futures_util::stream::BoxStream;
 use parking_lot::Mutex;
 use placement::{NodeId, Topology};
-use presence_agent::shard::{Capability, Level};
 use proto::v1;
 use proto::v1::pbx_links_server::{PbxLinks, PbxLinksServer};
 use proto::v1::to_pbx_hub::Kind;
@@ -84,14 +83,13 @@ impl PbxHubs {
     pub(super) async fn next_place(&self, known: Option<HubPlace>) -> HubPlace {
         let mut led_at = Instant::now();
         loop {
-            let has_level = Level::new(self.topology.borrow().level).has(Capability::PbxEntries);
             let status = self.system.status();
             let place = match status.leader {
-                Some(node) if has_level => {
+                Some(node) => {
                     led_at = Instant::now();
                     Some(HubPlace::Leader { node, term: status.term })
                 }
-                None if has_level && led_at.elapsed() < LEADER_TIMEOUT => known,
+                None if led_at.elapsed() < LEADER_TIMEOUT => known,
                 _ => Some(HubPlace::EachGroup),
             };
             if let Some(place) = place.filter(|_| place != known) {

@@ -2,7 +2,6 @@
 
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
-use presence_agent::shard::Level;
 use proto::v1::AddedDomains;
 use tokio_stream::wrappers::WatchStream;
 use tonic::Status;
@@ -12,7 +11,6 @@ use crate::groups::api_link::Api;
 /// Returns a complete message as soon as this manager has the catalogue, and another after each change.
 pub fn follow(api: &Api) -> BoxStream<'static, Result<AddedDomains, Status>> {
     let catalogue = api.catalogue.clone();
-    let topology = api.topology.clone();
     let integrations = api.integrations.clone();
     // The stream ends with the catalogue, when the manager stops.
     let of_catalogue = WatchStream::new(catalogue.clone()).map(|_| true).chain(stream::iter([false]));
@@ -23,8 +21,6 @@ pub fn follow(api: &Api) -> BoxStream<'static, Result<AddedDomains, Status>> {
     let mut next = move || {
         // The entries are derived before the catalogue is published, so they are read after it.
         let served = catalogue.borrow().as_ref()?.served.clone();
-        let level = Level::new(topology.borrow().level);
-        integrations.raise_level(level);
         let added = AddedDomains {
             version: served.catalogue.version(),
             domains: served.domains()[served.configured().domains.len()..].to_vec(),

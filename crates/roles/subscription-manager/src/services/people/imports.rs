@@ -8,7 +8,7 @@ use futures_util::{StreamExt, stream};
 use people::{BadChangeKind, Editor, ImportOptions, ImportPlan, RowAction, RowSource, Served, domain_of};
 use placement::PresentityKey;
 use presence_agent::api::{ApiReply, Write};
-use presence_agent::shard::{Capability, CommandRefusal};
+use presence_agent::shard::CommandRefusal;
 use proto::v1::{self, ConnectorRights, ImportPiece, ImportRow, ImportSource, PersonFields};
 use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, mpsc};
 use tokio::time::{Instant, sleep};
@@ -169,9 +169,6 @@ async fn options(
         ..import_plans::options(link).await?
     };
     if matches!(options.source, RowSource::Scim | RowSource::Waiting) {
-        if options.is_before_level_4 {
-            return Err(failure(ApiReply::NeedsLevel(Capability::Reconciliation.level())));
-        }
         options.is_complete = false;
     }
     Ok(options)

@@ -46,7 +46,7 @@ pub async fn set(
     if request.standing() == TenantStanding::Removing {
         tenants::documents_of(api, &served.domains_of(name))?;
     }
-    if request.standing() != TenantStanding::Active && tenants::has_level(api) {
+    if request.standing() != TenantStanding::Active {
         // Without this count the hourly counts still have the day.
         let _ = timeout(COUNT_TIMEOUT, tenants::record_usage(link)).await;
     }
@@ -58,10 +58,8 @@ pub async fn set(
             return Ok(None);
         }
         if let Kind::SetTenant(tenant) = &mut change {
-            if tenants::has_level(api) {
-                let is_locked = api.catalogue()?.locks_operator_entries;
-                served.mark_operator_targets(tenant, request, is_locked).map_err(refusal)?;
-            }
+            let is_locked = api.catalogue()?.locks_operator_entries;
+            served.mark_operator_targets(tenant, request, is_locked).map_err(refusal)?;
             served.check_own_login(tenant, &write.audit_entry().who).map_err(refusal)?;
             if tenant.revision == 0 && served.catalogue.tenants().len() >= api.limits().tenants {
                 return Err(full("tenants", api.limits().tenants));
