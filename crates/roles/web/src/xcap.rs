@@ -280,7 +280,7 @@ async fn update_own_lists(
     loop {
         let own = facts::lists::own(&used[0], &used[1], user)?;
         match store(own.complete).await {
-            // Below level 3 the managers refuse display names.
+            // With its display names the document may be too large.
             Err(error) if matches!(error.status(), StatusCode::BAD_REQUEST | StatusCode::CONFLICT) => {
                 store(own.addresses_only).await?
             }

@@ -21,9 +21,6 @@ use crate::features::conditions::{Conditional, Tagged, TaggedReply, revision};
 use crate::managers::clock;
 use crate::managers::writes::in_own_time;
 
-/// The first level at which a stored calendar has `last_read`.
-const CALENDAR_HEALTH: u32 = 3;
-
 const HINT: &str = r#"send an iCalendar file, or {"url": "https://example.com/alice.ics"}"#;
 /// What a path or a query cannot contain, beside all that is not ASCII.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>').add(b'`');
@@ -61,7 +58,7 @@ pub async fn set_calendar(
     // Before the body, so that only a client with the right to write makes this process hold one.
     in_own_time(service.documents.check_writer(&caller, &user)).await?;
     let upload = uploads.files.receive(&headers, sent).await?;
-    let (calendar, mut passed_over) = if is_json(&upload.bytes) {
+    let (calendar, passed_over) = if is_json(&upload.bytes) {
         with_url(&options, upload.bytes)?
     } else {
         let account = in_own_time(service.readers.resolve(RequestKind::Write, &user)).await?;
@@ -73,12 +70,7 @@ pub async fn set_calendar(
         let passed_over = calendar.last_read.iter().flat_map(|read| read.passed_over.clone()).collect();
         (calendar, passed_over)
     };
-    let keeps_health = calendar.last_read.is_some() && service.managers.confirms_level(CALENDAR_HEALTH).await;
-    let last_read = calendar.last_read.clone().filter(|_| keeps_health);
-    if last_read.is_none() && calendar.last_read.is_some() {
-        passed_over.push("the health is not kept; send the file again when the upgrade is finished".into());
-    }
-    let document = UserCalendar { last_read, ..calendar.clone() }.document();
+    let document = calendar.document();
     let condition = Precondition::read(&headers);
     // An upload may take minutes, in which the token can be revoked.
     let caller = in_own_time(service.gate.identify_again(&caller)).await?;

@@ -17,7 +17,6 @@ use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::conditions::{Conditional, Tagged, TaggedReply};
 use crate::features::people::MAX_PAGE;
-use crate::gate::LEVEL_OF_CONDITIONS;
 use crate::gate::checks::with_plus;
 
 const DEFAULT_PAGE: u32 = 100;
@@ -46,10 +45,6 @@ pub async fn people(
         ..Default::default()
     };
     let found = service.people.find(&caller, request.clone()).await?;
-    if found.count == 0 {
-        // Before an upgrade is finished the directory is empty, which is no true answer.
-        service.managers.check_level(op::SetPerson::INFO.level).await?;
-    }
     let warning = warning(&found.warning);
     if is_table {
         service.audit.note_later(&caller, "people exported", None);
@@ -113,10 +108,9 @@ pub async fn change_person(
         Ok(details) => {
             crate::features::people::record(&details).ok_or_else(|| no_person(&address))?.address.clone()
         }
-        // The details need the group of the person, but the change needs only the catalogue. From this level every manager resolves an alias.
+        // The details need the group of the person, but the change needs only the catalogue. Every manager resolves an alias.
         Err(error)
             if error.status() == StatusCode::SERVICE_UNAVAILABLE
-                && service.managers.has_level(LEVEL_OF_CONDITIONS)
                 && (set.address.is_empty()
                     || service.addresses.person_address(&caller, &set.address)? == address) =>
         {

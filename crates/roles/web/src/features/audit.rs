@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use placement::PresentityKey;
-use proto::{RefusalCause, op, v1};
+use proto::{op, v1};
 use tonic::Streaming;
 use tracing::warn;
 
@@ -36,14 +36,12 @@ impl AuditApi {
     }
 
     /// Adds an entry to the audit log about something that changes nothing, such as an export. The rights must have been checked. `domain` is
-    /// empty if only operators read the entry. Below level 3 there is no audit log, which is no error.
+    /// empty if only operators read the entry.
     pub async fn note(&self, caller: &Caller, what: &str, whom: &str, domain: &str) -> Result<(), ApiError> {
         let entry =
             v1::AuditEntry { what: what.into(), whom: whom.into(), domain: domain.into(), ..caller.actor() };
-        match self.managers.perform::<op::Note>(caller, entry).await {
-            Err(status) if !RefusalCause::Level.is_cause_of(&status) => Err(status.into()),
-            _ => Ok(()),
-        }
+        self.managers.perform::<op::Note>(caller, entry).await?;
+        Ok(())
     }
 
     /// As [`Self::note`], for a download of a domain, or of everything that the caller covers. The download does not wait, because it must

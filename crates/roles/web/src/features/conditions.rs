@@ -80,3 +80,8 @@ impl<T: Serialize> IntoResponse for Tagged<T> {
         (etag(self.1), Json(self.0)).into_response()
     }
 }
+
+/// Returns the condition that a person or a tenant still has the revision of a form.
+pub fn unchanged_since(revision: Option<u64>) -> Precondition {
+    revision.map(|revision| Conditional::if_revision(&revision.to_string()).0).unwrap_or_default()
+}

@@ -19,8 +19,6 @@ use crate::error::ApiError;
 use crate::gate::ApiGate;
 use crate::managers::{Managers, clock};
 
-/// The first level that stores `Pass.sees_colleagues` and `Pass.sees_notes`.
-pub const COLLEAGUES_LEVEL: u32 = 4;
 /// The tokens that a warning names.
 const MAX_NAMED: usize = 20;
 const INVITATION_TIME: SignedDuration = SignedDuration::from_hours(7 * 24);
@@ -50,13 +48,6 @@ impl CredentialApi {
         credential: v1::Pass,
     ) -> Result<(NewCredential, String), ApiError> {
         let v1::Pass { name, role, scope, ends, sees_colleagues, sees_notes, .. } = credential;
-        // A manager of level 3 would store the token without this right.
-        if matches!(v1::Role::try_from(role), Ok(v1::Role::Scim | v1::Role::Usage | v1::Role::Pbx))
-            || sees_colleagues
-            || sees_notes
-        {
-            self.managers.check_level(COLLEAGUES_LEVEL).await?;
-        }
         let credential = v1::Pass {
             kind: PassKind::Token.into(),
             name,

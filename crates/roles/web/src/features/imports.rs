@@ -30,8 +30,6 @@ pub const MAX_IMPORT_BYTES: usize = 32 << 20;
 pub const COLUMNS_NOT_KEPT: &str = "the choice of columns is not kept for the next import";
 /// The time for the plan, for each further piece, and for the wait until the parser is free.
 const STEP_TIME: Duration = Duration::from_secs(60);
-/// Below this level a manager may be of a release that ignores decisions, complete lists and the choice of columns.
-const LEVEL_OF_CHOICES: u32 = 4;
 
 /// An import that is planned. Unless it is a preview or is refused, its people are being stored.
 pub struct Import {
@@ -76,10 +74,6 @@ impl ImportApi {
     /// Begins an import, and returns with its plan. Sets `rights` of the request.
     pub async fn import(&self, caller: &Caller, request: v1::ImportRequest) -> Result<Import, ApiError> {
         let request = self.gate.admit::<op::Import>(caller, request).await?;
-        let has_choices = request.is_complete || request.blocks_disabled || !request.decisions.is_empty();
-        if has_choices || request.source() == v1::ImportSource::Waiting {
-            self.managers.check_level(LEVEL_OF_CHOICES).await?;
-        }
         let planned = async {
             let mut pieces = self.managers.perform::<op::Import>(caller, request).await?;
             Ok::<_, Status>((pieces.message().await?.unwrap_or_default(), pieces))

@@ -6,21 +6,10 @@ use proto::{op, v1};
 use tokio::time::timeout_at;
 use tracing::debug;
 
-use crate::error::ApiError;
 use crate::managers::{Managers, writes};
 
-/// The first level that stores `Tenant.login`.
-const POLICY_LEVEL: u32 = 4;
 /// The time of a request that a test leaves for the answer.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
-
-/// Refuses a policy that a manager of level 3 would ignore.
-pub async fn check_level(managers: &Managers, request: &v1::SetTenantRequest) -> Result<(), ApiError> {
-    if request.login.is_some() {
-        managers.check_level(POLICY_LEVEL).await?;
-    }
-    Ok(())
-}
 
 /// Tests a provider that was just saved. The result is in its health: a provider that is down for a moment must not prevent the change.
 pub async fn test(managers: &Managers, tenant: &str) {

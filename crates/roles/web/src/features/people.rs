@@ -15,12 +15,11 @@ use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
 use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
-use crate::features::conditions::Conditional;
 use crate::features::credentials::CredentialApi;
 use crate::features::documents::DocumentApi;
 use crate::gate::addresses::AddressReader;
 use crate::gate::checks::check_search;
-use crate::gate::{ApiGate, LEVEL_OF_CONDITIONS, of_domain};
+use crate::gate::{ApiGate, conditional, of_domain};
 use crate::managers::Managers;
 use crate::managers::readers::Readers;
 use crate::managers::writes::answer_by;
@@ -182,7 +181,7 @@ impl PeopleApi {
         if !is_new && !fields.is_blocked() && (changes_password || fields.is_blocked.is_some()) {
             before = self.details_or_default(&user).await;
         }
-        let request = self.gate.conditional(request, condition).await?;
+        let request = conditional(request, condition);
         let mut changed = self.managers.perform::<op::SetPerson>(caller, request).await?;
         self.managers.reach(changed.version).await;
         if may_lose_rights
@@ -221,7 +220,7 @@ impl PeopleApi {
         };
         let request = v1::RenumberRequest { rights: None, address: address.uri(), to, swaps: extension.swap };
         let request = self.gate.admit::<op::RenumberPerson>(caller, request).await?;
-        let request = self.gate.conditional(request, condition).await?;
+        let request = conditional(request, condition);
         let changed = self.managers.perform::<op::RenumberPerson>(caller, request).await?;
         self.managers.reach(changed.version).await;
         Ok(changed)
@@ -236,7 +235,7 @@ impl PeopleApi {
     ) -> Result<Erasure, ApiError> {
         let request = v1::GetPersonRequest { rights: None, address: address.uri() };
         let request = self.gate.admit::<op::ErasePerson>(caller, request).await?;
-        let erasure = self.gate.conditional(request.clone(), condition).await?;
+        let erasure = conditional(request.clone(), condition);
         let v1::PersonErased { version, address, has_account, has_pbx, is_unchecked } =
             self.managers.perform::<op::ErasePerson>(caller, erasure).await?;
         let tokens_left = self.credentials.tokens_left_by(caller, Maker::Person(&address)).await;
@@ -271,16 +270,6 @@ impl PeopleApi {
     /// Returns empty details if the managers do not answer. Checks no rights.
     pub async fn details_or_default(&self, user: &PresentityKey) -> v1::PersonDetails {
         self.stored_person(of_domain(user.domain()), &user.uri()).await.unwrap_or_default()
-    }
-
-    /// Returns the condition that a person or a tenant still has the revision of a form. A form must work also during an upgrade.
-    pub async fn unchanged_since(&self, revision: Option<u64>) -> Precondition {
-        if let Some(revision) = revision
-            && self.managers.check_level(LEVEL_OF_CONDITIONS).await.is_ok()
-        {
-            return Conditional::if_revision(&revision.to_string()).0;
-        }
-        Precondition::default()
     }
 
     async fn stored_person(

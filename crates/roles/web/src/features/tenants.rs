@@ -9,8 +9,7 @@ use tonic::Streaming;
 use super::issuers;
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::gate::ApiGate;
-use crate::gate::tenants::LEVEL_OF_CUSTOMERS;
+use crate::gate::{ApiGate, conditional};
 use crate::managers::Managers;
 
 /// The rows of usage in one answer: a month of 10,000 tenants fits.
@@ -37,13 +36,9 @@ impl TenantApi {
     ) -> Result<(), ApiError> {
         let request = self.gate.admit::<op::SetTenant>(caller, request).await?;
         let sets_standing = request.standing.is_some();
-        if sets_standing || request.max_people.is_some() || request.import_columns.is_some() {
-            self.managers.check_level(LEVEL_OF_CUSTOMERS).await?;
-        }
-        issuers::check_level(&self.managers, &request).await?;
         let with_issuer = request.issuer.is_some().then(|| request.name.trim().to_owned());
 
-        let request = self.gate.conditional(request, condition).await?;
+        let request = conditional(request, condition);
         let changed = self.managers.perform::<op::SetTenant>(caller, request).await?;
 
         self.managers.reach(changed.version).await;
@@ -86,7 +81,6 @@ impl TenantApi {
         request: v1::UsageRequest,
     ) -> Result<Streaming<v1::UsageDay>, ApiError> {
         let mut request = self.gate.admit::<op::GetUsage>(caller, request).await?;
-        self.managers.check_level(LEVEL_OF_CUSTOMERS).await?;
         if let Some(tenant) = &caller.tenant {
             if !["", tenant.name.as_str()].contains(&request.tenant.trim()) {
                 let error = format!("the request is limited to the tenant {}", tenant.name);

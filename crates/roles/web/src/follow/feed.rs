@@ -19,7 +19,6 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Status};
 use tracing::debug;
 
-use super::compat;
 use crate::managers::Managers;
 use crate::metrics;
 
@@ -202,12 +201,8 @@ impl Receiver {
         self.request.after = self.progress.iter().map(Progress::after).collect();
         let mut stream = self.managers.read::<op::FollowBoard>(self.request.clone()).await?;
         let first = stream.message().await?.ok_or_else(has_ended)?;
-        let later = stream.map_ok(|changes| changes.tiles).boxed();
-        if self.request.with_states && !first.with_states {
-            return compat::follow_documents(self.managers.clone(), self.request.clone(), later).await;
-        }
         self.deliver(first.tiles);
-        Ok(later)
+        Ok(stream.map_ok(|changes| changes.tiles).boxed())
     }
 
     /// Returns whether the open stream has a position for an unavailable person. The manager sends only states after that position, so

@@ -8,10 +8,8 @@
 //! | `states` | a board for programs: `/v1/states`, and the gRPC service `States` |
 //! | `documents` | a feed of whole documents: `/v1/events`, and `Presence.Watch` |
 //! | `recheck` | the repeated checks of the rights of those two streams |
-//! | `compat` | documents from a manager of level 3 |
 
 pub mod board;
-mod compat;
 pub mod documents;
 mod feed;
 mod recheck;

@@ -243,7 +243,6 @@ impl PeopleSelector<'_> {
         Ok(literal.clone())
     }
 
-    /// Returns false also below level 3, which has no directory.
     async fn finds_anybody(&self, request: v1::FindPeopleRequest) -> bool {
         let request = v1::FindPeopleRequest { limit: 1, ..request };
         self.service.people.find(self.caller, request).await.is_ok_and(|found| !found.people.is_empty())

@@ -26,8 +26,6 @@ use crate::managers::Managers;
 use crate::managers::readers::{RECHECK, Readers};
 use crate::metrics::refused;
 
-/// Below this level a manager may be of a release that ignores the condition of a write.
-pub const LEVEL_OF_CONDITIONS: u32 = 4;
 const RECORDS: &str = "tokens and the records of people";
 const FOR_SERVERS: &str = "this operation is not for clients";
 
@@ -66,22 +64,8 @@ impl ApiGate {
         condition: &Precondition,
     ) -> Result<O::Reply, ApiError> {
         let request = self.admit::<O>(caller, request).await?;
-        let request = self.conditional(request, condition).await?;
+        let request = conditional(request, condition);
         Ok(self.managers.perform::<O>(caller, request).await?)
-    }
-
-    /// Adds a condition to an admitted write.
-    pub async fn conditional<T>(
-        &self,
-        message: T,
-        condition: &Precondition,
-    ) -> Result<tonic::Request<T>, ApiError> {
-        let mut request = tonic::Request::new(message);
-        if condition != Precondition::NONE {
-            self.managers.check_level(LEVEL_OF_CONDITIONS).await?;
-            condition.add_to(request.metadata_mut().as_mut());
-        }
-        Ok(request)
     }
 
     /// Counts a request and decides its right. Returns the request for the managers: with the main address for which the right was
@@ -362,4 +346,13 @@ fn not_opened(rights: &Rights, address: &PresentityKey) -> ApiError {
 /// Returns the rights of an administrator of one domain, for a call whose rights were checked.
 pub fn of_domain(domain: &str) -> v1::ConnectorRights {
     v1::ConnectorRights { is_operator: false, domains: vec![domain.to_owned()] }
+}
+
+/// Returns the request of a write that is stored only if `condition` holds.
+pub fn conditional<T>(message: T, condition: &Precondition) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    if condition != Precondition::NONE {
+        condition.add_to(request.metadata_mut().as_mut());
+    }
+    request
 }

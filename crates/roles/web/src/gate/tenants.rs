@@ -13,10 +13,6 @@ use crate::error::ApiError;
 use crate::gate::ApiGate;
 use crate::metrics::refused;
 
-/// Below this level a manager may be of a release that ignores the standing and the limits of tenants, and the operator's choice of a
-/// tenant.
-pub const LEVEL_OF_CUSTOMERS: u32 = 4;
-
 impl ApiGate {
     /// Refuses a caller whose tenant is suspended. The managers do so for people and stored tokens, but do not know the tokens of the
     /// settings.
@@ -43,7 +39,6 @@ impl ApiGate {
         headers: &HeaderMap,
     ) -> Result<Caller, ApiError> {
         let Some(name) = headers.get(http_api::names::TENANT) else { return Ok(caller) };
-        self.managers.check_level(LEVEL_OF_CUSTOMERS).await?;
         self.within_tenant(caller, &String::from_utf8_lossy(name.as_bytes())).await
     }
 

@@ -58,8 +58,7 @@ impl ServedDomains {
     /// Keeps the list current. Never returns.
     pub async fn follow(&self, managers: &Managers) {
         loop {
-            if managers.supports::<op::FollowDomains>()
-                && managers.any_serving()
+            if managers.any_serving()
                 && let Ok(mut changes) =
                     managers.read::<op::FollowDomains>(v1::FollowDomainsRequest::default()).await
             {

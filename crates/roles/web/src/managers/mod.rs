@@ -42,8 +42,6 @@ use crate::metrics;
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout of a call about the cluster; shorter than the timeout of a request.
 const OPERATE_TIMEOUT: Duration = Duration::from_millis(4500);
-/// The first level with idempotency keys and deadlines of writes.
-const IDEMPOTENT_WRITES: u32 = 3;
 const PROBE_TIMEOUT: Duration = Duration::from_millis(900);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Detects a manager that is suspended or disconnected on an idle event stream.
@@ -300,8 +298,7 @@ impl Managers {
     /// Returns whether a write with this error may be sent to the next manager.
     fn may_repeat(&self, kind: OperationKind, status: &Status) -> bool {
         if kind == Write {
-            // Without idempotency keys a second copy could replace a later write, while the manager still has the first copy.
-            return is_retryable(status) || may_be_stored(status) && self.has_level(IDEMPOTENT_WRITES);
+            return is_retryable(status) || may_be_stored(status);
         }
         // Only the responsible manager sends a remedy.
         is_retryable(status) && !may_be_stored(status) && status.details().is_empty()

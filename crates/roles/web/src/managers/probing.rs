@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use placement::ClusterId;
 use proto::v1::{Member, NodeStatus, StatusRequest};
-use proto::{Operation, RefusalCause, op};
+use proto::{RefusalCause, op};
 use tokio::time::{sleep, timeout};
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
@@ -148,17 +148,12 @@ impl Managers {
         self.cluster.load(Ordering::Relaxed)
     }
 
-    /// Returns whether the cluster had the level of an operation at the last probe.
-    pub fn supports<O: Operation>(&self) -> bool {
-        self.has_level(O::INFO.level)
-    }
-
-    pub fn has_level(&self, level: u32) -> bool {
+    fn has_level(&self, level: u32) -> bool {
         self.level.load(Ordering::Relaxed) >= level
     }
 
     /// Returns whether the cluster has a level, also in the second after a start or an upgrade.
-    pub async fn confirms_level(&self, level: u32) -> bool {
+    async fn confirms_level(&self, level: u32) -> bool {
         if !self.has_level(level) {
             self.probe_all().await;
         }
@@ -166,7 +161,7 @@ impl Managers {
     }
 
     /// Refuses a request that needs a higher level. While no manager serves, the call that follows reports that.
-    pub async fn check_level(&self, level: u32) -> Result<(), Status> {
+    pub(super) async fn check_level(&self, level: u32) -> Result<(), Status> {
         if level > 1 && !self.confirms_level(level).await && self.any_serving() {
             return Err(RefusalCause::needs_level(level));
         }

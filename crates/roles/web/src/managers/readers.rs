@@ -7,7 +7,7 @@ use axum::body::Bytes;
 use limits::Cache;
 use parking_lot::Mutex;
 use placement::PresentityKey;
-use proto::{RefusalCause, op, v1};
+use proto::{op, v1};
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
@@ -142,15 +142,12 @@ impl Readers {
         self.sessions.forget(&id);
     }
 
-    /// Ends a session for all instances. Below level 3 the managers cannot store that, which is no error.
+    /// Ends a session for all instances.
     pub async fn end_session(&self, caller: &Caller, id: u128, expires: u64) -> Result<(), Status> {
         let request = v1::EndSessionRequest { id: id_bytes(id), expires };
         let ended = self.managers.perform::<op::EndSession>(caller, request).await;
         self.sessions.forget(&id);
-        match ended {
-            Err(status) if !RefusalCause::Level.is_cause_of(&status) => Err(status),
-            _ => Ok(()),
-        }
+        ended.map(drop)
     }
 }
 

@@ -205,23 +205,19 @@ fn broken_connection() -> Status {
 #[tokio::test(start_paused = true)]
 async fn after_an_unknown_result_a_write_fails_only_as_unknown_and_after_its_deadline() {
     let managers = managers(&["127.0.0.1:1", "127.0.0.1:2"]).unwrap();
-    for level in [2, 3] {
-        managers.level.store(level, Ordering::Relaxed);
-        for first in [broken_connection, timed_out] {
-            for second in [Code::Unavailable, Code::FailedPrecondition, Code::Unimplemented] {
-                let (asked, began) = (AtomicUsize::new(0), Instant::now());
-                let call = async |_| match asked.fetch_add(1, Ordering::Relaxed) {
-                    0 => Err::<(), _>(first()),
-                    _ => Err(Status::new(second, "")),
-                };
+    for first in [broken_connection, timed_out] {
+        for second in [Code::Unavailable, Code::FailedPrecondition, Code::Unimplemented] {
+            let (asked, began) = (AtomicUsize::new(0), Instant::now());
+            let call = async |_| match asked.fetch_add(1, Ordering::Relaxed) {
+                0 => Err::<(), _>(first()),
+                _ => Err(Status::new(second, "")),
+            };
 
-                let code =
-                    managers.write(Write, &Stamp::new(log_clock(), &guest()), call).await.unwrap_err().code();
+            let code =
+                managers.write(Write, &Stamp::new(log_clock(), &guest()), call).await.unwrap_err().code();
 
-                assert_eq!((code, began.elapsed().as_secs()), (Code::DeadlineExceeded, 4), "{second:?}");
-                let is_repeated = level == 3 || first().source().is_some();
-                assert_eq!(asked.into_inner(), if is_repeated { 2 } else { 1 });
-            }
+            assert_eq!((code, began.elapsed().as_secs()), (Code::DeadlineExceeded, 4), "{second:?}");
+            assert_eq!(asked.into_inner(), 2);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The order of writes: an idempotency key, a deadline and the actor in the metadata of every write to a manager.
 //!
-//! From level 3 `Shard::apply` recognises a copy of a command by its idempotency key, and refuses a command whose entry is
+//! `Shard::apply` recognises a copy of a command by its idempotency key, and refuses a command whose entry is
 //! stamped after its deadline. A write with an unknown result is answered only after its deadline, so it cannot
 //! replace a later write of the same client.
 

@@ -19,7 +19,7 @@ use axum::routing::{get, post};
 use futures_util::future::join_all;
 use placement::PresentityKey;
 use presence::status::Status;
-use proto::{op, v1};
+use proto::v1;
 use tracing::info;
 
 use self::favourites::favourites;
@@ -63,7 +63,6 @@ pub(super) fn routes() -> Router<Arc<Pages>> {
 #[template(path = "colleagues.html")]
 struct ColleaguesPage {
     frame: Frame,
-    has_directory: bool,
     search: Search,
     listing: Listing,
     statuses: Vec<(&'static str, String)>,
@@ -146,7 +145,6 @@ async fn page(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fields
     let before = search.offset.min(listing.count.next_multiple_of(PAGE)).saturating_sub(PAGE);
     let page = ColleaguesPage {
         frame: Frame { events: format!("/reception/events?{}", search.query()), ..visitor.frame() },
-        has_directory: pages.service.managers.supports::<op::SetPerson>(),
         statuses: Status::names()
             .filter_map(Status::parse)
             .map(|status| (status.name(), label(status)))
@@ -254,10 +252,8 @@ impl ColleaguesPage {
             t("colleagues-past-end")
         } else if [of, words, department, status].iter().any(|filter| !filter.is_empty()) {
             t("colleagues-no-match")
-        } else if self.has_directory {
-            t("colleagues-none")
         } else {
-            t("colleagues-upgrade")
+            t("colleagues-none")
         };
         phrase.to_string()
     }

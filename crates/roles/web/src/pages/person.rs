@@ -40,9 +40,6 @@ use crate::api::person_export::export_person;
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 
-/// The level from which do not disturb can send calls to a target.
-const LEVEL_OF_REDIRECTION: u32 = 4;
-
 pub(super) fn routes() -> Router<Arc<Pages>> {
     Router::new()
         .route("/me", get(me))
@@ -65,8 +62,6 @@ struct PersonPage {
     next_call: Phrase,
     /// Why neither the status nor the rules act on calls; empty if they do.
     ignored: String,
-    /// Do not disturb can send calls to a target.
-    can_redirect: bool,
     /// The colleagues that the field of a target suggests.
     suggestions: Vec<String>,
     shown: Shown,
@@ -260,7 +255,6 @@ async fn page(
         is_own,
         next_call: next_call.sentence(&calls.names),
         ignored: ignored.as_deref().map(sentence).unwrap_or_default(),
-        can_redirect: service.managers.has_level(LEVEL_OF_REDIRECTION),
         suggestions: calls.names.suggestions(&calls.limits),
         status: status.name(),
         chosen_at: chosen.map(|source| source.position.clone()).unwrap_or_default(),

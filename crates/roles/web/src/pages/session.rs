@@ -50,7 +50,7 @@ pub struct Session {
 pub enum User {
     /// Not logged in. The session protects the log-in form.
     Guest,
-    /// An account, whose password was correct, and the manager's proof of that. A manager of level 2 gives no proof.
+    /// An account, whose password was correct, and the manager's proof of that. A cookie of level 2 has no proof.
     Account(PresentityKey, Bytes),
     /// The holder of a configured token, by its fingerprint.
     Token(String),

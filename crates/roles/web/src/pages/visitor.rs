@@ -12,7 +12,6 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use placement::PresentityKey;
-use proto::op;
 use tls::LogLimit;
 use tokio::time::timeout;
 use tracing::info;
@@ -265,7 +264,7 @@ pub async fn identify(
     let caller = match &session.user {
         User::Guest => return Ok(Some(SessionHolder::unnamed(client.clone()))),
         // Without a proof a new password is not noticed.
-        User::Account(_, proof) if proof.is_empty() && service.managers.supports::<op::AddPass>() => None,
+        User::Account(_, proof) if proof.is_empty() => None,
         User::StoredToken(key) => service.gate.identify_key(*key, client.clone()).await?,
         _ => stated_caller(pages, session, client),
     };

@@ -25,8 +25,6 @@ use crate::managers::clock;
 use crate::server::base_path::BaseUrl;
 use crate::service::Service;
 
-/// The first level that stores the records of suppliers.
-const LEVEL: u32 = 4;
 /// The users that a filter is applied to, if no index selects them.
 const MAX_SCANNED: u32 = 2_000;
 /// The attempts of a write while other writes change the same person.
@@ -70,7 +68,6 @@ impl FromRequestParts<Arc<Service>> for Users {
             let hint = "make a token with `vedette ctl token add NAME --role scim --scope TENANT`";
             ApiError::forbidden("the token of an operator names no tenant", hint)
         })?;
-        service.managers.check_level(LEVEL).await.map_err(ApiError::from)?;
         let Ok(BaseUrl(base)) = BaseUrl::from_request_parts(parts, service).await;
         Ok(Users { root: base + ROOT, service: service.clone(), caller, domain })
     }

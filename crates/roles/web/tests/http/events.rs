@@ -224,23 +224,6 @@ async fn a_shutdown_ends_event_streams_at_once() {
 }
 
 #[tokio::test]
-async fn a_manager_that_sends_no_documents_on_its_boards_is_followed_by_watch_and_view() {
-    let (manager, api) = Api::with_manager().await;
-    let of_level_3 = v1::BoardChanges { tiles: vec![v1::Tile::default()], with_states: false };
-    manager.link.fail(FOLLOW, Fault::Answer(vec![of_level_3.encode_to_vec()], Status::ok("")));
-    let reception = crate::tokens::new_token(&api, "reception").await;
-    let mut states = Events::of(api.get(EVENTS).await);
-    let mut views = api.http.get(api.url(EVENTS)).bearer_auth(reception).send().await.unwrap();
-    assert_eq!(states.position().await.as_deref(), Some("0.0"));
-    next(&mut views, "data:").await;
-
-    let position = manager.show("alice", "away", "Lunch").await;
-
-    assert_eq!(states.position().await, Some(position));
-    assert!(next(&mut views, "data:").await.contains("Lunch"));
-}
-
-#[tokio::test]
 async fn a_manager_limits_its_following_programs_apart_from_its_boards() {
     let adjust = |config: &mut subscription_manager::ManagerConfig| {
         config.limits.followers = 1;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use http_client::Method;
 use prost::Message;
 use proto::v1::presence_client::PresenceClient;
-use proto::v1::{SetDocumentRequest, WatchRequest};
+use proto::v1::{LogInResponse, SetDocumentRequest, WatchRequest};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 use tonic::Code;
@@ -150,6 +150,23 @@ async fn a_log_out_that_was_not_recorded_says_so_and_removes_the_cookie() {
 
     assert_eq!((answer.status().as_u16(), &*browser.cookie), (503, "vedette_session="));
     assert!(answer.text().await.unwrap().contains("Logged out in this browser only"));
+}
+
+#[tokio::test]
+async fn a_session_without_a_proof_opens_no_page() {
+    let (manager, api) = start().await;
+    // The first call gets the challenge.
+    let without_proof = LogInResponse { account: ALICE_URI.into(), ..Default::default() };
+    manager.link.fail_after(
+        1,
+        "Presence/LogIn",
+        Fault::Answer(vec![without_proof.encode_to_vec()], tonic::Status::ok("")),
+    );
+    let mut browser = Browser::new(&api);
+
+    browser.log_in(PASSWORD).await;
+
+    assert_eq!(browser.get("/me").await.status(), 303);
 }
 
 #[tokio::test]

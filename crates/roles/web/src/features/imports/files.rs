@@ -8,10 +8,7 @@ use sheets::{BadSheet, PeopleSheet, SheetColumn, SheetOptions};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::{
-    COLUMNS_NOT_KEPT, Import, ImportApi, LEVEL_OF_CHOICES, MAX_IMPORT_BYTES, STEP_TIME, busy, choices,
-    too_large,
-};
+use super::{COLUMNS_NOT_KEPT, Import, ImportApi, MAX_IMPORT_BYTES, STEP_TIME, busy, choices, too_large};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::managers::writes::in_own_time;
@@ -56,15 +53,6 @@ impl ImportApi {
                 return Err(ApiError::bad_request(reason, format!("{remedy}; nothing was changed")));
             }
         };
-        if sheet.rows.iter().any(needs_matching) && !self.managers.confirms_level(LEVEL_OF_CHOICES).await {
-            let lines = sheet
-                .rows
-                .extract_if(.., |row| needs_matching(row))
-                .map(|row| row.line.to_string())
-                .collect();
-            let text = "these lines have no number, a disabled account or a guest, and are passed over";
-            sheet.warnings.extend(sheets::warning((text, lines)));
-        }
         if request.is_complete {
             let is_unmatchable = |row: &&v1::ImportRow| {
                 row.fields.as_ref().is_none_or(|fields| {
@@ -114,7 +102,6 @@ impl ImportApi {
     ) -> Result<(), ApiError> {
         let tenant = tenant
             .ok_or_else(|| ApiError::bad_request("the import is not for one tenant", "name its domain"))?;
-        self.managers.check_level(LEVEL_OF_CHOICES).await?;
         let import_columns = Some(v1::Addresses { addresses: items });
         let request = v1::SetTenantRequest { name: tenant.name, import_columns, ..Default::default() };
         let changed = self.gate.call::<op::SetTenant>(caller, request).await?;
@@ -132,10 +119,4 @@ async fn parse(file: Bytes, options: SheetOptions) -> Result<Result<PeopleSheet,
     };
     let parsed = tokio::task::spawn_blocking(parse).await;
     parsed.map_err(|_| ApiError::bad_request("the file cannot be read", "save it as CSV in UTF-8"))
-}
-
-/// A manager of level 3 would refuse a row without an address, and would add a disabled account as an active person.
-fn needs_matching(row: &v1::ImportRow) -> bool {
-    let lacks_address = row.fields.as_ref().is_some_and(|fields| fields.address.is_empty());
-    row.problem.is_empty() && (lacks_address || row.standing() != v1::RowStanding::Active)
 }

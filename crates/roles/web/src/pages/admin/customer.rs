@@ -12,7 +12,6 @@ use super::{Visit, audit, connectors, link};
 use crate::api::tenants::usage_table;
 use crate::clients::caller::{Caller, ChosenTenant};
 use crate::error::ApiError;
-use crate::gate::tenants::LEVEL_OF_CUSTOMERS;
 use crate::pages::view::Moment;
 use crate::pages::visitor::{Answer, Frame, explained};
 use crate::service::Service;
@@ -33,7 +32,6 @@ struct CustomerPage {
     revision: String,
     /// The query that keeps the other pages with this customer.
     query: String,
-    has_level: bool,
     max_people: String,
     /// The present month, newest first.
     days: Section<json::DailyUsage>,
@@ -72,7 +70,6 @@ pub async fn page(visit: &Visit, form: Form, tenant: json::Tenant, revision: Str
         frame: visit.visitor.frame(),
         form,
         query: link("", &[("domain", &domain)]),
-        has_level: has_level(visit),
         max_people: tenant.max_people.map(|max| max.to_string()).unwrap_or_default(),
         days: Section::of(report.map(|report| report.usage.into_iter().rev().collect())),
         links: Section::of(links),
@@ -88,11 +85,6 @@ pub async fn usage(visit: Visit) -> Answer {
     let [month, tenant] = ["month", "name"].map(|field| visit.query.get(field).to_owned());
     let request = v1::UsageRequest { month, tenant, ..v1::UsageRequest::default() };
     Ok(usage_table(visit.service().tenants.usage(visit.caller(), request).await?))
-}
-
-/// Returns whether the cluster has usage, limits of people and suspensions.
-pub fn has_level(visit: &Visit) -> bool {
-    visit.service().managers.has_level(LEVEL_OF_CUSTOMERS)
 }
 
 /// Returns the domains whose PBX or connector fails, each with its mark.

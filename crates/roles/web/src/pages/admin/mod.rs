@@ -134,11 +134,7 @@ impl FromRequestParts<Arc<Pages>> for Visit {
         let mut caller = visitor.caller.clone();
         let is_of_customer = parts.uri.path().starts_with("/admin") && !query.get("domain").is_empty();
         if is_of_customer && caller.rights == Some(Rights::Everything) {
-            match pages.service.gate.within_tenant(caller.clone(), query.get("domain")).await {
-                // Managers of level 2 list no tenants.
-                Err(error) if error.status() == StatusCode::NOT_IMPLEMENTED => {}
-                limited => caller = limited?,
-            }
+            caller = pages.service.gate.within_tenant(caller, query.get("domain")).await?;
         }
         Ok(Visit { pages: pages.clone(), visitor, caller, query })
     }
@@ -188,7 +184,7 @@ impl Visit {
         let mut caller = self.visitor.caller.clone();
         let mut domains = caller.rights.iter().flat_map(Rights::domains).cloned().collect::<Vec<_>>();
         if self.is_operator() {
-            // Managers of level 2 list no tenants. Rules and PBXs work without them.
+            // Rules and PBXs work without the list of tenants.
             let tenants = self.service().tenants.list(&caller).await.unwrap_or_default();
             for tenant in tenants.into_iter().filter_map(|shown| shown.tenant) {
                 if tenant.domains.contains(&domain) {

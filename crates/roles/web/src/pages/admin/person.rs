@@ -5,13 +5,14 @@ use axum::http::StatusCode;
 use http_api::json;
 use people::PersonTextKind;
 use placement::PresentityKey;
-use proto::{Operation, Precondition, op, v1};
+use proto::{Operation, Precondition, v1};
 
 use super::form::{Done, Form, Outcome, answer};
 use super::people::ManagedPerson;
 use super::{Editor, Visit, missing, texts};
 use crate::api::person_export::export_person;
 use crate::error::ApiError;
+use crate::features::conditions::unchanged_since;
 use crate::features::people::record;
 use crate::pages::view::Moment;
 use crate::pages::visitor::{Answer, Fields, Frame};
@@ -37,7 +38,6 @@ struct PersonPage {
     revision: String,
     /// The directory has the accounts of phones.
     has_accounts: bool,
-    can_renumber: bool,
     /// The page is about the visitor.
     is_own: bool,
     example: String,
@@ -86,7 +86,6 @@ impl Editor for PersonEditor {
         let request = v1::FindPeopleRequest { limit: 1, ..Default::default() };
         let mut departments = service.people.find(caller, request).await?.departments;
         departments.truncate(MAX_SUGGESTIONS);
-        let can_renumber = service.managers.check_level(op::RenumberPerson::INFO.level).await.is_ok();
         let v1::PersonDetails { has_accounts, phones, .. } = details;
         answer(form, |form| PersonPage {
             frame,
@@ -97,7 +96,6 @@ impl Editor for PersonEditor {
             managed,
             revision,
             has_accounts,
-            can_renumber,
             example: if service.addresses.only_domain(caller).is_some() { "101".to_owned() } else { example },
             departments,
             phones,
@@ -233,7 +231,7 @@ async fn save(
         }
     }
     let people = &visit.service().people;
-    let condition = people.unchanged_since(typed.get("revision").parse().ok()).await;
+    let condition = unchanged_since(typed.get("revision").parse().ok());
     let warning = people.set(visit.caller(), fields, is_new, &condition).await?.warning;
     Ok(Outcome::saved(&warning, PATH, &[("of", address.as_str())]))
 }

@@ -122,8 +122,8 @@ async fn stored(visit: &Visit) -> Result<Vec<json::Rule>, ApiError> {
 async fn colleagues(visit: &Visit) -> Result<BTreeSet<String>, ApiError> {
     let domains = match login::tenant(visit).await {
         Ok(shown) => shown.tenant.unwrap_or_default().domains,
-        // Managers of level 2 list no tenants, and rights for a part of a tenant do not list that tenant.
-        Err(error) if matches!(error.status(), StatusCode::NOT_IMPLEMENTED | StatusCode::NOT_FOUND) => {
+        // Rights for a part of a tenant do not list that tenant.
+        Err(error) if error.status() == StatusCode::NOT_FOUND => {
             vec![visit.domain()]
         }
         Err(error) => return Err(error),

@@ -10,6 +10,7 @@ use super::{Editor, Visit, customer, link, missing, taken, texts};
 use crate::api::input::whole;
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
+use crate::features::conditions::unchanged_since;
 use crate::pages::visitor::{Answer, Fields, Frame, explained};
 
 const COMPANY: &str = "/admin/tenant";
@@ -26,7 +27,6 @@ struct TenantsPage<'a> {
     frame: Frame,
     form: Form,
     is_operator: bool,
-    has_usage: bool,
     search: &'a str,
     /// Each with the query of its page, and with what fails.
     tenants: Vec<(json::Tenant, String, &'static str)>,
@@ -90,7 +90,7 @@ impl Editor for TenantEditor {
             is_removal: action == "remove",
             ..typed(fields)?.into()
         };
-        let unchanged = visit.service().people.unchanged_since(fields.get("revision").parse().ok()).await;
+        let unchanged = unchanged_since(fields.get("revision").parse().ok());
         api.set(&caller, request, &unchanged).await?;
         if action == "remove" {
             return Ok(Outcome::done(Done::Removed, path, &[]));
@@ -123,12 +123,10 @@ async fn list(visit: &Visit, form: Form, mut all: Vec<json::Tenant>) -> Answer {
     };
     let tenants = all.into_iter().take(MAX_TENANTS).map(with_query).collect();
     let is_operator = visit.is_operator();
-    let has_usage = is_operator && customer::has_level(visit);
     answer(form, |form| TenantsPage {
         frame: visit.visitor.frame(),
         form,
         is_operator,
-        has_usage,
         search,
         tenants,
         left_out,

@@ -8,7 +8,6 @@ use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Visit};
 use crate::api::input::time;
 use crate::error::ApiError;
-use crate::features::credentials::COLLEAGUES_LEVEL;
 use crate::pages::view::Moment;
 use crate::pages::visitor::{Answer, Fields, Frame};
 
@@ -130,7 +129,6 @@ async fn show(visit: &Visit, form: Form, scim_url: Option<String>) -> Answer {
     tokens.truncate(MAX_TOKENS);
     let is_offered = |purpose: &&Purpose| match purpose.role {
         Role::Scim => is_for_scim,
-        Role::Usage | Role::Pbx if !visit.service().managers.has_level(COLLEAGUES_LEVEL) => false,
         Role::Operator | Role::Usage => !is_for_scim && visit.is_operator() && form.domain.is_empty(),
         _ => !is_for_scim,
     };

@@ -8,7 +8,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
 use placement::PresentityKey;
 use presence::status::Status;
-use proto::{op, v1};
+use proto::v1;
 
 use super::favourites::{cookie, favourites};
 use super::{PARKING, dialling, present, shown};
@@ -129,7 +129,7 @@ async fn one(pages: &Pages, caller: &Caller, who: &PresentityKey) -> Result<(Sub
     };
     let slots = entries_of(pages, caller, &format!("{PARKING}@{}", who.domain())).await;
     let mut subject = if slots.contains(who) { Subject::ParkingSlot } else { Subject::Address };
-    if matches!(subject, Subject::Address) && service.managers.supports::<op::SetPerson>() {
+    if matches!(subject, Subject::Address) {
         let main = service.readers.resolve(RequestKind::Read, who).await?.main;
         let request =
             v1::FindPeopleRequest { addresses: vec![main.to_string()], limit: 1, ..Default::default() };

@@ -22,8 +22,7 @@ struct AccountPage {
     address: String,
     role: Phrase,
     accepts_passwords: bool,
-    /// `None` while the managers have no catalogue.
-    person: Option<v1::ShownPerson>,
+    person: v1::ShownPerson,
     sessions: Vec<SessionRow>,
     notice: String,
     problem: String,
@@ -123,7 +122,7 @@ async fn account_page(pages: &Pages, visitor: &Visitor) -> Result<AccountPage, R
             _ => t("account-role-user"),
         },
         accepts_passwords: !holder.is_ok_and(|holder| holder.requires_issuer),
-        person: service.managers.supports::<op::SetPerson>().then_some(person),
+        person,
         sessions: sessions.into_iter().rev().map(row).collect(),
         notice: String::new(),
         problem: String::new(),
