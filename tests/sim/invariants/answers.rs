@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use presence::repeat::IdempotencyKey;
 use presence_agent::DialogTags;
-use presence_agent::shard::Level;
 use proto::v1::command::Kind;
 use sip::{Message, Name};
 
@@ -22,14 +21,12 @@ pub struct Answers {
     by_key: BTreeMap<IdempotencyKey, (String, u32)>,
     /// The last CSeq of each Call-ID.
     latest: BTreeMap<String, u32>,
-    /// The run upgrades the cluster. A fetch, a query or a refusal leaves nothing in the log by which a later copy is recognised.
-    pub is_upgraded: bool,
 }
 
 pub struct Request {
     pub draft: Draft,
-    /// Its idempotency key in the log, by the rules of each feature level.
-    pub keys: [IdempotencyKey; 2],
+    /// Its idempotency key in the log.
+    pub key: IdempotencyKey,
     sent_at: u64,
     /// A dispatcher answered 503, and no copy has arrived since.
     refused: bool,
@@ -44,15 +41,14 @@ impl Answers {
     pub fn requested(&mut self, draft: &Draft, request: &Message, now: u64) {
         let tags = DialogTags::new(&names::secret(), names::CLUSTER);
         let checked = request.checked().ok();
-        let keys =
-            [Level::FIRST, Level::SECOND].map(|level| tags.request_id(request, checked.as_ref(), level).key);
+        let key = tags.request_id(request, checked.as_ref()).key;
         let name = (draft.call.id.clone(), draft.call.cseq);
         self.latest.insert(name.0.clone(), name.1);
-        self.by_key.extend(keys.map(|key| (key, name.clone())));
+        self.by_key.insert(key, name.clone());
         let draft = draft.clone();
         let request = Request {
             draft,
-            keys,
+            key,
             sent_at: now,
             refused: false,
             served: false,
@@ -92,7 +88,7 @@ impl Answers {
         }
         request.refused = true;
         if request.draft.purpose.is_recorded()
-            && groups.iter().any(|group| group.committed.contains(&request.keys, u64::MAX))
+            && groups.iter().any(|group| group.committed.contains(request.key, u64::MAX))
         {
             return Rule::AnswerIsTrue.broken(
                 "a request answered 503 is in the log",
@@ -126,7 +122,7 @@ impl Answers {
         let Some(request) = name(answer).and_then(|name| self.requests.get_mut(&name)) else { return Ok(()) };
         request.served |= !matches!(answer.status(), Some(401 | 503));
         let granted = matches!(answer.status(), Some(200..300));
-        if granted && request.draft.purpose.is_recorded() && !history.contains(&request.keys, applied) {
+        if granted && request.draft.purpose.is_recorded() && !history.contains(request.key, applied) {
             let draft = &request.draft;
             return Rule::AnswerIsTrue.broken(
                 "a request answered 2xx is not in the log",
@@ -146,9 +142,7 @@ impl Answers {
         let first = request.received.first().cloned();
         request.received.push(received.clone());
         // Each challenge is new, decisions of billing change, and a copy sent after a 503 may be answered before it.
-        let is_read = matches!(request.draft.purpose, Purpose::Fetch | Purpose::Query);
-        let is_traceless = self.is_upgraded && (status >= 400 || is_read);
-        let lasting = |status: u16| !is_traceless && ![401, 403, 480, 503].contains(&status);
+        let lasting = |status: u16| ![401, 403, 480, 503].contains(&status);
         match first {
             _ if request.is_undone => Ok(()),
             Some(first) if first != received && is_latest && lasting(first.0) && lasting(status) => {
@@ -178,10 +172,6 @@ impl Answers {
     /// Checks that a request within a dialog gets 481 only if its subscription has ended in the log.
     fn check_subscription_ended(&self, name: &(String, u32), history: &History) -> Check {
         let Some(request) = self.requests.get(name) else { return Ok(()) };
-        // The 481 was true at its position. The phone's answer to the next NOTIFY ends what the later copy has refreshed.
-        if history.is_refused_before_upgrade(&request.keys) {
-            return Ok(());
-        }
         let (_, tag) = request.draft.to.split_once(";tag=").unwrap_or_default();
         let shard = history.shard();
         match shard.subscription_of(tag) {

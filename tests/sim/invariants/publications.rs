@@ -19,7 +19,6 @@ pub struct Publications {
     live: BTreeMap<String, Live>,
     /// The outcome of each request, at each of its log indices.
     outcomes: BTreeMap<IdempotencyKey, Vec<(u64, Outcome)>>,
-    is_level_2: bool,
     /// The publications that have run out. A backup has those that the leader had not removed yet.
     run_out: BTreeMap<String, Live>,
     /// After a restore no publication ends before this time.
@@ -35,7 +34,7 @@ struct Live {
     source: String,
     document: bytes::Bytes,
     expires_at: u64,
-    /// Call-ID and From-tag of its client, and the last CSeq; zeros before level 2.
+    /// Call-ID and From-tag of its client, and the last CSeq.
     call: u64,
     cseq: u32,
 }
@@ -59,7 +58,6 @@ impl Publications {
                     touched.push(publish.presentity.clone());
                     self.publish(publish, Position::new(entry.index, offset), entry.stamp);
                 }
-                Kind::Boot(boot) => self.is_level_2 |= boot.level >= 2,
                 _ => {}
             }
         }
@@ -74,13 +72,13 @@ impl Publications {
     }
 
     /// Checks that a node's answer is the outcome at a log index that the node has applied.
-    pub fn responded(&self, answer: &Message, keys: &[IdempotencyKey], applied: u64) -> Check {
+    pub fn responded(&self, answer: &Message, key: IdempotencyKey, applied: u64) -> Check {
         let answered = match answer.status() {
             Some(200) => Outcome::Granted(answer.text(Name::SipEtag).unwrap_or_default().to_owned()),
             Some(412) => Outcome::Refused,
             _ => return Ok(()),
         };
-        let outcomes: Vec<_> = keys.iter().filter_map(|key| self.outcomes.get(key)).flatten().collect();
+        let outcomes: Vec<_> = self.outcomes.get(&key).into_iter().flatten().collect();
         let mut true_ones = outcomes.iter().filter(|(index, _)| *index <= applied);
         if true_ones.any(|(_, outcome)| *outcome == answered || *outcome == Outcome::Late) {
             return Ok(());
@@ -111,10 +109,6 @@ impl Publications {
 
     fn publish(&mut self, publish: v1::Publish, at: Position, stamp: u64) {
         let key = IdempotencyKey::from_bytes(&publish.repeat_key);
-        // Identified before the level rose: its manager identifies it again.
-        if self.is_level_2 && publish.call == 0 && !self.outcomes.contains_key(&key) {
-            return;
-        }
         let outcome = match self.outcomes.contains_key(&key) {
             true => self.repeated(key),
             false => self.first(publish, key, at, stamp),

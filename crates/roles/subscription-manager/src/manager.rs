@@ -144,6 +144,7 @@ impl Manager {
         let waiting = self.startup.waiting();
         move || match (demux.get(), members.get()) {
             (Some(demux), Some(members)) => {
+                members.check_level()?;
                 members.votes_here()?;
                 let serves_own = members.needed_groups().into_iter().all(|group| demux.serves(group));
                 if demux.serves_all() && serves_own || members.is_standby() {
@@ -310,7 +311,6 @@ impl ActiveManager {
             supply,
             collected,
         ));
-        let copying = threads::spawn(crate::compat::domain_copies::keep_equal(self.api.clone()));
         let adopting = history_reader.map(|history_reader| {
             threads::spawn_in_pool(crate::tasks::adoption::run(self.api.clone(), history_reader, adopted))
         });
@@ -381,7 +381,6 @@ impl ActiveManager {
             members: self.node.members(),
             dispatchers: links.clone(),
             boards: neighbours.boards.clone(),
-            integrations: neighbours.integrations.clone(),
             recorder: neighbours.recorder.clone(),
             undeleted: Default::default(),
             stop: connections.clone(),
@@ -405,7 +404,6 @@ impl ActiveManager {
             adopting,
             fresh_ami,
             Some(collecting),
-            Some(copying),
             Some(sharing),
             Some(vitals),
         ]

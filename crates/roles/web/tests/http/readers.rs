@@ -15,7 +15,7 @@ use crate::client::Response;
 use crate::link::Fault;
 use crate::manager::{PASSWORD, Setup, TestManager};
 use crate::pages::{Browser, next};
-use crate::server::{ALICE, Api, MAX_WAIT, TENANT, TOKEN, config, until};
+use crate::server::{ALICE, Api, MAX_WAIT, TENANT, TOKEN, config};
 
 const ALICE_URI: &str = "sip:alice@vedette.test";
 const BOB_URI: &str = "sip:bob@vedette.test";
@@ -153,22 +153,20 @@ async fn a_log_out_that_was_not_recorded_says_so_and_removes_the_cookie() {
 }
 
 #[tokio::test]
-async fn a_session_without_a_proof_ends_at_level_3() {
-    let (older, before) = Api::with_setup(Setup::at_level(2)).await;
-    let (_newer, after) = start().await;
+async fn a_session_without_a_proof_opens_no_page() {
+    let (manager, api) = start().await;
     // The first call gets the challenge.
     let without_proof = LogInResponse { account: ALICE_URI.into(), ..Default::default() };
-    older.link.fail_after(
+    manager.link.fail_after(
         1,
         "Presence/LogIn",
         Fault::Answer(vec![without_proof.encode_to_vec()], tonic::Status::ok("")),
     );
-    let (mut browser, mut later) = (Browser::new(&before), Browser::new(&after));
-    browser.log_in(PASSWORD).await;
-    later.cookie = browser.cookie.clone();
+    let mut browser = Browser::new(&api);
 
-    assert_eq!(browser.get("/me").await.status(), 200);
-    until("the session ends", async || later.get("/me").await.status() == 303).await;
+    browser.log_in(PASSWORD).await;
+
+    assert_eq!(browser.get("/me").await.status(), 303);
 }
 
 #[tokio::test]
