@@ -41,7 +41,7 @@ pub(crate) fn set_source(
         return;
     }
     change.write.deadline.get_or_insert(cx.now.write_deadline());
-    change.write.admitted_at = admitted_at(cx, &change.write);
+    change.write.admitted_at = Some(admitted_at(cx, &change.write));
     // State under an old name is being moved; the client finds the new key when it repeats the request.
     if change.presentity.renamed().is_some() {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Moving));
@@ -242,7 +242,7 @@ pub(crate) fn set_document(
         name: fact.name().to_owned(),
         document,
         replaces: replaces.0,
-        admitted_at: admitted_at(cx, &write),
+        admitted_at: Some(admitted_at(cx, &write)),
         place: place.into(),
         audit: audit.unwrap_or_default(),
         ..v1::SetDocument::default()
@@ -277,10 +277,9 @@ pub(crate) fn knows_aliases(cx: &Context<'_>) -> bool {
 
 /// Returns the version of the catalogue for a command. This agent refuses the people who are being erased in its own version, which
 /// may be older than the version of the door.
-fn admitted_at(cx: &Context<'_>, write: &Write) -> Option<u64> {
+fn admitted_at(cx: &Context<'_>, write: &Write) -> u64 {
     let own = cx.env.served.catalogue.version();
-    let oldest = write.admitted_at.map_or(own, |earlier| earlier.min(own));
-    Some(oldest)
+    write.admitted_at.map_or(own, |earlier| earlier.min(own))
 }
 
 pub(super) fn idempotency_key(cx: &mut Context<'_>, write: &Write) -> Bytes {

@@ -279,7 +279,7 @@ impl SubscribeRequest {
         &self.parties.remote_target
     }
 
-    /// Returns the command that records this subscription with the owner `owner`, for a group with this level.
+    /// Returns the command that records this subscription with the owner `owner`.
     pub fn command(&self, request: &Message, idempotency_key: Bytes, owner: NodeId) -> v1::Subscribe {
         let Parties { local_party, remote_party, remote_tag, remote_target } = &self.parties;
         let routes = request.values(Name::RecordRoute);
