@@ -6,7 +6,7 @@
 //! each flush ends with fdatasync on sled's file. sled opens most damaged files without an error, as if the unreadable part had never
 //! been written; `recovery` detects that. It refuses some, and panics on others: panics are caught in this file.
 
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::ops::RangeInclusive;
 use std::panic::{self, AssertUnwindSafe};
 use std::path::Path;
@@ -143,7 +143,7 @@ impl Disk for LogFiles {
 
 impl Marks {
     fn open(folder: &Path) -> io::Result<Marks> {
-        let db = open_db(folder).map_err(failed)?;
+        let db = open_db(folder)?;
         let tree = db.open_tree("log").map_err(failed)?;
         Ok(Marks { db, tree, file: File::open(folder.join("db"))? })
     }
@@ -277,15 +277,36 @@ fn decoded((key, value): (sled::IVec, sled::IVec)) -> Option<(Key, Vec<u8>)> {
 
 /// sled's threads release its lock shortly after the last handle is dropped, so a node that is closed and opened
 /// again in one process finds it locked for a while. A lock that is held for longer belongs to another process.
-fn open_db(folder: &Path) -> sled::Result<sled::Db> {
+fn open_db(folder: &Path) -> io::Result<sled::Db> {
     let config = sled::Config::new().path(folder).segment_size(SLED_SEGMENT).flush_every_ms(None);
     let give_up = Instant::now() + LOCK_TIMEOUT;
     loop {
+        remove_unfinished_files(folder)?;
         match config.open() {
             Err(error) if is_locked(&error) && Instant::now() < give_up => thread::sleep(LOCK_POLL),
-            opened => return opened,
+            opened => return opened.map_err(failed),
         }
     }
+}
+
+/// Removes the files that sled was writing when an earlier start ended. sled would read them as complete, and report damage.
+/// They have no data of their own: sled writes them again.
+fn remove_unfinished_files(folder: &Path) -> io::Result<()> {
+    let Some(db) = existing(File::open(folder.join("db")))? else {
+        // sled writes its settings in two parts, before it creates `db`.
+        return existing(fs::remove_file(folder.join("conf"))).map(drop);
+    };
+    // Another process that has sled's lock may be writing its index right now.
+    if matches!(db.try_lock(), Err(TryLockError::WouldBlock)) {
+        return Ok(());
+    }
+    for file in fs::read_dir(folder)? {
+        let path = file?.path();
+        if path.extension().is_some_and(|extension| extension == "generating") {
+            fs::remove_file(path)?;
+        }
+    }
+    Ok(())
 }
 
 /// Distinguishes damage from a failure to read or write.
