@@ -1,28 +1,41 @@
 //! Sends DNS queries with hickory. No other file uses hickory.
+//!
+//! This file has the search list and the hosts file, because hickory reads both only once, and returns only the result for the last
+//! name of the list: "no such name" for `pbx.example.com.office.lan` would hide the failed query for `pbx.example.com`.
 
-use std::net::{IpAddr, SocketAddr};
-use std::sync::OnceLock;
+use std::fs;
+use std::net::SocketAddr;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use hickory_resolver::TokioResolver;
-use hickory_resolver::config::{ConnectionConfig, LookupIpStrategy, NameServerConfig, ResolverConfig};
+use futures_util::future::join;
+use hickory_resolver::config::{
+    ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts,
+};
+use hickory_resolver::lookup::Lookup;
 use hickory_resolver::net::NetError;
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
-use hickory_resolver::proto::rr::{RData, Record, RecordType};
+use hickory_resolver::proto::op::Query;
+use hickory_resolver::proto::rr::{IntoName, Name, RData, Record, RecordType};
+use hickory_resolver::system_conf::parse_resolv_conf;
+use hickory_resolver::{Hosts, TokioResolver};
 use metrics::counter;
 use proxy::upstream::locate::{DnsQuestion, DnsRecords, Naptr, Srv};
 use tracing::{debug, warn};
 
 pub(crate) struct Client {
     settings: DnsSettings,
-    /// Opened at the first query, because most installations name no server by host.
-    resolver: OnceLock<Result<TokioResolver, NetError>>,
+    /// Opened at the first query, because most installations name no server by host, and again when a file of the system has changed.
+    opened: Mutex<Option<Opened>>,
 }
 
 #[derive(Clone, Debug)]
 pub struct DnsSettings {
     /// Empty: the name servers of the system.
     pub name_servers: Vec<SocketAddr>,
+    pub system: SystemDns,
     /// The time for an answer; then the query is repeated, or sent to the next name server.
     pub timeout: Duration,
     /// The most queries of one search at the same time.
@@ -33,12 +46,42 @@ pub struct DnsSettings {
     pub metric: &'static str,
 }
 
+/// Where the system has its settings. Only tests use other values than the default.
+#[derive(Clone, Debug)]
+pub struct SystemDns {
+    /// The folder of `resolv.conf` and `hosts`.
+    pub folder: PathBuf,
+    /// The port of the name servers in `resolv.conf`.
+    pub port: u16,
+}
+
+struct Opened {
+    /// Of `resolv.conf` and `hosts`; `None` for a missing file.
+    versions: [Option<FileVersion>; 2],
+    sources: Option<Arc<Sources>>,
+}
+
+/// The inode, the length, and the time of the last change in seconds and nanoseconds.
+type FileVersion = (u64, u64, i64, i64);
+
+struct Sources {
+    /// Gets only absolute names.
+    resolver: TokioResolver,
+    hosts: Hosts,
+    search_list: Vec<Name>,
+    /// A name with fewer dots is tried with the search list first (resolv.conf(5)).
+    ndots: usize,
+}
+
 /// The records and the end of their validity.
 type Answer = (DnsRecords, Option<Instant>);
 
+const RESOLV_CONF: &str = "resolv.conf";
+const HOSTS: &str = "hosts";
+
 impl Client {
     pub(crate) fn new(settings: DnsSettings) -> Client {
-        Client { settings, resolver: OnceLock::new() }
+        Client { settings, opened: Mutex::default() }
     }
 
     pub(crate) fn parallel(&self) -> usize {
@@ -47,29 +90,9 @@ impl Client {
 
     /// Returns `None` if the query fails.
     pub(crate) async fn ask(&self, question: &DnsQuestion) -> Option<Answer> {
-        let open = || self.open().inspect_err(|error| warn!(%error, "The DNS cannot be used"));
-        let resolver = self.resolver.get_or_init(open).as_ref().ok()?;
-        let answer = match question {
-            DnsQuestion::Naptr(name) => {
-                resolver.lookup(name.as_str(), RecordType::NAPTR).await.map(|lookup| {
-                    let records = lookup.answers().iter().filter_map(naptr).collect();
-                    (DnsRecords::Naptr(records), Some(lookup.valid_until()))
-                })
-            }
-            DnsQuestion::Srv(name) => resolver.lookup(name.as_str(), RecordType::SRV).await.map(|lookup| {
-                let records = lookup.answers().iter().filter_map(srv).collect();
-                (DnsRecords::Srv(records), Some(lookup.valid_until()))
-            }),
-            DnsQuestion::Addresses(name) => resolver.lookup_ip(name.as_str()).await.map(|lookup| {
-                let mut records: Vec<IpAddr> = lookup.iter().collect();
-                // The answers for A and AAAA arrive in any order, and most listeners have IPv4.
-                records.sort_by_key(IpAddr::is_ipv6);
-                (DnsRecords::Addresses(records), Some(lookup.valid_until()))
-            }),
-        };
-        let (result, answer) = match answer {
-            Ok(answer) => ("found", Some(answer)),
-            Err(error) if error.is_no_records_found() => ("nothing", Some((question.no_records(), None))),
+        let (result, answer) = match self.sources()?.search(question).await {
+            Ok(Some(answer)) => ("found", Some(answer)),
+            Ok(None) => ("nothing", Some((question.no_records(), None))),
             Err(error) => {
                 debug!(?question, %error, "A DNS query failed");
                 ("failed", None)
@@ -79,27 +102,144 @@ impl Client {
         answer
     }
 
-    fn open(&self) -> Result<TokioResolver, NetError> {
-        let configured = || {
-            let servers = self.settings.name_servers.iter().copied().map(name_server).collect();
-            let config = ResolverConfig::from_parts(None, Vec::new(), servers);
-            TokioResolver::builder_with_config(config, TokioRuntimeProvider::default())
-        };
-        let mut builder = if self.settings.name_servers.is_empty() {
-            TokioResolver::builder_tokio().unwrap_or_else(|error| {
-                warn!(%error, "The system has no name server, so only names in its hosts file are found: set `dispatcher.dns`");
-                configured()
-            })
-        } else {
-            configured()
-        };
-        let options = builder.options_mut();
+    fn sources(&self) -> Option<Arc<Sources>> {
+        let versions = [RESOLV_CONF, HOSTS].map(|name| {
+            let file = fs::metadata(self.settings.system.folder.join(name)).ok()?;
+            Some((file.ino(), file.len(), file.ctime(), file.ctime_nsec()))
+        });
+        let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
+        opened.take_if(|opened| opened.versions != versions);
+        let opened = opened.get_or_insert_with(|| {
+            let sources = self.open().inspect_err(|error| warn!(%error, "The DNS cannot be used"));
+            Opened { versions, sources: sources.ok().map(Arc::new) }
+        });
+        opened.sources.clone()
+    }
+
+    fn open(&self) -> Result<Sources, NetError> {
+        let empty = || (ResolverConfig::from_parts(None, Vec::new(), Vec::new()), ResolverOpts::default());
+        let (config, mut options) = self.resolv_conf().unwrap_or_else(empty);
+        let port = self.settings.system.port;
+        let of_system = config.name_servers().iter().map(|server| SocketAddr::new(server.ip, port));
+        let servers = of_system.chain(self.settings.name_servers.iter().copied()).map(name_server).collect();
+        let mut search_list: Vec<_> = config.domain().into_iter().chain(config.search()).cloned().collect();
+        search_list.dedup();
+        let ndots = options.ndots;
+
         options.timeout = self.settings.timeout;
         options.attempts = 2;
         options.cache_size = self.settings.cached;
-        options.ip_strategy = LookupIpStrategy::Ipv4AndIpv6;
-        builder.build()
+        options.use_hosts_file = ResolveHosts::Never;
+        let config = ResolverConfig::from_parts(None, Vec::new(), servers);
+        let builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
+        let resolver = builder.with_options(options).build()?;
+
+        let mut hosts = Hosts::default();
+        let file = fs::File::open(self.settings.system.folder.join(HOSTS));
+        if let Err(error) = file.and_then(|file| hosts.read_hosts_conf(file)) {
+            debug!(%error, "The hosts file cannot be read");
+        }
+        Ok(Sources { resolver, hosts, search_list, ndots })
     }
+
+    /// Returns `None` if the settings have name servers, or the system has none.
+    fn resolv_conf(&self) -> Option<(ResolverConfig, ResolverOpts)> {
+        if !self.settings.name_servers.is_empty() {
+            return None;
+        }
+        let text = fs::read(self.settings.system.folder.join(RESOLV_CONF));
+        let parsed = text.map_err(NetError::from).and_then(parse_resolv_conf);
+        let log = |error: &NetError| {
+            warn!(%error, "The system has no name server, so only names in its hosts file are found: set `dispatcher.dns`");
+        };
+        parsed.inspect_err(log).ok()
+    }
+}
+
+impl Default for SystemDns {
+    fn default() -> SystemDns {
+        SystemDns { folder: "/etc".into(), port: 53 }
+    }
+}
+
+impl Sources {
+    /// Returns the records of the first name that has some. Returns `None` only if the query for every name was answered.
+    async fn search(&self, question: &DnsQuestion) -> Result<Option<Answer>, NetError> {
+        let (DnsQuestion::Naptr(name) | DnsQuestion::Srv(name) | DnsQuestion::Addresses(name)) = question;
+        let names = self.absolute_names(name.as_str().into_name()?);
+        if matches!(question, DnsQuestion::Addresses(_))
+            && let Some(answer) = names.iter().find_map(|name| self.in_hosts_file(name))
+        {
+            return Ok(Some(answer));
+        }
+        let mut result = Ok(None);
+        for name in names {
+            match self.answer(question, name).await {
+                Ok(Some(answer)) => return Ok(Some(answer)),
+                Ok(None) => {}
+                Err(error) => result = Err(error),
+            }
+        }
+        result
+    }
+
+    /// Returns the names to try, in their order.
+    fn absolute_names(&self, mut name: Name) -> Vec<Name> {
+        if name.is_fqdn() {
+            return vec![name];
+        }
+        let with_domain = |domain| name.clone().append_domain(domain).ok();
+        let mut names: Vec<_> = self.search_list.iter().filter_map(with_domain).collect();
+        let is_first = usize::from(name.num_labels()) > self.ndots || name.is_localhost();
+        name.set_fqdn(true);
+        names.insert(if is_first { 0 } else { names.len() }, name);
+        names
+    }
+
+    fn in_hosts_file(&self, name: &Name) -> Option<Answer> {
+        let queries = [RecordType::A, RecordType::AAAA].map(|kind| Query::query(name.clone(), kind));
+        let found: Vec<_> = queries.iter().filter_map(|query| self.hosts.lookup_static_host(query)).collect();
+        // The file may change at any time, so the caller asks again as soon as it may.
+        (!found.is_empty()).then(|| (addresses(&found), Some(Instant::now())))
+    }
+
+    async fn answer(&self, question: &DnsQuestion, name: Name) -> Result<Option<Answer>, NetError> {
+        Ok(match question {
+            DnsQuestion::Naptr(_) => self.query(name, RecordType::NAPTR).await?.map(|lookup| {
+                let records = lookup.answers().iter().filter_map(naptr).collect();
+                (DnsRecords::Naptr(records), Some(lookup.valid_until()))
+            }),
+            DnsQuestion::Srv(_) => self.query(name, RecordType::SRV).await?.map(|lookup| {
+                let records = lookup.answers().iter().filter_map(srv).collect();
+                (DnsRecords::Srv(records), Some(lookup.valid_until()))
+            }),
+            DnsQuestion::Addresses(_) => {
+                let (ipv4, ipv6) =
+                    join(self.query(name.clone(), RecordType::A), self.query(name, RecordType::AAAA)).await;
+                // Most listeners have only IPv4, so the IPv6 addresses must not replace the last complete answer.
+                let ipv4 = ipv4?;
+                // Some name servers fail at every query for AAAA (RFC 4074 section 4).
+                let ipv6 = if ipv4.is_some() { ipv6.unwrap_or(None) } else { ipv6? };
+                let found: Vec<_> = ipv4.into_iter().chain(ipv6).collect();
+                let valid_until = found.iter().map(Lookup::valid_until).min();
+                (!found.is_empty()).then(|| (addresses(&found), valid_until))
+            }
+        })
+    }
+
+    /// Returns `None` if the name does not exist, or has no such records.
+    async fn query(&self, name: Name, kind: RecordType) -> Result<Option<Lookup>, NetError> {
+        match self.resolver.lookup(name, kind).await {
+            Ok(lookup) => Ok(Some(lookup).filter(|lookup| !lookup.answers().is_empty())),
+            Err(error) if error.is_no_records_found() => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+fn addresses(found: &[Lookup]) -> DnsRecords {
+    let records = found.iter().flat_map(Lookup::answers);
+    DnsRecords::Addresses(records.filter_map(|record| record.data.ip_addr()).collect())
 }
 
 fn name_server(address: SocketAddr) -> NameServerConfig {

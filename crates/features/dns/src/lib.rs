@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use client::Client;
-pub use client::DnsSettings;
+pub use client::{DnsSettings, SystemDns};
 use futures_util::{StreamExt, stream};
 use proxy::upstream::locate::{Destination, Search};
 use proxy::upstream::servers::ServerList;

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dns::{Dns, DnsSettings};
+use dns::{Dns, DnsSettings, SystemDns};
 use ipnet::IpNet;
 use proxy::local_addresses::ListenerProtocol;
 use proxy::upstream::locate::{Destination, Search};
@@ -253,6 +253,7 @@ impl SocketLimits {
     pub fn dns(&self, name_servers: &[SocketAddr]) -> Dns {
         Dns::new(DnsSettings {
             name_servers: name_servers.to_vec(),
+            system: SystemDns::default(),
             timeout: self.lookup,
             parallel: self.lookups,
             cached: self.lookups_remembered,

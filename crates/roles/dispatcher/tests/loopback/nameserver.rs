@@ -22,6 +22,8 @@ pub struct NameServer {
 struct Zone {
     records: Vec<Record>,
     asked: Vec<String>,
+    /// The end of the names that get SERVFAIL.
+    failing: Option<Name>,
 }
 
 /// The time to live of every record, in seconds.
@@ -58,6 +60,11 @@ impl NameServer {
         self.add(host, RData::A(A(address.into())));
     }
 
+    /// Answers the queries for a domain and the names below it with SERVFAIL.
+    pub fn fail(&self, domain: &str) {
+        self.zone.lock().failing = Some(name(domain));
+    }
+
     /// Returns the queries, for example `NAPTR pbx.test.`
     pub fn asked(&self) -> Vec<String> {
         self.zone.lock().asked.clone()
@@ -79,6 +86,10 @@ impl Zone {
         let query = message.queries[0].clone();
         let wanted = query.name().to_lowercase();
         self.asked.push(format!("{} {wanted}", query.query_type()));
+        if self.failing.as_ref().is_some_and(|domain| domain.zone_of(&wanted)) {
+            message.metadata.response_code = ResponseCode::ServFail;
+            return message.to_vec().unwrap();
+        }
         let records = self.records.iter().filter(|record| record.name == wanted);
         let records: Vec<_> =
             records.filter(|record| record.data.record_type() == query.query_type()).cloned().collect();

@@ -1,8 +1,10 @@
 //! DNS queries over a real socket. `upstream::locate` tests the rules.
 
+use std::path::Path;
 use std::time::Duration;
 
 use dispatcher::SocketLimits;
+use dns::{Dns, DnsSettings, SystemDns};
 use proxy::upstream::locate::Destination;
 use sip::Transport;
 
@@ -58,6 +60,67 @@ async fn a_failed_query_differs_from_an_answer_without_records() {
     assert_eq!(known.servers.addresses().collect::<Vec<_>>(), ["127.0.0.1:5070".parse().unwrap()]);
     assert!(known.is_complete && missing.is_complete && missing.servers.is_empty());
     assert!(!gone.is_complete && gone.servers.is_empty());
+}
+
+#[tokio::test]
+async fn a_missing_name_of_the_search_list_does_not_hide_a_failed_query() {
+    for options in ["", "options ndots:5"] {
+        let (server, etc) = (NameServer::start().await, tempfile::tempdir().unwrap());
+        let text = format!("nameserver 127.0.0.1\nsearch office.test\n{options}");
+        std::fs::write(etc.path().join("resolv.conf"), text).unwrap();
+        let dns = of_system(etc.path(), &server);
+
+        server.fail("pbx.test");
+
+        for uri in ["sip:pbx.test", "sip:pbx.test:5070"] {
+            let found = soon(dns.locate(&Destination::parse(uri).unwrap(), &SPEAKS)).await;
+            assert!(!found.is_complete, "{uri} {options}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_failing_domain_of_the_search_list_does_not_hide_a_later_name() {
+    let (server, etc) = (NameServer::start().await, tempfile::tempdir().unwrap());
+    std::fs::write(etc.path().join("resolv.conf"), "nameserver 127.0.0.1\nsearch old.test new.test\n")
+        .unwrap();
+    server.fail("old.test");
+    server.a("pbx.new.test", [127, 0, 0, 2]);
+
+    assert_eq!(addresses_of_pbx(&of_system(etc.path(), &server)).await, ["127.0.0.2:5070"]);
+}
+
+#[tokio::test]
+async fn changes_of_the_hosts_file_and_of_resolv_conf_are_noticed() {
+    let (server, etc) = (NameServer::start().await, tempfile::tempdir().unwrap());
+    let write = |name, text| std::fs::write(etc.path().join(name), text).unwrap();
+    server.a("pbx.office.test", [127, 0, 0, 2]);
+    let dns = of_system(etc.path(), &server);
+    assert_eq!(addresses_of_pbx(&dns).await, [""; 0]);
+
+    write("resolv.conf", "nameserver 127.0.0.1\nsearch office.test\n");
+    assert_eq!(addresses_of_pbx(&dns).await, ["127.0.0.2:5070"]);
+    write("hosts", "127.0.0.3 pbx\n");
+    assert_eq!(addresses_of_pbx(&dns).await, ["127.0.0.3:5070"]);
+    write("hosts", "127.0.0.40 pbx\n");
+    assert_eq!(addresses_of_pbx(&dns).await, ["127.0.0.40:5070"]);
+}
+
+/// Returns a resolver with the files in `etc`, whose name server has the port of `server`.
+fn of_system(etc: &Path, server: &NameServer) -> Dns {
+    Dns::new(DnsSettings {
+        name_servers: Vec::new(),
+        system: SystemDns { folder: etc.to_owned(), port: server.address.port() },
+        timeout: limits().lookup,
+        parallel: 4,
+        cached: 16,
+        metric: "lookups",
+    })
+}
+
+async fn addresses_of_pbx(dns: &Dns) -> Vec<String> {
+    let found = soon(dns.locate(&Destination::parse("sip:pbx:5070").unwrap(), &SPEAKS)).await;
+    found.servers.addresses().map(|address| address.to_string()).collect()
 }
 
 fn limits() -> SocketLimits {
