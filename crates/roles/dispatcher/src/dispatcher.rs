@@ -54,6 +54,8 @@ pub struct Dispatcher {
     inner_address: SocketAddr,
     connect_requests: mpsc::Receiver<ConnectRequest>,
     wanted_hops: mpsc::UnboundedReceiver<HopLink>,
+    /// Tests replace the function, because only root can let an address move.
+    pub(crate) may_be_virtual: fn(&SocketAddr) -> bool,
 }
 
 impl Dispatcher {
@@ -132,6 +134,7 @@ impl Dispatcher {
             inner_address,
             connect_requests,
             wanted_hops,
+            may_be_virtual: virtual_addresses::may_be_virtual,
         })
     }
 
@@ -253,7 +256,7 @@ impl Dispatcher {
                 receiver.leave();
                 if !receiver.config.timings.drain.is_zero() {
                     shutdown.run_until_cancelled(dismiss_phones(&receiver)).await;
-                } else if self.listeners.iter().any(virtual_addresses::may_be_virtual) {
+                } else if self.listeners.iter().any(self.may_be_virtual) {
                     // The address moves soon, and a phone would not notice that a connection ends after that.
                     ending.cancel();
                     receiver.connections.dismiss(usize::MAX);

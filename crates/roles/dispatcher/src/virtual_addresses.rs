@@ -120,6 +120,15 @@ mod tests {
     const INSIDE: &str = "TEST_IN_OWN_NETWORK";
 
     #[test]
+    fn an_address_of_this_host_is_present_and_a_foreign_address_is_not() {
+        let is_present = |address: &str| is_present(address.parse().unwrap()).unwrap();
+
+        assert!(is_present("127.0.0.1:5060"));
+        assert!(!is_present("203.0.113.254:5060"));
+    }
+
+    #[test]
+    #[ignore = "needs a network namespace, which Ubuntu allows only to root"]
     fn an_address_is_present_only_while_the_host_has_it() {
         if std::env::var_os(INSIDE).is_none() {
             return run_in_own_network();
@@ -137,8 +146,11 @@ mod tests {
             if family == "ipv6" && !test_inputs::has_ipv6() {
                 continue;
             }
-            std::fs::write(format!("/proc/sys/net/{family}/ip_nonlocal_bind"), "1").unwrap();
             let listener = listener.parse().unwrap();
+            assert!(!may_be_virtual(&listener), "{family}");
+            std::fs::write(format!("/proc/sys/net/{family}/ip_nonlocal_bind"), "1").unwrap();
+            assert!(may_be_virtual(&listener), "{family}");
+
             ip(&format!("address add dev here {own}"));
             assert!(!is_present(listener).unwrap(), "{family}");
 
@@ -178,20 +190,14 @@ mod tests {
 
     #[tokio::test]
     async fn connections_to_a_virtual_address_end_when_the_dispatcher_stops_being_ready() {
-        if std::env::var_os(INSIDE).is_none() {
-            return run_in_own_network();
-        }
-        ip("link set lo up");
-        ip("address add dev lo 192.0.2.9/32");
-        let [public, inner]: [SocketAddr; 2] =
-            ["192.0.2.9:5060", "127.0.0.1:0"].map(|text| text.parse().unwrap());
-        assert!(!may_be_virtual(&public));
-        std::fs::write("/proc/sys/net/ipv4/ip_nonlocal_bind", "1").unwrap();
+        let any_port: SocketAddr = "127.0.0.1:0".parse().unwrap();
         let (_sender, managers) = tokio::sync::watch::channel(Vec::new());
-        let mut config = DispatcherConfig::new([public], inner, managers, Secret::new("lab"));
+        let mut config = DispatcherConfig::new([any_port], any_port, managers, Secret::new("lab"));
         config.timings.drain = Duration::ZERO;
         let drain = CancellationToken::new();
-        let dispatcher = Dispatcher::bind(config).await.unwrap();
+        let mut dispatcher = Dispatcher::bind(config).await.unwrap();
+        dispatcher.may_be_virtual = |_| true;
+        let public = dispatcher.listeners()[0];
         tokio::spawn(dispatcher.serve_until(drain.clone(), CancellationToken::new()));
         let mut phone = TcpStream::connect(public).await.unwrap();
         phone.write_all(b"\r\n\r\n").await.unwrap();
@@ -217,7 +223,7 @@ mod tests {
         let program = std::env::current_exe().unwrap();
         let output = unshare()
             .arg(program)
-            .args(["--exact", std::thread::current().name().unwrap()])
+            .args(["--ignored", "--exact", std::thread::current().name().unwrap()])
             .output()
             .unwrap();
         let report = String::from_utf8_lossy(&output.stdout);
