@@ -538,6 +538,7 @@ fn of_pages_about_lists() -> Vec<Door> {
         get("/reception/events", &[Note]).by(Way::Stream),
         // The forwards of the reader itself.
         form("/me/forwards", "default-no_answer=0043123456").for_writers(PRESENT_USERS),
+        form("/operator/extensions", "do=add&list=all@vedette.test&address=intrusion@vedette.test").for_writers(&[ADMINS]),
     ];
     for (list, shows) in [(TEAM, &[Note, ListMembers][..]), (ALL, &[Note, ListMembers]), (PARTNERS, &[]), (OWNERS_LIST, &[]), (EVERYBODY, &[Note, Name])] {
         doors.push(get(&format!("/wall?of={list}"), shows));

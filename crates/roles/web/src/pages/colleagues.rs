@@ -5,6 +5,7 @@
 
 mod details;
 mod dialling;
+mod extension_forms;
 mod favourites;
 
 use std::collections::HashMap;
@@ -27,7 +28,6 @@ use super::board::Board;
 use super::language::t;
 use super::person::{Choice, Duration, StatusChange, choices, durations};
 use super::selection::{MAX_PEOPLE, Selection, entries_of};
-use super::session::escape;
 use super::tile::Shown;
 use super::view::label;
 use super::visitor::{Answer, Fields, Frame, Visitor, rendered, see_other};
@@ -56,7 +56,7 @@ pub(super) fn routes() -> Router<Arc<Pages>> {
         .route("/reception/call", post(details::call))
         .route("/reception/favourite", post(details::set_favourite))
         .route("/operator", get(extensions))
-        .route("/operator/extensions", post(change_extensions))
+        .route("/operator/extensions", post(extension_forms::submit))
 }
 
 #[derive(Template)]
@@ -206,15 +206,6 @@ async fn extensions(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
         EXTENSIONS.clone_into(&mut search.of);
     }
     Ok(see_other(format!("/reception?{}", search.query()).trim_end_matches('?')))
-}
-
-/// Takes the forms of the table of extensions of release 0.3.0.
-async fn change_extensions(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
-    let fields = Fields::parse(&body);
-    if matches!(fields.get("do"), "add" | "remove") {
-        return Ok(see_other(&format!("/admin/lists?list={}", escape(fields.get("list")))));
-    }
-    set_statuses(pages, visitor, Fields::default(), body).await
 }
 
 /// Sets the status of the chosen people. The query is that of the page to return to.

@@ -110,13 +110,35 @@ async fn a_person_is_added_in_the_domain_of_the_page_and_listed_by_name() {
 }
 
 #[tokio::test]
-async fn a_form_of_the_table_of_extensions_leads_to_an_editor_that_keeps_the_names_of_entries() {
+async fn the_forms_of_the_table_of_extensions_change_a_list_and_keep_its_order_and_names() {
     let (manager, api) = Api::with_manager().await;
     let mut browser = Browser::new(&api);
     browser.log_in_with(TOKEN).await;
 
-    let led = browser.send("/reception", "/operator/extensions", &[("do", "add"), ("list", "team")]).await;
-    let editor = led.headers()["location"].to_str().unwrap();
+    for change in [
+        [("do", "add"), ("address", "Bob B. <bob@vedette.test>")],
+        [("do", "add"), ("address", "carol alice bob")],
+        [("do", "remove"), ("who", "carol@vedette.test")],
+    ] {
+        let fields = [change[0], change[1], ("list", "team")];
+        let answer = browser.send("/reception", "/operator/extensions", &fields).await;
+        assert_eq!(answer.status(), 303, "{change:?}");
+    }
+    let forged = [("do", "add"), ("address", "carol"), ("list", "team")];
+    assert_eq!(browser.send_as("/operator/extensions", "forged", &forged).await.status(), 403);
+
+    let stored = resource_lists::parse(manager.document("team", "list").await.as_bytes()).unwrap();
+    let entries = Vec::from_iter(stored.iter().map(|entry| (&*entry.uri, &*entry.name)));
+    assert_eq!(entries, [("sip:bob@vedette.test", "Bob B."), ("sip:alice@vedette.test", "")]);
+}
+
+#[tokio::test]
+async fn the_editor_of_lists_keeps_the_names_of_entries() {
+    let (manager, api) = Api::with_manager().await;
+    let mut browser = Browser::new(&api);
+    browser.log_in_with(TOKEN).await;
+
+    let editor = "/admin/lists?list=team";
     assert!(browser.text(editor).await.contains("name=\"address\" value=\"team\""));
     browser.send(editor, editor, &[("address", "team"), ("entries", "Bob B. <bob@vedette.test>")]).await;
     assert!(browser.text(editor).await.contains("&#34;Bob B.&#34; &#60;bob@vedette.test&#62;"));
