@@ -1,7 +1,7 @@
 {{- $at := include "vedette.beforePort" (include "vedette.phones" .) }}
 {{- $domain := first .Values.domains }}
 {{- $as := list }}
-{{- if not (include "vedette.hasAccounts" .) }}{{ $as = list "--as" (printf "alice@%s" $domain) "--password" "alicepw" }}{{ end }}
+{{- if not (or (include "vedette.hasAccounts" .) (.Values.config.manager | default dict).pbxs) }}{{ $as = list "--as" (printf "alice@%s" $domain) "--password" "alicepw" }}{{ end }}
 {{- $tests := dict "api" (list "status") }}
 {{- if $at }}
 {{- $_ := set $tests "udp" (concat (list "probe" (printf "sip:%s" $at)) $as) }}

@@ -17,6 +17,8 @@ pub(crate) struct Environment {
     pub slots: SlotTable,
     /// The level of the cluster. That of the group follows with the next Boot.
     pub level: u32,
+    /// Whether the settings or the catalogue have the entry of a PBX, running or not.
+    pub has_pbx: bool,
 }
 
 impl Environment {
@@ -24,7 +26,14 @@ impl Environment {
         let tenants = config.configured_tenants.clone();
         let peers = config.peers.iter().flat_map(|peer| peer.domains.iter().chain([&peer.name]).cloned());
         let served = Served::new(tenants.configured(config.domains.clone(), peers.collect()));
-        Environment { served, tenants, slots: config.initial_slots.clone(), level: config.level, config }
+        Environment {
+            served,
+            tenants,
+            slots: config.initial_slots.clone(),
+            level: config.level,
+            has_pbx: false,
+            config,
+        }
     }
 
     pub fn serves(&self, domain: &str) -> bool {

@@ -19,6 +19,8 @@ pub struct AgentSettings {
     /// Whether P-Asserted-Identity (RFC 3325) is trusted. Enable it only behind dispatchers or proxies that remove
     /// the header from untrusted peers.
     pub trust_asserted_identity: bool,
+    /// Whether the auth-adapters serve the demo accounts. Their answers do not show that.
+    pub demo_accounts: bool,
     /// Whether a digest with a used `nc` is challenged again (RFC 7616 section 3.4). Real phones repeat it.
     pub check_nc: bool,
     /// Whether a NOTIFY without a response ends the subscription (RFC 6665 section 4.2.2). Otherwise it is retried
@@ -172,6 +174,7 @@ impl Default for AgentSettings {
             md5_only: vec!["baresip v0.".into(), "baresip v1.".into()],
             // Dispatchers remove the header from all requests except those of trusted peers.
             trust_asserted_identity: true,
+            demo_accounts: false,
             check_nc: false,
             end_on_timeout: false,
             expose_remote: false,

@@ -1,13 +1,14 @@
 //! Judges what the managers have found out themselves: resources, differing states, clocks, versions, and work in the background.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::findings::{ClusterVerdict, Finding, FindingKind, ServicePart};
 use crate::observations::{
     ClusterRestriction, FailingWork, ManagerReport, Observations, ObservedMember, ScarceResource, WorkArea,
 };
-use crate::register::ProcessSighting;
+use crate::register::{ProcessRole, ProcessSighting};
 use crate::words;
 
 pub fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
@@ -40,6 +41,26 @@ pub fn judge(observations: &Observations, verdict: &mut ClusterVerdict) {
         ));
     }
     findings.extend(versions(observations, &verdict.processes));
+    if observations.has_demo_accounts {
+        findings.extend(open_demo(&verdict.processes));
+    }
+}
+
+/// Returns a finding if other machines can use the demo accounts. A reader who gets no addresses does not get this finding.
+fn open_demo(processes: &[ProcessSighting]) -> Option<Finding> {
+    let contacts = processes.iter().filter(|process| process.is_running()).map(|process| &process.contact);
+    let addresses = contacts.flat_map(|contact| match contact.role {
+        ProcessRole::Dispatcher => &contact.listeners[..],
+        ProcessRole::ApiServer => std::slice::from_ref(&contact.name),
+    });
+    let address = addresses
+        .filter_map(|address| address.parse::<SocketAddr>().ok())
+        .find(|address| !address.ip().is_loopback())?;
+    Some(FindingKind::DemoAccounts.at(
+        ServicePart::Cluster,
+        format!("The demo accounts, such as alice, have public passwords and work at {address}."),
+        "Give the cluster your own accounts or a PBX; see \"The demo accounts\" in docs/installing.md.",
+    ))
 }
 
 fn resources(member: &ObservedMember, report: &ManagerReport) -> Option<Finding> {

@@ -112,6 +112,7 @@ kinds! {
     ClockWrong "clock_wrong" Fault,
     BillingFailing "billing_failing" Fault,
     WorkFailing "work_failing" Fault,
+    DemoAccounts "demo_accounts" Warning,
     Drill "drill" Warning,
     Election "election" Warning,
     Joining "joining" Warning,

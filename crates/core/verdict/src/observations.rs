@@ -24,6 +24,8 @@ pub struct Observations {
     pub failing_work: Vec<FailingWork>,
     /// Deletion by age is behind, after a long stop or a jump of all clocks.
     pub has_time_jumped: bool,
+    /// Accounts with the public passwords of the demo work.
+    pub has_demo_accounts: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]

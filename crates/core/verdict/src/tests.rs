@@ -201,6 +201,22 @@ fn with_an_expired_certificate_no_manager_can_fail() {
 }
 
 #[test]
+fn demo_accounts_are_named_only_beyond_loopback() {
+    for (has_demo_accounts, listener, expected) in [
+        (true, "192.0.2.1:5060", &["demo_accounts"][..]),
+        (true, "127.0.0.1:5060", &[]),
+        (false, "192.0.2.1:5060", &[]),
+    ] {
+        let mut observed = Observations { has_demo_accounts, ..cluster("abc", 0) };
+        for node in 1..=3 {
+            dispatcher(&mut observed, node).contact.listeners = vec![listener.to_owned()];
+        }
+
+        assert_eq!(found(&observed), expected, "{listener}");
+    }
+}
+
+#[test]
 fn a_manager_of_a_second_cluster_is_named() {
     let mut observed = cluster("abc", 0);
     observed.failing_work.push(FailingWork {

@@ -265,6 +265,7 @@ impl ActiveManager {
             members: self.node.members(),
             catalogue,
             has_accounts: matches!(self.config.auth, Auth::Directory),
+            has_demo_adapter: self.auth.is_some() && self.config.agent.demo_accounts,
             auth: self.auth.clone(),
             boards: boards.clone(),
             limits: self.reloader.subscribe(),

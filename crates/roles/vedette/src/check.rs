@@ -72,6 +72,9 @@ fn examine(args: &Args) -> anyhow::Result<()> {
         }
         problems.take(up::assume_started(&mut settings), ());
     }
+    if let Some(warning) = up::open_demo(&settings) {
+        eprintln!("vedette: {warning}");
+    }
     match settings.tls.internal_tls() {
         Ok(internal_tls) => settings.internal_tls = internal_tls,
         Err(error) => problems.refuse("tls".into(), format!("{error:#}")),

@@ -5,6 +5,7 @@ use std::path::Path;
 use anyhow::Context;
 use auth_adapter::Accounts;
 use futures_util::TryStreamExt;
+pub use presence_agent::auth::demo::password;
 use proto::v1::people_server::People;
 use proto::v1::presence_server::Presence;
 use proto::v1::{
@@ -62,10 +63,6 @@ fn is_marked(folder: &Path) -> bool {
 pub fn accounts(domains: &[String]) -> anyhow::Result<Accounts> {
     let names = domains.iter().flat_map(|domain| USERS.map(|name| (format!("sip:{name}@{domain}"), name)));
     Ok(Accounts::from_pairs(names.map(|(uri, name)| (uri, password(name))))?)
-}
-
-pub fn password(user: &str) -> String {
-    format!("{user}pw")
 }
 
 pub fn mark(folder: &Path) -> anyhow::Result<()> {

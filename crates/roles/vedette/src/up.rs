@@ -2,7 +2,7 @@
 //! loopback sockets.
 
 use std::ffi::OsString;
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use serde_json::json;
 use tempfile::TempPath;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::config::{self, DIRECTORY, PbxFlags, Problems, Settings, domain, home};
 use crate::own_upstreams::warn_of_own_upstreams;
@@ -169,6 +169,11 @@ pub async fn run(mut args: Args) -> anyhow::Result<()> {
         demo::mark(folder.path())?;
         settings.manager.auth = vec![DIRECTORY.to_owned()];
     }
+    if source_of_accounts(&args, &settings).is_none()
+        && let Some(warning) = open_demo(&settings)
+    {
+        warn!("{warning}");
+    }
     let http = settings.http.listen.unwrap_or(HTTP);
     let minted = settings.http.token.is_none();
     let token = settings.http.token.take().map_or_else(|| ports::token(folder.path()), Ok)?;
@@ -223,7 +228,9 @@ pub async fn run(mut args: Args) -> anyhow::Result<()> {
             if has_company {
                 demo::fill(&apis[0], &settings.domains, args.config.is_none()).await.context("cannot store the demo company")?;
             }
-            print!("{}", banner(&args, &settings, minted.then_some(&token), &folder));
+            let banner = banner(&args, &settings, minted.then_some(&token), &folder);
+            // A terminal that is not read would block the main thread. Phones are served also if the banner cannot be written.
+            std::thread::spawn(move || std::io::stdout().write_all(banner.as_bytes()));
             log_start(&args, &settings, &folder);
             tokio::select! {
                 () = drained.cancelled() => {}
@@ -280,6 +287,20 @@ pub fn unused_secret(settings: &Settings) -> Option<&'static str> {
     )
 }
 
+/// Returns a warning if the settings let other machines use the demo accounts.
+pub fn open_demo(settings: &Settings) -> Option<String> {
+    if !settings.manager.agent.demo_accounts || !settings.manager.pbxs.is_empty() {
+        return None;
+    }
+    let others = settings.dispatcher.listeners.iter().map(|listener| &listener.bind);
+    let mut addresses = settings.dispatcher.listen.iter().chain(others).chain(&settings.http.listen);
+    let address = addresses.find(|address| !address.ip().is_loopback())?;
+    Some(format!(
+        "the demo accounts, such as alice, have public passwords and work at {address} unless a PBX was added: \
+         set `auth.accounts`, or add the PBX with `vedette ctl pbx add`"
+    ))
+}
+
 fn refuse_tls(settings: &Settings) -> anyhow::Result<()> {
     if !settings.tls.internal_tls()?.is_plain() {
         bail!(
@@ -315,6 +336,7 @@ fn accounts(args: &Args, settings: &mut Settings) -> anyhow::Result<Option<Accou
         (None, None) if auth.named() => auth.source()?,
         (None, None) => AccountSource::Fixed { accounts: demo::accounts(&settings.domains)?, life },
     };
+    settings.manager.agent.demo_accounts |= matches!(source, AccountSource::Fixed { .. });
     if let (AccountSource::File { path, .. }, false) = (&source, settings.domains_named) {
         settings.domains = auth_adapter::domains_in(path)?;
     }

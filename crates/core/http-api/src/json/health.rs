@@ -80,6 +80,7 @@ text_enum! {
         Certificate = "certificate",
         Clock = "clock",
         Connector = "connector",
+        Demo = "demo",
         Erasure = "erasure",
         Issuer = "issuer",
         Pbx = "pbx",

@@ -53,6 +53,7 @@ impl ClusterStatus {
             is_switching_sites: newest.is_switching_sites,
             agreed_founder: self.nodes().map(|node| node.agreed_founder).find(|founder| *founder != 0),
             has_time_jumped: self.work.iter().any(has_jumped),
+            has_demo_accounts: self.work.iter().any(|work| work.kind == BackgroundWork::Demo),
         }
     }
 

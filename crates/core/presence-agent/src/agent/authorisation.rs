@@ -2,7 +2,7 @@
 
 use super::{Agent, context, server};
 use crate::api::{ApiReply, Cause};
-use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision, Invalidated, peers};
+use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision, Invalidated, demo, peers};
 use crate::billing::Answered;
 use crate::context::pending::AuthorisationPurpose;
 use crate::context::{AgentOutput, TraceStep};
@@ -20,6 +20,19 @@ impl Agent {
         self.jobs.handle_invalidated(cx, invalidated);
         cx.outbox.push(AgentOutput::Invalidated(invalidated.clone()));
         self.finish_input(now);
+    }
+
+    /// Takes whether the cluster has a PBX, which turns the demo accounts off.
+    pub fn set_has_pbx(&mut self, has_pbx: bool, now: Now) {
+        if self.env.has_pbx == has_pbx {
+            return;
+        }
+        self.env.has_pbx = has_pbx;
+        // A subscription from before the PBX would otherwise show the calls of a real extension.
+        let accounts = demo::accounts(&self.env);
+        if !accounts.is_empty() {
+            self.handle_invalidated(&Invalidated::Accounts(accounts), now);
+        }
     }
 
     /// Handles the answer to an [`AgentOutput::Authorise`].

@@ -7,7 +7,7 @@ use people::Catalogue;
 use placement::PresentityKey;
 use proto::v1::Person;
 
-use super::{Authorisation, AuthorisationRequest, BillingDecision, Proof, Subject};
+use super::{Authorisation, AuthorisationRequest, BillingDecision, Proof, Subject, demo};
 use crate::config::AgentConfig;
 use crate::environment::Environment;
 
@@ -20,6 +20,9 @@ pub(crate) fn answer(env: &Environment, question: &AuthorisationRequest) -> Opti
         || subject.method != "SUBSCRIBE" && catalogue.is_closed(&subject.presentity)
     {
         return Some(Authorisation::unavailable());
+    }
+    if let Some(denial) = demo::denial(env, question) {
+        return Some(denial);
     }
     env.config.has_accounts.then(|| match sender(catalogue, question) {
         Some(person) => of_account(catalogue, question, &person),

@@ -3,6 +3,7 @@
 mod authorisation;
 mod cache;
 pub(crate) mod catalogue;
+pub mod demo;
 pub(crate) mod identity;
 pub(crate) mod peers;
 

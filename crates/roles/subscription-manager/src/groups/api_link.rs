@@ -63,6 +63,8 @@ pub struct Api {
     pub catalogue: watch::Receiver<Option<CatalogueState>>,
     /// Whether the catalogue has the accounts of phones.
     pub has_accounts: bool,
+    /// Whether the auth-adapters serve the demo accounts.
+    pub has_demo_adapter: bool,
     /// `None` without billing and without an accounts file.
     pub auth: Option<AuthLink>,
     pub boards: Boards,

@@ -206,6 +206,7 @@ impl Driver {
         let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
         self.follow_topology();
         self.follow_routes();
+        self.follow_integrations();
         let mut lag_check = self.allow_notifies();
         let mut woken_at = Instant::now();
         let mut worked = Duration::ZERO;
@@ -272,6 +273,12 @@ impl Driver {
                 self.handle_timeout(self.now());
             }
         }
+    }
+
+    /// Reads all entries and not only the running ones, because a cluster on hold has the data of the office too.
+    fn follow_integrations(&mut self) {
+        let has_pbx = self.shell.integrations.entries().has_pbx();
+        self.agent.set_has_pbx(has_pbx, self.now());
     }
 
     /// Passes to the agent what has changed at connectors and PBXs.
@@ -350,7 +357,10 @@ impl Driver {
                 let limits = *self.limits.borrow();
                 self.agent.set_limits(&limits.agent, limits.links.people);
             }
-            Signal::Integrations => self.take_job_inputs(),
+            Signal::Integrations => {
+                self.follow_integrations();
+                self.take_job_inputs();
+            }
             Signal::ShowCounts => self.show_counts(),
         }
     }

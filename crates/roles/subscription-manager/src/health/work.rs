@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use cluster::DeclaredMember;
 use futures_util::future::join_all;
 use metrics::gauge;
+use presence_agent::auth::demo;
 use presence_agent::shard::{Capability, Level};
 use proto::v1::{Health, Work};
 use tokio::sync::watch;
@@ -64,6 +65,7 @@ pub async fn collect(
         drop(served);
         all.extend(stuck.map(|reason| work(WorkKind::Erasure, "", failing(reason))));
         all.extend(site(api, &declared));
+        all.extend(demo_accounts(api, time));
         all.extend(api.members.rivals().iter().map(|name| rival(name)));
         all.extend(connectors(&link, api).await);
         all.extend(pbxs(&link, api).await);
@@ -102,6 +104,19 @@ fn site(api: &Api, declared: &[DeclaredMember]) -> Option<Work> {
     let topology = api.topology.borrow().clone();
     let name = absent_site(declared, &topology)?;
     Some(work(WorkKind::Site, name, failing("no manager of this site has joined".to_owned())))
+}
+
+/// Returns an entry while demo accounts work. The entry does not fail, because a demo on loopback must raise no alert.
+fn demo_accounts(api: &Api, time: u64) -> Option<Work> {
+    if api.integrations.entries().has_pbx() {
+        return None;
+    }
+    let has_demo = api.has_demo_adapter || api.has_accounts && demo::is_in_directory(&api.known_catalogue());
+    has_demo.then(|| {
+        let mut health = Health::default();
+        health.succeeded(time, ["accounts with public passwords are served".to_owned()]);
+        work(WorkKind::Demo, "", health)
+    })
 }
 
 /// Returns the health of the OpenID providers that this manager has used.

@@ -314,6 +314,11 @@ impl IntegrationEntries {
         Some(self.located(domain)?.checked.clone())
     }
 
+    /// Returns whether there is the entry of a PBX, also one that cannot be used.
+    pub fn has_pbx(&self) -> bool {
+        self.pbxs.iter().next().is_some()
+    }
+
     /// Returns the same PBX with its addresses and domains.
     pub fn located(&self, domain: &str) -> Option<&LocatedPbx> {
         self.pbxs.get(self.pbx_keys.get(domain)?)?.runnable.as_ref().ok()

@@ -5,6 +5,7 @@ mod asterisk;
 mod calendars;
 mod command_line;
 mod connectors;
+mod demo;
 mod documents;
 mod drills;
 mod hard_state;

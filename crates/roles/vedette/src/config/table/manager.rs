@@ -56,6 +56,9 @@ pub const SETTINGS: &[Setting] = rows! {
     /// Whether a P-Asserted-Identity (RFC 3325) replaces the digest. Dispatchers remove the header from all requests except those of
     /// their trusted_peers. Set it to false if another proxy that does not do this connects to the managers.
     "manager.trust_asserted_identity": Switch, default("true");
+    /// Whether the auth-adapters of `auth` serve the demo accounts, which then stop working when the cluster has a PBX. `vedette up` and
+    /// the Helm chart set it.
+    "manager.demo_accounts": Switch, default("false");
     /// Whether credentials with a nonce count (nc) that another request has used are challenged again. Each manager only knows the requests
     /// that it has received. Phones that repeat the count under one nonce and cnonce, or send none (no qop), are then challenged repeatedly
     /// or refused.

@@ -1,0 +1,103 @@
+//! The demo accounts, whose passwords are public, in a real office.
+
+use std::net::{SocketAddr, UdpSocket};
+
+use sip::Name;
+
+use crate::pbx::until;
+use crate::phone::Phone;
+use crate::ports::free_address;
+use crate::server::{Server, vedette};
+
+#[test]
+fn a_pbx_ends_the_demo_accounts_and_their_subscriptions_until_they_have_other_passwords() {
+    let (server, pbx) = (Server::up(&["--managers", "1"]), silent_pbx());
+    let mut alice = Phone::new("alice", server.sip).keeping_requests();
+    assert_eq!(alice.subscribe("bob").0.status(), Some(200));
+
+    server.ctl(&["pbx", "add", "vedette.test", &address(&pbx), "--force"]);
+
+    while !alice.notified().text(Name::SubscriptionState).unwrap().starts_with("terminated") {}
+    for user in presence_agent::auth::demo::USERS {
+        assert_is_off(user, server.sip);
+    }
+    server.ctl(&["people", "set", "bob", "--sip-password-file", &file(&server, "bobs own password")]);
+    let answer = Phone::new("bob", server.sip).subscribe("carol").0;
+    assert!(!answer_text(&answer).contains("Demo"), "the former password is only wrong");
+}
+
+#[test]
+fn a_pbx_of_the_settings_ends_the_demo_accounts_of_the_directory_and_of_an_older_folder() {
+    for is_older in [false, true] {
+        let (folder, pbx) = (tempfile::tempdir().unwrap(), silent_pbx());
+        let [data, config] = ["data", "vedette.toml"].map(|name| folder.path().join(name));
+        let entry = format!(
+            "[[manager.pbxs]]\ndomain = 'vedette.test'\nserver = '{}'\nupstream = true\n",
+            address(&pbx)
+        );
+        std::fs::write(&config, entry).unwrap();
+        if is_older {
+            // A folder from before the directory gets its demo accounts from an auth-adapter.
+            std::fs::create_dir_all(data.join("manager-1")).unwrap();
+        }
+
+        let [data, config] = [&data, &config].map(|path| path.to_str().unwrap());
+        let server = Server::up(&["--managers", "1", "--data", data, "--config", config]);
+
+        assert_is_off("alice", server.sip);
+    }
+}
+
+#[test]
+fn the_verdict_names_demo_accounts_beyond_loopback_until_a_pbx_is_added() {
+    let (folder, pbx, sip) = (tempfile::tempdir().unwrap(), silent_pbx(), free_address());
+    let config = folder.path().join("vedette.toml");
+    // As behind a NAT that forwards the port.
+    std::fs::write(&config, format!("[dispatcher]\nlisten = ['{sip}']\nadvertise = '192.0.2.1:5060'\n"))
+        .unwrap();
+    let server = Server::configured(sip, &config);
+    let is_named = || server.try_ctl(&["status"]).map(|status| status.contains("work at 192.0.2.1:5060"));
+
+    until("the verdict names the demo accounts", || is_named() == Ok(true));
+    server.ctl(&["pbx", "add", "vedette.test", &address(&pbx), "--force"]);
+
+    until("the finding ends", || is_named() == Ok(false));
+}
+
+#[test]
+fn the_check_names_demo_accounts_beyond_loopback() {
+    for (setting, is_named) in [
+        ("dispatcher.listen=127.0.0.1:5060", false),
+        ("dispatcher.listen=192.0.2.1:5060", true),
+        ("http.listen=0.0.0.0:8080", true),
+    ] {
+        let output = vedette().args(["check", "--role", "up", "--set", setting]).output().unwrap();
+
+        let report = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(report.contains("the demo accounts"), is_named, "{setting}: {report}");
+    }
+}
+
+#[track_caller]
+fn assert_is_off(user: &'static str, server: SocketAddr) {
+    let answer = answer_text(&Phone::new(user, server).subscribe("bob").0);
+    assert!(answer.starts_with("403 Demo Accounts"), "{user}: {answer}");
+}
+
+fn answer_text(answer: &sip::Message) -> String {
+    format!("{} {}", answer.status().unwrap(), answer.reason())
+}
+
+fn silent_pbx() -> UdpSocket {
+    UdpSocket::bind("127.0.0.1:0").unwrap()
+}
+
+fn address(pbx: &UdpSocket) -> String {
+    pbx.local_addr().unwrap().to_string()
+}
+
+fn file(server: &Server, text: &str) -> String {
+    let path = server.folder.path().join("password");
+    std::fs::write(&path, text).unwrap();
+    path.to_str().unwrap().to_owned()
+}
