@@ -1,10 +1,11 @@
-//! The small tests that involve several crates, in one program. Message ladders, the rules of SIP and the simulation have folders of
-//! their own; the program `survive` is in `src/bin`.
+//! The tests that involve several crates, in one program. The simulation is a package of its own; the program `survive` is in `src/bin`.
 
 mod exports;
 mod imports;
+mod ladders;
 mod layers;
 mod manual;
 mod mutations;
+mod rules;
 mod suites;
 mod thread_placement;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use presence_agent::auth::{Authorisation, BillingDecision};
 
-use crate::harness::Harness;
-use crate::publish::{OPEN, publish};
-use crate::subscribe::{credentials, subscribe, value, verifies};
+use super::harness::Harness;
+use super::publish::{OPEN, publish};
+use super::subscribe::{credentials, subscribe, value, verifies};
 
 const BOB: &str = "bob@lab.test";
 

@@ -1,7 +1,7 @@
 //! A status set by a feature code: with a call and with a MESSAGE.
 
-use crate::harness::{Harness, PHONE};
-use crate::subscribe::value;
+use super::harness::{Harness, PHONE};
+use super::subscribe::value;
 
 fn dialled(method: &str, to_tag: &str, more: &str, body: &str) -> String {
     let (uri, to_tag) = match to_tag {

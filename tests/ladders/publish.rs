@@ -1,6 +1,6 @@
 //! A publication from its creation to its removal, and a refresh with an outdated entity-tag.
 
-use crate::harness::{Harness, PHONE};
+use super::harness::{Harness, PHONE};
 
 pub const OPEN: &str = r#"<presence xmlns="urn:ietf:params:xml:ns:pidf" entity="sip:alice@lab.test"><tuple id="t1"><status><basic>open</basic></status></tuple></presence>"#;
 

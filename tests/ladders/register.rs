@@ -1,6 +1,6 @@
 //! A phone registers with an instance ID and gets a public GRUU, queries its bindings and removes them.
 
-use crate::harness::{Harness, PHONE};
+use super::harness::{Harness, PHONE};
 
 fn register(cseq: u32, contact: &str) -> String {
     format!(

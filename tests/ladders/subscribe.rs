@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use presence_agent::auth::{Authorisation, BillingDecision};
 
-use crate::harness::{Harness, PHONE};
+use super::harness::{Harness, PHONE};
 
 pub fn subscribe(cseq: u32, expires: u32, to_tag: &str, more: &str) -> String {
     let (uri, to_tag) = match to_tag {

@@ -1,8 +1,8 @@
 //! Another manager takes over the subscriptions of an unreachable one: the dialog stays the same and its CSeq increases.
 
-use crate::harness::Harness;
-use crate::publish::{OPEN, publish};
-use crate::subscribe::{subscribe, value};
+use super::harness::Harness;
+use super::publish::{OPEN, publish};
+use super::subscribe::{subscribe, value};
 
 #[test]
 fn another_manager_notifies_the_watchers_of_a_silent_one() {

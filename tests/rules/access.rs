@@ -18,9 +18,9 @@ use presence_agent::driver::Input;
 use presence_agent::shard::{Capability, CommandRefusal, WatcherStatus};
 use sip::digest::Algorithm;
 
-use crate::phone::{PHONE, PRESENCE, authorization, nonce, notify, statuses, subscribe, text, to_tag, watch};
-use crate::policy::{logged_in, one, rules};
-use crate::server::{SECRET, Server, config, udp};
+use super::phone::{PHONE, PRESENCE, authorization, nonce, notify, statuses, subscribe, text, to_tag, watch};
+use super::policy::{logged_in, one, rules};
+use super::server::{SECRET, Server, config, udp};
 
 const NOTE: &str = "At the clinic";
 const STRANGER: &str = "203.0.113.9:5060";
@@ -266,7 +266,7 @@ fn a_removed_account_loses_its_phones() {
 #[test]
 fn a_blocked_account_is_not_available_by_its_publications() {
     let mut server = Server::with_digest();
-    logged_in(&mut server, PHONE, "alice", &crate::phone::note("alice", 1, NOTE));
+    logged_in(&mut server, PHONE, "alice", &super::phone::note("alice", 1, NOTE));
     assert_eq!(status(&mut server), Status::Available);
 
     server.billing = Box::new(|_, answer| answer.decision = Billing::Deny);

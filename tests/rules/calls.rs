@@ -5,11 +5,11 @@ use sip::control::{Offer, Onward};
 use sip::digest::Algorithm;
 use sip::{Message, Method, Name};
 
-use crate::phone::{
+use super::phone::{
     PHONE, authorization, body, header, nonce, publish, statuses, subscribe, text, to_tag, watch,
 };
-use crate::policy::{one, rules};
-use crate::server::{SECRET, Server, config, udp};
+use super::policy::{one, rules};
+use super::server::{SECRET, Server, config, udp};
 
 const ALICE: &str = "alice@lab.test";
 const FORWARD_TO_201: &str = r#"{"forward": {"default": {"always": "201"}}}"#;

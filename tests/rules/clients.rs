@@ -7,10 +7,10 @@ use sip::digest::Algorithm;
 use sip::{Message, Name};
 use test_inputs::{Sample, client_messages};
 
-use crate::phone::{
+use super::phone::{
     EVENTS, OPEN, PHONE, body, header, login, notify, publish, response, statuses, text, to_tag,
 };
-use crate::server::{Server, stream, udp, websocket};
+use super::server::{Server, stream, udp, websocket};
 
 /// Returns the nonce of a challenge and the response to it.
 fn md5(challenged: &Message, user: &str, method: &str, uri: &str) -> (String, String) {

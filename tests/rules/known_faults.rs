@@ -3,8 +3,8 @@
 
 use sip::{Message, Method, Name};
 
-use crate::phone::{OPEN, PHONE, PRESENCE, body, cseq, header, notify, publish, statuses, subscribe, to_tag};
-use crate::server::{Server, stream, udp};
+use super::phone::{OPEN, PHONE, PRESENCE, body, cseq, header, notify, publish, statuses, subscribe, to_tag};
+use super::server::{Server, stream, udp};
 
 const PUBLISHER: &str = "198.51.100.8:40000";
 

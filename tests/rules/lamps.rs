@@ -6,8 +6,8 @@ use presence_agent::driver::Input;
 use sip::digest::Algorithm;
 use sip::{Message, Name};
 
-use crate::phone::{PHONE, authorization, body, call, header, nonce, note, watch};
-use crate::server::{Server, udp};
+use super::phone::{PHONE, authorization, body, call, header, nonce, note, watch};
+use super::server::{Server, udp};
 
 const PBX: &str = "198.51.100.9:5060";
 const FORWARD: &str = r#"{"forward": {"default": {"always": "200"}}}"#;
@@ -190,7 +190,7 @@ fn lamp(server: &mut Server, cseq: u32) -> String {
 
 fn refresh(event: &str, published: &Message) -> String {
     let tag = header(published, Name::SipEtag);
-    crate::phone::publish(2, &format!("Event: {event}\nExpires: 600\nSIP-If-Match: {tag}\n"), "")
+    super::phone::publish(2, &format!("Event: {event}\nExpires: 600\nSIP-If-Match: {tag}\n"), "")
 }
 
 /// Returns rules with one rule for everybody.

@@ -5,8 +5,8 @@ use presence_agent::config::AgentLimits;
 use sip::digest::Algorithm;
 use sip::{Message, Rate};
 
-use crate::phone::{PHONE, PRESENCE, authorization, nonce, publish, statuses, subscribe, to_tag};
-use crate::server::{Server, config, udp};
+use super::phone::{PHONE, PRESENCE, authorization, nonce, publish, statuses, subscribe, to_tag};
+use super::server::{Server, config, udp};
 
 const URI: &str = "sip:alice@lab.test";
 const NEIGHBOUR: &str = "198.51.100.99:5062";

@@ -11,9 +11,9 @@ use presence_agent::driver::Input;
 use router::{Router, RouterLimits, RouterWakeup};
 use sip::{Instant, Message, Name};
 
-use crate::phone::{PHONE, body, call, header, note, statuses, text, to_tag, version, watch};
-use crate::policy::{logged_in, rules};
-use crate::server::{Server, config, stream, udp};
+use super::phone::{PHONE, body, call, header, note, statuses, text, to_tag, version, watch};
+use super::policy::{logged_in, rules};
+use super::server::{Server, config, stream, udp};
 
 const LIST: &str = "Event: presence\nExpires: 600\nSupported: eventlist\n";
 const LAMPS: &str = "Event: dialog\nExpires: 600\nSupported: eventlist\n";
@@ -217,9 +217,9 @@ fn an_app_on_liblinphone_gets_a_contact_for_each_number_or_no_document() {
     let list =
         resource_lists::write(&[named("sip:100@lab.test", ""), named("sip:+431@lab.test;user=phone", "")]);
     let challenged = server.receive_bytes(&udp(PHONE), with_list("z9hG4bK.Ab3~-x9Zq", &list));
-    let nonce = crate::phone::nonce(&challenged[0], sip::digest::Algorithm::Md5);
+    let nonce = super::phone::nonce(&challenged[0], sip::digest::Algorithm::Md5);
     let credentials =
-        crate::phone::authorization(&nonce, sip::digest::Algorithm::Md5, "eve", "SUBSCRIBE", "sip:lab.test");
+        super::phone::authorization(&nonce, sip::digest::Algorithm::Md5, "eve", "SUBSCRIBE", "sip:lab.test");
 
     let branch = format!("z9hG4bK.Zb3~-x9Zq\r\n{}", credentials.trim_end());
     let sent = server.receive_bytes(&udp(PHONE), with_list(&branch, &list));

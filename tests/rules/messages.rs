@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use sip::{Message, Method, Name};
 
-use crate::phone::{PHONE, body, cseq, header, statuses, text};
-use crate::policy::{logged_in, one, rules};
-use crate::server::{SECRET, Server, udp};
+use super::phone::{PHONE, body, cseq, header, statuses, text};
+use super::policy::{logged_in, one, rules};
+use super::server::{SECRET, Server, udp};
 
 const DESK: &str = "198.51.100.8:40000";
 const DAY: u64 = 86_400_000;

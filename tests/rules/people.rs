@@ -10,9 +10,9 @@ use proto::v1::roster_change::Kind;
 use proto::v1::{Addresses, ConnectorRights, Person, PersonFields, Tenant};
 use sip::{Message, Name};
 
-use crate::phone::{PHONE, PRESENCE, body, call, header, note, statuses, watch};
-use crate::policy::{logged_in, one, rules};
-use crate::server::{Server, config, udp};
+use super::phone::{PHONE, PRESENCE, body, call, header, note, statuses, watch};
+use super::policy::{logged_in, one, rules};
+use super::server::{Server, config, udp};
 
 const LIST: &str = "Event: presence\nExpires: 600\nSupported: eventlist\n";
 

@@ -5,10 +5,10 @@ use presence_agent::{AgentConfig, Tenant, Tenants};
 use sip::digest::Algorithm;
 use sip::{Message, Method, Name};
 
-use crate::phone::{
+use super::phone::{
     OPEN, PHONE, PRESENCE, authorization, body, header, nonce, publish, statuses, text, to_tag,
 };
-use crate::server::{Server, config, udp};
+use super::server::{Server, config, udp};
 
 const ALICE: &str = "alice@lab.test";
 

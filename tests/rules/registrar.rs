@@ -5,8 +5,8 @@ use sip::Name;
 use sip::control::{RequestOrigin, USER_IS_OFF};
 use sip::digest::Algorithm;
 
-use crate::phone::{PHONE, authorization, header, nonce};
-use crate::server::{SECRET, Server, config, udp};
+use super::phone::{PHONE, authorization, header, nonce};
+use super::server::{SECRET, Server, config, udp};
 
 const URI: &str = "sip:lab.test";
 

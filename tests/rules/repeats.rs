@@ -3,8 +3,8 @@
 
 use sip::Name;
 
-use crate::phone::{OPEN, PHONE, PRESENCE, body, cseq, header, notify, publish, statuses, subscribe, to_tag};
-use crate::server::{Server, udp};
+use super::phone::{OPEN, PHONE, PRESENCE, body, cseq, header, notify, publish, statuses, subscribe, to_tag};
+use super::server::{Server, udp};
 
 /// Returns the same request with another branch.
 fn with_branch(request: &str, branch: &str) -> String {

@@ -2,8 +2,8 @@
 
 use sip::{Message, Method, Name};
 
-use crate::phone::{EVENTS, OPEN, PHONE, PRESENCE, cseq, header, publish, statuses, subscribe, text, to_tag};
-use crate::server::{Server, stream, tls, udp};
+use super::phone::{EVENTS, OPEN, PHONE, PRESENCE, cseq, header, publish, statuses, subscribe, text, to_tag};
+use super::server::{Server, stream, tls, udp};
 
 fn of_method(method: &str) -> String {
     subscribe(1, "", PRESENCE).replace("SUBSCRIBE", method)

@@ -1,7 +1,7 @@
 //! RFC 3581: symmetric response routing for phones behind a NAT.
 
-use crate::phone::{OPEN, PHONE, header, publish, subscribe};
-use crate::server::{Server, udp};
+use super::phone::{OPEN, PHONE, header, publish, subscribe};
+use super::server::{Server, udp};
 use sip::Name;
 
 #[test]

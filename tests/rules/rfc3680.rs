@@ -3,9 +3,9 @@
 use presence_agent::AgentConfig;
 use sip::Name;
 
-use crate::lamps::signed;
-use crate::phone::{PHONE, PRESENCE, body, header, publish, statuses, version, watch};
-use crate::server::{SECRET, Server, config, stream, udp};
+use super::lamps::signed;
+use super::phone::{PHONE, PRESENCE, body, header, publish, statuses, version, watch};
+use super::server::{SECRET, Server, config, stream, udp};
 
 const REG: &str = "Event: reg\nExpires: 3600\n";
 const APP: &str = "sip:alice@10.0.0.9;pn-provider=apns;pn-prid=secret-token;transport=tcp";

@@ -3,8 +3,8 @@
 use presence_agent::config::Expires;
 use sip::{Message, Method, Name};
 
-use crate::phone::{EVENTS, OPEN, PHONE, body, header, notify, publish, statuses, subscribe, text};
-use crate::server::{Server, config, udp};
+use super::phone::{EVENTS, OPEN, PHONE, body, header, notify, publish, statuses, subscribe, text};
+use super::server::{Server, config, udp};
 
 const PRESENCE: &str = "Event: presence\n";
 

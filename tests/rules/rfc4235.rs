@@ -3,11 +3,11 @@
 use sip::digest::Algorithm;
 use sip::{Message, Name};
 
-use crate::phone::{
+use super::phone::{
     OPEN, PHONE, PRESENCE, authorization, body, header, nonce, notify, publish, statuses, subscribe, text,
     to_tag,
 };
-use crate::server::{SECRET, Server, udp};
+use super::server::{SECRET, Server, udp};
 
 const LAMP: &str = "Event: dialog\nAccept: application/dialog-info+xml\nExpires: 600\n";
 

@@ -1,7 +1,7 @@
 //! RFC 5626: requests to a phone use the flow that the phone opened.
 
-use crate::phone::{OPEN, PHONE, PRESENCE, publish, statuses, subscribe, to_tag};
-use crate::server::{Server, stream, udp};
+use super::phone::{OPEN, PHONE, PRESENCE, publish, statuses, subscribe, to_tag};
+use super::server::{Server, stream, udp};
 
 #[test]
 fn a_lost_flow_ends_no_subscription() {

@@ -4,11 +4,11 @@ use presence_agent::config::Expires;
 use sip::Name;
 use sip::digest::Algorithm;
 
-use crate::phone::{
+use super::phone::{
     EVENTS, OPEN, PHONE, PRESENCE, authorization, body, cseq, header, nonce, notify, publish, statuses,
     subscribe, to_tag,
 };
-use crate::server::{Server, config, udp};
+use super::server::{Server, config, udp};
 
 #[test]
 fn a_notify_follows_every_2xx_and_never_comes_before_it() {

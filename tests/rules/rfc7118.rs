@@ -3,8 +3,8 @@
 use proxy::local_addresses::Flow;
 use sip::Transport;
 
-use crate::phone::{OPEN, PHONE, publish, subscribe};
-use crate::server::{Server, websocket};
+use super::phone::{OPEN, PHONE, publish, subscribe};
+use super::server::{Server, websocket};
 
 #[test]
 fn a_via_and_contact_in_invalid_are_answered_and_notified_over_the_connection() {

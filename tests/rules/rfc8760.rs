@@ -3,8 +3,8 @@
 use sip::Name;
 use sip::digest::Algorithm;
 
-use crate::phone::{Login, PHONE, PRESENCE, login, statuses, subscribe, to_tag};
-use crate::server::{Server, config, udp};
+use super::phone::{Login, PHONE, PRESENCE, login, statuses, subscribe, to_tag};
+use super::server::{Server, config, udp};
 
 const URI: &str = "sip:alice@lab.test";
 

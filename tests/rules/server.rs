@@ -25,7 +25,7 @@ use sip::control::Offer;
 use sip::digest::{self, Algorithm};
 use sip::{Edit, Instant, Message, MessageLimits, Method, OwnRequests, ResponseWriter, Secret, Transport};
 
-use crate::phone::{PHONE, to_tag};
+use super::phone::{PHONE, to_tag};
 
 const LISTENER: &str = "192.0.2.1:5060";
 /// The WebSocket listener.

@@ -4,9 +4,9 @@
 use presence_agent::AgentConfig;
 use sip::{Name, ResponseWriter};
 
-use crate::phone::{PHONE, PRESENCE, body, call, header, note, statuses, version, watch};
-use crate::policy::rules;
-use crate::server::{Server, config, udp};
+use super::phone::{PHONE, PRESENCE, body, call, header, note, statuses, version, watch};
+use super::policy::rules;
+use super::server::{Server, config, udp};
 
 const LAMP: &str = "Event: dialog\nExpires: 600\n";
 const FETCH: &str = "Event: presence\nExpires: 0\n";

@@ -8,10 +8,10 @@ use proto::v1::roster_change::Kind;
 use proto::v1::{Tenant, TenantStanding};
 use sip::{Message, Name};
 
-use crate::people::change;
-use crate::phone::{PHONE, PRESENCE, body, header, note, watch};
-use crate::registrar::{contact, register};
-use crate::server::{Server, udp};
+use super::people::change;
+use super::phone::{PHONE, PRESENCE, body, header, note, watch};
+use super::registrar::{contact, register};
+use super::server::{Server, udp};
 
 #[test]
 fn a_suspension_ends_subscriptions_so_that_phones_return_and_find_the_former_state() {

@@ -5,10 +5,10 @@ use presence_agent::config::SharedMailbox;
 use presence_agent::driver::Input;
 use sip::{Message, Name};
 
-use crate::lamps::{rules, signed};
-use crate::phone::{PHONE, body, header, publish, statuses, to_tag, watch};
-use crate::rfc3680::register;
-use crate::server::{Server, config, udp};
+use super::lamps::{rules, signed};
+use super::phone::{PHONE, body, header, publish, statuses, to_tag, watch};
+use super::rfc3680::register;
+use super::server::{Server, config, udp};
 
 const MAILBOX: &str = "Event: message-summary\nExpires: 600\n";
 const SERVER: &str = "198.51.100.9:5060";

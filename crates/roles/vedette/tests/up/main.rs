@@ -2,6 +2,7 @@
 
 mod accounts;
 mod asterisk;
+mod auth_check;
 mod calendars;
 mod command_line;
 mod connectors;

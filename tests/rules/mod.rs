@@ -80,7 +80,7 @@ fn every_test_beside_the_list_is_on_it() {
     let listed: BTreeSet<_> = rules().into_iter().flat_map(|rule| rule.tests).collect();
     for file in std::fs::read_dir(here()).unwrap().flatten() {
         let file = file.file_name().into_string().unwrap();
-        if !file.ends_with(".rs") || file == "main.rs" {
+        if !file.ends_with(".rs") || file == "mod.rs" {
             continue;
         }
         let text = std::fs::read_to_string(place(&file)).unwrap();

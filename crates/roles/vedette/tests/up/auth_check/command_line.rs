@@ -2,8 +2,8 @@
 
 use std::io::Write;
 
-use crate::billing::{Faults, Lie, Secrets};
-use crate::server::{SCRIPT, check, start};
+use super::billing::{Faults, Lie, Secrets};
+use super::server::{SCRIPT, check, start};
 
 /// Expects exit status 2 and one line on standard error that contains `text`.
 async fn assert_refused(words: &[&str], text: &str) {

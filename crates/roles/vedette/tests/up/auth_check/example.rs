@@ -5,8 +5,8 @@ use proto::v1::{AuthoriseRequest, Decision, InvalidateAccountsRequest, Proof};
 use tonic::Streaming;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::billing::{Billing, Faults, Secrets, perform};
-use crate::server::start;
+use super::billing::{Billing, Faults, Secrets, perform};
+use super::server::start;
 
 const ALICE: &str = "sip:alice@vedette.test";
 const BOB: &str = "sip:bob@vedette.test";

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde_json::Value;
 use tokio::net::TcpListener;
 
-use crate::billing::{Billing, Customers, Faults, Secrets, serve};
+use super::billing::{Billing, Customers, Faults, Secrets, serve};
 
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../auth-adapter/examples/billing");
 pub const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../auth-adapter/examples/billing/check.toml");

@@ -3,8 +3,8 @@
 use clap::ValueEnum;
 use serde_json::Value;
 
-use crate::billing::{Faults, Lie, Secrets};
-use crate::server::{names, report, report_within, start};
+use super::billing::{Faults, Lie, Secrets};
+use super::server::{names, report, report_within, start};
 
 const BOTH: [Secrets; 2] = [Secrets::Given, Secrets::Kept];
 

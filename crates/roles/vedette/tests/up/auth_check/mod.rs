@@ -3,7 +3,7 @@
 
 // The whole example; its `main` is not used here.
 #[allow(dead_code)]
-#[path = "../../../auth-adapter/examples/billing/main.rs"]
+#[path = "../../../../auth-adapter/examples/billing/main.rs"]
 mod billing;
 
 mod command_line;

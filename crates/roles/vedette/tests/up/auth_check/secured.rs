@@ -7,8 +7,8 @@ use test_authority::Authority;
 use tls::Protocol;
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::billing::{Faults, Secrets};
-use crate::server::{SCRIPT, check, start};
+use super::billing::{Faults, Secrets};
+use super::server::{SCRIPT, check, start};
 
 /// Starts a TLS proxy in front of a plain server. Returns its URL.
 async fn in_front_of(plain: SocketAddr, internal_tls: tls::InternalTls) -> String {

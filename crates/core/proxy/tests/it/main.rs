@@ -1,0 +1,5 @@
+//! The proxy through its public interface, without sockets.
+
+mod calls;
+mod forwarding;
+mod proxy;
