@@ -72,7 +72,15 @@ impl Browser {
             "--disable-background-networking",
             "--lang=en-GB",
         ]);
-        command.arg(format!("--user-data-dir={}", profile.path().display())).arg("about:blank");
+        // Without these flags half of the browser's time goes into pages and processes that no test uses.
+        command.args([
+            "--no-startup-window",
+            "--disable-extensions",
+            "--disable-component-update",
+            "--disable-component-extensions-with-background-pages",
+            "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,SpareRendererForSitePerProcess,BackForwardCache,RenderDocument",
+        ]);
+        command.arg(format!("--user-data-dir={}", profile.path().display()));
         command.env("HOME", profile.path());
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("a shell");
         let (received, messages) = channel();
