@@ -390,10 +390,17 @@ impl Cluster {
     fn find<T>(&self, what: &str, mut look: impl FnMut(&Value) -> Option<T>) -> T {
         let mut found = None;
         until(what, || {
-            found = look(&self.ctl(&["status"]));
+            found = look(&self.status());
             found.is_some()
         });
         found.expect("`until` returns only after a result")
+    }
+
+    /// Returns what `vedette ctl --json status` prints, without the cost of a process; null if there is no answer.
+    fn status(&self) -> Value {
+        let response = get(self.ports.http, "/v1/status", &format!("Authorization: Bearer {TOKEN}\r\n"));
+        let body = response.split_once("\r\n\r\n").map_or("", |(_, body)| body);
+        serde_json::from_str(body).unwrap_or(Value::Null)
     }
 
     /// Runs `vedette ctl --json` with the settings file of a role.
@@ -568,10 +575,14 @@ pub fn is_ready(http: SocketAddr) -> bool {
     readiness(http).lines().next().is_some_and(|line| line.contains(" 200 "))
 }
 
-/// Returns the whole response of /readyz; it is empty if the process does not answer.
 fn readiness(http: SocketAddr) -> String {
+    get(http, "/readyz", "")
+}
+
+/// Returns the whole response; it is empty if the process does not answer.
+fn get(http: SocketAddr, path: &str, headers: &str) -> String {
     let asked = TcpStream::connect(http).and_then(|mut http| {
-        http.write_all(b"GET /readyz HTTP/1.0\r\n\r\n")?;
+        http.write_all(format!("GET {path} HTTP/1.0\r\n{headers}\r\n").as_bytes())?;
         std::io::read_to_string(http)
     });
     asked.unwrap_or_default()
@@ -601,11 +612,11 @@ fn number(manager: &Value) -> Option<Number> {
 
 pub fn until(what: &str, mut done: impl FnMut() -> bool) {
     let deadline = Instant::now() + STEP_TIME;
-    let mut pause = Duration::from_millis(20);
+    let mut pause = Duration::from_millis(50);
     while !done() {
         assert!(Instant::now() < deadline, "waited for {what}");
         std::thread::sleep(pause);
         // Most checks start a process, which takes the cores from the cluster.
-        pause = (pause * 5 / 4).min(Duration::from_millis(250));
+        pause = (pause * 3 / 2).min(Duration::from_millis(500));
     }
 }

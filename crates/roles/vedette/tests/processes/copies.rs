@@ -100,11 +100,18 @@ fn phones_and_lists_continue_while_a_manager_takes_its_part_and_gives_it_back() 
     assert!(cluster.ends_well("manager-1"));
 }
 
+/// These rules share a cluster, because spreading its groups takes most of the time.
 #[test]
-fn the_subscriptions_in_all_groups_follow_a_phone_that_registers_from_a_new_address() {
+fn groups_on_four_managers_follow_a_phone_and_serve_without_the_catalogue() {
     let mut cluster = Cluster::start_with_copies();
     cluster.add_manager();
     until_spread(&cluster, 4);
+
+    the_subscriptions_in_all_groups_follow_a_phone_that_registers_from_a_new_address(&cluster);
+    a_group_with_a_majority_serves_by_its_rules_while_the_catalogue_has_none_and_the_status_says_so(cluster);
+}
+
+fn the_subscriptions_in_all_groups_follow_a_phone_that_registers_from_a_new_address(cluster: &Cluster) {
     let mut before = Phone::new("bob", cluster.sip()).keeping_requests();
     before.register(600);
     for name in USERS {
@@ -197,11 +204,9 @@ fn the_api_serves_the_other_users_while_a_group_has_no_majority_and_the_group_ge
     }
 }
 
-#[test]
-fn a_group_with_a_majority_serves_by_its_rules_while_the_catalogue_has_none_and_the_status_says_so() {
-    let mut cluster = Cluster::start_with_copies();
-    cluster.add_manager();
-    until_spread(&cluster, 4);
+fn a_group_with_a_majority_serves_by_its_rules_while_the_catalogue_has_none_and_the_status_says_so(
+    mut cluster: Cluster,
+) {
     until("a rule", || !cluster.ctl(&["policy", "vedette.test", "block", "eve@vedette.test"]).is_null());
 
     [3, 4].into_iter().for_each(|manager| cluster.kill(manager));
