@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 
+use memchr::memmem;
+
 use crate::doors::{BACKUP, Door, lists_colleagues};
 use crate::readers::Reader;
 use crate::things::{self, PREFIX, RIGHTS, Thing, includes};
@@ -58,11 +60,13 @@ impl Sink {
         &self.door
     }
 
+    /// Searches with `to_lowercase` and `memmem`, which are optimised code. `to_ascii_lowercase` and the searches of `str` would be
+    /// compiled with this test, without optimisation.
     pub fn add(&self, bytes: &[u8]) {
-        let text = bytes.to_ascii_lowercase();
-        let text = String::from_utf8_lossy(&text);
-        assert!(!text.contains("\r\ncontent-encoding:"), "{}: markers cannot be found in {text}", self.door);
-        let has_prefix = text.contains(PREFIX);
+        let text = String::from_utf8_lossy(bytes).to_lowercase();
+        let contains = |word: &str| memmem::find(text.as_bytes(), word.as_bytes()).is_some();
+        assert!(!contains("\r\ncontent-encoding:"), "{}: markers cannot be found in {text}", self.door);
+        let has_prefix = contains(PREFIX);
         for row in RIGHTS {
             let markers = row.markers.iter().filter(|marker| has_prefix || !marker.starts_with(PREFIX));
             for marker in markers {
@@ -72,7 +76,7 @@ impl Sink {
                         || !text[..*at]
                             .ends_with(|before: char| before.is_ascii_alphanumeric() || "-_".contains(before))
                 };
-                let Some(at) = text.match_indices(marker).map(|(at, _)| at).find(is_found) else { continue };
+                let Some(at) = memmem::find_iter(text.as_bytes(), marker).find(is_found) else { continue };
                 let around = &text.as_bytes()[at.saturating_sub(CONTEXT)..text.len().min(at + CONTEXT)];
                 let key = (row.thing, self.reader, self.door.clone(), *marker);
                 self.change(|found| drop(found.markers.insert(key, String::from_utf8_lossy(around).into())));
