@@ -1,4 +1,4 @@
-//! Runs the targets of `scripts/fuzz.sh` for a few seconds, with the same mutations of the seeds in every run.
+//! Runs the targets of `scripts/fuzz.sh` briefly, with the same mutations of the seeds in every run.
 //!
 //! Inputs that failed in longer runs are in `fuzz/seeds` and run first.
 
@@ -7,10 +7,8 @@ mod targets;
 
 use std::path::Path;
 
-use test_inputs::{client_messages, files, outside_files};
+use test_inputs::{cases, client_messages, files, outside_files};
 
-/// Mutated inputs for each target.
-const ROUNDS: usize = 20_000;
 /// Larger seeds are skipped: they are slow and find nothing more.
 const LARGEST: usize = 16 << 10;
 
@@ -59,7 +57,7 @@ fn parsers_of_untrusted_input_keep_their_contracts() {
             run(name, target, seed, origin);
         }
         let mut rng = Rng(0x5eed);
-        for round in 0..ROUNDS {
+        for round in 0..cases(2_000, 20_000) {
             let (origin, seed) = &seeds[rng.below(seeds.len())];
             let other = &seeds[rng.below(seeds.len())].1;
             let mut input = seed.clone();

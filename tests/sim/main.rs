@@ -41,7 +41,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// From this number on the runs must reach every situation of the coverage table. `.ci/full seeds` runs more.
 const SEEDS: u64 = 2_000;
-/// Without `SIM_SEEDS`. These runs must reach the frequent situations.
+/// Without `SIM_SEEDS`, in `.ci/full cases`. These runs must reach the frequent situations.
 const QUICK_SEEDS: u64 = 150;
 
 #[test]
@@ -156,7 +156,7 @@ fn seeds(shape: &str) -> Vec<u64> {
         return vec![seed];
     }
     let from = variable("SIM_FROM").unwrap_or(0);
-    let count = variable("SIM_SEEDS").unwrap_or(QUICK_SEEDS);
+    let count = variable("SIM_SEEDS").unwrap_or(test_inputs::cases(50, QUICK_SEEDS));
     let has_shape =
         |seed: &u64| shape.split(',').all(|part| format!("{:?}", Shape::of(*seed)).contains(part));
     (from..from + count).filter(has_shape).collect()

@@ -28,6 +28,8 @@ use std::cell::{Cell, RefCell};
 use std::ops::Range;
 use std::process::Command;
 
+use test_inputs::cases;
+
 pub use self::host::Machine;
 use self::world::{Return, World};
 use crate::planted::Planted;
@@ -139,7 +141,7 @@ fn a_switchover_and_back_loses_no_swap_unless_a_site_is_lost() {
 
 #[test]
 fn a_standby_keeps_up_after_a_split_and_after_a_new_leader() {
-    for seed in LAGS_FROM..LAGS_FROM + 4 {
+    for seed in LAGS_FROM..LAGS_FROM + cases(2, 4) {
         let (result, report) = play(seed, None);
 
         assert!(result.starts_with("ok"), "seed {seed}:\n{report}");
@@ -171,7 +173,7 @@ fn a_busy_leader_that_delays_entries_keeps_the_promises() {
 
 #[test]
 fn seeds_that_found_overlapping_leases_keep_the_promises() {
-    for seed in [38, 53, 3_003, 3_005] {
+    for seed in cases(vec![38], vec![38, 53, 3_003, 3_005]) {
         let (result, report) = play(seed, None);
 
         assert!(result.starts_with("ok"), "seed {seed}:\n{report}");
@@ -328,7 +330,7 @@ fn play(seed: u64, planted: Option<Planted>) -> (String, String) {
 fn seeds() -> Range<u64> {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
     let from = number("SIM_FROM").unwrap_or(0);
-    from..from + number("SIM_SEEDS").unwrap_or(USUAL_SEEDS)
+    from..from + number("SIM_SEEDS").unwrap_or(cases(1, USUAL_SEEDS))
 }
 
 /// Takes the place of the C library's function in this test program; the standard library provides for that.

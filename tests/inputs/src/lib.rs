@@ -1,4 +1,4 @@
-//! Inputs that the tests of several crates share, and the one way to skip a test.
+//! Inputs that the tests of several crates share, the one way to skip a test, and the one way to leave cases to `.ci/full`.
 //!
 //! Every test has inputs of the project's own. A folder `shared` beside the checkout adds files that are not ours to distribute:
 //! captures of clients, the torture tests of RFC 4475 and RFC 5118, and the schemas of the RFCs.
@@ -14,6 +14,8 @@ use std::{env, fs, io};
 
 /// With this variable a skipped test fails. Names that begin with `VEDETTE_` would be settings of the servers that tests start.
 const NO_SKIP: &str = "TESTS_NO_SKIP";
+/// `.ci/full cases` sets this variable.
+const ALL_CASES: &str = "TESTS_ALL_CASES";
 
 pub struct Sample {
     pub name: String,
@@ -60,13 +62,15 @@ pub fn files(root: &Path) -> Vec<Sample> {
     samples
 }
 
+/// Returns the cases that a test plays, as a count or a list: `usual` in `cargo test`, and `all` in `.ci/full`.
+pub fn cases<T>(usual: T, all: T) -> T {
+    if is_set(ALL_CASES) { all } else { usual }
+}
+
 /// Reports that the machine lacks something that a test needs. The caller leaves out that check.
 #[track_caller]
 pub fn skip(reason: &str) {
-    assert!(
-        env::var_os(NO_SKIP).is_none_or(|value| value.is_empty()),
-        "{NO_SKIP} forbids this skip: {reason}"
-    );
+    assert!(!is_set(NO_SKIP), "{NO_SKIP} forbids this skip: {reason}");
     print_once(format!("skipped: {reason}"));
 }
 
@@ -78,6 +82,10 @@ pub fn has_ipv6() -> bool {
 /// Returns the loopback address of each IP version, with port 0.
 pub fn loopbacks() -> Vec<&'static str> {
     if has_ipv6() { vec!["127.0.0.1:0", "[::1]:0"] } else { vec!["127.0.0.1:0"] }
+}
+
+fn is_set(variable: &str) -> bool {
+    env::var_os(variable).is_some_and(|value| !value.is_empty())
 }
 
 fn print_once(line: String) {

@@ -52,23 +52,20 @@ use visitor::Visitor;
 const VISITORS_AT_A_TIME: usize = 3;
 
 #[test]
-fn no_reader_learns_or_changes_more_than_its_rights_allow_with_one_group() {
-    try_all_doors(&Office::start(1).with_roles());
-}
-
-#[test]
-fn no_reader_learns_or_changes_more_than_its_rights_allow_with_several_groups() {
+fn no_reader_learns_or_changes_more_than_its_rights_allow() {
     let separates = |groups: &u32| {
         let table = SlotTable::round_robin(*groups);
         let group_of = |address| table.group_of(Slot::of(&PresentityKey::restored(address)));
         let pairs = [(OWNER, OWNERS_NUMBER), (OWNER, doors::TEAM), (doors::TEAM, doors::ALL)];
         pairs.into_iter().all(|(one, other)| group_of(one) != group_of(other))
     };
-    let groups =
+    let several =
         (2..=8).find(separates).expect("the owner, the number and the lists can be in different groups");
-    println!("{groups} groups");
 
-    try_all_doors(&Office::start(groups).with_roles());
+    for groups in test_inputs::cases(vec![several], vec![several, 1]) {
+        println!("groups: {groups}");
+        try_all_doors(&Office::start(groups).with_roles());
+    }
 }
 
 /// At level debug the log has the addresses of users and the reasons of refusals.
