@@ -2,9 +2,9 @@
 
 use sip::Name;
 
-use crate::lamps::signed;
-use crate::phone::{PHONE, PRESENCE, body, header, publish, statuses, version, watch};
-use crate::server::{SECRET, Server, stream, udp};
+use super::lamps::signed;
+use super::phone::{PHONE, PRESENCE, body, header, publish, statuses, version, watch};
+use super::server::{SECRET, Server, stream, udp};
 
 const REG: &str = "Event: reg\nExpires: 3600\n";
 const APP: &str = "sip:alice@10.0.0.9;pn-provider=apns;pn-prid=secret-token;transport=tcp";
