@@ -234,7 +234,6 @@ const USERS: &[(&str, &str)] = &[
     ("argon2::", "crates/features/logins/src/passwords.rs"),
     ("jsonwebtoken::", "crates/features/logins/src/id_token.rs crates/features/logins/src/signatures.rs"),
     ("oauth2::", "crates/features/logins/src/providers.rs"),
-    ("rmp_serde::", "crates/roles/subscription-manager/src/compat/wire.rs"),
     ("sled::", "cluster/src/raft/"),
     ("openraft::", "cluster/src/raft/"),
     ("rustls::", "crates/support/tls/src/ tests/authority/"),

@@ -19,7 +19,6 @@ const BETWEEN_SERVERS: &[&str] = &[
     "BackupHealth",
     "BillingHealth",
     "Directory",
-    "Groups",
     "Membership",
     "PbxLinks",
     "Raft",
