@@ -12,7 +12,11 @@ use protox::prost_reflect::prost_types::FileDescriptorSet;
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let pool = files::read(".")?;
     let all = FileDescriptorSet { file: pool.file_descriptor_protos().cloned().collect() };
-    prost_build::Config::new().bytes(["."]).compile_fds(all)?;
+    let mut messages = prost_build::Config::new();
+    messages.bytes(["."]);
+    // prost's own `Debug` defines a type for each field, and is compiled even for the messages that are never printed.
+    messages.skip_debug(["."]).type_attribute(".", "#[derive(Debug)]");
+    messages.compile_fds(all)?;
     let folder = std::path::PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(folder.join("operations.rs"), operations::module(&pool)?)?;
     Ok(())
