@@ -53,6 +53,9 @@ pub struct Startup {
     was_reset: bool,
 }
 
+/// A node that takes part in its cluster, and the groups that it has at its start.
+type StartedNode = (Node, Vec<(Group, GroupEvents)>);
+
 impl Startup {
     /// Opens the data folder and reads the identity in it. Needs no other node.
     pub fn open(config: NodeConfig) -> BoxFuture<'static, Result<Startup, StartError>> {
@@ -90,11 +93,11 @@ impl Startup {
 
     /// Waits until this node belongs to a cluster, then recovers its logs and starts its groups. The caller must read
     /// the events of each group.
-    pub fn run(self) -> BoxFuture<'static, Result<(Node, Vec<(Group, GroupEvents)>), StartError>> {
+    pub fn run(self) -> BoxFuture<'static, Result<StartedNode, StartError>> {
         Box::pin(self.enter_cluster())
     }
 
-    async fn enter_cluster(mut self) -> Result<(Node, Vec<(Group, GroupEvents)>), StartError> {
+    async fn enter_cluster(mut self) -> Result<StartedNode, StartError> {
         loop {
             self.find_cluster().await?;
             match Node::start(&self).await {

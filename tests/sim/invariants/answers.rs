@@ -102,7 +102,7 @@ impl Answers {
     pub fn committed(&mut self, entry: &Entry, history: &History, seen: &mut Coverage) -> Check {
         for submitted in &entry.commands {
             let key =
-                key_of(&log::read(&submitted.command)).filter(|key| history.contains(&[*key], entry.index));
+                key_of(&log::read(&submitted.command)).filter(|key| history.contains(*key, entry.index));
             let Some(request) = key.and_then(|key| self.requests.get(self.by_key.get(&key)?)) else {
                 continue;
             };

@@ -109,7 +109,7 @@ impl Job for Calendars {
                 user.unsettled_until = now + SETTLE;
                 Next::Propose(Kind::SetSource(source))
             }
-            None if user.stored_at.is_some() => match user.unstored_health(key, cx) {
+            None if user.stored_at.is_some() => match user.unstored_health(key) {
                 Some(document) => Next::Propose(Kind::SetDocument(document)),
                 None => Next::VisitAfter(user.next_change(cx)),
             },
@@ -243,7 +243,7 @@ impl User {
     }
 
     /// Returns the command that stores how the reading went, if the stored calendar shows something else.
-    fn unstored_health(&self, key: &PresentityKey, cx: &Context<'_>) -> Option<v1::SetDocument> {
+    fn unstored_health(&self, key: &PresentityKey) -> Option<v1::SetDocument> {
         let read = self.last_read.as_ref()?;
         let is_stored = self.calendar.last_read.as_ref().is_some_and(|stored| {
             let is_failing = |read: &LastRead| read.last_failure > read.last_success;

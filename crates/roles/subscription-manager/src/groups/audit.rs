@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use presence_agent::api::Write;
 use proto::v1::AuditEntry;
-use rpc::RefusalCause;
 use tracing::warn;
 
 use crate::groups::api_link::ApiLink;

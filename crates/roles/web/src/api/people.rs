@@ -9,7 +9,7 @@ use http_api::json;
 use http_api::query::PeopleSearch;
 use people::PERSON_TEXTS;
 use placement::PresentityKey;
-use proto::{Operation as _, Precondition, op, v1};
+use proto::{Precondition, op, v1};
 
 use super::input::{Parameters, Reply, Segments, Sent, Shared, body, parameters, wants_table, whole};
 use super::{csv, warning};

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use placement::ClusterId;
-use proto::v1::{Member, NodeStatus, StatusRequest};
 use proto::op;
+use proto::v1::{Member, NodeStatus, StatusRequest};
 use rpc::{Call, EncodedRequest, RefusalCause};
 use tokio::time::{sleep, timeout};
 use tonic::Status;

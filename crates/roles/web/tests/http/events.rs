@@ -13,7 +13,6 @@ use web::ApiConfig;
 use crate::client::Response;
 use crate::link::Fault;
 use crate::manager::{Setup, TestManager};
-use crate::pages::next;
 use crate::server::{Api, MAX_WAIT, config, until};
 
 const FOLLOW: &str = "Readers/FollowBoard";

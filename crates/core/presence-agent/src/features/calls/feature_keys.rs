@@ -9,7 +9,6 @@ use facts::Fact;
 use placement::PresentityKey;
 use presence::format::feature_event::{FeatureChange, Forward};
 use presence::package;
-use presence::position::Position;
 use presence::repeat::IdempotencyKey;
 use presence::status::Status;
 use proto::v1;

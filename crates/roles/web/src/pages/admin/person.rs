@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use http_api::json;
 use people::PersonTextKind;
 use placement::PresentityKey;
-use proto::{Operation, Precondition, v1};
+use proto::{Precondition, v1};
 
 use super::form::{Done, Form, Outcome, answer};
 use super::people::ManagedPerson;
