@@ -92,6 +92,9 @@
 +    - {type: Resource, resource: {name: cpu, target: {type: Utilization, averageUtilization: 70}}}
 +    - {type: Pods, pods: {metric: {name: vedette_dispatcher_connections}, target: {type: AverageValue, averageValue: "30000"}}}
 
+-        - name: VEDETTE_MANAGER__DEMO_ACCOUNTS
+-          value: "true"
+
 -  accounts.toml: (made)
 
 -    - sip:vedette-dispatcher.sip.svc;transport=tcp
@@ -107,6 +110,9 @@
 -    - --password
 -    - alicepw
 +    - sip:192.0.2.10
+
+-        - name: VEDETTE_MANAGER__DEMO_ACCOUNTS
+-          value: "true"
 
 -          value: vedette-dispatcher.sip.svc:5060
 +          value: 192.0.2.10:5060

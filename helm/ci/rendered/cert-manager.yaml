@@ -63,6 +63,9 @@
 -              name: vedette-secret
 +              name: vedette-secrets
 
+-        - name: VEDETTE_MANAGER__DEMO_ACCOUNTS
+-          value: "true"
+
 -              name: vedette-secret
 +              name: vedette-secrets
 
@@ -102,6 +105,9 @@
 
 -          name: vedette-secret
 +          name: vedette-secrets
+
+-        - name: VEDETTE_MANAGER__DEMO_ACCOUNTS
+-          value: "true"
 
 +          readOnly: true
 +        - mountPath: /etc/vedette-billing

@@ -176,6 +176,8 @@
 -              fieldPath: status.podIP
 -        - name: VEDETTE_ADVERTISE
 -          value: $(POD_IP)
+-        - name: VEDETTE_MANAGER__DEMO_ACCOUNTS
+-          value: "true"
 -        - name: VEDETTE_MANAGER__INITIAL_COPIES
 -          value: "3"
 -        - name: VEDETTE_MANAGER__MEMBERS

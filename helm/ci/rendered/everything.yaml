@@ -267,6 +267,9 @@
 -  replicas: 3
 +  replicas: 5
 
+-        - name: VEDETTE_MANAGER__DEMO_ACCOUNTS
+-          value: "true"
+
 -        image: vedette:0.5.0
 -        imagePullPolicy: IfNotPresent
 +        envFrom:
@@ -720,6 +723,9 @@
 
 +  imagePullSecrets:
 +  - name: registry
+
+-        - name: VEDETTE_MANAGER__DEMO_ACCOUNTS
+-          value: "true"
 
 -          value: '[{name=vedette-manager-0,grpc=vedette-manager-0.sip.svc:7201},{name=vedette-manager-1,grpc=vedette-manager-1.sip.svc:7201},{name=vedette-manager-2,grpc=vedette-manager-2.sip.svc:7201}]'
 +          value: '[{name=vedette-manager-0,grpc=vedette-manager-0.sip.svc:7201},{name=vedette-manager-1,grpc=vedette-manager-1.sip.svc:7201},{name=vedette-manager-2,grpc=vedette-manager-2.sip.svc:7201},{name=vedette-manager-3,grpc=vedette-manager-3.sip.svc:7201},{name=vedette-manager-4,grpc=vedette-manager-4.sip.svc:7201}]'

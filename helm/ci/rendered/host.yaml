@@ -330,6 +330,9 @@
 -              name: vedette-tls
 +              name: vedette-accounts
 
+-        - name: VEDETTE_MANAGER__DEMO_ACCOUNTS
+-          value: "true"
+
 -  accounts.toml: (made)
 
 -# Source: vedette/templates/tests/probe.yaml
@@ -438,6 +441,9 @@
 -    seccompProfile:
 -      type: RuntimeDefault
 ----
+
+-        - name: VEDETTE_MANAGER__DEMO_ACCOUNTS
+-          value: "true"
 
 -        - name: VEDETTE_DISPATCHER__ADVERTISE
 -          value: vedette-dispatcher.sip.svc:5060

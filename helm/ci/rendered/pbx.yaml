@@ -183,6 +183,9 @@
 +        - --pbx
 +        - 192.0.2.20
 
+-        - name: VEDETTE_MANAGER__DEMO_ACCOUNTS
+-          value: "true"
+
 -          - secret:
 -              name: vedette-tls
 
@@ -204,6 +207,9 @@
 
 +        - --pbx
 +        - 192.0.2.20
+
+-        - name: VEDETTE_MANAGER__DEMO_ACCOUNTS
+-          value: "true"
 
 -          readOnly: true
 -      - args:

@@ -197,6 +197,9 @@
 +        traffic.sidecar.istio.io/excludeInboundPorts: 5060,5061,8443,7000,7101,7201,7300
 +        traffic.sidecar.istio.io/excludeOutboundPorts: 5060,5061,7000,7101,7201,7300
 
+-        - name: VEDETTE_MANAGER__DEMO_ACCOUNTS
+-          value: "true"
+
 +            cpu: 2
 
 +        - mountPath: /etc/vedette-pbx
@@ -376,6 +379,9 @@
 +        traffic.sidecar.istio.io/excludeOutboundPorts: 5060,5061,7000,7101,7201,7300
 
 +        team: voice
+
+-        - name: VEDETTE_MANAGER__DEMO_ACCOUNTS
+-          value: "true"
 
 +            cpu: 2
 
