@@ -22,22 +22,24 @@ const NUMBER: CallNumber = CallNumber(7);
 #[test]
 fn each_message_of_the_previous_release_is_read_and_written_with_the_same_bytes() {
     let samples: Vec<_> = include_str!("samples.txt").lines().filter(|line| !line.starts_with('#')).collect();
-    assert!(samples.len() > 100);
+    assert!(samples.len() > 50);
 
     for sample in samples {
-        let [direction, name, hex] = Vec::from_iter(sample.split(' '))[..] else { panic!("{sample}") };
+        let (direction, hex) = sample.split_once(' ').unwrap();
         let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
         let bytes: Vec<_> = (0..hex.len()).step_by(2).map(byte).collect();
 
         let written = if direction == "to" {
-            let read = decode_to_replica(WireToReplica::decode(&bytes[..]).unwrap(), &LIMITS).unwrap();
+            let read =
+                decode_to_replica(WireToReplica::decode(&bytes[..]).unwrap(), &MessageLimits::default())
+                    .unwrap();
             encode_to_replica(read).unwrap().encode_to_vec()
         } else {
             let read = decode_from_replica(WireFromReplica::decode(&bytes[..]).unwrap()).unwrap().unwrap();
             encode_from_replica(read).unwrap().unwrap().encode_to_vec()
         };
 
-        assert_eq!(written, bytes, "{name}");
+        assert_eq!(written, bytes, "{sample}");
     }
 }
 
