@@ -43,6 +43,9 @@ fn data_of_the_first_release_is_complete_in_a_backup_taken_before_the_upgrade_is
     back_up(&Server::up_at(sip, free_address(), &flags), &backup);
 
     restore(&backup, data.path());
+    // The phones have the demo accounts, which a restored cluster gets only by this step of the manual.
+    std::fs::remove_file(data.path().join("manager-1").join(cluster::RESTORE_MARK))
+        .expect("the restore has marked the folder");
     let server = Server::up_at(sip, free_address(), &flags);
 
     let (mut alice, mut bob) =
