@@ -216,13 +216,13 @@ fn a_status_that_is_stored_after_the_erasure_of_its_person_is_found() {
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_write_that_the_move_to_the_catalogue_leaves_behind_is_found() {
-    is_found(Mutant::NoFreeze, catalogue_moves, Rule::AcknowledgedIsStored, 162);
+    is_found(Mutant::NoFreeze, catalogue_moves, Rule::AcknowledgedIsStored, 438);
 }
 
 #[test]
 #[ignore = "long: .ci/full mutants"]
 fn a_move_that_ends_before_its_copy_is_found() {
-    is_found(Mutant::MarkBeforeCopy, catalogue_moves, Rule::AcknowledgedIsStored, 133);
+    is_found(Mutant::MarkBeforeCopy, catalogue_moves, Rule::AcknowledgedIsStored, 438);
 }
 
 #[test]
