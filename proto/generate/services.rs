@@ -1,4 +1,4 @@
-//! Writes the servers of the services that consist of operations, and the `Call` of each operation.
+//! Writes the servers of the services that consist of operations, and the `OperationCodec` of each operation.
 //!
 //! tonic's generator would give each rpc a copy of the server's code, in every crate that serves the rpc. These servers only choose a
 //! method by its path, and leave the rest to `rpc::server`.
@@ -101,7 +101,7 @@ fn call(method: &MethodDescriptor) -> Option<String> {
         ("Self::Message", "into_message")
     };
     Some(format!(
-        "impl crate::Call for proto::op::{name} {{
+        "impl crate::OperationCodec for proto::op::{name} {{
             type Reply = {reply};
 
             fn encode(request: &Self::Request) -> bytes::Bytes {{

@@ -20,7 +20,7 @@ use crate::codec::{self, BytesCodec};
 const MAX_REPLY: usize = 128 * 1024 * 1024;
 
 /// The conversions of an operation to and from the wire. The build implements this trait for every operation.
-pub trait Call: Operation {
+pub trait OperationCodec: Operation {
     /// The message, or a [`ReceivedStream`] of messages.
     type Reply: Send;
 
@@ -36,7 +36,7 @@ pub struct EncodedRequest {
     pub message: Bytes,
 }
 
-/// The reply to an [`EncodedRequest`], for [`Call::decode`].
+/// The reply to an [`EncodedRequest`], for [`OperationCodec::decode`].
 #[derive(Debug)]
 pub enum EncodedReply {
     Message(Bytes),
@@ -51,7 +51,7 @@ pub struct ReceivedStream<M> {
 }
 
 impl EncodedRequest {
-    pub fn new<O: Call>(request: impl IntoRequest<O::Request>) -> EncodedRequest {
+    pub fn new<O: OperationCodec>(request: impl IntoRequest<O::Request>) -> EncodedRequest {
         let (metadata, _, message) = request.into_request().into_parts();
         EncodedRequest { operation: O::INFO, metadata, message: O::encode(&message) }
     }

@@ -9,7 +9,7 @@ mod failure;
 mod server;
 mod write;
 
-pub use client::{Call, EncodedReply, EncodedRequest, ReceivedStream};
+pub use client::{EncodedReply, EncodedRequest, OperationCodec, ReceivedStream};
 pub use failure::{RefusalCause, reason};
 pub use server::{OperationServer, ReplyStream};
 pub use write::WriteMetadata;

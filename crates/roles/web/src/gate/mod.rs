@@ -15,7 +15,7 @@ use futures_util::future::try_join_all;
 use placement::PresentityKey;
 use proto::v1::{self, ConnectorRights};
 use proto::{Operation, OperationKind, Precondition, Right, op};
-use rpc::Call;
+use rpc::OperationCodec;
 use tokio::time::sleep;
 
 use crate::clients::caller::{Access, Caller, outside};
@@ -48,13 +48,17 @@ pub struct ApiGate {
 
 impl ApiGate {
     /// Admits a request, and performs it.
-    pub async fn call<O: Call>(&self, caller: &Caller, request: O::Request) -> Result<O::Reply, ApiError> {
+    pub async fn call<O: OperationCodec>(
+        &self,
+        caller: &Caller,
+        request: O::Request,
+    ) -> Result<O::Reply, ApiError> {
         let request = self.admit::<O>(caller, request).await?;
         Ok(self.managers.perform::<O>(caller, request).await?)
     }
 
     /// Does the same for a write whose condition the manager decides.
-    pub async fn call_if<O: Call>(
+    pub async fn call_if<O: OperationCodec>(
         &self,
         caller: &Caller,
         request: O::Request,

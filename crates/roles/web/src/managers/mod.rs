@@ -26,7 +26,7 @@ use placement::host_port;
 use proto::OperationKind::{self, Control, Read, SlowRead, Write, WriteOnce, WriteSeries};
 use proto::v1::{ExportPiece, ExportRequest, RosterChanged};
 use proto::{OperationInfo, Unstamped, op};
-use rpc::{Call, EncodedReply, EncodedRequest, ReceivedStream};
+use rpc::{EncodedReply, EncodedRequest, OperationCodec, ReceivedStream};
 use tls::InternalTls;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tonic::transport::{Channel, Endpoint};
@@ -129,7 +129,7 @@ impl Managers {
     }
 
     /// Performs an operation for a caller whose rights were checked. This is the only way to send a write.
-    pub async fn perform<O: Call>(
+    pub async fn perform<O: OperationCodec>(
         &self,
         caller: &Caller,
         request: impl IntoRequest<O::Request>,
@@ -138,7 +138,7 @@ impl Managers {
     }
 
     /// Asks one manager after another until one answers. Checks no rights.
-    pub async fn read<O: Call + Unstamped>(
+    pub async fn read<O: OperationCodec + Unstamped>(
         &self,
         request: impl IntoRequest<O::Request>,
     ) -> Result<O::Reply, Status> {
@@ -146,7 +146,7 @@ impl Managers {
     }
 
     /// Does the same, and first asks the managers whose addresses are preferred.
-    pub async fn read_preferring<O: Call + Unstamped>(
+    pub async fn read_preferring<O: OperationCodec + Unstamped>(
         &self,
         is_preferred: impl Fn(&str) -> bool,
         request: impl IntoRequest<O::Request>,
@@ -157,7 +157,7 @@ impl Managers {
     }
 
     /// Calls only one manager, at an address from [`Self::status`]. That may be a member which no probe has reached yet.
-    pub async fn at<O: Call + Unstamped>(
+    pub async fn at<O: OperationCodec + Unstamped>(
         &self,
         address: &str,
         request: O::Request,
@@ -170,7 +170,10 @@ impl Managers {
     }
 
     /// Calls every serving manager and returns the answers that arrive in time.
-    pub async fn each<O: Call + Unstamped>(&self, request: impl IntoRequest<O::Request>) -> Vec<O::Reply> {
+    pub async fn each<O: OperationCodec + Unstamped>(
+        &self,
+        request: impl IntoRequest<O::Request>,
+    ) -> Vec<O::Reply> {
         let replies = Box::pin(self.each_encoded(EncodedRequest::new::<O>(request))).await;
         replies.into_iter().flat_map(O::decode).collect()
     }

@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use placement::ClusterId;
 use proto::op;
 use proto::v1::{Member, NodeStatus, StatusRequest};
-use rpc::{Call, EncodedRequest, RefusalCause};
+use rpc::{EncodedRequest, OperationCodec, RefusalCause};
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 use tonic::metadata::MetadataMap;

@@ -3,7 +3,7 @@
 use futures_util::future::join_all;
 use proto::op;
 use proto::v1::{CollectReportsRequest, CollectedReports};
-use rpc::{Call, EncodedRequest};
+use rpc::{EncodedRequest, OperationCodec};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Managers, OPERATE_TIMEOUT};
