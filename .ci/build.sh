@@ -8,7 +8,7 @@
 readonly MAX_BUILD_FOLDERS=2
 
 # Incremental artefacts are useless in a tree that is built once.
-export CARGO_INCREMENTAL=0
+export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
 # The scripts read the output of cargo.
 export CARGO_TERM_COLOR=never
 # The long tests mostly wait for timers and other processes.
