@@ -49,7 +49,7 @@ spec:
       "ports" (list (dict "name" "grpc" "containerPort" 7201 "protocol" "TCP") (dict "name" "sip" "containerPort" 7101 "protocol" "TCP") (dict "name" "http" "containerPort" 8080 "protocol" "TCP"))
       "mounts" (list (dict "name" "data" "mountPath" "/var/lib/vedette")) }}
     {{- with .Values.managers.copies }}{{ $_ := set $pod.env "VEDETTE_MANAGER__COPIES" (toString .) }}{{ end }}
-    {{- if not (include "vedette.hasAccounts" .) }}{{ $_ := set $pod.env "VEDETTE_MANAGER__DEMO_ACCOUNTS" "true" }}{{ end }}
+    {{- if not (or (include "vedette.hasAccounts" .) (.Values.config.manager | default dict).auth) }}{{ $_ := set $pod.env "VEDETTE_MANAGER__DEMO_ACCOUNTS" "true" }}{{ end }}
     {{- if not $persistence.enabled }}{{ $_ := set $pod "volumes" (list (dict "name" "data" "emptyDir" dict)) }}{{ end }}
     {{- include "vedette.pod" $pod | nindent 4 }}
   {{- if $persistence.enabled }}

@@ -14,7 +14,7 @@ use rpc::v1::people_server::People;
 use rpc::v1::presence_server::Presence;
 use tonic::Request;
 
-pub const USERS: [&str; 3] = ["alice", "bob", "carol"];
+pub const USERS: [&str; 3] = presence_agent::auth::demo::ADAPTER_USERS;
 /// The file in a data folder whose accounts are in the directory of people.
 const MARK: &str = "accounts-in-directory";
 /// The first level with a directory of people.

@@ -28,7 +28,11 @@ impl Agent {
             return;
         }
         self.env.has_pbx = has_pbx;
-        // A subscription from before the PBX would otherwise show the calls of a real extension.
+        self.recheck_demo_accounts(now);
+    }
+
+    /// Authorises the demo accounts again. A subscription from before the PBX would otherwise show the calls of a real extension.
+    pub(super) fn recheck_demo_accounts(&mut self, now: Now) {
         let accounts = demo::accounts(&self.env);
         if !accounts.is_empty() {
             self.handle_invalidated(&Invalidated::Accounts(accounts), now);

@@ -103,6 +103,10 @@ impl Agent {
             debug_assert!(self.shard.level() >= Level::LOWEST, "the Boot of this start has raised the level");
             self.notifier.scan(&mut context!(self, now));
             self.begin_feed(ToRouter::Publish, None, now);
+            // A PBX of the settings is known before the catalogue, which has the accounts.
+            if self.env.has_pbx {
+                self.recheck_demo_accounts(now);
+            }
         }
     }
 

@@ -11,6 +11,8 @@ use crate::environment::Environment;
 
 /// The users with a password in the demo company.
 pub const USERS: [&str; 5] = ["alice", "bob", "carol", "reception", "admin"];
+/// The users that an auth-adapter of the demo has. There `reception` and `admin` can only be real users.
+pub const ADAPTER_USERS: [&str; 3] = ["alice", "bob", "carol"];
 
 pub fn password(user: &str) -> String {
     format!("{user}pw")
@@ -52,13 +54,11 @@ pub(crate) fn accounts(env: &Environment) -> Vec<PresentityKey> {
 
 /// The directory is judged by its passwords and not by a setting, because a backup takes them to other clusters.
 fn is_demo_account(env: &Environment, address: &str) -> bool {
-    if !address.split_once('@').is_some_and(|(user, _)| USERS.contains(&user)) {
-        return false;
-    }
+    let Some((user, _)) = address.split_once('@') else { return false };
     if env.config.has_accounts {
-        has_public_password(&env.served, address)
+        USERS.contains(&user) && has_public_password(&env.served, address)
     } else {
-        env.config.settings.demo_accounts
+        ADAPTER_USERS.contains(&user) && env.config.settings.demo_accounts
     }
 }
 

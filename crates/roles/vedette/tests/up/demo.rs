@@ -45,7 +45,31 @@ fn a_pbx_of_the_settings_ends_the_demo_accounts_of_the_directory_and_of_an_older
         let server = Server::up(&["--managers", "1", "--data", data, "--config", config]);
 
         assert_is_off("alice", server.sip);
+        if is_older {
+            let answer = answer_text(&Phone::new("reception", server.sip).subscribe("bob").0);
+            assert!(!answer.contains("Demo"), "the adapter has no such demo account: {answer}");
+        }
     }
+}
+
+#[test]
+fn a_pbx_that_is_added_to_the_settings_ends_the_subscriptions_of_the_demo_at_the_restart() {
+    let (folder, pbx, sip) = (tempfile::tempdir().unwrap(), silent_pbx(), free_address());
+    let paths = ["data", "vedette.toml"].map(|name| folder.path().join(name));
+    let [data, config] = paths.each_ref().map(|path| path.to_str().unwrap());
+    let start =
+        || Server::up_at(sip, free_address(), &["--managers", "1", "--data", data, "--config", config]);
+    std::fs::write(config, "").unwrap();
+    let server = start();
+    let mut alice = Phone::new("alice", sip).keeping_requests();
+    assert_eq!(alice.subscribe("bob").0.status(), Some(200));
+
+    server.kill();
+    let entry = format!("[[manager.pbxs]]\ndomain = 'vedette.test'\nserver = '{}'\n", address(&pbx));
+    std::fs::write(config, entry + "upstream = true\n").unwrap();
+    let _server = start();
+
+    while !alice.notified().text(Name::SubscriptionState).unwrap().starts_with("terminated") {}
 }
 
 #[test]
