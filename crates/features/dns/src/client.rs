@@ -166,17 +166,21 @@ impl Sources {
     /// Returns the records of the first name that has some. Returns `None` only if the query for every name was answered.
     async fn search(&self, question: &DnsQuestion) -> Result<Option<Answer>, NetError> {
         let (DnsQuestion::Naptr(name) | DnsQuestion::Srv(name) | DnsQuestion::Addresses(name)) = question;
-        let names = self.absolute_names(name.as_str().into_name()?);
+        let written = name.as_str().into_name()?;
+        let names = self.absolute_names(written.clone());
         if matches!(question, DnsQuestion::Addresses(_))
             && let Some(answer) = names.iter().find_map(|name| self.in_hosts_file(name))
         {
             return Ok(Some(answer));
         }
         let mut result = Ok(None);
-        for name in names {
-            match self.answer(question, name).await {
+        for tried in names {
+            let is_as_written = tried.num_labels() == written.num_labels();
+            match self.answer(question, tried).await {
                 Ok(Some(answer)) => return Ok(Some(answer)),
                 Ok(None) => {}
+                // A later name, such as one under a wildcard, would lead to another server.
+                Err(error) if is_as_written => return Err(error),
                 Err(error) => result = Err(error),
             }
         }

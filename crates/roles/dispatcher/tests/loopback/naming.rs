@@ -80,6 +80,19 @@ async fn a_missing_name_of_the_search_list_does_not_hide_a_failed_query() {
 }
 
 #[tokio::test]
+async fn a_later_name_of_the_search_list_does_not_replace_a_name_whose_query_fails() {
+    let (server, etc) = (NameServer::start().await, tempfile::tempdir().unwrap());
+    std::fs::write(etc.path().join("resolv.conf"), "nameserver 127.0.0.1\nsearch office.example\n").unwrap();
+    server.fail("pbx.test");
+    server.a("pbx.test.office.example", [127, 0, 0, 2]);
+    let dns = of_system(etc.path(), &server);
+
+    let found = soon(dns.locate(&Destination::parse("sip:pbx.test:5070").unwrap(), &SPEAKS)).await;
+
+    assert!(!found.is_complete && found.servers.is_empty());
+}
+
+#[tokio::test]
 async fn a_failing_domain_of_the_search_list_does_not_hide_a_later_name() {
     let (server, etc) = (NameServer::start().await, tempfile::tempdir().unwrap());
     std::fs::write(etc.path().join("resolv.conf"), "nameserver 127.0.0.1\nsearch old.test new.test\n")
