@@ -49,6 +49,7 @@ remove_artefacts_of_another_clone() {
   clone="$PWD $(<target/clone-id)"
   if [[ ! -f $record || $(<"$record") != "$clone" ]]; then
     cargo clean --workspace --locked --quiet
+    cargo clean --workspace --locked --quiet --release
     rm -rf "$CARGO_TARGET_DIR/tmp"
     echo "$clone" >"$record"
   fi
