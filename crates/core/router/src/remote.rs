@@ -89,10 +89,6 @@ impl RemoteGroups {
         self.groups.get(&group).is_some_and(|remote| remote.serving.is_some())
     }
 
-    pub fn is_serving(&self, stream: StreamId) -> bool {
-        self.groups.values().any(|remote| remote.serving == Some(stream))
-    }
-
     /// Adds a group unless it is known, and leaves a replica that has lost the group.
     pub fn follow(&mut self, cx: &mut Context<'_>, group: GroupId, max_passed: usize) {
         if let Some(remote) = self.groups.get(&group) {

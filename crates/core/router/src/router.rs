@@ -569,11 +569,6 @@ impl Router {
         is_open
     }
 
-    /// Returns whether this manager takes the state of a group from this stream. A stream that was replaced only delivers its answers.
-    pub fn is_source(&self, stream: StreamId) -> bool {
-        self.remote.is_serving(stream)
-    }
-
     pub fn poll_to_replica(&mut self, stream: StreamId, now: Instant) -> Vec<ToReplica> {
         self.remote.poll(context!(self, now), stream)
     }

@@ -1,4 +1,4 @@
-//! What a dispatcher's report adds to a REGISTER from level 4 on: the vouch of the PBX, or a finding about a binding.
+//! What a dispatcher's report adds to a REGISTER: the vouch of the PBX, or a finding about a binding.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! The health of backups. Any manager may take one, so the managers exchange what they know, and each keeps it in a file.
 //!
-//! It is not in the log, so it also works without a majority and beside managers of level 2.
+//! It is not in the log, so it also works without a majority.
 
 use std::fs;
 use std::io::{self, Write};

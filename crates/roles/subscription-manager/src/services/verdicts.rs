@@ -1,6 +1,6 @@
 //! The verdict at a manager, for its metrics and events, and before a change of the members.
 //!
-//! Like an API server, the manager asks every member for its status. That needs no majority, and managers of level 3 answer too.
+//! Like an API server, the manager asks every member for its status. That needs no majority.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

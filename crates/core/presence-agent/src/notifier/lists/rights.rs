@@ -1,7 +1,7 @@
 //! Billing's decisions about the watches of lists.
 //!
 //! Each entry is authorised like a subscription of its own (RFC 4662 section 7.1). Few questions are open at a time, and a
-//! question that billing does not answer is repeated. From level 3 the owner records the decisions in the log. So every manager
+//! question that billing does not answer is repeated. The owner records the decisions in the log. So every manager
 //! knows who watches a presentity through a list, and the next owner continues without billing.
 
 use std::collections::BTreeMap;

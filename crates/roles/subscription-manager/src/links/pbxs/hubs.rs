@@ -40,8 +40,7 @@ pub(super) enum HubPlace {
         node: NodeId,
         term: u64,
     },
-    /// The leader of each group runs its own hub: below level 4, whose managers have no service `PbxLinks`, and while the system group has
-    /// no majority.
+    /// The leader of each group runs its own hub while the system group has no majority.
     EachGroup,
 }
 
