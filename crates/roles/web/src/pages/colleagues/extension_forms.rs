@@ -40,7 +40,7 @@ pub(super) async fn submit(pages: Shared, visitor: Visitor, body: Bytes) -> Answ
     let change = |stored: &v1::Document| changed(&stored.document, &list, &added, &removed);
     pages.service.documents.change(caller, &list, Fact::List, change).await?;
     pages.service.streams.lists.forget(&list);
-    Ok(see_other(&format!("/reception?of={}", escape(list.as_str()))))
+    Ok(see_other(&format!("/reception?of={}&done=list", escape(list.as_str()))))
 }
 
 /// Reads the field, in which spaces also separate plain names. A name without a domain is in the domain of the caller.
