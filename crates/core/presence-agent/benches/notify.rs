@@ -30,7 +30,12 @@ struct Owner {
 impl Owner {
     fn new() -> Owner {
         let mut owner = Owner { agent: Agent::new(config(), NOW), index: 0, sent: Vec::new() };
-        owner.commit(Kind::Boot(v1::Boot { node: 1, incarnation: 1, ..Default::default() }));
+        owner.commit(Kind::Boot(v1::Boot {
+            node: 1,
+            incarnation: 1,
+            level: config().level,
+            ..Default::default()
+        }));
         for n in 0..WATCHERS {
             owner.commit(Kind::Subscribe(subscribe(n, ALICE, 1)));
         }

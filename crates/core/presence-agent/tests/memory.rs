@@ -27,7 +27,11 @@ const FORGOTTEN_AFTER: [Duration; 2] = [Duration::from_secs(20), Duration::from_
 #[test]
 fn a_subscription_takes_at_most_560_bytes_of_a_replica() {
     let mut agent = Agent::new(config(), NOW);
-    commit(&mut agent, 1, Kind::Boot(v1::Boot { node: 1, incarnation: 1, ..Default::default() }));
+    commit(
+        &mut agent,
+        1,
+        Kind::Boot(v1::Boot { node: 1, incarnation: 1, level: config().level, ..Default::default() }),
+    );
     let before = bytes_in_use();
 
     for n in 0..SUBSCRIPTIONS {
