@@ -252,7 +252,9 @@ pub(crate) fn propose_boot(outbox: &mut Outbox, env: &Environment, from_slot: u1
     let boot = v1::Boot {
         node: env.config.node.0,
         incarnation: env.config.incarnation,
-        level: Level::new(env.level).recorded(),
+        // No command reaches the log before the cluster has the lowest level. But this one may wait in the outbox until then, and with
+        // the former level it would let the agent serve below the lowest one.
+        level: Level::new(env.level).max(Level::LOWEST).recorded(),
         from_slot: from_slot.into(),
         is_only_group: env.slots.groups().len() == 1,
     };

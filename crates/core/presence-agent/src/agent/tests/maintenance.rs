@@ -9,7 +9,7 @@ use crate::agent::testing::{Manager, agent, config, now};
 use crate::config::AgentConfig;
 use crate::context::AgentOutput;
 use crate::maintenance::AFTER_OUTAGE;
-use crate::shard::Founding;
+use crate::shard::{Founding, Level};
 use crate::values::{LinkId, LogEntry, Now};
 
 /// Returns the status line.
@@ -123,4 +123,22 @@ fn a_drained_manager_declines_options_and_still_serves_requests() {
 
     agent.set_withdrawn(false);
     assert_eq!(ping(&mut agent), "SIP/2.0 200 OK");
+}
+
+#[test]
+fn a_boot_from_before_the_cluster_was_raised_has_the_lowest_level_that_serves() {
+    let lowest = Level::LOWEST.recorded();
+    let mut agent = Agent::new(AgentConfig { level: lowest - 1, ..config(true) }, now());
+
+    agent.set_level(lowest);
+
+    let mut levels = Vec::new();
+    while let Some(output) = agent.poll_output() {
+        if let AgentOutput::Propose { command, .. } = output
+            && let Some(Kind::Boot(boot)) = v1::Command::decode(command).unwrap().kind
+        {
+            levels.push(boot.level);
+        }
+    }
+    assert_eq!(levels, [lowest, lowest]);
 }
