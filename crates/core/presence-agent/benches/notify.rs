@@ -13,7 +13,7 @@ use sip::{Message, MessageLimits, ResponseWriter};
 
 mod lab;
 
-use lab::{NOW, config, subscribe};
+use lab::{NOW, config, request_id, subscribe};
 
 const WATCHERS: u64 = 100;
 const ALICE: &str = "alice@lab.test";
@@ -50,7 +50,7 @@ impl Owner {
             presentity: ALICE.into(),
             source: "bench".into(),
             document: document.into(),
-            repeat_key: [self.index.to_be_bytes(); 2].concat().into(),
+            repeat_key: request_id(self.index),
             ..v1::SetSource::default()
         }));
     }

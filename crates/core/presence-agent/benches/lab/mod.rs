@@ -1,8 +1,10 @@
 //! An agent and subscriptions for the benches and the memory test.
 
+use bytes::Bytes;
 use placement::{PresentityKey, Slot};
+use presence::repeat::{IdempotencyKey, RequestId};
 use presence::time::Timestamp;
-use presence_agent::shard::{DialogFields, SharedValues};
+use presence_agent::shard::{DialogFields, Level, SharedValues};
 use presence_agent::{AgentConfig, Now};
 use proto::v1;
 use sip::{FlowToken, Instant, Secret, Transport};
@@ -35,14 +37,20 @@ pub fn subscribe(n: u64, presentity: &str, owner: u64) -> v1::Subscribe {
         shared: SHARED,
         ..DialogFields::default()
     };
-    v1::Subscribe {
-        repeat_key: [n.to_be_bytes(); 2].concat().into(),
-        dialog: fields.lines(),
+    let mut command = v1::Subscribe {
+        repeat_key: request_id(n),
         cseq: 1,
         expires: 3600,
         owner,
         ..v1::Subscribe::default()
-    }
+    };
+    fields.write(&mut command, Level::LOWEST);
+    command
+}
+
+/// Returns the id of the `n`th request of a phone, as a command has it.
+pub fn request_id(n: u64) -> Bytes {
+    RequestId::new(IdempotencyKey(u128::from(n).to_be_bytes()), n).asking().into()
 }
 
 /// The header values that all subscriptions share.
