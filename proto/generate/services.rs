@@ -19,6 +19,19 @@ pub fn of_operations(pool: &DescriptorPool) -> String {
     code
 }
 
+/// Rewrites the traits of tonic's servers, so that they are implemented by plain `async fn` too.
+pub fn without_async_trait(servers: &str) -> String {
+    let servers = servers.replace("#[async_trait]", "");
+    let mut methods = servers.split("async fn ");
+    let mut code = methods.next().unwrap_or_default().to_owned();
+    for method in methods {
+        let (declaration, rest) = method.split_once(';').expect("tonic's methods have no default body");
+        let (head, output) = declaration.split_once("->").expect("each method has a result");
+        code += &format!("fn {head} -> impl Future<Output = {output}> + Send;{rest}");
+    }
+    code
+}
+
 fn server(service: &ServiceDescriptor) -> String {
     let name = service.name();
     let full_name = service.full_name();

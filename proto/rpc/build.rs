@@ -23,6 +23,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         file.service.retain(|service| !markers::has_operations(service.name()));
     }
     stubs(&folder.join("servers"))?.build_client(false).compile_fds(all)?;
+    for file in std::fs::read_dir(folder.join("servers"))? {
+        let path = file?.path();
+        std::fs::write(&path, services::without_async_trait(&std::fs::read_to_string(&path)?))?;
+    }
     std::fs::write(folder.join("operations.rs"), services::of_operations(&pool))?;
 
     let mut api = protox::Compiler::new([ROOT])?;

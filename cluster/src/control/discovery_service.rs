@@ -55,7 +55,6 @@ impl DiscoveryService {
     }
 }
 
-#[tonic::async_trait]
 impl Membership for DiscoveryService {
     async fn hello(&self, request: Request<HelloRequest>) -> Result<Response<v1::Introduction>, Status> {
         let HelloRequest { cluster, member, proof, nonce, wall_ms } = request.into_inner();

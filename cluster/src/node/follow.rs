@@ -28,7 +28,6 @@ impl Follow {
     }
 }
 
-#[tonic::async_trait]
 impl TopologyService for Follow {
     type FollowStream = BoxStream<'static, Result<DirectoryState, Status>>;
 

@@ -240,7 +240,6 @@ impl Service {
     }
 }
 
-#[tonic::async_trait]
 impl RaftService for Service {
     type AppendStream = Answers<v1::AppendReply>;
     type HeartbeatStream = Answers<v1::HeartbeatReply>;

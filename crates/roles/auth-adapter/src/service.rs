@@ -176,7 +176,6 @@ struct Service {
 /// Passes the list of the back end on. A shutdown does not end the stream, because a short list would hide people.
 struct Lister(Arc<dyn Backend>);
 
-#[tonic::async_trait]
 impl AccountList for Lister {
     type ListAccountsStream = AccountPieces;
 
@@ -200,14 +199,12 @@ impl Support for OwnReport {
     }
 }
 
-#[tonic::async_trait]
 impl BillingHealth for Service {
     async fn get(&self, _: Request<BillingHealthRequest>) -> Result<Response<Health>, Status> {
         Ok(Response::new(self.authoriser.health().await))
     }
 }
 
-#[tonic::async_trait]
 impl Auth for Service {
     type InvalidateAccountsStream = BoxStream<'static, Result<InvalidatedAccounts, Status>>;
 
@@ -240,7 +237,6 @@ impl Auth for Service {
     }
 }
 
-#[tonic::async_trait]
 impl AuthStream for Service {
     type AuthoriseEachStream = BoxStream<'static, Result<NumberedAuthoriseResponse, Status>>;
 

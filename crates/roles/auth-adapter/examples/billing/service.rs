@@ -94,7 +94,6 @@ pub async fn serve(listener: TcpListener, billing: Arc<Billing>) -> Result<(), t
 
 struct Service(Arc<Billing>);
 
-#[tonic::async_trait]
 impl AccountList for Service {
     type ListAccountsStream = tokio_stream::Iter<std::vec::IntoIter<Result<ListedAccounts, Status>>>;
 
@@ -115,7 +114,6 @@ impl AccountList for Service {
     }
 }
 
-#[tonic::async_trait]
 impl Auth for Service {
     async fn authorise(
         &self,

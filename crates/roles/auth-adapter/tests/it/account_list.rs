@@ -80,7 +80,6 @@ async fn lister(pieces: Vec<Result<ListedAccounts, Status>>) -> AccountSource {
     AccountSource::Billing { url, files: tls::ExternalTlsFiles::default() }
 }
 
-#[tonic::async_trait]
 impl AccountList for Lister {
     type ListAccountsStream = BoxStream<'static, Result<ListedAccounts, Status>>;
 

@@ -121,7 +121,6 @@ pub fn verify(max_expires: u32) -> AuthoriseResponse {
 
 struct Service(Arc<Shared>);
 
-#[tonic::async_trait]
 impl Auth for Service {
     type InvalidateAccountsStream = Pin<Box<dyn Stream<Item = Result<InvalidatedAccounts, Status>> + Send>>;
 

@@ -242,7 +242,6 @@ struct Service {
     asked: watch::Sender<usize>,
 }
 
-#[tonic::async_trait]
 impl Directory for Service {
     type FollowStream = std::pin::Pin<Box<dyn States<Item = Result<DirectoryState, Status>> + Send>>;
 
@@ -256,7 +255,6 @@ impl Directory for Service {
 /// Answers as manager "a" with the old secret.
 struct ManagerA;
 
-#[tonic::async_trait]
 impl Membership for ManagerA {
     async fn hello(&self, _: Request<HelloRequest>) -> Result<Response<Introduction>, Status> {
         Ok(Response::new(Introduction { name: "a".into(), secrets: vec![OLD], ..Introduction::default() }))

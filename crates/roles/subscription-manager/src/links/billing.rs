@@ -450,7 +450,6 @@ mod tests {
     #[derive(Clone, Default)]
     struct Fake(Arc<AtomicUsize>);
 
-    #[tonic::async_trait]
     impl Auth for Fake {
         type InvalidateAccountsStream = BoxStream<'static, Result<InvalidatedAccounts, Status>>;
 

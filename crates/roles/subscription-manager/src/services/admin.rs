@@ -373,7 +373,6 @@ impl Admin for AdminService {
     }
 }
 
-#[tonic::async_trait]
 impl rpc::v1::backup_health_server::BackupHealth for AdminService {
     async fn exchange(&self, request: Request<Health>) -> Result<Response<Health>, Status> {
         let backups = &self.controls.get()?.backup_health;

@@ -78,7 +78,6 @@ impl Support for SupportService {
     }
 }
 
-#[tonic::async_trait]
 impl SupportLinks for SupportService {
     type AttachStream = ReceiverStream<ReportRequest>;
 

@@ -16,7 +16,6 @@ use crate::phone::{Phone, pidf, tag};
 #[derive(Clone, Default)]
 struct Collector(Arc<Mutex<Vec<(String, Span)>>>);
 
-#[tonic::async_trait]
 impl TraceService for Collector {
     async fn export(
         &self,

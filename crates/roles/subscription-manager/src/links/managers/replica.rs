@@ -35,7 +35,6 @@ struct Replica {
     unsent: VecDeque<WireFromReplica>,
 }
 
-#[tonic::async_trait]
 impl Routing for GroupsService {
     type OpenStream = Responses;
 

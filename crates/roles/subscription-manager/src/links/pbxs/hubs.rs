@@ -117,7 +117,6 @@ impl PbxLinksService {
     }
 }
 
-#[tonic::async_trait]
 impl PbxLinks for PbxLinksService {
     type FollowStream = BoxStream<'static, Result<v1::FromPbxHub, Status>>;
 
