@@ -6,7 +6,7 @@ use axum::body::Body as File;
 use axum::handler::Handler;
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::Response;
-use axum::routing::{MethodFilter, MethodRouter, on};
+use axum::routing::{MethodFilter, MethodRouter};
 use axum::{Extension, Json};
 use http_api::json::WantedPeople;
 use http_api::query::EventsQuery;
@@ -18,6 +18,7 @@ use crate::error::ApiError;
 use crate::features::conditions::{Conditional, Tagged};
 use crate::server::ClientAddress;
 use crate::server::base_path::BaseUrl;
+use crate::server::routing::{PendingResponse, on};
 use crate::service::Service;
 
 pub struct BoundRoute {
@@ -27,7 +28,8 @@ pub struct BoundRoute {
 
 pub fn bind<const SEGMENTS: usize, Query, Body, Reply, Extractors: 'static, Arguments>(
     route: HttpRoute<SEGMENTS, Query, Body, Reply>,
-    handler: impl Handler<Extractors, Arc<Service>> + Serves<Arguments, Query, Body, Reply>,
+    handler: impl Handler<Extractors, Arc<Service>, Future = PendingResponse>
+    + Serves<Arguments, Query, Body, Reply>,
 ) -> BoundRoute {
     let route = route.description();
     let method = match route.method {

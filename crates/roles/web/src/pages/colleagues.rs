@@ -16,7 +16,6 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::http::HeaderMap;
 use axum::response::IntoResponse;
-use axum::routing::{get, post};
 use futures_util::future::join_all;
 use placement::PresentityKey;
 use presence::status::Status;
@@ -25,17 +24,19 @@ use tracing::info;
 
 use self::favourites::favourites;
 use super::board::Board;
+use super::frame::Frame;
 use super::language::t;
 use super::person::{Choice, Duration, StatusChange, choices, durations};
 use super::selection::{MAX_PEOPLE, Selection, entries_of};
 use super::tile::Shown;
 use super::view::label;
-use super::visitor::{Answer, Fields, Frame, Visitor, rendered, see_other};
+use super::visitor::{Answer, Fields, Visitor, rendered, see_other};
 use super::{Pages, Shared, wall};
 use crate::api::policy::PARKING;
 use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
 use crate::error::ApiError;
+use crate::server::routing::{get, post};
 
 /// People of one page, beside the favourites.
 const PAGE: u32 = 200;

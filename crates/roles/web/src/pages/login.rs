@@ -14,14 +14,14 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
 use proto::v1::{self, PassKind};
 use tracing::info;
 
+use super::frame::Frame;
 use super::language::t;
 use super::session::{LIFETIME, Session, User, removal, unix_now};
 use super::visitor::{
-    Answer, Fields, Frame, Refusal, Visitor, explained, identify, lasts, refusal_page, rendered, see_other,
+    Answer, Fields, Refusal, Visitor, explained, identify, lasts, refusal_page, rendered, see_other,
     sentence, stated_caller,
 };
 use super::{Pages, Shared, menu};
@@ -33,6 +33,7 @@ use crate::error::ApiError;
 use crate::features::credentials::among;
 use crate::gate::of_domain;
 use crate::managers::NO_ANSWER;
+use crate::server::routing::{get, post};
 
 pub(super) use provider::{CALLBACK, ISSUERS_AGE};
 
@@ -42,11 +43,11 @@ const CLOCK_SKEW: u64 = 60;
 pub(super) fn routes() -> Router<Arc<Pages>> {
     Router::new()
         .route("/home", get(async |visitor: Visitor| see_other(menu::home(&visitor.caller))))
-        .route("/login", get(form).post(log_in))
+        .route("/login", get(form).merge(post(log_in)))
         .route("/login/provider", post(provider::begin))
         .route(CALLBACK, get(provider::finish))
         .route("/logout", post(log_out))
-        .route("/invitation", get(invitation::form).post(invitation::set_password))
+        .route("/invitation", get(invitation::form).merge(post(invitation::set_password)))
         .route("/account", get(account::page))
         .route("/account/password", post(account::set_password))
         .route("/account/sessions", post(account::end_sessions))

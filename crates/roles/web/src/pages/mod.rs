@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `session` | log-ins of browsers as signed cookies, and the tokens of forms |
 //! | `visitor` | who sent a request, and why a page is refused |
-//! | `menu` | the pages of each role |
+//! | `frame`, `menu` | what surrounds every page; the pages of each role |
 //! | `login` | passwords, tokens, single sign-on, invitations, and the own account |
 //! | `person` | "My status", and the same page about others for an operator |
 //! | `approval` | allows and blocks single watchers |
@@ -27,6 +27,7 @@ mod approval;
 mod board;
 mod colleagues;
 mod forwarding;
+mod frame;
 pub mod language;
 mod login;
 mod menu;
@@ -52,7 +53,6 @@ use axum::extract::{DefaultBodyLimit, Path, Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
 use pbx_outages::PbxOutages;
 use session::unix_now;
 use visitor::{Refusal, Visitor};
@@ -61,6 +61,7 @@ use crate::api;
 use crate::brand::{Asset, Brand};
 use crate::error::ApiError;
 use crate::managers::readers::Recent;
+use crate::server::routing::get;
 use crate::service::Service;
 
 pub use session::Sessions;
@@ -86,13 +87,19 @@ struct Pages {
 
 type Shared = State<Arc<Pages>>;
 
+impl Pages {
+    fn new(service: Arc<Service>, sessions: Sessions) -> Pages {
+        Pages {
+            service,
+            sessions,
+            issuers: Recent::new(login::ISSUERS_AGE),
+            pbx_outages: PbxOutages::default(),
+        }
+    }
+}
+
 pub fn router(service: Arc<Service>, sessions: Sessions) -> Router {
-    let pages = Arc::new(Pages {
-        service,
-        sessions,
-        issuers: Recent::new(login::ISSUERS_AGE),
-        pbx_outages: PbxOutages::default(),
-    });
+    let pages = Arc::new(Pages::new(service, sessions));
     Router::new()
         .merge(login::routes())
         .merge(person::routes())

@@ -9,17 +9,18 @@ use std::sync::Arc;
 use askama::Template;
 use axum::Router;
 use axum::response::IntoResponse;
-use axum::routing::get;
 use http_api::json::{ExplainedCause, RuleHandling, SubscriptionStatus};
 use placement::PresentityKey;
 use proto::v1;
 
+use super::frame::Frame;
 use super::view::{self, Subscription, status_label};
-use super::visitor::{Answer, Fields, Frame, Visitor, explained, rendered};
+use super::visitor::{Answer, Fields, Visitor, explained, rendered};
 use super::{Pages, Shared};
 use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
 use crate::error::ApiError;
+use crate::server::routing::get;
 
 pub(super) fn routes() -> Router<Arc<Pages>> {
     Router::new()

@@ -15,7 +15,6 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
-use axum::routing::{get, post};
 use call_rules::TargetLimits;
 use http_api::json::SubscriptionStatus;
 use placement::PresentityKey;
@@ -30,15 +29,17 @@ pub use self::status::{Choice, Duration, StatusChange, choices, durations};
 use self::status::{ENDS, seconds_to_end};
 use super::approval::{self, Approval};
 use super::forwarding::{self, BadField, CallFields};
+use super::frame::Frame;
 use super::language::{Phrase, t};
 use super::own_calendar::{self, CalendarFields};
 use super::view::{self, Moment, Shown, Subscription, short, span};
-use super::visitor::{Answer, Fields, Frame, Refusal, Visitor, explained, rendered, see_other, sentence};
+use super::visitor::{Answer, Fields, Refusal, Visitor, explained, rendered, see_other, sentence};
 use super::wall::events_path;
 use super::{Pages, Shared, session};
 use crate::api::person_export::export_person;
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
+use crate::server::routing::{get, post};
 
 pub(super) fn routes() -> Router<Arc<Pages>> {
     Router::new()

@@ -1,4 +1,4 @@
-//! Tests the pages over HTTP without a manager; see also `tests/http/pages.rs`.
+//! Tests that need the private parts of the pages. A test of a route belongs in `tests/http`: here it would compile all pages again.
 
 use http_client::{Bytes, HttpClient, Timeouts, http};
 use placement::PresentityKey;
@@ -13,7 +13,7 @@ use crate::managers::Managers;
 use crate::server::HttpServer;
 
 #[tokio::test]
-async fn an_expired_session_leads_to_the_log_in_which_says_so() {
+async fn the_sender_of_an_expired_session_is_a_guest() {
     // The port is bound and does not listen, so connections are refused.
     let absent = tokio::net::TcpSocket::new_v4().unwrap();
     absent.bind("127.0.0.1:0".parse().unwrap()).unwrap();
@@ -31,21 +31,20 @@ async fn an_expired_session_leads_to_the_log_in_which_says_so() {
     let cookie = expired.split(';').next().unwrap().to_owned();
     let server = HttpServer::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
     let site = format!("http://{}", server.address());
-    tokio::spawn(server.serve(router(Arc::new(service), sessions), closing.clone()));
-    let browser = HttpClient::new(InternalTls::plain().connector());
-    let get = async |path: &str| {
-        let request = http::Request::get(format!("{site}{path}")).header("cookie", &cookie);
-        browser.send(request.body(Bytes::new()).unwrap(), Timeouts::default()).await.unwrap()
+    let page = async |visitor: Visitor| {
+        format!("guest: {}, expired: {}", matches!(visitor.session.user, User::Guest), visitor.has_expired)
     };
+    let pages = Arc::new(Pages::new(Arc::new(service), sessions));
+    let routes = Router::new().fallback(page).layer(from_fn_with_state(pages.clone(), with_session));
+    tokio::spawn(server.serve(routes.with_state(pages), closing.clone()));
+    let browser = HttpClient::new(InternalTls::plain().connector());
 
-    for path in ["/me", "/wall", "/operator"] {
-        let answer = get(path).await;
-        assert_eq!(answer.status, 303);
-        assert_eq!(answer.headers["location"], format!("/login?next=%2F{}", &path[1..]));
-    }
-    let page = get("/login?next=%2Fme").await.read(usize::MAX).await.unwrap();
+    let request = http::Request::get(site).header("cookie", &cookie).body(Bytes::new()).unwrap();
+    let mut answer = browser.send(request, Timeouts::default()).await.unwrap();
 
-    let page = String::from_utf8_lossy(&page);
-    assert!(page.contains("Your session has ended"), "{page}");
+    assert_eq!(
+        String::from_utf8_lossy(&answer.read(usize::MAX).await.unwrap()),
+        "guest: true, expired: true"
+    );
     closing.cancel();
 }

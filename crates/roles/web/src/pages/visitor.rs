@@ -17,8 +17,9 @@ use tokio::time::timeout;
 use tracing::info;
 
 use super::Pages;
-use super::language::{Language, LanguageChoice, Phrase, t, translated};
-use super::menu::{self, MenuLink};
+use super::frame::Frame;
+use super::language::{t, translated};
+use super::menu;
 use super::session::{Session, User, escape, has_cookie, unix_now};
 use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
@@ -57,28 +58,6 @@ pub struct Visitor {
 pub struct SessionHolder {
     pub caller: Caller,
     name: String,
-}
-
-/// What the frame of every page shows.
-#[derive(Default)]
-pub struct Frame {
-    /// The name of who logged in; empty for guests.
-    pub name: String,
-    /// The visitor has the page "Account".
-    pub is_person: bool,
-    /// The visitor has the page "My status".
-    pub has_status: bool,
-    /// The operator has opened a page of a suspended tenant.
-    pub is_about_suspended: bool,
-    pub menu: Vec<MenuLink>,
-    pub submenu: Vec<MenuLink>,
-    pub form_token: String,
-    /// See [`Visitor::session_name`].
-    pub session: String,
-    /// The address of the live events; empty if the page has none.
-    pub events: String,
-    /// The page to return to after a choice of the language; empty if the page cannot be loaded again.
-    pub path: String,
 }
 
 /// Why a page is refused.
@@ -211,25 +190,6 @@ impl Visitor {
     /// Returns whether the visitor is an operator or an administrator.
     pub fn is_operator(&self) -> bool {
         matches!(self.caller.rights, Some(Rights::Everything | Rights::Domains(_)))
-    }
-}
-
-/// The language of the request, for templates.
-impl Frame {
-    pub fn t(&self, id: &'static str) -> Phrase {
-        t(id)
-    }
-
-    pub fn language(&self) -> String {
-        Language::current().tag().to_owned()
-    }
-
-    pub fn languages(&self) -> Vec<LanguageChoice> {
-        Language::current().choices()
-    }
-
-    pub fn script_texts(&self) -> String {
-        Language::current().script_texts().to_owned()
     }
 }
 

@@ -7,20 +7,21 @@ use std::sync::Arc;
 use askama::Template;
 use axum::Router;
 use axum::response::IntoResponse;
-use axum::routing::get;
 use placement::PresentityKey;
 use proto::v1;
 
+use super::frame::Frame;
 use super::language::t;
 use super::selection::{MAX_PEOPLE, Selection};
 use super::session::{User, escape};
 use super::tile::Shown;
-use super::visitor::{Answer, Fields, Frame, Refusal, Visitor, rendered};
+use super::visitor::{Answer, Fields, Refusal, Visitor, rendered};
 use super::{Pages, Shared};
 use crate::api::policy::PARKING;
 use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
 use crate::error::ApiError;
+use crate::server::routing::get;
 
 pub(super) fn routes() -> Router<Arc<Pages>> {
     Router::new().route("/wall", get(page)).route("/wall/events", get(events))

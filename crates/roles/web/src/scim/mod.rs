@@ -19,7 +19,7 @@ use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{StatusCode, Uri, header};
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{any, get, post};
+use axum::routing::any;
 use axum::{Extension, Json, Router};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -34,6 +34,7 @@ use crate::error::ApiError;
 use crate::managers::clock;
 use crate::metrics::refused;
 use crate::refusals::Route;
+use crate::server::routing::{delete, get, patch, post, put};
 use crate::server::{MAX_BODY, REQUEST_TIME};
 use crate::service::Service;
 
@@ -68,8 +69,9 @@ pub enum ScimType {
 
 pub fn router(service: Arc<Service>) -> Router {
     Router::new()
-        .route("/scim/v2/Users", get(list).post(create))
-        .route("/scim/v2/Users/{id}", get(read).put(replace).patch(modify).delete(remove))
+        .route("/scim/v2/Users", get(list).merge(post(create)))
+        .route("/scim/v2/Users/{id}", get(read).merge(put(replace)))
+        .route("/scim/v2/Users/{id}", patch(modify).merge(delete(remove)))
         .route("/scim/v2/Users/.search", post(search))
         .route("/scim/v2/.search", post(search))
         .route("/scim/v2/ServiceProviderConfig", get(features))

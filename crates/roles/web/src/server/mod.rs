@@ -8,6 +8,7 @@ mod connection;
 pub(crate) mod cors;
 pub mod health;
 pub(crate) mod proxies;
+pub(crate) mod routing;
 mod write_timeout;
 
 use std::io;

@@ -71,6 +71,23 @@ fn location(answer: &Response) -> &str {
 }
 
 #[tokio::test]
+async fn a_session_that_is_not_valid_leads_to_the_log_in_which_says_so() {
+    let (_manager, api) = Api::with_manager().await;
+    let mut browser = Browser::new(&api);
+    browser.log_in(PASSWORD).await;
+    browser.cookie.pop();
+
+    for page in ["me", "wall", "operator"] {
+        let answer = browser.get(&format!("/{page}")).await;
+        assert_eq!(answer.status(), 303);
+        assert_eq!(location(&answer), format!("/login?next=%2F{page}"));
+    }
+    let page = browser.text("/login?next=%2Fme").await;
+
+    assert!(page.contains("Your session has ended"), "{page}");
+}
+
+#[tokio::test]
 async fn a_user_logs_in_with_the_password_of_the_phone_and_out_again() {
     let (manager, api) = Api::with_manager().await;
     manager.show("alice", "available", "Lunch").await;

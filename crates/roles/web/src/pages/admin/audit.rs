@@ -12,8 +12,9 @@ use super::timeline::begin_of;
 use super::{Visit, link};
 use crate::api::credentials::audit_table;
 use crate::error::ApiError;
+use crate::pages::frame::Frame;
 use crate::pages::view::{Moment, label};
-use crate::pages::visitor::{Answer, Fields, Frame};
+use crate::pages::visitor::{Answer, Fields};
 
 /// The entries that the page shows.
 const MAX_ENTRIES: usize = 300;

@@ -24,8 +24,9 @@ use super::timeline::{STEP, Timeline, Times, begin_of};
 use super::{Scope, Visit, link, missing};
 use crate::error::ApiError;
 use crate::managers::clock;
+use crate::pages::frame::Frame;
 use crate::pages::view::{label, span};
-use crate::pages::visitor::{Answer, Fields, Frame};
+use crate::pages::visitor::{Answer, Fields};
 
 /// The people of a department whose records are read.
 const MAX_PEOPLE: u32 = 200;

@@ -12,7 +12,8 @@ use super::settings::{Section, Setting, Settings, changed, setting};
 use super::{Editor, Visit, missing, taken};
 use crate::error::ApiError;
 use crate::features::conditions::Conditional;
-use crate::pages::visitor::{Answer, Fields, Frame};
+use crate::pages::frame::Frame;
+use crate::pages::visitor::{Answer, Fields};
 
 const PATH: &str = "/admin/connectors";
 const DOMAINS: Setting = setting("domains", "Only people of these domains", "empty for everybody", List);

@@ -12,8 +12,9 @@ use super::{Visit, audit, connectors, link};
 use crate::api::tenants::usage_table;
 use crate::clients::caller::{Caller, ChosenTenant};
 use crate::error::ApiError;
+use crate::pages::frame::Frame;
 use crate::pages::view::Moment;
-use crate::pages::visitor::{Answer, Frame, explained};
+use crate::pages::visitor::{Answer, explained};
 use crate::service::Service;
 
 /// The tokens and the entries of the audit log that the page shows.

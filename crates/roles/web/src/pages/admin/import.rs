@@ -27,8 +27,9 @@ use super::{Scope, Visit};
 use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
 use crate::features::imports::{COLUMNS_NOT_KEPT, Import, MAX_IMPORT_BYTES};
+use crate::pages::frame::Frame;
 use crate::pages::session::escape;
-use crate::pages::visitor::{Answer, Fields, Frame, lasts, sentence};
+use crate::pages::visitor::{Answer, Fields, lasts, sentence};
 
 /// The largest file that a preview carries, in bytes.
 const MAX_KEPT_BYTES: usize = 2 << 20;

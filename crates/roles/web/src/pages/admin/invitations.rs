@@ -11,7 +11,8 @@ use crate::api::credentials::invitations_table;
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::invitations::{Invitees, MAX_INVITATIONS};
-use crate::pages::visitor::{Answer, Fields, Frame};
+use crate::pages::frame::Frame;
+use crate::pages::visitor::{Answer, Fields};
 
 #[derive(Template)]
 #[template(path = "admin/invitations.html")]

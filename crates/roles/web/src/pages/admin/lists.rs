@@ -15,8 +15,9 @@ use crate::api::input::Presentity;
 use crate::api::policy::{self, PARKING};
 use crate::error::ApiError;
 use crate::features::conditions::{self, Conditional};
+use crate::pages::frame::Frame;
 use crate::pages::view::short;
-use crate::pages::visitor::{Answer, Fields, Frame, explained};
+use crate::pages::visitor::{Answer, Fields, explained};
 
 const PATH: &str = "/admin/lists";
 /// The lists of each kind that the page shows.

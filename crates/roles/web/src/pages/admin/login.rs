@@ -7,8 +7,9 @@ use proto::{Precondition, v1};
 use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Scope, Visit, missing, texts};
 use crate::error::ApiError;
+use crate::pages::frame::Frame;
 use crate::pages::view::Moment;
-use crate::pages::visitor::{Answer, Fields, Frame};
+use crate::pages::visitor::{Answer, Fields};
 
 pub struct LoginEditor;
 

@@ -38,7 +38,7 @@ use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, FromRequestParts, State};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
-use axum::routing::{MethodRouter, get};
+use axum::routing::MethodRouter;
 use facts::Fact;
 use form::{Form, Outcome};
 use jiff::civil::Date;
@@ -54,6 +54,7 @@ use crate::api::input::Shared;
 use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
 use crate::error::ApiError;
+use crate::server::routing::{get, post};
 use crate::service::Service;
 
 /// The longest form with a list or a rule, in bytes. A form escapes most punctuation as three bytes.
@@ -64,14 +65,14 @@ pub(super) fn routes() -> Router<Arc<Pages>> {
         .route("/admin", get(people::page))
         .route("/admin/person", editor::<person::PersonEditor>())
         .route("/admin/person/export", get(person::export))
-        .route("/admin/import", get(import::page).post(import::send))
+        .route("/admin/import", get(import::page).merge(post(import::send)))
         .route("/admin/rules", editor::<rules::RulesEditor>().layer(DefaultBodyLimit::max(MAX_LONG_FORM)))
         .route("/admin/lists", editor::<lists::ListsEditor>().layer(DefaultBodyLimit::max(MAX_LONG_FORM)))
         .route("/admin/connectors", editor::<connectors::ConnectorsEditor>())
         .route("/admin/pbx", editor::<pbx::PbxEditor>())
         .route("/admin/tokens", editor::<tokens::TokensEditor>())
         .route("/admin/scim", editor::<tokens::ScimEditor>())
-        .route("/admin/invitations", get(invitations::page).post(invitations::download))
+        .route("/admin/invitations", get(invitations::page).merge(post(invitations::download)))
         .route("/admin/login", editor::<login::LoginEditor>())
         .route("/admin/audit", get(audit::page))
         .route("/admin/audit/export", get(audit::export))
@@ -103,7 +104,7 @@ fn editor<E: Editor>() -> MethodRouter<Arc<Pages>> {
         form.domain = visit.query.get("domain").to_owned();
         E::show(&visit, form).await
     };
-    get(show).post(change)
+    get(show).merge(post(change))
 }
 
 /// A request of an administrator or an operator. Other visitors are refused before the body is read.

@@ -15,7 +15,8 @@ use super::{Editor, Scope, Visit};
 use crate::api::policy::PARKING;
 use crate::error::ApiError;
 use crate::features::conditions::Conditional;
-use crate::pages::visitor::{Answer, Fields, Frame};
+use crate::pages::frame::Frame;
+use crate::pages::visitor::{Answer, Fields};
 
 const PATH: &str = "/admin/pbx";
 /// Leaves time for the write and the page within one request.

@@ -9,7 +9,8 @@ use proto::{op, v1};
 use super::form::{Form, answer};
 use super::{Visit, link};
 use crate::error::ApiError;
-use crate::pages::visitor::{Answer, Frame, see_other};
+use crate::pages::frame::Frame;
+use crate::pages::visitor::{Answer, see_other};
 
 const PAGE: u32 = 50;
 

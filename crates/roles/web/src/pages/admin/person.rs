@@ -14,8 +14,9 @@ use crate::api::person_export::export_person;
 use crate::error::ApiError;
 use crate::features::conditions::unchanged_since;
 use crate::features::people::record;
+use crate::pages::frame::Frame;
 use crate::pages::view::Moment;
-use crate::pages::visitor::{Answer, Fields, Frame};
+use crate::pages::visitor::{Answer, Fields};
 
 const PATH: &str = "/admin/person";
 /// The departments that the field suggests.

@@ -12,8 +12,9 @@ use crate::api::input::Segments;
 use crate::api::rules;
 use crate::error::ApiError;
 use crate::features::conditions::Conditional;
+use crate::pages::frame::Frame;
 use crate::pages::view::short;
-use crate::pages::visitor::{Answer, Fields, Frame};
+use crate::pages::visitor::{Answer, Fields};
 
 const PATH: &str = "/admin/rules";
 const AUDIENCES: [(&str, &str); 3] =

@@ -11,7 +11,8 @@ use crate::api::input::whole;
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::conditions::unchanged_since;
-use crate::pages::visitor::{Answer, Fields, Frame, explained};
+use crate::pages::frame::Frame;
+use crate::pages::visitor::{Answer, Fields, explained};
 
 const COMPANY: &str = "/admin/tenant";
 const CUSTOMERS: &str = "/operator/customers";

@@ -8,8 +8,9 @@ use super::form::{Done, Form, Outcome, answer};
 use super::{Editor, Visit};
 use crate::api::input::time;
 use crate::error::ApiError;
+use crate::pages::frame::Frame;
 use crate::pages::view::Moment;
-use crate::pages::visitor::{Answer, Fields, Frame};
+use crate::pages::visitor::{Answer, Fields};
 
 /// The tokens that the page shows, the newest first.
 const MAX_TOKENS: usize = 500;

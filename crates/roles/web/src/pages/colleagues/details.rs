@@ -17,13 +17,14 @@ use crate::clients::rights::Rights;
 use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
 use crate::pages::board::Board;
+use crate::pages::frame::Frame;
 use crate::pages::language::t;
 use crate::pages::person::{Choice, Duration, StatusChange, choices, durations};
 use crate::pages::selection::entries_of;
 use crate::pages::session::escape;
 use crate::pages::tile::Shown;
 use crate::pages::view::is_number;
-use crate::pages::visitor::{Answer, Fields, Frame, Refusal, Visitor, explained, rendered, see_other};
+use crate::pages::visitor::{Answer, Fields, Refusal, Visitor, explained, rendered, see_other};
 use crate::pages::wall::events_path;
 use crate::pages::{Pages, Shared};
 

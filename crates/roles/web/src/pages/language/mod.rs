@@ -18,7 +18,6 @@ use axum::extract::{Extension, Request, State};
 use axum::http::{HeaderMap, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use axum::routing::post;
 use fluent_bundle::{FluentArgs, FluentValue};
 pub use refusals::translated;
 use texts::{ENGLISH, GERMAN, Texts};
@@ -30,6 +29,7 @@ use super::visitor::{Answer, Fields, Refusal, cookies, see_other};
 use crate::config::ApiStartError;
 use crate::error::ApiError;
 use crate::server::proxies::Https;
+use crate::server::routing::post;
 
 const COOKIE: &str = "vedette_language";
 /// In seconds. Browsers keep no cookie longer.

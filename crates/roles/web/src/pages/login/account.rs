@@ -9,10 +9,11 @@ use proto::{op, v1};
 
 use super::{begin_session, invitation, problem};
 use crate::error::ApiError;
+use crate::pages::frame::Frame;
 use crate::pages::language::{Phrase, t};
 use crate::pages::session::User;
 use crate::pages::view::Moment;
-use crate::pages::visitor::{Answer, Fields, Frame, Refusal, Visitor, rendered, see_other};
+use crate::pages::visitor::{Answer, Fields, Refusal, Visitor, rendered, see_other};
 use crate::pages::{Pages, Shared};
 
 #[derive(Template)]

@@ -12,9 +12,10 @@ use proto::{op, v1};
 use super::{begin_session, guest_cookie, new_password, password, problem, session_form};
 use crate::clients::tokens;
 use crate::error::ApiError;
+use crate::pages::frame::Frame;
 use crate::pages::language::t;
 use crate::pages::session::User;
-use crate::pages::visitor::{Answer, Fields, Frame, Visitor, refusal_page, rendered};
+use crate::pages::visitor::{Answer, Fields, Visitor, refusal_page, rendered};
 use crate::pages::{Pages, Shared};
 
 /// The name of a session that began when an invitation set a password.

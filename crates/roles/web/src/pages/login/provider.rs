@@ -20,8 +20,9 @@ use super::{
 use crate::clients::throttle::RequestKind;
 use crate::clients::tokens::{self, from_hex};
 use crate::error::ApiError;
+use crate::pages::frame::Frame;
 use crate::pages::session::{User, cookie_value, escape, set_cookie, unescape};
-use crate::pages::visitor::{Answer, Fields, Frame, Visitor, cookies, rendered};
+use crate::pages::visitor::{Answer, Fields, Visitor, cookies, rendered};
 use crate::pages::{Pages, Shared};
 
 /// The path of the redirect URI.

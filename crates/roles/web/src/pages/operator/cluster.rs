@@ -10,8 +10,9 @@ use proto::v1;
 
 use crate::error::ApiError;
 use crate::pages::Shared;
+use crate::pages::frame::Frame;
 use crate::pages::view::span;
-use crate::pages::visitor::{Answer, Frame, Visitor, rendered};
+use crate::pages::visitor::{Answer, Visitor, rendered};
 
 /// While a site is lost, a call about all members can take longer than a request may.
 const OPTIONAL_WAIT: Duration = Duration::from_millis(2_500);

@@ -11,9 +11,10 @@ use proto::v1::{self, VitalsSample};
 
 use super::cluster::{Manager, managers, optional};
 use super::graph::{Graph, Unit, summed};
+use crate::pages::frame::Frame;
 use crate::pages::session::unix_now;
 use crate::pages::view::Moment;
-use crate::pages::visitor::{Answer, Frame, Visitor, rendered};
+use crate::pages::visitor::{Answer, Visitor, rendered};
 use crate::pages::{Pages, Shared};
 
 const MAX_EVENTS: usize = 40;
