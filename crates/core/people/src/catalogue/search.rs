@@ -93,10 +93,11 @@ impl Catalogue {
 
     /// Returns the people at `places` among those whom the query finds and whose main addresses `selects` accepts. Reads each person once.
     /// With a search the best matches come first.
+    // Not generic, because the loop would then have the optimisation of its caller, which is for size.
     pub fn page<'a>(
         &'a self,
         query: PeopleQuery<'a>,
-        selects: impl Fn(&str) -> bool,
+        selects: &dyn Fn(&str) -> bool,
         places: Range<usize>,
     ) -> FoundPage<'a> {
         let words = self.words(query);
@@ -294,7 +295,7 @@ mod tests {
             ("desk220@mail", &[]),
         ] {
             let query = PeopleQuery { domains: served.domains(), search, ..PeopleQuery::default() };
-            let page = served.catalogue.page(query, |_| true, 0..10);
+            let page = served.catalogue.page(query, &|_| true, 0..10);
 
             assert_eq!(
                 Vec::from_iter(page.people.iter().map(|found| found.person().id)),

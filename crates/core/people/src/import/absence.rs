@@ -140,7 +140,7 @@ pub(super) fn emptied_departments(served: &Served, plan: &ImportPlan) -> Vec<Str
     for (tenant, departments) in leavers.iter().filter(|(_, departments)| !departments.is_empty()) {
         let domains = served.domains_of(tenant);
         let query = PeopleQuery { domains: &domains, ..PeopleQuery::default() };
-        for department in served.catalogue.page(query, |_| false, 0..0).departments {
+        for department in served.catalogue.page(query, &|_| false, 0..0).departments {
             let Some((_, last)) =
                 departments.get(&department.slug).filter(|(count, _)| *count == department.people)
             else {

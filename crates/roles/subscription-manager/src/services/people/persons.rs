@@ -55,7 +55,7 @@ pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::
     let selects = |address: &str| selected.as_ref().is_none_or(|selected| selected.contains(address));
     let first = request.offset as usize;
     let limit = if request.limit == 0 { PAGE } else { MAX_PAGE.min(request.limit as usize) };
-    let page = served.catalogue.page(query, selects, first..first.saturating_add(limit));
+    let page = served.catalogue.page(query, &selects, first..first.saturating_add(limit));
     let people = page.people.iter().map(|found| match found.person() {
         person if request.reader.is_none() => people::shown(person),
         Person { address, addresses, name, department, .. } => {
