@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use proto::{OperationInfo, Right};
 use serde_json::{Value, json};
 use utoipa::openapi::path::ParameterIn;
+use utoipa::openapi::{RefOr, Schema};
 use utoipa::{IntoParams, ToSchema};
 
 use crate::names::{FILE, JSON};
@@ -111,8 +112,12 @@ impl RouteDescription {
     pub(crate) fn schema<T: ToSchema>(&mut self) -> Value {
         let mut schemas = vec![(T::name().into_owned(), T::schema())];
         T::schemas(&mut schemas);
+        self.record(&T::name(), schemas)
+    }
+
+    fn record(&mut self, main: &str, schemas: Vec<(String, RefOr<Schema>)>) -> Value {
         self.schemas.extend(schemas.into_iter().map(|(name, schema)| (name, json!(schema))));
-        json!({ "$ref": format!("#/components/schemas/{}", T::name()) })
+        json!({ "$ref": format!("#/components/schemas/{main}") })
     }
 
     fn parameters(&self) -> impl Iterator<Item = &Value> {

@@ -42,11 +42,7 @@ impl<const SEGMENTS: usize, Query, Body, Reply> HttpRoute<SEGMENTS, Query, Body,
     /// Begins a request, with a value for each variable of the path.
     pub fn at(self, values: [&str; SEGMENTS]) -> RouteCall<Query, Body, Reply> {
         let route = self.description();
-        let mut path: Vec<String> = route.path.split('/').skip(1).map(str::to_owned).collect();
-        let variables = path.iter_mut().filter(|segment| segment.starts_with('{'));
-        for (variable, value) in variables.zip(values) {
-            value.clone_into(variable);
-        }
+        let path = segments(route.path, &values);
         RouteCall { route, path, parameters: Vec::new(), content: None, accept: None, types: PhantomData }
     }
 }
@@ -99,6 +95,24 @@ impl<Query: Serialize, Body: Serialize, Reply> RouteCall<Query, Body, Reply> {
             other => self.parameters.push((name.to_owned(), other.to_string())),
         }
     }
+}
+
+impl<Query, Body, Reply> RouteCall<Query, Body, Reply> {
+    /// Drops the types, so that the code that sends a call is compiled once for all routes.
+    pub fn untyped(self) -> RouteCall<(), (), ()> {
+        let RouteCall { route, path, parameters, content, accept, .. } = self;
+        RouteCall { route, path, parameters, content, accept, types: PhantomData }
+    }
+}
+
+/// Returns the segments of a path, with a value in the place of each variable.
+fn segments(path: &str, values: &[&str]) -> Vec<String> {
+    let mut segments: Vec<String> = path.split('/').skip(1).map(str::to_owned).collect();
+    let variables = segments.iter_mut().filter(|segment| segment.starts_with('{'));
+    for (variable, &value) in variables.zip(values) {
+        value.clone_into(variable);
+    }
+    segments
 }
 
 /// Returns the number of variables in a path.

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
 use futures_util::future::join;
 use hickory_resolver::config::{
     ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts,
@@ -88,8 +89,12 @@ impl Client {
         self.settings.parallel.max(1)
     }
 
-    /// Returns `None` if the query fails.
-    pub(crate) async fn ask(&self, question: &DnsQuestion) -> Option<Answer> {
+    /// Returns `None` if the query fails. Boxed, because each crate that awaits it would compile the resolver again.
+    pub(crate) fn ask<'a>(&'a self, question: &'a DnsQuestion) -> BoxFuture<'a, Option<Answer>> {
+        Box::pin(self.query_and_count(question))
+    }
+
+    async fn query_and_count(&self, question: &DnsQuestion) -> Option<Answer> {
         let (result, answer) = match self.sources()?.search(question).await {
             Ok(Some(answer)) => ("found", Some(answer)),
             Ok(None) => ("nothing", Some((question.no_records(), None))),

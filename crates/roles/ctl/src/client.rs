@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http_api::names::{TENANT, WARNING};
 use http_api::{RouteCall, RoutePace, json};
 use http_client::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, LOCATION, USER_AGENT};
@@ -113,11 +114,15 @@ impl Client {
     }
 
     /// Returns the response to a request before its body is read, if it is a success.
-    pub async fn open<Query, Sent, Reply>(
+    pub fn open<Query, Sent, Reply>(
         &self,
         call: impl Into<RouteCall<Query, Sent, Reply>>,
-    ) -> Result<HttpResponse, Failure> {
-        let RouteCall { route, path, parameters, content, accept, .. } = call.into();
+    ) -> BoxFuture<'_, Result<HttpResponse, Failure>> {
+        Box::pin(self.open_untyped(call.into().untyped()))
+    }
+
+    async fn open_untyped(&self, call: RouteCall<(), (), ()>) -> Result<HttpResponse, Failure> {
+        let RouteCall { route, path, parameters, content, accept, .. } = call;
         if route.is_write() {
             self.require_token()?;
         }
@@ -132,8 +137,7 @@ impl Client {
         };
         let method = route.method.as_str().parse().expect("the routes have methods of HTTP");
         let (kind, bytes) = content.unwrap_or_default();
-        // Boxed, so that each type of route does not get a copy of this large future.
-        Box::pin(self.send(method, url, Body { bytes: bytes.into(), kind, accept }, timeouts)).await
+        self.send(method, url, Body { bytes: bytes.into(), kind, accept }, timeouts).await
     }
 
     /// Writes a reply of any length as it arrives.

@@ -31,6 +31,11 @@ pub fn return_free_pages() {
 /// Runs blocking work that allocates or frees many megabytes, and returns the free pages at its end. The work gets a thread of its own,
 /// because a thread of the pool keeps its pages while it is idle, also those that other threads empty later.
 pub fn spawn_large<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    // Boxed, so that all work with the same type of result shares the code of its task and its thread.
+    spawn_boxed(Box::new(work))
+}
+
+fn spawn_boxed<T: Send + 'static>(work: Box<dyn FnOnce() -> T + Send>) -> JoinHandle<T> {
     tokio::task::spawn_blocking(|| {
         let result = std::thread::spawn(work).join();
         mimalloc::collect(true);

@@ -155,29 +155,7 @@ impl<'de> Deserializer<'de> for Value {
         visitor: V,
     ) -> Result<V::Value, Problem> {
         let origin = self.origin.clone();
-        let mut entries = self.into_table()?;
-        if fields.contains(&REST) {
-            let is_other = |key: &String, _: &mut Value| key == REST || !fields.contains(&key.as_str());
-            let rest = ValueSyntax::Table(entries.extract_if(.., is_other).collect());
-            entries.insert(REST.to_owned(), Value::new(rest, &origin));
-        }
-        for (key, value) in entries.iter_mut().filter(|(key, _)| fields.contains(&key.as_str())) {
-            let under_key = |problem: Problem| problem.under(Step::Key(key.clone()));
-            if let Some((_, unit)) = UNITS.iter().find(|(ending, _)| key.ends_with(ending) || name == *ending)
-            {
-                convert_units(value, |text| notation::duration(text, *unit)).map_err(under_key)?;
-            } else if key.ends_with(BYTES) {
-                convert_units(value, notation::size).map_err(under_key)?;
-            }
-        }
-        // `Entries` skips null values, so serde does not check their keys.
-        let unset = entries
-            .iter()
-            .find(|(key, value)| value.kind == ValueSyntax::Null && !fields.contains(&key.as_str()));
-        if let Some((key, value)) = unset {
-            let problem = Problem::unknown_field(key, fields);
-            return Err(problem.at(&value.origin).under(Step::Unknown(key.clone())));
-        }
+        let entries = struct_entries(self, name, fields)?;
         visitor.visit_map(Entries::of(entries)).map_err(|problem| problem.beside(fields).at(&origin))
     }
 
@@ -227,6 +205,34 @@ pub fn seconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D
 /// Reads a whole number of milliseconds, for `#[serde(deserialize_with)]`.
 pub fn milliseconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
     u64::deserialize(deserializer).map(Duration::from_millis)
+}
+
+/// Returns the table for the struct `name`, with durations and sizes as numbers, and with other keys below [`REST`].
+fn struct_entries(table: Value, name: &str, fields: &'static [&'static str]) -> Result<Table, Problem> {
+    let origin = table.origin.clone();
+    let mut entries = table.into_table()?;
+    if fields.contains(&REST) {
+        let is_other = |key: &String, _: &mut Value| key == REST || !fields.contains(&key.as_str());
+        let rest = ValueSyntax::Table(entries.extract_if(.., is_other).collect());
+        entries.insert(REST.to_owned(), Value::new(rest, &origin));
+    }
+    for (key, value) in entries.iter_mut().filter(|(key, _)| fields.contains(&key.as_str())) {
+        let under_key = |problem: Problem| problem.under(Step::Key(key.clone()));
+        if let Some((_, unit)) = UNITS.iter().find(|(ending, _)| key.ends_with(ending) || name == *ending) {
+            convert_units(value, |text| notation::duration(text, *unit)).map_err(under_key)?;
+        } else if key.ends_with(BYTES) {
+            convert_units(value, notation::size).map_err(under_key)?;
+        }
+    }
+    // `Entries` skips null values, so serde does not check their keys.
+    let unset = entries
+        .iter()
+        .find(|(key, value)| value.kind == ValueSyntax::Null && !fields.contains(&key.as_str()));
+    if let Some((key, value)) = unset {
+        let problem = Problem::unknown_field(key, fields);
+        return Err(problem.at(&value.origin).under(Step::Unknown(key.clone())));
+    }
+    Ok(entries)
 }
 
 struct Values(std::iter::Enumerate<std::vec::IntoIter<Value>>);

@@ -287,8 +287,8 @@ impl CatalogueLink<'_> {
         self,
         people: Vec<PersonChange>,
         write: &Write,
-        mut progress: impl FnMut(usize, u64),
-        mut may_continue: impl FnMut() -> bool,
+        progress: &mut (dyn FnMut(usize, u64) + Send),
+        may_continue: &mut (dyn FnMut() -> bool + Send),
     ) -> Result<(), Status> {
         let actor = write.audit_entry();
         let mut stored = 0;

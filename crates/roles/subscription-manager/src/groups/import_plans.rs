@@ -28,8 +28,8 @@ pub async fn store(
     served: Served,
     mut plan: ImportPlan,
     write: &Write,
-    progress: impl FnMut(usize, u64),
-    mut may_continue: impl FnMut() -> bool,
+    mut progress: impl FnMut(usize, u64) + Send,
+    mut may_continue: impl FnMut() -> bool + Send,
 ) -> Result<(), Status> {
     let catalogue = link.catalogue();
     let mut erasures = std::mem::take(&mut plan.erasures);
@@ -41,7 +41,7 @@ pub async fn store(
     // The former version would keep every replaced record in memory.
     drop(served);
     if !erasures.is_empty() {
-        catalogue.store_people(erasures, &write.part("erasures"), |_, _| {}, &mut may_continue).await?;
+        catalogue.store_people(erasures, &write.part("erasures"), &mut |_, _| {}, &mut may_continue).await?;
         while_wanted(wait_for_erasures(link, &erased), &mut may_continue).await?;
     }
     if !plan.renumberings.is_empty() {
@@ -50,12 +50,12 @@ pub async fn store(
         plan.follow_renumberings(&catalogue.newest().await?.catalogue);
     }
     if !plan.marks.is_empty() {
-        catalogue.store_people(plan.marks, &write.part("marks"), |_, _| {}, &mut may_continue).await?;
+        catalogue.store_people(plan.marks, &write.part("marks"), &mut |_, _| {}, &mut may_continue).await?;
     }
-    catalogue.store_people(plan.changes, write, progress, &mut may_continue).await?;
+    catalogue.store_people(plan.changes, write, &mut progress, &mut may_continue).await?;
     if !plan.aliases.is_empty() {
         let changes = catalogue.newest().await?.catalogue.with_addresses(plan.aliases);
-        catalogue.store_people(changes, &write.part("aliases"), |_, _| {}, may_continue).await?;
+        catalogue.store_people(changes, &write.part("aliases"), &mut |_, _| {}, &mut may_continue).await?;
     }
     Ok(())
 }

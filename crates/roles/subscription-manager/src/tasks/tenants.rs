@@ -94,7 +94,7 @@ async fn step(link: &ApiLink, served: &Served, tenant: &Tenant, domains: &[Strin
         return Ok(());
     };
     if !people.is_empty() {
-        return link.catalogue().store_people(people, &write, |_, _| {}, || true).await;
+        return link.catalogue().store_people(people, &write, &mut |_, _| {}, &mut || true).await;
     }
 
     let mut stored = BTreeSet::new();
