@@ -7,7 +7,7 @@
 //!
 //! A build does not serve below the level of the previous release. A cluster stands there if it has skipped a release, and then raises
 //! itself to that level as soon as every member answers. A silent member may run an older build, which the change would exclude without
-//! anybody's decision. So the cluster waits for that member, or for an operator.
+//! an operator's consent. So the cluster waits for that member, or for `ctl upgrade finish`.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -74,7 +74,7 @@ pub struct ImportOptions {
     pub lists: BTreeSet<PresentityKey>,
     /// Billing cannot list its accounts, so a known id at a new address may be a second account of the person.
     pub has_no_account_list: bool,
-    /// An API server of 0.3.0 does not say whether an address is an extension, so its rows describe only the people at their addresses.
+    /// Rows without a supplier, such as those of the demo, describe only the people at their addresses, and move no person.
     pub is_by_address_only: bool,
 }
 
@@ -156,7 +156,7 @@ impl Editor<'_> {
 }
 
 impl ImportOptions {
-    /// The `supplier` of a file without the ids of another system. It distinguishes the request from that of an API server of 0.3.0.
+    /// The `supplier` of a file without the ids of another system. An empty `supplier` would mean `is_by_address_only`.
     pub const OWN_SUPPLIER: &str = "person_id";
 }
 

@@ -19,7 +19,7 @@ fn an_id_that_was_stored_at_level_3_stops_a_successor() {
 }
 
 #[test]
-fn the_rows_of_an_older_api_server_describe_only_the_people_at_their_addresses() {
+fn rows_without_a_supplier_describe_only_the_people_at_their_addresses() {
     let served = import(&empty(), &["101,Anna,anna"]);
     let mut older = rows(&["1101,Anna", "206,Fax,anna"]);
     older.iter_mut().for_each(|row| row.is_extension = false);

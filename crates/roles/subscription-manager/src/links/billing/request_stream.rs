@@ -1,7 +1,7 @@
 //! One gRPC stream for all authorisation requests to an auth-adapter.
 //!
-//! Nearly every refresh of a phone causes a request, and a gRPC call of its own costs more than the answer. Billing servers and
-//! adapters of 0.3.0 have no such stream. So the caller makes a single call whenever the stream gives no answer.
+//! Nearly every refresh of a phone causes a request, and a gRPC call of its own costs more than the answer. A billing server
+//! has no such stream. So the caller makes a single call whenever the stream gives no answer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
