@@ -45,7 +45,8 @@ impl TokenSource {
             TokenSource::File(file) => match std::fs::read_to_string(file) {
                 Ok(text) => Ok(Token { text: text.trim().to_owned(), origin: file.display().to_string() }),
                 Err(error) => Err(format!(
-                    "the server requires a token: set {VARIABLE}, or run this as the user of `vedette up`, who has it in {} ({error})",
+                    "the server requires a token: set {VARIABLE}, or run this as the user of `vedette up`, who has it in {} ({error}); \
+                     the packaged service has it in /var/lib/vedette/token",
                     file.display()
                 )),
             },

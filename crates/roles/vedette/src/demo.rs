@@ -14,8 +14,9 @@ use rpc::v1::people_server::People;
 use rpc::v1::presence_server::Presence;
 use tonic::Request;
 
+pub const DOMAIN: &str = "vedette.test";
 pub const USERS: [&str; 3] = presence_agent::auth::demo::ADAPTER_USERS;
-/// The file in a data folder whose accounts are in the directory of people.
+/// The file in a data folder whose accounts are in the directory of people. It names the domain of the company.
 const MARK: &str = "accounts-in-directory";
 /// The first level with a directory of people.
 const DIRECTORY_LEVEL: u32 = 3;
@@ -65,8 +66,19 @@ pub fn accounts(domains: &[String]) -> anyhow::Result<Accounts> {
     Ok(Accounts::from_pairs(names.map(|(uri, name)| (uri, password(name))))?)
 }
 
-pub fn mark(folder: &Path) -> anyhow::Result<()> {
-    std::fs::write(folder.join(MARK), "").with_context(|| format!("cannot write to {}", folder.display()))
+/// Gives the company of a new folder its domain, for good. A later domain is the operator's real one, where the accounts `admin` and `711`
+/// would inherit the company's roles and names.
+pub fn mark(folder: &Path, domain: &str) -> anyhow::Result<()> {
+    if is_marked(folder) {
+        return Ok(());
+    }
+    crate::ports::write_private(&folder.join(MARK), domain)
+}
+
+/// Returns whether the company belongs to this domain. The mark of an earlier release is empty, and stands for the default domain.
+pub fn has_company(folder: &Path, domain: &str) -> bool {
+    let Ok(marked) = std::fs::read_to_string(folder.join(MARK)) else { return false };
+    domain == if marked.is_empty() { DOMAIN } else { &marked }
 }
 
 /// Keeps the demo accounts away from the restored folder of a manager. `level` is that of the backup: a demo from before the directory
@@ -84,20 +96,21 @@ pub fn is_restored(manager: &Path) -> bool {
     manager.join(cluster::RESTORE_MARK).exists() || cluster::holds_a_drill(manager)
 }
 
-/// Gives [`USERS`] to each domain without people, and the whole company to the first domain. `has_statuses`: the people without phones
+/// Gives [`USERS`] to each domain without people, and the whole company to its own domain. `has_statuses`: the people without phones
 /// get statuses, which connectors would report.
 pub async fn fill(
     (directory, presence): &(impl People, impl Presence),
+    folder: &Path,
     domains: &[String],
     has_statuses: bool,
 ) -> anyhow::Result<()> {
-    for (number, domain) in domains.iter().enumerate() {
+    for domain in domains {
         let rights = Some(ConnectorRights { is_operator: false, domains: vec![domain.clone()] });
         let known = FindPeopleRequest { rights: rights.clone(), limit: 1, ..FindPeopleRequest::default() };
         if directory.find_people(Request::new(known)).await?.get_ref().count > 0 {
             continue;
         }
-        let people = &COMPANY[..if number == 0 { COMPANY.len() } else { USERS.len() }];
+        let people = &COMPANY[..if has_company(folder, domain) { COMPANY.len() } else { USERS.len() }];
         let rows = people
             .iter()
             .map(|person| ImportRow { fields: Some(fields(person, domain)), ..ImportRow::default() });

@@ -20,6 +20,7 @@ mod roles;
 mod show_settings;
 mod shutdown;
 mod support;
+mod systemd;
 mod telemetry;
 mod up;
 

@@ -21,7 +21,7 @@ use crate::config::{self, DIRECTORY, PbxFlags, Problems, Settings, domain, home}
 use crate::own_upstreams::warn_of_own_upstreams;
 use crate::ports::{self, Inner, ManagerPorts, write_private};
 use crate::process::Process;
-use crate::{build_info, demo, roles, shutdown};
+use crate::{build_info, demo, roles, shutdown, systemd};
 
 #[derive(Clone, clap::Args)]
 pub struct Args {
@@ -166,7 +166,7 @@ pub async fn run(mut args: Args) -> anyhow::Result<()> {
     let has_company =
         accounts.take_if(|source| is_demo(source) && demo::is_in_directory(folder.path())).is_some();
     if has_company {
-        demo::mark(folder.path())?;
+        demo::mark(folder.path(), first_domain(&settings))?;
         settings.manager.auth = vec![DIRECTORY.to_owned()];
     }
     if source_of_accounts(&args, &settings).is_none()
@@ -218,7 +218,7 @@ pub async fn run(mut args: Args) -> anyhow::Result<()> {
     let api = CancellationToken::new();
     let web = threads::spawn_in_pool(web.serve(api.clone()));
 
-    let _token_file = token_file(http, &token);
+    let token_file = token_file(http, &token);
     tokio::select! {
         started = until(|| all_ready.iter().all(|ready| ready().is_ok()) && ready().is_ok()) => {
             if !started {
@@ -226,12 +226,13 @@ pub async fn run(mut args: Args) -> anyhow::Result<()> {
                 bail!("the cluster did not get ready within {} s: {reason}", START.as_secs());
             }
             if has_company {
-                demo::fill(&apis[0], &settings.domains, args.config.is_none()).await.context("cannot store the demo company")?;
+                demo::fill(&apis[0], folder.path(), &settings.domains, args.config.is_none()).await.context("cannot store the demo company")?;
             }
-            let banner = banner(&args, &settings, minted.then_some(&token), &folder);
+            let banner = banner(&args, &settings, minted.then_some(&token), &folder, token_file.is_some());
             // A terminal that is not read would block the main thread. Phones are served also if the banner cannot be written.
             std::thread::spawn(move || std::io::stdout().write_all(banner.as_bytes()));
             log_start(&args, &settings, &folder);
+            systemd::report_ready();
             tokio::select! {
                 () = drained.cancelled() => {}
                 ended = &mut serving => ended.context("dispatcher")?,
@@ -385,19 +386,31 @@ fn member(settings: &Settings, index: usize, ports: &ManagerPorts, data: &Path) 
 }
 
 /// `minted`: the token, if it is not from the settings.
-fn banner(args: &Args, settings: &Settings, minted: Option<&String>, folder: &Folder) -> String {
+fn banner(
+    args: &Args,
+    settings: &Settings,
+    minted: Option<&String>,
+    folder: &Folder,
+    has_token_file: bool,
+) -> String {
     let me = std::env::current_exe()
         .map_or_else(|_| "vedette".into(), |me| command(&me, std::env::var_os("PATH")));
     let http = settings.http.listen.unwrap_or(HTTP);
     let api = if http == HTTP { String::new() } else { format!(" --api http://{http}") };
-    let domain = settings.domains.first().map_or("vedette.test", String::as_str);
+    let domain = first_domain(settings);
     let demo = || demo::USERS.map(|name| format!("{name} / {}", demo::password(name))).join(", ");
     let accounts = source_of_accounts(args, settings).unwrap_or_else(demo);
     let has_own_accounts =
         args.accounts.is_some() || settings.auth.named() || args.has_only_vouches(settings);
-    let pages = match settings.manager.auth == [DIRECTORY] && args.auth.is_none() && !has_own_accounts {
-        true => "as reception / receptionpw, admin / adminpw, alice, or with the token",
-        false => "with an account or the token",
+    let pages = if args.auth.is_none() && !has_own_accounts && demo::has_company(folder.path(), domain) {
+        "as reception / receptionpw, admin / adminpw, alice, or with the token"
+    } else {
+        "with an account or the token"
+    };
+    let export = if has_token_file {
+        String::new()
+    } else {
+        format!("export VEDETTE_TOKEN={}\n  ", minted.map_or("...", String::as_str))
     };
     let managers = if args.managers == 1 { "manager" } else { "managers" };
     let user = if has_own_accounts { "USER" } else { demo::USERS[0] };
@@ -419,7 +432,7 @@ fn banner(args: &Args, settings: &Settings, minted: Option<&String>, folder: &Fo
          Data      {folder}\n  \
          Version   {}{build}\n\n\
          Try, in another terminal:\n\n  \
-         {check}{me} ctl{api} watch {user}@{domain}\n  \
+         {export}{check}{me} ctl{api} watch {user}@{domain}\n  \
          {me} ctl{api} publish {user}@{domain} busy --note \"On a call\"\n\n\
          In a browser: http://{http}/ {pages}.\n\n\
          Stop it with Ctrl-C.\n",
@@ -430,6 +443,10 @@ fn banner(args: &Args, settings: &Settings, minted: Option<&String>, folder: &Fo
         minted.map_or("that of `http.token`", String::as_str),
         build_info::NAME,
     )
+}
+
+fn first_domain(settings: &Settings) -> &str {
+    settings.domains.first().map_or(demo::DOMAIN, String::as_str)
 }
 
 /// Logs the facts of the banner without its secrets, unless a terminal shows the banner. The packaged service discards the banner.
@@ -512,7 +529,15 @@ impl Folder {
                     .with_context(|| format!("cannot create the folder {}", data.display()))?;
                 // A restored drill would be ignored, and an ordinary cluster would start with production's settings.
                 let is_of_manager = data.join("node").is_file() && !data.join("up.toml").exists();
-                if is_of_manager || cluster::holds_a_member(data)? {
+                let holds_a_member = || {
+                    cluster::holds_a_member(data).with_context(|| {
+                        format!(
+                            "cannot read {}; run this as its owner, or choose another --data folder",
+                            data.display()
+                        )
+                    })
+                };
+                if is_of_manager || holds_a_member()? {
                     let folder = data.display();
                     anyhow::bail!(
                         "{folder} is the data folder of one manager; `up` needs it as DIR/manager-1, with --data DIR"

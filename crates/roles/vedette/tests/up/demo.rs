@@ -10,8 +10,25 @@ use crate::ports::free_address;
 use crate::server::{Server, vedette};
 
 #[test]
+fn a_later_domain_of_a_data_folder_gets_no_roles_and_no_extensions_of_the_demo() {
+    let data = tempfile::tempdir().unwrap();
+    let people_of = |domain| {
+        let flags = ["--managers", "1", "--data", data.path().to_str().unwrap(), "--domain", domain];
+        Server::up(&flags).ctl(&["--json", "people", "list"])
+    };
+
+    let first = people_of("first.test");
+    let later = people_of("acme.example");
+
+    assert!(first.contains("admin@first.test") && first.contains("711@first.test"), "{first}");
+    assert!(later.contains("alice@acme.example"), "{later}");
+    assert!(!later.contains("admin@acme.example") && !later.contains("711@acme.example"), "{later}");
+}
+
+#[test]
 fn a_pbx_ends_the_demo_accounts_and_their_subscriptions_until_they_have_other_passwords() {
-    let (server, pbx) = (Server::up(&["--managers", "1"]), silent_pbx());
+    let server = Server::up(&["--managers", "1"]);
+    let pbx = silent_pbx();
     let mut alice = Phone::new("alice", server.sip).keeping_requests();
     assert_eq!(alice.subscribe("bob").0.status(), Some(200));
 
@@ -29,7 +46,8 @@ fn a_pbx_ends_the_demo_accounts_and_their_subscriptions_until_they_have_other_pa
 #[test]
 fn a_pbx_of_the_settings_ends_the_demo_accounts_of_the_directory_and_of_an_older_folder() {
     for is_older in [false, true] {
-        let (folder, pbx) = (tempfile::tempdir().unwrap(), silent_pbx());
+        let folder = tempfile::tempdir().unwrap();
+        let pbx = silent_pbx();
         let [data, config] = ["data", "vedette.toml"].map(|name| folder.path().join(name));
         let entry = format!(
             "[[manager.pbxs]]\ndomain = 'vedette.test'\nserver = '{}'\nupstream = true\n",
@@ -54,7 +72,9 @@ fn a_pbx_of_the_settings_ends_the_demo_accounts_of_the_directory_and_of_an_older
 
 #[test]
 fn a_pbx_that_is_added_to_the_settings_ends_the_subscriptions_of_the_demo_at_the_restart() {
-    let (folder, pbx, sip) = (tempfile::tempdir().unwrap(), silent_pbx(), free_address());
+    let folder = tempfile::tempdir().unwrap();
+    let pbx = silent_pbx();
+    let sip = free_address();
     let paths = ["data", "vedette.toml"].map(|name| folder.path().join(name));
     let [data, config] = paths.each_ref().map(|path| path.to_str().unwrap());
     let start =
@@ -74,7 +94,9 @@ fn a_pbx_that_is_added_to_the_settings_ends_the_subscriptions_of_the_demo_at_the
 
 #[test]
 fn the_verdict_names_demo_accounts_beyond_loopback_until_a_pbx_is_added() {
-    let (folder, pbx, sip) = (tempfile::tempdir().unwrap(), silent_pbx(), free_address());
+    let folder = tempfile::tempdir().unwrap();
+    let pbx = silent_pbx();
+    let sip = free_address();
     let config = folder.path().join("vedette.toml");
     // As behind a NAT that forwards the port.
     std::fs::write(&config, format!("[dispatcher]\nlisten = ['{sip}']\nadvertise = '192.0.2.1:5060'\n"))

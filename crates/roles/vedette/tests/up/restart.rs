@@ -12,15 +12,18 @@ use crate::server::{Server, vedette};
 fn entity_tags_dialogs_and_bindings_survive_kill_9() {
     let data = tempfile::tempdir().expect("a folder");
     let server = Server::kept_in(data.path());
-    let (sip, http) = (server.sip, server.http);
-    let (mut alice, mut bob) = (Phone::new("alice", sip), Phone::new("bob", sip));
+    let sip = server.sip;
+    let http = server.http;
+    let mut alice = Phone::new("alice", sip);
+    let mut bob = Phone::new("bob", sip);
     let (_, dialog) = bob.subscribe("alice");
     bob.notified();
     let first = tag(&alice.publish("", 600, &pidf("alice", "open", "before")));
     bob.notified_of("before");
     assert_eq!(alice.register(600).status(), Some(200));
     assert_eq!(alice.bindings().len(), 1);
-    let (address, cseq) = (bob.address(), bob.cseq());
+    let address = bob.address();
+    let cseq = bob.cseq();
     drop(bob);
 
     server.kill();
@@ -55,7 +58,8 @@ fn an_index_that_sled_has_not_finished_is_no_damage() {
 #[test]
 #[ignore = "starts about 200 servers"]
 fn a_manager_that_is_killed_at_any_write_of_a_start_starts_again_with_its_data() {
-    let (tools, used) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let tools = tempfile::tempdir().unwrap();
+    let used = tempfile::tempdir().unwrap();
     let library = tools.path().join("kill_at_write.so");
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/up/kill_at_write.c");
     let compiled = Command::new("cc").args(["-shared", "-fPIC", source, "-ldl", "-o"]).arg(&library).status();
