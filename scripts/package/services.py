@@ -105,6 +105,7 @@ def main() -> None:
             check_one_process(machine)
             check_failed_start(machine)
             check_roles(machine)
+            check_reinstallation(machine)
             check_purge(machine)
         except (Failure, Refused) as error:
             print(machine.attempt("journalctl --lines 60").stdout.decode())
@@ -117,6 +118,7 @@ def install(machine: Machine, package: Path) -> None:
 
 
 def check_one_process(machine: Machine) -> None:
+    machine.run("systemctl restart vedette && vedette ctl status")
     machine.await_log("vedette", "Vedette is serving")
     asyncio.run(watch("alice", "bob"))
     token = machine.run("cat /var/lib/vedette/token").strip()
@@ -134,9 +136,11 @@ def check_one_process(machine: Machine) -> None:
 
 def check_failed_start(machine: Machine) -> None:
     machine.write(SETTINGS, "a_wrong_setting = 5\n")
-    machine.run("systemctl restart vedette")
+    if machine.attempt("systemctl restart vedette").returncode == 0:
+        raise Failure("a restart with wrong settings succeeds")
     machine.await_log("vedette", "a_wrong_setting")
     machine.run("systemctl disable --now vedette")
+    machine.attempt("systemctl reset-failed vedette")
 
 
 def check_roles(machine: Machine) -> None:
@@ -156,12 +160,18 @@ def check_roles(machine: Machine) -> None:
             raise Failure(f"vedette@{role} has ended and was restarted")
 
 
+def check_reinstallation(machine: Machine) -> None:
+    machine.run("dpkg --remove vedette && ! pgrep --exact vedette && dpkg --install /tmp/vedette.deb")
+    machine.run("systemctl is-enabled vedette@manager && ! systemctl is-enabled vedette")
+    machine.await_success(f"vedette ctl probe sip:127.0.0.1 --as anna@{DOMAIN} --password annapw")
+
+
 def check_purge(machine: Machine) -> None:
     machine.run("dpkg --purge vedette")
     running = machine.run("systemctl list-units --no-legend --state active,failed 'vedette*.service'")
     if running:
         raise Failure(f"units are left after the purge: {running}")
-    machine.run("test ! -e /var/lib/vedette")
+    machine.run("! find /var/lib /etc/systemd/system/*.wants -maxdepth 1 -name 'vedette*' | grep .")
     print("ok: the purge stops the units and removes the state")
 
 
