@@ -45,11 +45,12 @@ remove_artefacts_of_another_clone() {
   # The path alone does not identify a clone, because a new clone may replace an older one.
   mkdir -p target
   [[ -s target/clone-id ]] || echo "$EPOCHREALTIME $$" >target/clone-id
-  local clone record=$CARGO_TARGET_DIR/clone
+  local clone profile record=$CARGO_TARGET_DIR/clone
   clone="$PWD $(<target/clone-id)"
   if [[ ! -f $record || $(<"$record") != "$clone" ]]; then
-    cargo clean --workspace --locked --quiet
-    cargo clean --workspace --locked --quiet --release
+    for profile in dev release sim; do
+      cargo clean --workspace --locked --quiet --profile "$profile"
+    done
     rm -rf "$CARGO_TARGET_DIR/tmp"
     echo "$clone" >"$record"
   fi

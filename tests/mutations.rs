@@ -57,7 +57,7 @@ fn parsers_of_untrusted_input_keep_their_contracts() {
             run(name, target, seed, origin);
         }
         let mut rng = Rng(0x5eed);
-        for round in 0..cases(2_000, 20_000) {
+        for round in 0..cases(1_000, 20_000) {
             let (origin, seed) = &seeds[rng.below(seeds.len())];
             let other = &seeds[rng.below(seeds.len())].1;
             let mut input = seed.clone();

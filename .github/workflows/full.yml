@@ -42,7 +42,7 @@ jobs:
           key: full-1.95-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.ci/install', '.ci/build.sh', '.ci/full') }}
       - run: .ci/full
       - name: Keep only the dependencies for the cache
-        run: for folder in "$CI_CACHE"/builds/*; do for profile in dev release; do cargo clean --workspace --profile "$profile" --target-dir "$folder"; done; done
+        run: for folder in "$CI_CACHE"/builds/*; do for profile in dev release sim; do cargo clean --workspace --profile "$profile" --target-dir "$folder"; done; done
       - name: Keep the inputs that the fuzzer found
         if: failure()
         uses: actions/upload-artifact@v4

@@ -41,8 +41,10 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// From this number on the runs must reach every situation of the coverage table. `.ci/full seeds` runs more.
 const SEEDS: u64 = 2_000;
-/// Without `SIM_SEEDS`, in `.ci/full cases`. These runs must reach the frequent situations.
+/// The first so many runs must reach the frequent situations.
 const QUICK_SEEDS: u64 = 150;
+/// For each workload, without `SIM_SEEDS`. An unoptimised run takes seconds.
+const USUAL_SEEDS: usize = 2;
 
 #[test]
 fn every_seed_keeps_the_invariants() {
@@ -156,10 +158,16 @@ fn seeds(shape: &str) -> Vec<u64> {
         return vec![seed];
     }
     let from = variable("SIM_FROM").unwrap_or(0);
-    let count = variable("SIM_SEEDS").unwrap_or(test_inputs::cases(50, QUICK_SEEDS));
     let has_shape =
         |seed: &u64| shape.split(',').all(|part| format!("{:?}", Shape::of(*seed)).contains(part));
-    (from..from + count).filter(has_shape).collect()
+    if let Some(count) = variable("SIM_SEEDS") {
+        return (from..from + count).filter(has_shape).collect();
+    }
+    let first_of = |workload| {
+        let seeds = (from..from + SEEDS).filter(move |seed| Shape::of(*seed).workload == workload);
+        seeds.filter(has_shape).take(USUAL_SEEDS)
+    };
+    Workload::ALL.into_iter().flat_map(first_of).collect()
 }
 
 fn variable(name: &str) -> Option<u64> {

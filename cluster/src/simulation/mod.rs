@@ -102,7 +102,8 @@ fn every_seed_keeps_the_promises() {
 
 #[test]
 fn groups_that_are_split_during_the_faults_keep_the_promises() {
-    let results = [0, 3].map(|seed| play(SPLITS_FROM + seed, None));
+    let seeds = cases(vec![0], vec![0, 3]);
+    let results: Vec<_> = seeds.iter().map(|seed| play(SPLITS_FROM + seed, None)).collect();
 
     for (result, report) in &results {
         assert!(result.starts_with("ok"), "{report}");

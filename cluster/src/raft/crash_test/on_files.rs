@@ -46,7 +46,7 @@ fn a_killed_process_has_kept_what_it_acknowledged() {
 /// A limit of the file size stands for a full disk: no file of the process grows beyond it.
 #[test]
 fn a_process_with_a_full_disk_acknowledges_no_more_writes_and_has_kept_the_others() {
-    for seed in seeds(4) {
+    for seed in seeds(test_inputs::cases(1, 4)) {
         let files = tempfile::tempdir().unwrap();
         let blocks = 60 + SeededRandom::new(!seed).below(100);
 

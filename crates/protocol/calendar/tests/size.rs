@@ -44,9 +44,9 @@ fn a_calendar_of_20_mib_takes_at_most_twice_its_size_and_a_time_that_grows_with_
     let before = status("VmRSS:");
     let mut file = String::with_capacity(SIZE + 4_096);
 
-    for (name, shape) in SHAPES {
+    for (name, shape) in test_inputs::cases(&SHAPES[..1], &SHAPES) {
         let [small, large] = [SIZE / 16, SIZE].map(|size| {
-            fill(&mut file, shape, size);
+            fill(&mut file, *shape, size);
             let began = cpu_ticks();
             let read =
                 UserCalendar::default().meetings(file.as_bytes(), &[], Timestamp(NOW), DEFAULT_MAX_BYTES);

@@ -120,7 +120,7 @@ fn list(name: &'static str, values: &'static [&'static str]) -> impl Strategy<Va
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        cases: 500, rng_seed: RngSeed::Fixed(5545), failure_persistence: None, ..ProptestConfig::default()
+        cases: test_inputs::cases(100, 500), rng_seed: RngSeed::Fixed(5545), failure_persistence: None, ..ProptestConfig::default()
     })]
 
     #[test]

@@ -142,7 +142,7 @@ const LINES: &[&str] = &[
 ];
 
 proptest! {
-    #![proptest_config(Config { cases: 1_000, rng_seed: RngSeed::Fixed(5545), failure_persistence: None, ..Config::default() })]
+    #![proptest_config(Config { cases: test_inputs::cases(200, 1_000), rng_seed: RngSeed::Fixed(5545), failure_persistence: None, ..Config::default() })]
 
     #[test]
     fn no_input_is_a_panic(

@@ -66,7 +66,10 @@ fn rules_that_never_match_or_always_do_are_read() {
         (&format!("FREQ=YEARLY;BYDAY=MO;{each_second}"), 1_000),
         (&format!("FREQ=YEARLY;BYDAY=MO;BYSETPOS=-1;{each_second}"), 1_000),
     ] {
-        let file = repeated(&format!("DTSTART:10260101T000000Z\nDURATION:PT1S\nRRULE:{rule}"), times);
+        let file = repeated(
+            &format!("DTSTART:10260101T000000Z\nDURATION:PT1S\nRRULE:{rule}"),
+            test_inputs::cases(times / 100, times),
+        );
 
         let ever = BusyQuery { until: Timestamp(u64::MAX), ..days("1970-01-01", "1970-01-01") };
 

@@ -603,7 +603,7 @@ fn the_number_of_rules_and_identities_is_limited() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 1_000, rng_seed: RngSeed::Fixed(4745), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: test_inputs::cases(250, 1_000), rng_seed: RngSeed::Fixed(4745), ..ProptestConfig::default() })]
 
     /// Parts of a valid document are removed, repeated and replaced.
     #[test]

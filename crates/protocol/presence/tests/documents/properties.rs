@@ -150,7 +150,7 @@ fn recomposed(composed: &Composed) -> Composed {
 }
 
 proptest! {
-    #![proptest_config(Config { cases: 500, ..Config::default() })]
+    #![proptest_config(Config { cases: 500, rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..Config::default() })]
 
     #[test]
     fn the_order_of_contributions_never_matters(sources in sources()) {

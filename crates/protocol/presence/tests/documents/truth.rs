@@ -138,7 +138,7 @@ fn tuples(composed: &Composed) -> Vec<Option<Basic>> {
 }
 
 proptest! {
-    #![proptest_config(Config { cases: 2_000, ..Config::default() })]
+    #![proptest_config(Config { cases: test_inputs::cases(250, 2_000), rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..Config::default() })]
 
     #[test]
     fn the_status_that_outweighs_the_others_is_the_presentitys(sources in sources()) {

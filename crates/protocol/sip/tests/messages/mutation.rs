@@ -83,7 +83,7 @@ fn apply(bytes: &mut Vec<u8>, change: &Change) {
 /// A fixed seed, so that every run tests the same cases.
 fn config() -> ProptestConfig {
     ProptestConfig {
-        cases: 4_000,
+        cases: test_inputs::cases(500, 4_000),
         rng_seed: RngSeed::Fixed(0x5e17),
         failure_persistence: None,
         ..ProptestConfig::default()

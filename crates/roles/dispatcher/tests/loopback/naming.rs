@@ -65,7 +65,8 @@ async fn a_failed_query_differs_from_an_answer_without_records() {
 #[tokio::test]
 async fn a_missing_name_of_the_search_list_does_not_hide_a_failed_query() {
     for options in ["", "options ndots:5"] {
-        let (server, etc) = (NameServer::start().await, tempfile::tempdir().unwrap());
+        let server = NameServer::start().await;
+        let etc = tempfile::tempdir().unwrap();
         let text = format!("nameserver 127.0.0.1\nsearch office.test\n{options}");
         std::fs::write(etc.path().join("resolv.conf"), text).unwrap();
         let dns = of_system(etc.path(), &server);
@@ -81,7 +82,8 @@ async fn a_missing_name_of_the_search_list_does_not_hide_a_failed_query() {
 
 #[tokio::test]
 async fn a_later_name_of_the_search_list_does_not_replace_a_name_whose_query_fails() {
-    let (server, etc) = (NameServer::start().await, tempfile::tempdir().unwrap());
+    let server = NameServer::start().await;
+    let etc = tempfile::tempdir().unwrap();
     std::fs::write(etc.path().join("resolv.conf"), "nameserver 127.0.0.1\nsearch office.example\n").unwrap();
     server.fail("pbx.test");
     server.a("pbx.test.office.example", [127, 0, 0, 2]);
@@ -94,7 +96,8 @@ async fn a_later_name_of_the_search_list_does_not_replace_a_name_whose_query_fai
 
 #[tokio::test]
 async fn a_failing_domain_of_the_search_list_does_not_hide_a_later_name() {
-    let (server, etc) = (NameServer::start().await, tempfile::tempdir().unwrap());
+    let server = NameServer::start().await;
+    let etc = tempfile::tempdir().unwrap();
     std::fs::write(etc.path().join("resolv.conf"), "nameserver 127.0.0.1\nsearch old.test new.test\n")
         .unwrap();
     server.fail("old.test");
@@ -105,7 +108,8 @@ async fn a_failing_domain_of_the_search_list_does_not_hide_a_later_name() {
 
 #[tokio::test]
 async fn changes_of_the_hosts_file_and_of_resolv_conf_are_noticed() {
-    let (server, etc) = (NameServer::start().await, tempfile::tempdir().unwrap());
+    let server = NameServer::start().await;
+    let etc = tempfile::tempdir().unwrap();
     let write = |name, text| std::fs::write(etc.path().join(name), text).unwrap();
     server.a("pbx.office.test", [127, 0, 0, 2]);
     let dns = of_system(etc.path(), &server);

@@ -335,7 +335,7 @@ fn document() -> impl Strategy<Value = String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2_000, rng_seed: RngSeed::Fixed(5025), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: test_inputs::cases(250, 2_000), rng_seed: RngSeed::Fixed(5025), ..ProptestConfig::default() })]
 
     #[test]
     fn nothing_is_shown_without_its_permission(document in document(), permissions in permissions()) {
