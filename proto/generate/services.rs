@@ -21,7 +21,7 @@ pub fn of_operations(pool: &DescriptorPool) -> String {
 
 /// Rewrites the traits of tonic's servers, so that they are implemented by plain `async fn` too.
 pub fn without_async_trait(servers: &str) -> String {
-    let servers = servers.replace("#[async_trait]", "");
+    let servers = servers.replace("#[async_trait]\n", "");
     let mut methods = servers.split("async fn ");
     let mut code = methods.next().unwrap_or_default().to_owned();
     for method in methods {
