@@ -5,14 +5,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use proxy::Unsent;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
-use tokio::time::{Instant, timeout};
 
 pub struct Outbox {
     limit: usize,
@@ -25,12 +23,8 @@ pub struct Outbox {
 #[derive(Default)]
 struct State {
     waiting: Vec<Bytes>,
-    /// One of them must be written at once.
-    is_urgent: bool,
     /// Of waiting messages and those being written.
     cost: usize,
-    /// See [`Outbox::hurry`].
-    hurried_at: Option<Instant>,
 }
 
 /// A common limit of several outboxes.
@@ -41,13 +35,6 @@ pub struct Budget {
 
 /// Added to the size of each message. Otherwise a queue of two-byte keep-alives would need many times its limit in memory.
 const OVERHEAD: usize = 64;
-/// The longest delay of a message of [`Outbox::push_later`].
-const DELAY: Duration = Duration::from_millis(50);
-/// The same for `HURRY_TIME` after [`Outbox::hurry`], and before its first call: a manager of 0.3.0 never reports that it waits.
-const SHORT_DELAY: Duration = Duration::from_millis(5);
-const HURRY_TIME: Duration = Duration::from_millis(200);
-/// This many messages are worth a write of their own.
-const MAX_DELAYED: usize = 64;
 
 impl Outbox {
     /// `limit` is in bytes; an empty outbox accepts one message of any size.
@@ -61,21 +48,6 @@ impl Outbox {
     }
 
     pub fn push(&self, message: Bytes) -> Result<(), Unsent> {
-        self.add(message, true)
-    }
-
-    /// Adds a message that may be delayed. It is written with the next urgent one, or after `DELAY`: fewer and larger writes
-    /// cost both ends less.
-    pub fn push_later(&self, message: Bytes) -> Result<(), Unsent> {
-        self.add(message, false)
-    }
-
-    /// Shortens the delay of the next messages, because the peer waits for some of them.
-    pub fn hurry(&self) {
-        self.state.lock().hurried_at = Some(Instant::now());
-    }
-
-    fn add(&self, message: Bytes, is_urgent: bool) -> Result<(), Unsent> {
         let cost = message.len() + OVERHEAD;
         let mut state = self.state.lock();
         // A peer that reads in time is not affected by a budget that others use up.
@@ -84,10 +56,8 @@ impl Outbox {
         }
         state.cost += cost;
         self.budget.spend(cost);
-        let is_urgent = is_urgent || state.waiting.len() >= MAX_DELAYED;
-        // The writer takes all waiting messages, so only the first must wake it, and the first urgent one.
-        let wakes = state.waiting.is_empty() || (is_urgent && !state.is_urgent);
-        state.is_urgent |= is_urgent;
+        // The writer takes all waiting messages, so only the first must wake it.
+        let wakes = state.waiting.is_empty();
         state.waiting.push(message);
         drop(state);
         if wakes {
@@ -109,23 +79,13 @@ impl Outbox {
 
     /// Returns all waiting messages and their cost, for [`Outbox::written`].
     pub async fn take(&self) -> (Vec<Bytes>, usize) {
-        let mut is_due = false;
         loop {
-            let is_empty = {
-                let mut state = self.state.lock();
-                if state.is_urgent || is_due {
-                    state.is_urgent = false;
-                    let waiting = std::mem::take(&mut state.waiting);
-                    let cost = waiting.iter().map(|message| message.len() + OVERHEAD).sum();
-                    return (waiting, cost);
-                }
-                state.waiting.is_empty()
-            };
-            if is_empty {
-                self.filled.notified().await;
-            } else {
-                is_due = timeout(self.delay(), self.filled.notified()).await.is_err();
+            let waiting = self.unsent();
+            if !waiting.is_empty() {
+                let cost = waiting.iter().map(|message| message.len() + OVERHEAD).sum();
+                return (waiting, cost);
             }
+            self.filled.notified().await;
             // A worker of the pool runs a woken task first. The other ready tasks may add messages for the same write.
             if threads::is_in_pool() {
                 tokio::task::yield_now().await;
@@ -133,12 +93,7 @@ impl Outbox {
         }
     }
 
-    fn delay(&self) -> Duration {
-        let is_hurried = self.state.lock().hurried_at.is_none_or(|at| at.elapsed() < HURRY_TIME);
-        if is_hurried { SHORT_DELAY } else { DELAY }
-    }
-
-    /// Returns the messages that wait, for a connection that could not be opened.
+    /// Removes and returns the waiting messages at once, as for a connection that could not be opened.
     pub fn unsent(&self) -> Vec<Bytes> {
         std::mem::take(&mut self.state.lock().waiting)
     }
@@ -209,39 +164,6 @@ mod tests {
         }
 
         assert_eq!(concatenated(&outbox.take().await.0), "onetwothree");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_message_that_may_be_delayed_is_written_with_the_next_urgent_one_or_soon_after() {
-        let (outbox, started) = (Outbox::new(1_000), tokio::time::Instant::now());
-        outbox.push_later("later".into()).unwrap();
-
-        let (taken, ()) = tokio::join!(outbox.take(), async { outbox.push("now".into()).unwrap() });
-        assert_eq!((concatenated(&taken.0), started.elapsed()), ("laternow".into(), Duration::ZERO));
-
-        outbox.push_later("alone".into()).unwrap();
-        assert_eq!(concatenated(&outbox.take().await.0), "alone");
-        assert!((SHORT_DELAY..DELAY).contains(&started.elapsed()), "the peer has never asked");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn the_delay_is_short_while_the_peer_waits_and_many_messages_have_none() {
-        let outbox = Outbox::new(100_000);
-        let delay_of = async |messages: usize| {
-            let started = Instant::now();
-            for _ in 0..messages {
-                outbox.push_later("later".into()).unwrap();
-            }
-            outbox.take().await;
-            started.elapsed()
-        };
-
-        outbox.hurry();
-        assert!(delay_of(1).await < 2 * SHORT_DELAY);
-
-        tokio::time::advance(HURRY_TIME).await;
-        assert!(delay_of(1).await >= DELAY);
-        assert_eq!(delay_of(MAX_DELAYED + 1).await, Duration::ZERO);
     }
 
     #[tokio::test]

@@ -139,8 +139,6 @@ impl Receiver {
                 .inspect_err(|_| self.metrics.dropped(DropReason::NotSip))
                 .is_ok(),
             Frame::KeepAlive => {
-                // A manager sends it when a NOTIFY waits for the response to the previous NOTIFY.
-                outbox.hurry();
                 let _ = outbox.push(stream::PONG);
                 true
             }

@@ -282,11 +282,6 @@ impl Agent {
         self.notifier.allowance()
     }
 
-    /// Returns whether a NOTIFY has begun to wait for the response to another NOTIFY since the last call.
-    pub fn take_waits_for_response(&mut self) -> bool {
-        self.notifier.take_waits_for_response()
-    }
-
     /// Sets which requests are traced.
     pub fn trace(&mut self, sampling: sip::Sampling) {
         self.outbox.tracing.sampling = sampling;

@@ -34,8 +34,6 @@ pub(crate) struct Deliveries {
     skipped: BTreeMap<SubscriptionId, u32>,
     /// Whether `dirty` or a delivered position changed since the last Delivered command.
     moved: bool,
-    /// Set when a NOTIFY has to wait for the response to another NOTIFY.
-    pub waits_for_response: bool,
 }
 
 /// Kept small: there is one for each owned subscription, and most are idle.
@@ -233,9 +231,7 @@ impl Deliveries {
             failures.retry_at = None;
             self.retries.remove(&(at, id));
         }
-        if let Some(sent) = &delivery.in_flight {
-            self.waits_for_response |= due > sent.position || delivery.is_stale;
-        } else if !delivery.queued {
+        if delivery.in_flight.is_none() && !delivery.queued {
             delivery.queued = true;
             self.queue.push(id);
         }

@@ -128,10 +128,6 @@ impl Notifier {
             .min()
     }
 
-    pub fn take_waits_for_response(&mut self) -> bool {
-        std::mem::take(&mut self.deliveries.waits_for_response)
-    }
-
     pub fn allowance(&self) -> usize {
         self.allowance
     }

@@ -48,7 +48,6 @@ impl Notifier {
             } else if !cx.now.has_lease() || !self.deliveries.is_queued() || self.allowance == 0 {
                 return;
             } else if !self.clients.has_room() {
-                self.deliveries.waits_for_response = true;
                 return cx.outbox.note_full(Bound::ClientTransactions);
             } else if let Some(id) = self.deliveries.next_in_queue() {
                 self.allowance -= 1;
@@ -346,7 +345,6 @@ impl Notifier {
             Content::List => {
                 let body =
                     self.lists.compose(cx, id, notify.version, matches!(target, NotifyTarget::Fetch { .. }));
-                self.deliveries.waits_for_response |= self.lists.has_unsent(id);
                 (body.as_ref().map_or(0, |body| body.document.hash), body)
             }
         };

@@ -63,7 +63,6 @@ impl Network for Sender<'_> {
         let connection = ours.or_else(|| self.0.inbound_links.outbox_for(to));
         let sent = match connection {
             None => Err(Unsent::Gone),
-            Some(connection) if accepts_notify(&response) => connection.push_later(response),
             Some(connection) => connection.push(response),
         };
         match sent {
@@ -239,26 +238,5 @@ impl Sender<'_> {
             Err(unsent) => self.0.metrics.unsent(unsent, Queue::Connection),
         }
         sent
-    }
-}
-
-/// Returns whether a response is a 200 to a NOTIFY, for which a manager seldom waits. An unusual spelling is only sent sooner.
-fn accepts_notify(response: &[u8]) -> bool {
-    let is_cseq = |line: &[u8]| line.get(..5).is_some_and(|name| name.eq_ignore_ascii_case(b"CSeq:"));
-    // CSeq follows the long lines.
-    let mut lines = response.rsplit(|byte| *byte == b'\n');
-    response.starts_with(b"SIP/2.0 200 ") && lines.any(|line| is_cseq(line) && line.ends_with(b" NOTIFY\r"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::accepts_notify;
-
-    #[test]
-    fn only_a_200_to_a_notify_may_wait_whatever_the_case_of_its_header_names() {
-        assert!(accepts_notify(b"SIP/2.0 200 OK\r\nCSeq: 1 NOTIFY\r\n\r\n"));
-        assert!(accepts_notify(b"SIP/2.0 200 OK\r\ncseq: 1 NOTIFY\r\n\r\n"));
-        assert!(!accepts_notify(b"SIP/2.0 481 Gone\r\nCSeq: 1 NOTIFY\r\n\r\n"));
-        assert!(!accepts_notify(b"SIP/2.0 200 OK\r\nCSeq: 1 BYE\r\nAllow: BYE, NOTIFY\r\n\r\n"));
     }
 }

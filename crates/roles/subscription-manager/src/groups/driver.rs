@@ -611,9 +611,6 @@ impl Driver {
 
     fn perform(&mut self) {
         self.agent.drive(&mut self.shell);
-        if self.agent.take_waits_for_response() {
-            self.shell.links.ask_for_responses();
-        }
         self.shell.history.flush(self.agent.applied());
         self.shell.flush_routed();
         let status = AgentStatus::of(&mut self.agent, &self.shell.routes);

@@ -24,7 +24,7 @@ use tls::{Incoming, InternalTls, Protocol, Stream, WriteHalf};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, info, warn};
@@ -72,8 +72,6 @@ pub const LIMITS: MessageLimits =
 const LINK_TIMEOUT: Duration = Duration::from_secs(2);
 /// NOTIFYs wait while the queue of a dispatcher has more than this part of its limit. The rest is for responses.
 const NOTIFY_PART: usize = 16;
-/// The least time between two keep-alives. A dispatcher delays responses only briefly for twice as long after each.
-const ASK_PAUSE: Duration = Duration::from_millis(100);
 
 impl Links {
     pub fn new(
@@ -206,20 +204,6 @@ impl Links {
                 drop(table);
                 self.connect(next_hop, bytes);
             }
-        }
-    }
-
-    /// Sends a keep-alive to the dispatchers. They collect the 200s to NOTIFYs, and send them before their answer to it.
-    pub fn ask_for_responses(&self) {
-        let mut table = self.0.table.lock();
-        if table.asked_at.is_some_and(|at| at.elapsed() < ASK_PAUSE) {
-            return;
-        }
-        table.asked_at = Some(Instant::now());
-        let dispatchers = table.queues.iter().filter(|(_, open)| open.listeners.is_some());
-        let links: Vec<_> = dispatchers.map(|(link, _)| *link).collect();
-        for link in links {
-            self.enqueue(&mut table, link, Bytes::from_static(b"\r\n\r\n"));
         }
     }
 

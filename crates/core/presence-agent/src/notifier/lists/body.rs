@@ -155,11 +155,6 @@ impl Lists {
         }
     }
 
-    /// Returns whether the last NOTIFY had no room for all changes.
-    pub fn has_unsent(&self, id: SubscriptionId) -> bool {
-        self.lists.get(&id).is_some_and(|list| !list.fresh.is_empty())
-    }
-
     /// Handles an accepted NOTIFY.
     pub fn handle_delivered(&mut self, id: SubscriptionId) {
         let Some(list) = self.lists.get_mut(&id) else { return };

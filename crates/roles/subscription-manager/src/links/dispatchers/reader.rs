@@ -119,11 +119,6 @@ impl Links {
             if has_all {
                 table.stand_ins.remove(&address);
             }
-            // A dispatcher collects responses for long only after a keep-alive has shown that this manager asks for them. Another proxy
-            // collects nothing.
-            if is_first && request.from().is_ok_and(|from| from.uri.starts_with("sip:dispatcher@")) {
-                self.enqueue(&mut table, link, Bytes::from_static(b"\r\n\r\n"));
-            }
             if is_first || is_moved {
                 self.publish_reached(&table);
             }

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use presence_agent::LinkId;
 use sip::control::UdpListeners;
 use tokio::sync::mpsc;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::links::stand_in::Needed;
@@ -23,8 +22,6 @@ pub(super) struct Table {
     pub stand_ins: HashMap<SocketAddr, LinkId>,
     /// The listeners and next hops of datagrams that were lost, because no dispatcher had the address of the listener.
     pub stranded: BTreeSet<(SocketAddr, SocketAddr)>,
-    /// When the dispatchers were last asked for their responses.
-    pub asked_at: Option<Instant>,
 }
 
 /// The writing side of an open connection.

@@ -14,11 +14,6 @@ async fn dispatcher(manager: SocketAddr, inner: &str, listener: &str) -> TcpStre
     let mut stream = TcpStream::connect(manager).await.unwrap();
     let listeners = UdpListeners { present: vec![listener.parse().unwrap()], absent: vec![] };
     ping(&mut stream, inner, &listeners).await;
-    assert_eq!(
-        &stream.read_u32().await.unwrap().to_be_bytes(),
-        b"\r\n\r\n",
-        "the first ping adds a keep-alive"
-    );
     stream
 }
 
@@ -105,19 +100,6 @@ async fn a_dispatcher_lags_with_those_that_it_replaces_until_it_reads_and_loses_
     assert_eq!(links.lagging(), [own, lost].into());
     lagging.read_exact(&mut vec![0; sent * request.len()]).await.unwrap();
     assert!(links.lagging().is_empty());
-}
-
-#[tokio::test]
-async fn a_dispatcher_is_asked_for_its_responses_by_a_keep_alive() {
-    let links = links(LinkLimits { silence: Duration::MAX, ..LinkLimits::default() }, &Secret::new("lab"));
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let manager = listener.local_addr().unwrap();
-    tokio::spawn(links.clone().serve(listener, CancellationToken::new()));
-    let mut dispatcher = dispatcher(manager, "10.0.0.2:7000", "192.0.2.1:5060").await;
-
-    links.ask_for_responses();
-
-    assert_eq!(&dispatcher.read_u32().await.unwrap().to_be_bytes(), b"\r\n\r\n");
 }
 
 #[tokio::test]
