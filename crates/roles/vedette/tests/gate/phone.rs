@@ -138,7 +138,7 @@ impl Phone {
         let headers = format!("{routes}{}Expires: {expires}\r\n", request.headers);
         let target = answer.text(Name::Contact).unwrap_or_default().trim_matches(['<', '>']);
         let to = answer.text(Name::To).unwrap_or_default();
-        if is_success(&self.authorised(call_id, target, to, &Request { headers, ..request.clone() })) {
+        if is_success(&self.ask_until_decided(call_id, target, to, &Request { headers, ..request.clone() })) {
             self.wait(call_id, "the NOTIFY after a refresh", |exchange| {
                 exchange.is_terminated || expires > 0 && exchange.notifies.len() > before
             });
@@ -171,9 +171,22 @@ impl Phone {
         drop(state);
         let domain = request.to.split('@').nth(1).filter(|_| request.method == "REGISTER");
         let uri = format!("sip:{}", domain.unwrap_or(&request.to));
-        let answer = self.authorised(&call_id, &uri, &format!("<sip:{}>", request.to), request);
+        let answer = self.ask_until_decided(&call_id, &uri, &format!("<sip:{}>", request.to), request);
         sink.answered(is_success(&answer), &format!("{:?} {}", answer.status(), answer.reason()));
         answer
+    }
+
+    /// Repeats a request while the server is too busy for it, as a phone does. That 503 must not pass for a refusal of the right.
+    fn ask_until_decided(&self, call_id: &str, uri: &str, to: &str, request: &Request) -> Message {
+        let deadline = Instant::now() + MAX_WAIT;
+        loop {
+            let answer = self.authorised(call_id, uri, to, request);
+            if answer.status() != Some(503) {
+                return answer;
+            }
+            assert!(Instant::now() < deadline, "{request:?} gets only {answer:?}");
+            std::thread::sleep(T1);
+        }
     }
 
     /// Sends a request, and repeats it with credentials after a challenge, unless the request has its own.

@@ -174,7 +174,7 @@ fn send_until_served(phone: &Phone, from: &str, request: Request) -> Record {
         if answer.status() == Some(200) {
             return record;
         }
-        let may_pass = matches!(answer.status(), Some(480 | 503 | DECLINED));
+        let may_pass = matches!(answer.status(), Some(480 | DECLINED));
         assert!(may_pass && Instant::now() < deadline, "{request:?} got {answer:?}");
         std::thread::sleep(Duration::from_millis(50));
     }
