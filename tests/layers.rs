@@ -316,10 +316,14 @@ fn a_pure_crate_has_no_lock() {
 
 #[test]
 fn a_pure_crate_depends_on_nothing_that_does_io_and_bans_clocks_by_lint() {
+    let below = all_dependencies(PURE);
+    let impure: Vec<_> = IMPURE.iter().filter(|name| below.contains(**name)).collect();
+    assert!(
+        impure.is_empty(),
+        "a pure crate depends on {impure:?}; `cargo tree --workspace -i NAME` shows the way"
+    );
+
     for folder in PURE {
-        let below = all_dependencies(folder);
-        let impure: Vec<_> = IMPURE.iter().filter(|name| below.contains(**name)).collect();
-        assert!(impure.is_empty(), "{folder} is pure and may not depend on {impure:?}");
         // Only directly, because rsip brings libc for identifiers that `sip` does not use.
         assert!(
             !dependencies(folder).contains(&"libc".to_owned()),
@@ -385,11 +389,14 @@ fn dependencies(folder: &str) -> Vec<String> {
     entries(folder, "dependencies")
 }
 
-/// Returns the packages that are linked with a crate, also through other crates.
-fn all_dependencies(folder: &str) -> BTreeSet<String> {
+/// Returns the packages that are linked with any of these crates, also through other crates.
+fn all_dependencies(folders: &[&str]) -> BTreeSet<String> {
     let mut tree = Command::new(env!("CARGO"));
-    tree.current_dir(root().join(folder));
+    tree.current_dir(root());
     tree.args(["tree", "--offline", "--locked", "--edges", "normal,no-proc-macro", "--prefix", "none"]);
+    for folder in folders {
+        tree.arg("--package").arg(Path::new(folder).file_name().expect("a crate is named after its folder"));
+    }
     let output = tree.output().expect("cargo starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let lines = String::from_utf8(output.stdout).expect("the names of packages are UTF-8");

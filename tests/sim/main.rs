@@ -123,7 +123,7 @@ fn a_notify_directly_after_a_snapshot_has_a_cseq_of_the_new_epoch() {
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    for workload in Workload::ALL {
+    for &workload in test_inputs::cases(&[Workload::Presence][..], &Workload::ALL) {
         for seed in Shape::seeds(|shape| shape.workload == workload && shape.is_placed).take(1) {
             let [one, other] = [seed, seed].map(|seed| world::run(seed, Options::default()));
 

@@ -9,8 +9,6 @@ use super::tests::{answer_of, declared, no_answer};
 use super::*;
 use crate::membership::rejoin_check::{self, Phase, RejoinAction};
 
-const WIPES: usize = 2;
-
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct World {
     nodes: [Node; 3],
@@ -56,7 +54,11 @@ fn there_is_at_most_one_cluster_and_restarts_complete_its_bootstrap() {
         open.extend(world.next());
     }
     println!("{} states", known.len());
-    assert!(known.iter().any(|world| world.bootstrapped.is_some() && world.wipes == WIPES));
+    assert!(known.iter().any(|world| world.bootstrapped.is_some() && world.wipes == max_wipes()));
+}
+
+fn max_wipes() -> usize {
+    test_inputs::cases(1, 2)
 }
 
 impl World {
@@ -72,7 +74,7 @@ impl World {
             world.write(at);
             worlds.push(world);
             for new in [9 - self.wipes as u64, 40 + self.wipes as u64] {
-                if self.wipes < WIPES {
+                if self.wipes < max_wipes() {
                     let mut world = self.clone();
                     world.wipes += 1;
                     let Node { name, record, set_aside, .. } = &self.nodes[at];
