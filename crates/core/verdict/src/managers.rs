@@ -1,6 +1,6 @@
 //! Judges each manager, and the site of the standbys.
 
-use crate::findings::{ClusterVerdict, Finding, FindingKind, ServicePart};
+use crate::findings::{ClusterVerdict, FailureTolerance, Finding, FindingKind, PhonesServed, ServicePart};
 use crate::groups::{GroupState, Leadership};
 use crate::observations::{ManagerReport, Observations, ObservedMember};
 use crate::words;
@@ -16,10 +16,34 @@ pub fn judge(observations: &Observations, groups: &[GroupState<'_>], verdict: &m
             Some(report) => voter(observations, member, report, groups),
         });
     }
+    all_refusing(observations, verdict);
     // During a switchover the standbys are the former voters, and either site can be promoted.
     if !(observations.is_switching_sites && groups.iter().any(GroupState::is_lost)) {
         standby_site(observations, groups, verdict);
     }
+}
+
+/// Managers that refuse requests are an outage if no other manager can get these requests, although every group has a leader.
+fn all_refusing(observations: &Observations, verdict: &mut ClusterVerdict) {
+    let is_refusal = |finding: &Finding| finding.kind == FindingKind::ManagerNotServing;
+    let refusing = verdict.findings.iter().filter(|finding| is_refusal(finding)).count();
+    let answering = observations.serving_site().filter(|member| member.report.is_some()).count();
+    if refusing == 0 || refusing < answering {
+        return;
+    }
+    let remedy = if observations.reports().any(|(_, report)| report.supports_higher_level) {
+        "Read their logs. After a skipped release, `vedette ctl upgrade` names the manager that the cluster waits for."
+    } else {
+        "Unless they are stopping, read their logs."
+    };
+    verdict.served = PhonesServed::No;
+    verdict.tolerance = FailureTolerance::default();
+    verdict.findings.retain(|finding| !is_refusal(finding));
+    verdict.findings.push(FindingKind::NoManager.at(
+        ServicePart::Cluster,
+        "No manager accepts requests.",
+        remedy,
+    ));
 }
 
 fn silent_founder(member: &ObservedMember) -> Finding {

@@ -85,6 +85,19 @@ fn a_manager_may_refuse_requests_only_while_it_starts() {
 }
 
 #[test]
+fn phones_are_not_served_if_every_manager_that_answers_refuses_requests() {
+    let mut observed = cluster("abc", 0);
+    observed.members[2].report = None;
+    report(&mut observed, 1).refuses_requests = true;
+    assert_eq!(judge(&observed).served, PhonesServed::Yes);
+
+    report(&mut observed, 2).refuses_requests = true;
+
+    assert_eq!(judge(&observed).served, PhonesServed::No);
+    assert_eq!(found(&observed), ["no_manager", "manager_down m3"]);
+}
+
+#[test]
 fn an_election_becomes_an_outage_although_one_manager_keeps_restarting() {
     let without_leader = |seconds: [u64; 3]| {
         let mut observed = cluster("abc", 0);
