@@ -314,7 +314,8 @@ async fn an_upstream_that_is_not_running_is_detected_by_its_closed_port() {
     let manager = FakeManager::start().await;
     let (upstream, phone) = (Phone::new().await, Phone::new().await);
     let mut config = before(&manager, &upstream.address().to_string());
-    drop(upstream);
+    // The port of a connected socket is closed to other senders. A freed port could go to a dispatcher, which would answer.
+    upstream.socket.connect(upstream.address()).await.unwrap();
     // The time-out alone would take an hour.
     let (moment, timings) = (Duration::from_millis(20), &mut config.proxy.timings);
     timings.upstream_timeout = Duration::from_secs(3600);
