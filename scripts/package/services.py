@@ -146,6 +146,10 @@ def check_failed_start(machine: Machine) -> None:
 def check_roles(machine: Machine) -> None:
     accounts = (f'[[account]]\nuri = "sip:{user}@{DOMAIN}"\npassword = "{user}pw"\n' for user in ("anna", "ben"))
     machine.write("/etc/vedette/accounts.toml", "".join(accounts))
+    machine.write("/etc/vedette/auth.toml", "a_wrong_setting = 5\n")
+    if machine.attempt("systemctl start vedette@auth").returncode == 0:
+        raise Failure("a role with wrong settings starts")
+    machine.run("systemctl stop vedette@auth")
     for role, settings in ROLES.items():
         machine.write(f"/etc/vedette/{role}.toml", settings)
         machine.run(f"systemctl enable --now vedette@{role}")
