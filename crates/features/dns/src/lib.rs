@@ -65,7 +65,8 @@ impl Dns {
                 if !found.is_complete && !found.servers.is_empty() {
                     warn!(
                         host = destination.domain(),
-                        "DNS queries for a server fail, so their last answers stay in use: check the name servers"
+                        servers = ?found.servers.targets(0).iter().map(|target| target.address).collect::<Vec<_>>(),
+                        "DNS queries for a server fail. Each counts as its last answer, or as empty if it had none: check the name servers"
                     );
                 }
                 changed(&found);

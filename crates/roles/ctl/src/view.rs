@@ -226,7 +226,7 @@ pub fn upgrade(upgrade: &UpgradeStatus) -> String {
         (0, prevented) => format!("not finished: {prevented}"),
         (next, _) => format!(
             "the cluster is at level {level} and can be raised to level {next} by `vedette ctl upgrade finish`; \
-             until then each manager can be downgraded"
+             until then each manager can be downgraded to the release of level {level}"
         ),
     };
     let mut table = Table::new([("MANAGER", Left), ("SUPPORTS", Left)]);
