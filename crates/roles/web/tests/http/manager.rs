@@ -154,6 +154,8 @@ impl TestManager {
                 manager.status().await.groups.iter().all(|group| group.leader != 0)
             })
             .await;
+            // Phones are served before that commit, but a split or a change of the members is refused.
+            until("the bootstrap is committed", async || manager.status().await.directory > 0).await;
         }
         managers.try_into().ok().unwrap()
     }
