@@ -52,11 +52,11 @@ main() {
   install -Dm644 -t "$root/usr/share/doc/vedette/docs" docs/*.md
   install -Dm644 -t "$root/usr/share/doc/vedette/docs/decisions" docs/decisions/*.md
   install -Dm644 -t "$root/usr/share/doc/vedette/docs/pictures" docs/pictures/*
-  install -Dm644 crates/roles/vedette/vedette.toml "$root/usr/share/doc/vedette/every-setting.toml"
+  install -Dm644 crates/vedette/vedette.toml "$root/usr/share/doc/vedette/every-setting.toml"
   # The other files that the manual links to, at the linked paths.
   local file
   for file in {CONTRIBUTING,SECURITY,helm/README}.md helm/{values.yaml,ci/*.yaml,files/*} proto/vedette/v1/*.proto \
-    crates/roles/vedette/vedette.toml crates/roles/auth-adapter/examples/{README.md,billing/*} crates/core/http-api/openapi.json \
+    crates/vedette/vedette.toml crates/auth-adapter/examples/{README.md,billing/*} crates/office/http-api/openapi.json \
     tests/{rules/list.txt,features/Cargo.toml} .cargo/deny.toml .github/workflows/release.yml; do
     install -Dm644 "$file" "$root/usr/share/doc/vedette/$file"
   done

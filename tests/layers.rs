@@ -45,7 +45,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("crates/core/facts", &["calendar", "call-rules", "placement", "presence", "xcap"]),
     ("crates/core/people", &["call-rules", "facts", "notation", "placement", "presence", "proto", "sip"]),
     (
-        "crates/core/http-api",
+        "crates/office/http-api",
         &[
             "calendar",
             "call-rules",
@@ -64,7 +64,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("crates/core/router", &["limits", "people", "placement", "presence-agent", "proto", "sip"]),
     ("crates/core/proxy", &["limits", "presence", "sip", "placement"]),
     (
-        "crates/roles/dispatcher",
+        "crates/dispatcher",
         &[
             "dns",
             "http-client",
@@ -80,7 +80,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "crates/roles/subscription-manager",
+        "crates/subscription-manager",
         &[
             "allocator",
             "threads",
@@ -109,7 +109,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "crates/roles/auth-adapter",
+        "crates/auth-adapter",
         &[
             "http-client",
             "limits",
@@ -125,7 +125,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "crates/roles/web",
+        "crates/office/web",
         &[
             "calendar",
             "call-rules",
@@ -151,17 +151,17 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("crates/protocol/xcap", &[]),
     ("crates/protocol/call-rules", &["notation", "presence", "sip", "address"]),
     ("crates/protocol/calendar", &["presence"]),
-    ("crates/features/connectors", &["http-client", "presence", "sip", "placement", "settings", "tls"]),
+    ("crates/office/connectors", &["http-client", "presence", "sip", "placement", "settings", "tls"]),
     ("crates/protocol/control-link", &["notation", "address", "presence", "sip"]),
     (
-        "crates/features/pbx",
+        "crates/office/pbx",
         &["control-link", "connectors", "dns", "placement", "presence", "proxy", "settings", "sip", "tls"],
     ),
-    ("crates/features/dns", &["proxy", "sip"]),
-    ("crates/features/history", &[]),
-    ("crates/features/logins", &["connectors", "http-client", "limits", "people", "placement", "proto"]),
+    ("crates/core/dns", &["proxy", "sip"]),
+    ("crates/core/history", &[]),
+    ("crates/office/logins", &["connectors", "http-client", "limits", "people", "placement", "proto"]),
     (
-        "crates/roles/ctl",
+        "crates/tools/ctl",
         &[
             "auth-adapter",
             "cluster",
@@ -179,7 +179,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "verdict",
         ],
     ),
-    ("crates/roles/load", &["sip"]),
+    ("crates/tools/load", &["sip"]),
 ];
 
 /// Crates without I/O, clocks and randomness.
@@ -197,7 +197,7 @@ const PURE: &[&str] = &[
     "crates/core/shard",
     "crates/core/verdict",
     "crates/support/mutants",
-    "crates/core/http-api",
+    "crates/office/http-api",
     "crates/core/people",
     "crates/support/limits",
     "crates/protocol/xcap",
@@ -217,7 +217,7 @@ const USERS: &[(&str, &str)] = &[
     ("roxmltree::", "crates/protocol/xcap/src/document.rs"),
     (
         "miniz_oxide::",
-        "crates/protocol/presence/src/format/resource_lists.rs crates/features/history/src/sealed.rs",
+        "crates/protocol/presence/src/format/resource_lists.rs crates/core/history/src/sealed.rs",
     ),
     (
         "encoding_rs::",
@@ -227,25 +227,25 @@ const USERS: &[(&str, &str)] = &[
     ("saphyr_parser::", "crates/support/settings/src/yaml.rs"),
     (
         "use csv::",
-        "crates/support/sheets/src/csv_file.rs crates/roles/web/src/api/csv.rs crates/roles/ctl/src/list_file.rs",
+        "crates/support/sheets/src/csv_file.rs crates/office/web/src/api/csv.rs crates/tools/ctl/src/list_file.rs",
     ),
     ("calamine::", "crates/support/sheets/src/workbook.rs"),
-    ("use age::", "crates/roles/ctl/src/backup_encryption.rs"),
-    ("argon2::", "crates/features/logins/src/passwords.rs"),
-    ("jsonwebtoken::", "crates/features/logins/src/id_token.rs crates/features/logins/src/signatures.rs"),
-    ("oauth2::", "crates/features/logins/src/providers.rs"),
+    ("use age::", "crates/tools/ctl/src/backup_encryption.rs"),
+    ("argon2::", "crates/office/logins/src/passwords.rs"),
+    ("jsonwebtoken::", "crates/office/logins/src/id_token.rs crates/office/logins/src/signatures.rs"),
+    ("oauth2::", "crates/office/logins/src/providers.rs"),
     ("sled::", "cluster/src/raft/"),
     ("openraft::", "cluster/src/raft/"),
     ("rustls::", "crates/support/tls/src/ tests/authority/"),
     ("x509_parser::", "crates/support/tls/src/certificate.rs crates/support/tls/src/pbx_verifier.rs"),
-    ("multer::", "crates/roles/web/src/pages/admin/upload.rs"),
-    ("rpassword::", "crates/roles/ctl/src/secret.rs"),
+    ("multer::", "crates/office/web/src/pages/admin/upload.rs"),
+    ("rpassword::", "crates/tools/ctl/src/secret.rs"),
     ("hyper_util::client", "crates/support/http-client/ crates/support/tls/src/stream.rs"),
-    ("nix::sys::socket", "crates/roles/dispatcher/src/transport/datagrams.rs crates/roles/load/"),
+    ("nix::sys::socket", "crates/dispatcher/src/transport/datagrams.rs crates/tools/load/"),
     ("nix::sys::prctl", "crates/support/allocator/"),
     ("nix::sys::statvfs", "cluster/src/disk_space.rs"),
-    ("nix::sys::resource", "crates/roles/vedette/src/descriptors.rs crates/roles/vedette/src/metrics.rs"),
-    ("hickory_resolver::", "crates/features/dns/src/client.rs"),
+    ("nix::sys::resource", "crates/vedette/src/descriptors.rs crates/vedette/src/metrics.rs"),
+    ("hickory_resolver::", "crates/core/dns/src/client.rs"),
 ];
 
 #[test]
@@ -268,7 +268,7 @@ fn no_build_of_the_server_can_contain_a_mutant() {
     let manifest = |folder| std::fs::read_to_string(root().join(folder).join("Cargo.toml")).unwrap();
 
     assert!(!manifest("crates/support/mutants").contains("[features]"), "only its twin has the feature");
-    for folder in MAY_IMPORT.iter().map(|(folder, _)| *folder).chain(["crates/roles/vedette", "."]) {
+    for folder in MAY_IMPORT.iter().map(|(folder, _)| *folder).chain(["crates/vedette", "."]) {
         let names_twin = |line: &str| line.contains("path") && line.contains("twins/");
         assert!(!manifest(folder).lines().any(names_twin), "{folder} depends on a twin of the simulation");
     }
@@ -277,7 +277,7 @@ fn no_build_of_the_server_can_contain_a_mutant() {
 #[test]
 fn the_top_level_modules_of_a_crate_import_each_other_in_no_circle() {
     let mut in_circles = Vec::new();
-    for folder in MAY_IMPORT.iter().map(|(folder, _)| *folder).chain(["crates/roles/vedette"]) {
+    for folder in MAY_IMPORT.iter().map(|(folder, _)| *folder).chain(["crates/vedette"]) {
         let imports = Imports::read(&texts(&root().join(folder).join("src")));
         in_circles.extend(imports.in_circles().iter().map(|import| format!("{folder}: {import}")));
     }
@@ -293,7 +293,7 @@ fn the_name_of_an_exported_type_is_used_once() {
         for (name, file) in exported_types(&files) {
             let place = format!("{folder}/src/{file}");
             // Clients see the names of these types in the OpenAPI description.
-            if !place.starts_with("crates/core/http-api/src/json") {
+            if !place.starts_with("crates/office/http-api/src/json") {
                 places.entry(name).or_default().push(place);
             }
         }
@@ -338,7 +338,7 @@ fn a_pure_crate_depends_on_nothing_that_does_io_and_bans_clocks_by_lint() {
 
 #[test]
 fn every_dependency_of_a_crate_is_named_in_its_code() {
-    for folder in MAY_IMPORT.iter().map(|(folder, _)| *folder).chain(["crates/roles/vedette", "tests"]) {
+    for folder in MAY_IMPORT.iter().map(|(folder, _)| *folder).chain(["crates/vedette", "tests"]) {
         let files = sources(&root().join(folder)).into_iter();
         let code: String = files.map(|file| std::fs::read_to_string(file).unwrap()).collect();
         for table in ["dependencies", "dev-dependencies", "build-dependencies"] {

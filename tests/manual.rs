@@ -134,7 +134,7 @@ fn listed_routes() -> BTreeSet<String> {
 }
 
 fn described_routes() -> BTreeSet<String> {
-    let text = read(&root().join("crates/core/http-api/openapi.json"));
+    let text = read(&root().join("crates/office/http-api/openapi.json"));
     let description: serde_json::Value = serde_json::from_str(&text).unwrap();
     let mut routes = BTreeSet::new();
     for (path, operations) in description["paths"].as_object().unwrap() {

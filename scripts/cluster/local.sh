@@ -370,7 +370,7 @@ place() { # NUMBER
   done
 }
 
-# Writes the settings of a process; crates/roles/vedette/vedette.toml describes them.
+# Writes the settings of a process; crates/vedette/vedette.toml describes them.
 write_toml() { # PROCESS
   local n at=0 sip grpc probe members='' addresses='' auth=http://$INNER:$AUTH_PORT accounts=$DIR/accounts.toml
   [[ $TLS != 1 ]] || auth=https://$INNER:$AUTH_PORT

@@ -17,7 +17,7 @@ import kubernetes_validate
 import yaml
 
 CHART = pathlib.Path("helm")
-SETTINGS_SCHEMA = pathlib.Path("crates/roles/vedette/vedette.schema.json")
+SETTINGS_SCHEMA = pathlib.Path("crates/vedette/vedette.schema.json")
 VERSIONS = ["1.27", "1.31", "1.34"]
 HELM, PROMTOOL, BIN = (os.environ.get(name) for name in ["HELM", "PROMTOOL", "BIN"])
 UPDATES = sys.argv[1:] == ["update"]

@@ -1,6 +1,6 @@
 """Records the messages between the routers of a release, for the test of the manager's `wire`.
 
-    PYTHONPATH=scripts record_wire.py BINARY >crates/roles/subscription-manager/src/wire/samples.txt
+    PYTHONPATH=scripts record_wire.py BINARY >crates/subscription-manager/src/wire/samples.txt
 
 The cluster of placed.py runs with a relay in front of each manager. Of the messages with the same fields the shortest one is kept.
 """
