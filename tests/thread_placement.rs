@@ -5,7 +5,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
-use threads::{end_turn, in_pool, is_in_pool, long_step, movable};
+use runtime::{end_turn, in_pool, is_in_pool, long_step, movable};
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
@@ -61,7 +61,7 @@ async fn beat_beside_busy_groups(count: usize) {
         groups.push((group, heartbeats));
     }
 
-    threads::tick(Duration::from_millis(100)).await;
+    runtime::tick(Duration::from_millis(100)).await;
 
     for (group, heartbeats) in groups {
         heartbeats.send(()).expect("the turn lasts");
@@ -69,11 +69,11 @@ async fn beat_beside_busy_groups(count: usize) {
     }
 }
 
-/// Runs the calling test in a process of its own, because `threads::run` is called once in a process.
+/// Runs the calling test in a process of its own, because `runtime::run` is called once in a process.
 fn run_alone(workers: usize, test: impl Future<Output = ()>) {
     const IS_ALONE: &str = "THREAD_PLACEMENT_ALONE";
     if env::var_os(IS_ALONE).is_some() {
-        let ended = threads::run(workers, || (), async { timeout(Duration::from_secs(60), test).await });
+        let ended = runtime::run(workers, || (), async { timeout(Duration::from_secs(60), test).await });
         ended.expect("the runtimes start").expect("the tasks move");
         return;
     }

@@ -117,7 +117,7 @@ impl<C: Call> Calls<C> {
         let (stream, messages) = Stream::new();
         let stream = Arc::new(stream);
         let task = StreamTask { target, peers: self.peers.clone(), stream: Arc::downgrade(&stream) };
-        threads::spawn(task.run(messages, self.caller_wait));
+        runtime::spawn(task.run(messages, self.caller_wait));
         streams.insert(target, stream.clone());
         // Streams to former members have ended by themselves.
         streams.retain(|_, stream| !stream.open_calls.lock().ended);

@@ -35,7 +35,7 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
     if let Some(machine) = Machine::current() {
         return Ok(machine.blocking(work).await);
     }
-    threads::spawn_blocking(work).await.map_err(io::Error::other)
+    runtime::spawn_blocking(work).await.map_err(io::Error::other)
 }
 
 /// Starts work of seconds on a thread with a lower priority.

@@ -2,9 +2,9 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use metric_list::metric_list;
 use metrics::{Counter, Gauge, Histogram};
 use placement::GroupId;
+use runtime::metric_list;
 
 metric_list! {
     gauge PROPOSALS_OPEN = "vedette_log_proposals_open"

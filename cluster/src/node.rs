@@ -159,7 +159,7 @@ impl Node {
         let opener = Opener { made, guide, opened: sender };
         let connecting = starter.appends.clone().stay_connected_to_standbys();
         starter.tasks_of(GroupId::SYSTEM).spawn(connecting.boxed());
-        let supervisor = threads::spawn(supervisor::supervise(starter, opener, stopped, ended.clone()));
+        let supervisor = runtime::spawn(supervisor::supervise(starter, opener, stopped, ended.clone()));
         let opened = Mutex::new(opened);
         Node {
             local,

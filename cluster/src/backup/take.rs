@@ -92,7 +92,7 @@ impl Backups {
         let (pieces, receiver) = mpsc::channel(PIECES);
         let backups = self.clone();
         let started = Instant::now();
-        threads::spawn(async move {
+        runtime::spawn(async move {
             let _until_it_ends = place;
             let mut output = Output { encoder: BackupEncoder::default(), pieces, bytes: 0 };
             let outcome = match backups.write(order, &mut output).await {

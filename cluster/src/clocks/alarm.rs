@@ -74,7 +74,7 @@ pub fn next_tick(period: Duration) -> Instant {
 }
 
 fn last_tick(at: Instant, period: Duration) -> Instant {
-    static ORIGIN: LazyLock<std::time::Instant> = LazyLock::new(threads::started);
+    static ORIGIN: LazyLock<std::time::Instant> = LazyLock::new(runtime::started);
     let elapsed = at.into_std().saturating_duration_since(*ORIGIN);
     let beyond = elapsed.as_nanos().checked_rem(period.as_nanos()).unwrap_or(0);
     at - Duration::from_nanos(beyond as u64)

@@ -200,7 +200,7 @@ impl Service {
         let group = GroupId(to.group);
         let mut early = self.0.early.lock();
         if !early.contains(group) {
-            threads::spawn(self.clone().deliver_early(group));
+            runtime::spawn(self.clone().deliver_early(group));
         }
         early.push(group, message)
     }

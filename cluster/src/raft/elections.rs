@@ -171,7 +171,7 @@ impl Elections {
             let leader_state = self.leader_state.clone();
             let sender = self.sender.clone();
             let has_seen_longer_log = has_seen_longer_log.clone();
-            threads::spawn(async move {
+            runtime::spawn(async move {
                 let Some(reply) = link.request_pre_vote(last, wait).await else { return };
                 if answers.fetch_add(1, Ordering::Relaxed) + 1 == needed_answers {
                     leader_state.majority_answered(asked.elapsed());

@@ -188,7 +188,7 @@ impl RaftNetwork<TypeConfig> for GroupLink {
         let (pieces, outgoing) = mpsc::channel(PIECES_AHEAD);
         let to = self.to;
         // It ends by itself when the receiver is dropped.
-        threads::spawn(feed(to, offer, snapshot.snapshot.into(), pieces));
+        runtime::spawn(feed(to, offer, snapshot.snapshot.into(), pieces));
         let call = client.install_snapshot(within(ReceiverStream::new(outgoing), option.hard_ttl()));
         let reply = tokio::select! {
             reply = call => reply,

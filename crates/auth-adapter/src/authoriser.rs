@@ -254,7 +254,7 @@ impl Authoriser {
         state.update_metrics();
         let guard = CallGuard { authoriser: self.clone(), key, permit: Some(permit) };
         self.unstarted_calls.send_modify(|count| *count += 1);
-        threads::spawn(guard.run(request.clone(), result_sender));
+        runtime::spawn(guard.run(request.clone(), result_sender));
         Lookup::Pending(result)
     }
 

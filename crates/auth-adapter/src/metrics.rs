@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ::metrics::{counter, gauge, histogram};
-use metric_list::metric_list;
+use runtime::metric_list;
 
 use crate::breaker::State;
 use crate::request::Method;

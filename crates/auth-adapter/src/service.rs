@@ -136,7 +136,7 @@ impl AuthAdapter {
         let following = async {
             // Comparing two versions of a large accounts file would delay the answers.
             let authoriser = self.authoriser.clone();
-            let changes = threads::in_pool(async move { authoriser.follow().await });
+            let changes = runtime::in_pool(async move { authoriser.follow().await });
             tokio::join!(self.authoriser.reach(&self.waiting), changes);
         };
         let overdue = async {

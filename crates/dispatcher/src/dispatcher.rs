@@ -243,7 +243,7 @@ impl Dispatcher {
         for phone_listener in self.phone_listeners {
             let datagrams = receive_datagrams(phone_listener.position, receiver.clone());
             // In a task of its own a datagram does not poll the token.
-            let datagrams = AbortOnDropHandle::new(tasks.spawn(threads::movable(datagrams)));
+            let datagrams = AbortOnDropHandle::new(tasks.spawn(runtime::movable(datagrams)));
             spawn_until(&tasks, &closing, datagrams);
             let flushing = flush_datagrams(phone_listener.position, receiver.clone());
             spawn_until(&tasks, &closing, flushing);
@@ -431,15 +431,15 @@ async fn keep_time(receiver: Arc<Receiver>) {
     let period = timings.manager_timeout.min(timings.pause);
     loop {
         match receiver.tick() {
-            Some(due) => _ = timeout_at(receiver.at(due), threads::tick(period)).await,
-            None => threads::tick(period).await,
+            Some(due) => _ = timeout_at(receiver.at(due), runtime::tick(period)).await,
+            None => runtime::tick(period).await,
         }
     }
 }
 
 async fn keep_flows(receiver: Arc<Receiver>) {
     loop {
-        threads::tick(receiver.keep_alive_pause()).await;
+        runtime::tick(receiver.keep_alive_pause()).await;
         receiver.keep_flows_open();
     }
 }

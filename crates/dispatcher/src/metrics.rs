@@ -1,10 +1,10 @@
 //! The metrics of a dispatcher. Counters are registered once, so that counting a message is one atomic addition.
 
-use metric_list::metric_list;
 use metrics::{Counter, Gauge, counter, gauge};
 use proxy::oversize::OversizePolicy;
 use proxy::throttle::Excess;
 use proxy::{DropReason, Queue, Unsent};
+use runtime::metric_list;
 use sip::Transport;
 
 metric_list! {

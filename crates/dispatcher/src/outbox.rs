@@ -87,7 +87,7 @@ impl Outbox {
             }
             self.filled.notified().await;
             // A worker of the pool runs a woken task first. The other ready tasks may add messages for the same write.
-            if threads::is_in_pool() {
+            if runtime::is_in_pool() {
                 tokio::task::yield_now().await;
             }
         }

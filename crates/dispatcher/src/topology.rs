@@ -87,7 +87,7 @@ pub fn follow_cluster(
         foreign_clusters: ForeignClusters::default(),
         has_asked_all: false,
     };
-    threads::spawn(async move {
+    runtime::spawn(async move {
         tokio::select! {
             () = watcher.run() => {}
             () = locator.run(locate::look_up) => {}

@@ -16,7 +16,7 @@ use crate::receiver::Receiver;
 /// Checks the addresses once for each ping. `bound` has the addresses of all public listeners, in their order.
 pub async fn watch(bound: Vec<SocketAddr>, receiver: Arc<Receiver>) {
     while bound.iter().any(can_move) {
-        threads::tick(receiver.config.timings.ping).await;
+        runtime::tick(receiver.config.timings.ping).await;
         check(&bound, &receiver);
     }
 }

@@ -194,7 +194,7 @@ impl Manager {
         let routes = self.groups.add_to(routes);
         let routes = self.pbx_links.add_to(routes);
         let incoming = self.config.node.internal_tls.accept(self.grpc, Protocol::Grpc);
-        let grpc = threads::spawn(serve_grpc(incoming, routes, connections.clone(), shutdown.clone()));
+        let grpc = runtime::spawn(serve_grpc(incoming, routes, connections.clone(), shutdown.clone()));
         let entered = tokio::select! {
             () = shutdown.cancelled() => None,
             entered = self.startup.run() => Some(entered),
@@ -259,7 +259,7 @@ impl ActiveManager {
         let recorder = self.open_history().await;
         let integrations =
             Integrations::new(self.config.connectors.clone(), self.config.pbxs.clone(), egress.clone());
-        threads::spawn(
+        runtime::spawn(
             connections.clone().run_until_cancelled_owned(integrations.clone().start_after_hold()),
         );
         let (collected, work) = watch::channel(Vec::new());
@@ -290,21 +290,21 @@ impl ActiveManager {
             pbx_client: PbxClient::new(links.clone(), &self.config),
             work,
         });
-        threads::spawn(
+        runtime::spawn(
             connections.clone().run_until_cancelled_owned(crate::tasks::pbx_kinds::run(self.api.clone())),
         );
-        threads::spawn(
+        runtime::spawn(
             connections.clone().run_until_cancelled_owned(crate::tasks::logins::run(self.api.clone())),
         );
-        threads::spawn(
+        runtime::spawn(
             shutdown.clone().run_until_cancelled_owned(crate::tasks::tenants::run(self.api.clone())),
         );
         let (supplied, supply) = watch::channel(None);
         let supplying = self
             .auth
             .clone()
-            .map(|auth| threads::spawn(crate::tasks::supplier::run(self.api.clone(), auth, supplied)));
-        let collecting = threads::spawn(crate::health::work::collect(
+            .map(|auth| runtime::spawn(crate::tasks::supplier::run(self.api.clone(), auth, supplied)));
+        let collecting = runtime::spawn(crate::health::work::collect(
             self.api.clone(),
             self.config.node.declared.members.clone(),
             self.config.node.internal_tls.clone(),
@@ -313,19 +313,19 @@ impl ActiveManager {
             collected,
         ));
         let adopting = history_reader.map(|history_reader| {
-            threads::spawn_in_pool(crate::tasks::adoption::run(self.api.clone(), history_reader, adopted))
+            runtime::spawn_in_pool(crate::tasks::adoption::run(self.api.clone(), history_reader, adopted))
         });
         let sharing =
-            threads::spawn(backup_health.share(self.node.members(), self.node.topology(), self.node.id()));
+            runtime::spawn(backup_health.share(self.node.members(), self.node.topology(), self.node.id()));
         let filling = recorder.clone().map(|recorder| {
             let members = self.node.members();
             let topology = self.node.topology();
             let filler = GapFiller { recorder, members, topology, me: self.node.system().node() };
-            threads::spawn_in_pool(filler.run())
+            runtime::spawn_in_pool(filler.run())
         });
-        let following = self.auth.clone().map(|auth| threads::spawn(auth.follow(self.demux.clone())));
-        let fresh = threads::spawn(self.config.connectors.clone().keep_fresh());
-        let fresh_ami = self.config.pbxs.tls.clone().map(|tls| threads::spawn(tls.keep_fresh()));
+        let following = self.auth.clone().map(|auth| runtime::spawn(auth.follow(self.demux.clone())));
+        let fresh = runtime::spawn(self.config.connectors.clone().keep_fresh());
+        let fresh_ami = self.config.pbxs.tls.clone().map(|tls| runtime::spawn(tls.keep_fresh()));
         let mut peers = JoinSet::new();
         let own_domain = self.config.domains.first().cloned().unwrap_or_default();
         for server in self.config.peers.clone() {
@@ -337,9 +337,9 @@ impl ActiveManager {
             ));
         }
         let (sender, shortage) = watch::channel(None);
-        threads::spawn(shortage::monitor(self.config.node.data.clone(), self.reloader.subscribe(), sender));
+        runtime::spawn(shortage::monitor(self.config.node.data.clone(), self.reloader.subscribe(), sender));
         let data = self.config.node.data.clone();
-        let vitals = threads::spawn(crate::health::vitals::record(
+        let vitals = runtime::spawn(crate::health::vitals::record(
             self.api.clone(),
             self.services.admin.vitals.clone(),
             data,
@@ -351,7 +351,7 @@ impl ActiveManager {
             shortage: shortage.clone(),
             supports,
         });
-        threads::spawn(
+        runtime::spawn(
             shutdown.clone().run_until_cancelled_owned(self.services.admin.clone().publish_verdicts()),
         );
         let pbx_hubs = PbxHubs {
@@ -361,7 +361,7 @@ impl ActiveManager {
             integrations: integrations.clone(),
             service: self.pbx_links.clone(),
         };
-        threads::spawn(connections.clone().run_until_cancelled_owned(pbx_hubs.clone().hold_while_leading()));
+        runtime::spawn(connections.clone().run_until_cancelled_owned(pbx_hubs.clone().hold_while_leading()));
         let neighbours = Neighbours {
             pbx_hubs,
             topology: self.node.topology(),
@@ -387,14 +387,14 @@ impl ActiveManager {
             stop: connections.clone(),
         });
         self.groups.set_links(managers.clone());
-        threads::spawn(managers.run());
+        runtime::spawn(managers.run());
         let limit = self.config.limits.group_subscriptions;
         let splitting = (limit > 0)
-            .then(|| threads::spawn(crate::groups::splits::split_outgrown(self.api.clone(), limit)));
+            .then(|| runtime::spawn(crate::groups::splits::split_outgrown(self.api.clone(), limit)));
         let mut drivers = JoinSet::new();
         let mut waiting = groups;
         self.start_drivers(&mut waiting, &mut drivers, &neighbours, shutdown);
-        let links = threads::spawn(accepting);
+        let links = runtime::spawn(accepting);
         let outcome = self.until_drivers_end(drivers, waiting, &neighbours, shutdown).await;
         fresh.abort();
         [
@@ -433,7 +433,7 @@ impl ActiveManager {
             let agent = self.agent_config(&group);
             let driver = || Driver::new(&self.config, agent, (group, events), neighbours.clone());
             if let Some(driver) = self.services.admin.vitals.tally.counting(driver) {
-                drivers.spawn(threads::movable(driver.run(shutdown.clone())));
+                drivers.spawn(runtime::movable(driver.run(shutdown.clone())));
             }
         }
     }
@@ -502,7 +502,7 @@ impl ActiveManager {
         let mut limits = self.config.record;
         let folder = data.join(HISTORY_FOLDER);
         let cluster = self.node.topology().borrow().cluster.0;
-        let opened = threads::spawn_blocking(move || {
+        let opened = runtime::spawn_blocking(move || {
             if limits.keep_days == 0 {
                 return if folder.exists() {
                     std::fs::remove_dir_all(&folder).map(|()| None)
@@ -570,5 +570,5 @@ fn bind(address: SocketAddr) -> std::io::Result<TcpSocket> {
 /// Reads the remaining events of a group. A group whose events are not read stops, and then cannot transfer its
 /// leadership. The events are in the log, so none is lost.
 fn drain_events(mut events: GroupEvents) {
-    threads::spawn(async move { while events.next().await.is_some() {} });
+    runtime::spawn(async move { while events.next().await.is_some() {} });
 }

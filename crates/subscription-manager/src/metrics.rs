@@ -6,12 +6,12 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use metric_list::metric_list;
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
 use placement::GroupId;
 use presence_agent::api::AgentCounts;
 use presence_agent::{Disposition, LogEntry, Ticket};
 use proto::v1::VitalsSample;
+use runtime::metric_list;
 use sip::Method;
 
 metric_list! {

@@ -38,9 +38,9 @@ async fn start(config: Option<&PathBuf>) -> anyhow::Result<Option<LocalApi>> {
         domains: settings.domains,
         ..web::ApiConfig::default()
     });
-    let api = threads::in_pool(api).await?;
+    let api = runtime::in_pool(api).await?;
     let address = api.address();
-    threads::spawn_in_pool(api.serve(CancellationToken::new()));
+    runtime::spawn_in_pool(api.serve(CancellationToken::new()));
     Ok(Some(LocalApi { address, token }))
 }
 

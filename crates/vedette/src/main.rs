@@ -32,7 +32,7 @@ use anyhow::Context;
 use clap::{CommandFactory, Parser, Subcommand};
 
 #[global_allocator]
-static ALLOCATOR: allocator::Allocator = allocator::Allocator;
+static ALLOCATOR: runtime::allocator::Allocator = runtime::allocator::Allocator;
 
 /// A clustered SIP presence service.
 #[derive(Parser)]
@@ -96,9 +96,9 @@ Examples:
 const USAGE: u8 = 2;
 
 fn main() -> ExitCode {
-    allocator::spare_huge_pages();
+    runtime::allocator::spare_huge_pages();
     descriptors::raise_limit();
-    match threads::run(pool_workers(), allocator::return_free_pages, run()) {
+    match runtime::run(pool_workers(), runtime::allocator::return_free_pages, run()) {
         Ok(status) => status,
         Err(error) => {
             eprintln!("vedette: cannot start: {error}; check the limits of open files and threads");

@@ -14,7 +14,7 @@ pub fn warn_of_own_upstreams(settings: &Settings, listeners: &[Listener]) {
     let of_domains = own.upstreams.iter().map(|upstream| ("dispatcher.upstreams", &upstream.uri));
     for (key, uri) in own.upstream.iter().map(|uri| ("dispatcher.upstream", uri)).chain(of_domains) {
         let (uri, listeners) = (uri.clone(), listeners.to_vec());
-        threads::spawn(async move {
+        runtime::spawn(async move {
             if let Some(address) = own_address(&uri, &listeners).await {
                 warn!(
                     "`{key}` is {uri:?}, and {address} is this dispatcher's own address, so calls and registrations reach no PBX: write the address and the port of the PBX"

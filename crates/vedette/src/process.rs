@@ -77,7 +77,7 @@ impl Process {
             ..config
         };
         // Its sockets and its channels to the managers belong to the pool, where it serves.
-        let web = threads::in_pool(Web::bind(config)).await?;
+        let web = runtime::in_pool(Web::bind(config)).await?;
         self.roles.api = Some(web.reloader());
         self.report.add_role(ReportedRoleKind::ApiServer, web.name());
         Ok(web)
@@ -85,7 +85,7 @@ impl Process {
 
     /// Offers the report of a process that has no inner gRPC port to one of these managers.
     pub fn attach_to(&self, managers: impl Fn() -> Vec<String> + Send + 'static, settings: &Settings) {
-        threads::spawn(support::stay_attached(
+        runtime::spawn(support::stay_attached(
             managers,
             settings.internal_tls.clone(),
             self.report.reporter(),

@@ -66,7 +66,7 @@ pub async fn found_cluster(data: PathBuf) -> anyhow::Result<()> {
         info!(cluster = %founded.cluster, earlier_files = %earlier_files.display(), "Founded a new cluster");
         anyhow::Ok(())
     };
-    threads::spawn_blocking(found).await?.context("the promotion failed")
+    runtime::spawn_blocking(found).await?.context("the promotion failed")
 }
 
 /// Starts this program again in the same process. A service manager would wait first, and there may be none. Returns only after a failure.

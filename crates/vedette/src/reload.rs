@@ -60,14 +60,14 @@ impl Reloader {
         }
         gauge!(SETTINGS_REFUSED).set(0.0);
         gauge!(AWAITING_RESTART).set(0.0);
-        threads::spawn(self.run(triggers));
+        runtime::spawn(self.run(triggers));
     }
 
     async fn run(mut self, mut triggers: Triggers) {
         loop {
             let file = triggers.next().await;
             // Certificates and other files are read too, which must not delay requests.
-            let reloading = threads::spawn_blocking(move || {
+            let reloading = runtime::spawn_blocking(move || {
                 record(file.and_then(|()| self.reload()));
                 self
             });

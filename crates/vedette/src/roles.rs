@@ -65,8 +65,8 @@ pub async fn manager(args: RoleArgs) -> anyhow::Result<()> {
     let drained = shutdown::after_drain(&shutdown, settings.http.drain_time());
     info!(name = own.name, "The manager is starting");
     let (members, promoted) = (manager.members(), manager.promoted());
-    let leaving = threads::spawn(leave_or_stop(kubernetes, members.clone(), drained, stop.clone()));
-    threads::spawn(promotion::order_stops(promoted.clone(), stop.clone(), closed));
+    let leaving = runtime::spawn(leave_or_stop(kubernetes, members.clone(), drained, stop.clone()));
+    runtime::spawn(promotion::order_stops(promoted.clone(), stop.clone(), closed));
     let served = manager.serve(stop).await;
     if promoted.is_cancelled() {
         promotion::found_cluster(data.clone()).await?;
@@ -141,7 +141,7 @@ pub async fn http(args: RoleArgs) -> anyhow::Result<()> {
     process.attach_to(web.manager_addresses(), &settings);
     process.follow_settings(&settings, move || load_again(&args, api_address));
     info!(listen = %web.address(), "The HTTP and gRPC API is serving");
-    threads::in_pool(web.serve(shutdown::after_drain(&shutdown, settings.http.drain_time()))).await;
+    runtime::in_pool(web.serve(shutdown::after_drain(&shutdown, settings.http.drain_time()))).await;
     Ok(())
 }
 
@@ -169,7 +169,7 @@ fn start(args: &RoleArgs) -> anyhow::Result<(Settings, Process, CancellationToke
         warn!("This build is {}", build_info::NOT_OPTIMISED);
     }
     settings.internal_tls = settings.tls.internal_tls()?;
-    threads::spawn(settings.internal_tls.clone().keep_fresh());
+    runtime::spawn(settings.internal_tls.clone().keep_fresh());
     let shutdown = process.shutdown.clone();
     Ok((settings, process, shutdown))
 }
@@ -201,17 +201,17 @@ async fn serve_http(
     process: &mut Process,
     stop: &CancellationToken,
 ) -> anyhow::Result<JoinHandle<()>> {
-    let Some(listen) = settings.http.listen else { return Ok(threads::spawn(async {})) };
+    let Some(listen) = settings.http.listen else { return Ok(runtime::spawn(async {})) };
     let (ready, stop) = (shutdown::ready_until(&process.shutdown, ready), stop.clone());
     if settings.http.managers.is_empty() {
         let server = web::server::HttpServer::bind(listen).await?;
         let router = web::health::router(ready, process.metrics(), &[], stop.clone());
-        return Ok(threads::spawn_in_pool(async move { server.serve(router, stop).await }));
+        return Ok(runtime::spawn_in_pool(async move { server.serve(router, stop).await }));
     }
     let needs_manager = api == Api::Needed;
     let config = web::ApiConfig { ready, needs_manager, ..settings.web_config(listen)? };
     let web = process.bind_api(config).await?;
-    Ok(threads::spawn_in_pool(web.serve(stop)))
+    Ok(runtime::spawn_in_pool(web.serve(stop)))
 }
 
 /// Returns the result of the HTTP server, and a token that is cancelled when the drain and the server have ended. A download may keep the
@@ -222,7 +222,7 @@ fn stop_after(
 ) -> (JoinHandle<Result<(), JoinError>>, CancellationToken) {
     let stop = CancellationToken::new();
     let token = stop.clone();
-    let http = threads::spawn(async move {
+    let http = runtime::spawn(async move {
         drained.cancelled().await;
         let result = http.await;
         token.cancel();

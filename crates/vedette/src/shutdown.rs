@@ -28,7 +28,7 @@ pub fn on_signal() -> std::io::Result<CancellationToken> {
     let mut hangup = signal(SignalKind::hangup())?;
     let had_terminal = has_terminal();
     let token = shutdown.clone();
-    threads::spawn(async move {
+    runtime::spawn(async move {
         loop {
             let by_terminal = tokio::select! {
                 _ = interrupt.recv() => true,
@@ -71,7 +71,7 @@ pub fn after_drain(signal: &CancellationToken, time: Duration) -> CancellationTo
     }
     let (signal, drained) = (signal.clone(), INTERRUPTED.child_token());
     let token = drained.clone();
-    threads::spawn(async move {
+    runtime::spawn(async move {
         signal.cancelled().await;
         if !token.is_cancelled() {
             info!("Draining: not ready, but serving for another {time:?}");

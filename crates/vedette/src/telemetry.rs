@@ -85,7 +85,7 @@ pub fn start(default: &'static str, settings: &mut Settings) -> anyhow::Result<T
         .install_recorder()?;
     describe_metrics();
     metrics::start();
-    threads::spawn(keep_up(handle.clone(), UPKEEP));
+    runtime::spawn(keep_up(handle.clone(), UPKEEP));
     let render = move || without_ended_series(&handle.render()) + &metrics::process();
     Ok(Telemetry { metrics: Arc::new(render), level, recent })
 }

@@ -214,9 +214,9 @@ pub async fn run(mut args: Args) -> anyhow::Result<()> {
     let flags = args.clone();
     let domains = settings.domains.clone();
     process.follow_settings(&settings, move || flags.load_again(&domains));
-    let mut serving = threads::spawn(dispatcher.serve_until(CancellationToken::new(), edge.clone()));
+    let mut serving = runtime::spawn(dispatcher.serve_until(CancellationToken::new(), edge.clone()));
     let api = CancellationToken::new();
-    let web = threads::spawn_in_pool(web.serve(api.clone()));
+    let web = runtime::spawn_in_pool(web.serve(api.clone()));
 
     let token_file = token_file(http, &token);
     tokio::select! {

@@ -1,7 +1,7 @@
 //! The metrics of the history.
 
-use metric_list::metric_list;
 use metrics::{counter, gauge};
+use runtime::metric_list;
 
 metric_list! {
     counter CHANGES = "vedette_record_changes_total"

@@ -119,7 +119,7 @@ async fn serve(link: &Arc<Link>, stream: tls::Stream, address: SocketAddr, recei
 
     // In a task of its own a message polls none of the events that end the connection.
     let exchanging = exchange(link.clone(), stream, receiver.clone(), outbox.clone());
-    let exchanging = AbortOnDropHandle::new(threads::spawn(threads::movable(exchanging)));
+    let exchanging = AbortOnDropHandle::new(runtime::spawn(runtime::movable(exchanging)));
     let failure = tokio::select! {
         _ = exchanging => "the connection broke",
         () = ping(link, address, receiver, &outbox) => "no answer to pings",
@@ -167,7 +167,7 @@ async fn ping(link: &Link, address: SocketAddr, receiver: &Receiver, outbox: &Ou
         // If the queue is full no ping is sent, and the missing answer has the same effect.
         let _ = outbox.push(ping_request(link, address, receiver));
         receiver.update_health();
-        threads::tick(receiver.config.timings.ping).await;
+        runtime::tick(receiver.config.timings.ping).await;
     }
 }
 

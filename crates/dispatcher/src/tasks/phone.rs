@@ -68,12 +68,12 @@ impl PhoneListener {
             let flow = Flow { transport, listener: self.position, remote, connection: connection.number };
             let phone = Phone::new(flow, connection, receiver.clone(), closing.clone());
             if !receiver.is_proxy(remote.ip()) {
-                tasks.spawn(threads::movable(phone.serve(socket)));
+                tasks.spawn(runtime::movable(phone.serve(socket)));
                 continue;
             }
             tasks.spawn(async move {
                 if let Some((socket, phone)) = phone.behind_proxy(socket).await {
-                    threads::movable(phone.serve(socket)).await;
+                    runtime::movable(phone.serve(socket)).await;
                 }
             });
         }

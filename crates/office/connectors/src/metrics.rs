@@ -1,7 +1,7 @@
 //! Metrics of the connectors.
 
 use ::metrics::{Counter, Gauge, counter, gauge};
-use metric_list::metric_list;
+use runtime::metric_list;
 
 use crate::deliveries::{DeliveryCounts, Description};
 

@@ -1,6 +1,6 @@
 //! Metrics of PBXs. The label `pbx` is the domain, or `(tenants)` for all PBXs that tenants have entered.
 
-use metric_list::metric_list;
+use runtime::metric_list;
 
 metric_list! {
     gauge PBXS = "vedette_pbx_configured"

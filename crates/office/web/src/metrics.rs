@@ -1,6 +1,6 @@
 //! Metrics of this role.
 
-use metric_list::metric_list;
+use runtime::metric_list;
 
 metric_list! {
     counter RESPONSES = "vedette_http_responses_total"

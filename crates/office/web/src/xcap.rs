@@ -169,7 +169,7 @@ impl Exchange<'_> {
         if lists.is_some() {
             // The task outlives a request that times out, because the document is stored already.
             let task = finish_own_lists(self.service.clone(), self.caller.clone(), user);
-            threads::spawn(task).await.map_err(|_| ApiError::timed_out())??;
+            runtime::spawn(task).await.map_err(|_| ApiError::timed_out())??;
         }
         Ok((etag(Some(stored.position)), status).into_response())
     }

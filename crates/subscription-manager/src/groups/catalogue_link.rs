@@ -295,7 +295,7 @@ impl CatalogueLink<'_> {
         // SCIM stores one person at a time, which is not worth a thread.
         let batches = match people.len() {
             0 | 1 => Ok(batches(people, &actor)),
-            _ => allocator::spawn_large(move || batches(people, &actor)).await,
+            _ => runtime::allocator::spawn_large(move || batches(people, &actor)).await,
         };
         for batch in batches.map_err(|error| Status::internal(error.to_string()))? {
             let unreadable = |error: prost::DecodeError| Status::internal(error.to_string());

@@ -228,7 +228,7 @@ impl Driver {
             worked += done_at - woken_at;
             if worked >= TURN {
                 worked = Duration::ZERO;
-                threads::end_turn(woken_at.into_std()).await;
+                runtime::end_turn(woken_at.into_std()).await;
             }
             let mut due = match self.agent.allowed_notifies() {
                 0 => done_at,
@@ -251,7 +251,7 @@ impl Driver {
             woken_at = Instant::now();
             // The new group of a split reads all its presentities when the catalogue arrives.
             if self.agent.is_opening() && !self.agent.has_booted() {
-                threads::long_step(|| self.take_routed()).await;
+                runtime::long_step(|| self.take_routed()).await;
             }
             match wakeup {
                 Wakeup::Log(Some(event)) => self.take_events(event, woken_at).await,
@@ -314,7 +314,7 @@ impl Driver {
             };
             stream::unfold(of.clone(), next).boxed()
         }
-        let ticks = stream::repeat(Gauges::EVERY).then(threads::tick);
+        let ticks = stream::repeat(Gauges::EVERY).then(runtime::tick);
         let wakeups = stream::unfold(self.shell.own.clone(), |own| async {
             own.woken.notified().await;
             Some((Signal::Router, own))
@@ -436,7 +436,7 @@ impl Driver {
             GroupEvent::Split { entry, split, reply } => {
                 self.apply(entry, now);
                 self.shell.demux.with_router(|router, now| router.split(&split, now));
-                let child = threads::long_step(|| self.agent.split(&split, now)).await;
+                let child = runtime::long_step(|| self.agent.split(&split, now)).await;
                 let chunks = child.snapshot().chunks();
                 reply.send(Box::new(child), Box::new(chunks));
                 self.perform();
@@ -448,7 +448,7 @@ impl Driver {
                     self.agent.inherit(*inheritance, now);
                     self.agent.deleted_histories()
                 };
-                let deleted = threads::long_step(inherit).await;
+                let deleted = runtime::long_step(inherit).await;
                 self.follow_new_state(index, deleted);
             }
             // The leaders of several groups are different managers.
@@ -472,10 +472,10 @@ impl Driver {
             let deleted = shard.as_ref().map(Shard::deleted_histories).unwrap_or_default();
             (shard, deleted)
         };
-        let decoded = allocator::spawn_large(decode).await;
+        let decoded = runtime::allocator::spawn_large(decode).await;
         let (shard, deleted) = decoded.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()));
-        let before = threads::long_step(|| self.agent.replace(shard, index, self.now())).await;
-        allocator::spawn_large(move || drop(before));
+        let before = runtime::long_step(|| self.agent.replace(shard, index, self.now())).await;
+        runtime::allocator::spawn_large(move || drop(before));
         self.follow_new_state(index, deleted);
     }
 
@@ -518,8 +518,8 @@ impl Driver {
         let Some(recorder) = self.shell.history.recorder().cloned() else {
             return reply.send(Box::new(snapshot.chunks()));
         };
-        threads::spawn(async move {
-            let synced = threads::spawn_blocking(move || recorder.sync());
+        runtime::spawn(async move {
+            let synced = runtime::spawn_blocking(move || recorder.sync());
             let _ = tokio::time::timeout(HISTORY_SYNC_TIMEOUT, synced).await;
             reply.send(Box::new(snapshot.chunks()));
         });
@@ -629,7 +629,7 @@ impl Driver {
         self.gauges.show(&AgentCounts::default(), 0);
         self.shell.demux.with_router(|router, now| router.remove_agent(self.shell.group.id(), now));
         let Driver { agent, events, .. } = self;
-        allocator::spawn_large(move || drop(agent));
+        runtime::allocator::spawn_large(move || drop(agent));
         events
     }
 }

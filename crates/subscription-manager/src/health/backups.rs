@@ -108,7 +108,7 @@ impl BackupHealth {
     async fn save(&self, health: &Health) -> bool {
         let path = self.path.clone();
         let bytes = health.encode_to_vec();
-        let saved = threads::spawn_blocking(move || {
+        let saved = runtime::spawn_blocking(move || {
             let unfinished = path.with_extension("unfinished");
             let mut file = fs::File::create(&unfinished)?;
             file.write_all(&bytes)?;

@@ -119,7 +119,7 @@ pub async fn monitor(
         let now = Instant::now();
         let measures_disk = disk_due <= now;
         let keeps_reserve = measures_disk && !shortage.disk && reserve_due <= now;
-        let measured = threads::spawn_blocking(move || {
+        let measured = runtime::spawn_blocking(move || {
             let reserve = if keeps_reserve { cluster::keep_reserve(&folder) } else { Ok(()) };
             let disk = measures_disk.then(|| DiskSpace::of(&folder).ok()).flatten();
             (Memory::measure(&files, own_limit), disk, reserve)
@@ -143,7 +143,7 @@ pub async fn monitor(
         let pause =
             if is_ample(memory, disk, &limits) { RAREST } else { shortage.next_measurement(memory, &limits) };
         tokio::select! {
-            () = threads::tick(pause) => {}
+            () = runtime::tick(pause) => {}
             Ok(()) = in_force.changed() => {}
             () = sender.closed() => return,
         }

@@ -121,15 +121,15 @@ pub async fn record(link: ApiLink, vitals: Vitals, data: PathBuf, dispatchers: D
                 recent.compare(now(), &mut known, present);
                 recent.dispatchers = connected;
             }
-            threads::tick(COMPARE_EVERY).await;
+            runtime::tick(COMPARE_EVERY).await;
         }
     };
     let of_disk = async {
         loop {
             let data = data.clone();
-            let disk = threads::spawn_blocking(move || DiskSpace::of(&data).ok()).await;
+            let disk = runtime::spawn_blocking(move || DiskSpace::of(&data).ok()).await;
             recent.lock().disk = disk.ok().flatten();
-            threads::tick(MEASURE_DISK_EVERY).await;
+            runtime::tick(MEASURE_DISK_EVERY).await;
         }
     };
     tokio::join!(locally, of_disk);

@@ -76,7 +76,7 @@ pub async fn collect(
         let all = Work::merged(all);
         gauges.show(&all, time);
         collected.send_replace(all);
-        threads::tick(INTERVAL).await;
+        runtime::tick(INTERVAL).await;
     }
 }
 

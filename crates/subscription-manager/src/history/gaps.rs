@@ -129,7 +129,7 @@ impl GapFiller {
 
     async fn store(&self, changes: Vec<SourceChange>) -> Result<(), Status> {
         let recorder = self.recorder.clone();
-        let stored = threads::spawn_blocking(move || recorder.store().fill(changes)).await;
+        let stored = runtime::spawn_blocking(move || recorder.store().fill(changes)).await;
         let stored = stored.map_err(|error| Status::internal(error.to_string()))?;
         stored.map_err(|error| {
             warn!(%error, "Cannot store changes of another manager");
@@ -140,7 +140,7 @@ impl GapFiller {
     /// Returns whether that was stored.
     async fn replace(&self, gap: Gap, rest: Vec<Gap>) -> bool {
         let recorder = self.recorder.clone();
-        let replaced = threads::spawn_blocking(move || recorder.replace_gap(gap, &rest)).await;
+        let replaced = runtime::spawn_blocking(move || recorder.replace_gap(gap, &rest)).await;
         matches!(replaced, Ok(Ok(())))
     }
 }

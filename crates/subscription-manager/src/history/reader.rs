@@ -58,7 +58,7 @@ impl HistoryReader {
         read: impl FnOnce(&Recorder) -> T + Send + 'static,
     ) -> Result<T, Status> {
         let recorder = self.recorder.clone();
-        let read = threads::spawn_blocking(move || read(&recorder));
+        let read = runtime::spawn_blocking(move || read(&recorder));
         read.await.map_err(|error| Status::internal(error.to_string()))
     }
 

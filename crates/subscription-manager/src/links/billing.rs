@@ -128,7 +128,7 @@ impl AuthLink {
     ) {
         counter!(QUESTIONS).increment(1);
         let link = self.clone();
-        threads::spawn(async move {
+        runtime::spawn(async move {
             let authorisation = match link.authorisation(question, source, priority).await {
                 Ok(authorisation) => {
                     if link.is_silent.swap(false, Ordering::Relaxed) {
@@ -247,7 +247,7 @@ impl AuthLink {
                 }
             }
             while streams.try_join_next().is_some() {}
-            threads::tick(LOOK_UP_EVERY).await;
+            runtime::tick(LOOK_UP_EVERY).await;
         }
     }
 

@@ -81,7 +81,7 @@ async fn parse(
     let _permit = PARSER.acquire().await;
     let parse =
         move || order.calendar.meetings(&file, &order.account, Timestamp(wall_clock::now()), order.max_bytes);
-    let parsed = threads::spawn_blocking(parse).await.map_err(|panic| panic.to_string())?;
+    let parsed = runtime::spawn_blocking(parse).await.map_err(|panic| panic.to_string())?;
     let (meetings, last_read) = parsed.map_err(refusal)?;
     Ok(CalendarResult::Read(meetings, Box::new(last_read), version))
 }

@@ -162,7 +162,7 @@ impl Links {
             }
             info!(%peer, "A dispatcher connected");
             let (link, outgoing, closed) = self.open(peer, shutdown.child_token(), false);
-            threads::spawn(self.clone().run_connection(link, stream, outgoing, closed));
+            runtime::spawn(self.clone().run_connection(link, stream, outgoing, closed));
         }
     }
 
@@ -270,7 +270,7 @@ impl Links {
         self.0.table.lock().by_dispatcher.insert(next_hop, link);
         self.respond(link, bytes);
         let links = self.clone();
-        threads::spawn(async move {
+        runtime::spawn(async move {
             match timeout(LINK_TIMEOUT, links.0.internal_tls.connect(next_hop)).await {
                 Ok(Ok(stream)) => links.run_connection(link, stream, outgoing, closed).await,
                 failed => {
@@ -289,8 +289,8 @@ impl Links {
         closed: CancellationToken,
     ) {
         let (reader, writer) = stream.into_split();
-        let mut writing = threads::spawn(threads::movable(write(writer, outgoing)));
-        let reading = threads::spawn(threads::movable(self.clone().read(link, reader)));
+        let mut writing = runtime::spawn(runtime::movable(write(writer, outgoing)));
+        let reading = runtime::spawn(runtime::movable(self.clone().read(link, reader)));
         closed.run_until_cancelled(AbortOnDropHandle::new(reading)).await;
         self.close(link);
         // The queue has no sender any more, so the writer ends after the last message, unless the dispatcher does

@@ -247,7 +247,7 @@ impl Integrations {
     /// Starts the lookups of a PBX, which end with the last clone of the result.
     fn locate(&self, checked: Arc<CheckedPbx>) -> LocatedPbx {
         let stop = CancellationToken::new();
-        threads::spawn(stop.clone().run_until_cancelled_owned(self.clone().look_up(checked.clone())));
+        runtime::spawn(stop.clone().run_until_cancelled_owned(self.clone().look_up(checked.clone())));
         let resolved = checked.server.is_none().then(Arc::default);
         LocatedPbx {
             kind: checked.kind,

@@ -65,7 +65,7 @@ impl JobLink {
                         .cloned()
                         .ok_or("this system trusts no CA"),
                 };
-                threads::spawn(read_calendar(client, order, driver.clone()));
+                runtime::spawn(read_calendar(client, order, driver.clone()));
             }
             JobOutput::Report { connector, report } => {
                 if let Some(running) = self.running.get_mut(&connector) {
@@ -152,7 +152,7 @@ impl Running {
         let clock = move || Timestamp(clocks.wall_time()).date();
         let has_lease = move || group.leads_with_lease(term);
         let connector = connector.with_descriptions(descriptions).with_clock(clock);
-        threads::spawn(connectors::run(connector, received, has_lease, stop.clone()));
+        runtime::spawn(connectors::run(connector, received, has_lease, stop.clone()));
         Running {
             document,
             connections,

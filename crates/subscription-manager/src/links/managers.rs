@@ -65,7 +65,7 @@ impl ManagerLinks {
         topology.mark_changed();
         let mut routes = self.demux.routes();
         routes.mark_changed();
-        let mut tick = std::pin::pin!(threads::tick(router::TICK));
+        let mut tick = std::pin::pin!(runtime::tick(router::TICK));
         let mut gauges = BTreeMap::new();
         let mut is_idle = false;
         let has_lease =
@@ -79,7 +79,7 @@ impl ManagerLinks {
                         router.handle_tick(now, has_lease);
                         is_idle = !router.routes().needs_ticks();
                     });
-                    tick.set(threads::tick(if is_idle { IDLE_TICK } else { router::TICK }));
+                    tick.set(runtime::tick(if is_idle { IDLE_TICK } else { router::TICK }));
                 }
                 Ok(()) = topology.changed() => {
                     let topology = topology.borrow_and_update().clone();
@@ -88,7 +88,7 @@ impl ManagerLinks {
                 Ok(()) = routes.changed() => {
                     show_reached(&routes.borrow_and_update().groups, &mut gauges);
                     if std::mem::take(&mut is_idle) {
-                        tick.set(threads::tick(router::TICK));
+                        tick.set(runtime::tick(router::TICK));
                     }
                 }
             }
@@ -106,7 +106,7 @@ impl ManagerLinks {
             match output {
                 RouterOutput::Connect { stream, node, group } => {
                     let caller = caller::run(self.clone(), self.demux.open_stream(stream), node, group);
-                    threads::spawn(threads::movable(caller));
+                    runtime::spawn(runtime::movable(caller));
                 }
                 RouterOutput::Close(stream, reason) => {
                     debug!(stream = stream.0, %reason, "Closed a stream between managers");

@@ -194,7 +194,7 @@ impl Admin for AdminService {
         let backups = controls.backups.clone();
         // The task that encodes the backup then runs in the pool.
         let begin = async move { backups.begin(order, move |outcome| health.record(outcome)) };
-        let pieces = threads::in_pool(begin).await;
+        let pieces = runtime::in_pool(begin).await;
         let pieces = pieces.map_err(|busy| Status::resource_exhausted(busy.to_string()))?;
         let pieces = ReceiverStream::new(pieces).map(|data| Ok(BackupPiece { data }));
         Ok(Response::new(Box::pin(pieces)))

@@ -101,7 +101,7 @@ pub async fn open(
     tiles.sort_by_key(|tile| tile.place);
 
     let (sender, later) = mpsc::channel(1);
-    threads::spawn(async move {
+    runtime::spawn(async move {
         tokio::select! {
             () = sender.closed() => {}
             Err(status) = board.follow(&sender) => drop(sender.send(Err(status)).await),

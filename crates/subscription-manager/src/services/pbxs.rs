@@ -193,12 +193,12 @@ impl Pbxs for PbxsService {
         let is_audited = api.catalogue.borrow().as_ref().is_some_and(|state| state.audits_calls);
         let link = self.link.clone();
         // A client that closes its connection must not keep its call out of the audit log.
-        let started = threads::spawn(async move {
+        let started = runtime::spawn(async move {
             let answer = answer.await.map_err(|_| Status::deadline_exceeded("the PBX did not answer"));
             let started = answer.and_then(|answer| answer.map_err(call_refused));
             let is_refused = started.as_ref().is_err_and(|status| status.code() != Code::DeadlineExceeded);
             if is_audited && !is_refused {
-                threads::spawn(crate::groups::audit::note(link, entry));
+                runtime::spawn(crate::groups::audit::note(link, entry));
             }
             started
         });

@@ -26,6 +26,6 @@ where
     }
 
     fn call(&mut self, request: R) -> Self::Future {
-        Box::pin(threads::in_pool(self.0.call(request)))
+        Box::pin(runtime::in_pool(self.0.call(request)))
     }
 }

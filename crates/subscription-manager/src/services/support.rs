@@ -110,7 +110,7 @@ impl SupportService {
         let (process, replies) = mpsc::channel(MAX_WAITING);
         let (requests, stream) = mpsc::channel(1);
         attached.push(process);
-        threads::spawn(relay(replies, requests, reports));
+        runtime::spawn(relay(replies, requests, reports));
         Ok(ReceiverStream::new(stream))
     }
 }

@@ -42,7 +42,7 @@ impl UsageService {
         }
         let link = self.link.clone();
         // The task outlasts a request that stops waiting.
-        let counting = threads::spawn(async move {
+        let counting = runtime::spawn(async move {
             let records = tenants::record_usage(&link).await;
             let pause = records
                 .map_or(PAUSE_AFTER_FAILURE, |records| Duration::from_secs(records / RECORDS_PER_SECOND));

@@ -38,7 +38,7 @@ impl AdminService {
         let mut next = sleep(INTERVAL);
         loop {
             next.await;
-            next = threads::tick(INTERVAL);
+            next = runtime::tick(INTERVAL);
             let verdict = self.verdict(api).await;
             show(&verdict);
             self.vitals.record_findings(&verdict.findings);

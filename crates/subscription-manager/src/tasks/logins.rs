@@ -13,7 +13,7 @@ const ROUNDS: usize = 30;
 pub async fn run(link: ApiLink) {
     let Ok(api) = link.api() else { return };
     for round in (0..ROUNDS).cycle() {
-        threads::tick(INTERVAL).await;
+        runtime::tick(INTERVAL).await;
         // Without a majority the summaries wait.
         let Ok(state) = api.catalogue() else { continue };
         let now = api.catalogue_time();

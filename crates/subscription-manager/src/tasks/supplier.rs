@@ -55,7 +55,7 @@ pub async fn run(link: ApiLink, auth: AuthLink, health: watch::Sender<Option<Hea
     let mut last = LastList { not_before: Instant::now(), waiting: Vec::new(), problems: Vec::new() };
     let mut had_closed = false;
     while let Ok(api) = link.api() {
-        threads::tick(STEP).await;
+        runtime::tick(STEP).await;
         let named_accounts = auth.take_accounts();
         let Some(state) = api.catalogue().ok().filter(|state| state.is_supplied) else {
             continue;
@@ -108,7 +108,7 @@ async fn compare(
     last: &mut LastList,
 ) -> Result<Option<Vec<String>>, Status> {
     let began = Instant::now();
-    let planned = threads::in_pool(plan_list(link.clone(), auth.clone())).await;
+    let planned = runtime::in_pool(plan_list(link.clone(), auth.clone())).await;
     last.waiting.clear();
     last.not_before = began + began.elapsed() * PAUSE_FACTOR;
     let Some((served, mut plan)) = planned? else { return Ok(None) };
@@ -120,7 +120,7 @@ async fn compare(
     let waiting =
         plan.rows.iter().filter(|row| row.waits).take(MAX_PROBLEMS).map(|row| row.address.clone()).collect();
     let link = link.clone();
-    threads::in_pool(async move { store(&link, served, plan).await }).await?;
+    runtime::in_pool(async move { store(&link, served, plan).await }).await?;
     last.waiting = waiting;
     Ok(Some(problems))
 }
@@ -191,7 +191,7 @@ async fn plan(
         drop(added);
         (served, plan)
     };
-    allocator::spawn_large(compare).await.map_err(|error| Status::internal(error.to_string()))
+    runtime::allocator::spawn_large(compare).await.map_err(|error| Status::internal(error.to_string()))
 }
 
 /// Leaves out the people for whom their tenant has no room, so that a full tenant stops no other tenant.

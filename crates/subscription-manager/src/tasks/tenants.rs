@@ -88,7 +88,7 @@ async fn step(link: &ApiLink, served: &Served, tenant: &Tenant, domains: &[Strin
     let plan = {
         let served = served.clone();
         let domains = domains.to_vec();
-        allocator::spawn_large(move || served.people_to_remove(&domains))
+        runtime::allocator::spawn_large(move || served.people_to_remove(&domains))
     };
     let Some(people) = plan.await.map_err(|error| Status::internal(error.to_string()))? else {
         return Ok(());

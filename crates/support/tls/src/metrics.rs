@@ -1,6 +1,6 @@
 //! Metrics of TLS.
 
-use metric_list::metric_list;
+use runtime::metric_list;
 
 metric_list! {
     gauge EXPIRES = "vedette_tls_certificate_expires_seconds"

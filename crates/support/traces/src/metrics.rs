@@ -1,7 +1,7 @@
 //! Metrics of the traces.
 
 use ::metrics::counter;
-use metric_list::metric_list;
+use runtime::metric_list;
 
 metric_list! {
     counter SENT = "vedette_trace_spans_sent_total"

@@ -53,7 +53,7 @@ impl Api {
             .header(ACCEPT, "application/json")
             .body(Bytes::new())?;
         let ca = self.ca.clone();
-        let client = threads::spawn_blocking(move || client(&ca)).await??;
+        let client = runtime::spawn_blocking(move || client(&ca)).await??;
         let answer = client.send(request, Timeouts::default()).await;
         let mut answer = answer.map_err(|error| anyhow!("no answer: {error}"))?;
         let body =

@@ -54,7 +54,7 @@ impl Triggers {
             };
             let Some(file) = &self.file else { return Ok(()) };
             let path = file.clone();
-            let content = threads::spawn_blocking(move || read(&path)).await.unwrap_or_default();
+            let content = runtime::spawn_blocking(move || read(&path)).await.unwrap_or_default();
             if self.contents.has_settled(content) || is_signal {
                 return self.contents.handle(file);
             }

@@ -17,7 +17,7 @@ use format::Loaded;
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
 use proto::v1::{AuthoriseResponse, Health, ListedAccounts};
-use threads::spawn_blocking;
+use runtime::spawn_blocking;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tonic::Status;

@@ -296,7 +296,7 @@ impl JsonClient {
             return self.exchange(http_request).await;
         };
         let (client, (sender, reply)) = (self.clone(), oneshot::channel());
-        threads::spawn(async move {
+        runtime::spawn(async move {
             let (_place, mut sender) = (place, sender);
             let mut exchange = std::pin::pin!(client.exchange(http_request));
             tokio::select! {

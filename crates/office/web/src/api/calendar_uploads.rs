@@ -53,7 +53,7 @@ impl CalendarUploads {
             calendar.fit();
             Ok(calendar)
         };
-        threads::spawn_blocking(parse).await.unwrap_or_else(|failure| {
+        runtime::spawn_blocking(parse).await.unwrap_or_else(|failure| {
             Err(ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, failure.to_string(), "send it again"))
         })
     }

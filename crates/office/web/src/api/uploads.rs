@@ -67,7 +67,7 @@ impl Uploads {
         });
         // A client that expects 100 Continue has sent nothing yet.
         if received.is_err() && !(upload.bytes.is_empty() && headers.contains_key(header::EXPECT)) {
-            threads::spawn(timeout(LINGER, async move { while let Some(Ok(_)) = parts.next().await {} }));
+            runtime::spawn(timeout(LINGER, async move { while let Some(Ok(_)) = parts.next().await {} }));
         }
         received.map(|()| upload)
     }

@@ -52,12 +52,12 @@ impl AuditApi {
             caller.rights.as_ref().and_then(|rights| rights.domains().first()).map(String::as_str).or(own);
         let domain = domain.or(own).unwrap_or_default().to_owned();
         let whom = if domain.is_empty() { String::new() } else { format!("@{domain}") };
-        threads::spawn(self.clone().note_or_log(caller.clone(), what, whom, domain, 1));
+        runtime::spawn(self.clone().note_or_log(caller.clone(), what, whom, domain, 1));
     }
 
     /// As [`Self::note_later`], for a change of the cluster. Such a change may leave the catalogue without a leader for a while.
     pub fn note_of_cluster(&self, caller: &Caller, what: &'static str, whom: String) {
-        threads::spawn(self.clone().note_or_log(caller.clone(), what, whom, String::new(), MAX_ATTEMPTS));
+        runtime::spawn(self.clone().note_or_log(caller.clone(), what, whom, String::new(), MAX_ATTEMPTS));
     }
 
     async fn note_or_log(

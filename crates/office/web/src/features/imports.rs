@@ -91,7 +91,7 @@ impl ImportApi {
             timeout(STEP_TIME, planned).await.map_err(|_| ApiError::timed_out())?.map_err(failed)?;
         let (sender, progress) = watch::channel(Progress { stored: plan.stored, failure: None });
         let managers = self.managers.clone();
-        threads::spawn(async move {
+        runtime::spawn(async move {
             match follow(pieces, plan.version, &sender).await {
                 Ok(version) => managers.reach(version).await,
                 Err(status) => sender.send_modify(|progress| progress.failure = Some(status)),

@@ -155,7 +155,7 @@ impl Receiver {
     }
 
     fn spawn(self, stream: Option<TileStream>) -> Feed {
-        Feed { inbox: self.inbox.clone(), _task: AbortOnDropHandle::new(threads::spawn(self.run(stream))) }
+        Feed { inbox: self.inbox.clone(), _task: AbortOnDropHandle::new(runtime::spawn(self.run(stream))) }
     }
 
     async fn run(mut self, mut opened: Option<TileStream>) {

@@ -153,7 +153,7 @@ impl ApiGate {
         let Ok(permit) = REPORTS.try_acquire() else { return };
         let v1::AuditEntry { door, client, .. } = guest.actor();
         let managers = self.managers.clone();
-        threads::spawn(async move {
+        runtime::spawn(async move {
             if let Err(status) =
                 managers.read::<op::CountFailedLogin>(v1::FailedLogin { door, client, ..failure }).await
             {

@@ -117,7 +117,7 @@ impl Managers {
         let metadata = name.map(|name| announcement::metadata(name, false)).unwrap_or_default();
         loop {
             // A slow probe does not delay the next one.
-            let next = threads::tick(PROBE_INTERVAL);
+            let next = runtime::tick(PROBE_INTERVAL);
             self.probe_all_with(&metadata).await;
             next.await;
         }

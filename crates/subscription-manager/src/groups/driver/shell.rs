@@ -193,7 +193,7 @@ impl ManagerShell {
 impl Clock {
     pub fn start() -> Clock {
         // All agents count from the same time, so their periodic work shares a wake-up.
-        Clock { started: threads::started() }
+        Clock { started: runtime::started() }
     }
 
     /// Returns the time for an agent that has applied the entries of `group` up to `applied`.

@@ -50,7 +50,7 @@ impl Caller {
         let recorder = self.links.recorder.clone();
         let recorded = move || recorder.map_or(u64::MAX, |recorder| recorder.store().complete(group));
         let recorded =
-            threads::spawn_blocking(recorded).await.map_err(|error| Status::internal(error.to_string()))?;
+            runtime::spawn_blocking(recorded).await.map_err(|error| Status::internal(error.to_string()))?;
         let slots = self.links.demux.slots().slots_of(self.group).map(|slot| slot.number().into()).collect();
         Ok(FollowGroup { cluster: self.links.topology.borrow().cluster.0, group, slots, recorded })
     }

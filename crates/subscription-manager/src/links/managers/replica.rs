@@ -76,7 +76,7 @@ impl GroupsService {
         let (outgoing, responses) = mpsc::channel(QUEUE);
         let mut replica = Replica { links: links.clone(), unsent: VecDeque::new() };
         first_messages.into_iter().try_for_each(|message| replica.encode(message))?;
-        threads::spawn(threads::movable(async move {
+        runtime::spawn(runtime::movable(async move {
             if let Err(status) =
                 links.while_open(&stream, replica.exchange(&stream, &outgoing, incoming)).await
             {

@@ -115,7 +115,7 @@ impl Hub {
             incoming: StreamMap::new(),
             drains: FuturesUnordered::new(),
         };
-        threads::spawn(task.run(requests, received));
+        runtime::spawn(task.run(requests, received));
         Hub(hub)
     }
 
@@ -340,7 +340,7 @@ impl HubTask {
             Some(link) => link.task.call((group, domain), CallOrder { names, kind, number, deadline, reply }),
             None => drop(reply.send(Err(CallRefusal::NotConnected))),
         }
-        threads::spawn(async move {
+        runtime::spawn(async move {
             let results = vec![codec::call_message(id, result.await.ok())];
             // After the end of its stream the group reports the result as unknown.
             let _ = outgoing.send(v1::FromPbxHub { results, ..v1::FromPbxHub::default() }).await;

@@ -94,7 +94,7 @@ impl PbxHubs {
             if let Some(place) = place.filter(|_| place != known) {
                 return place;
             }
-            threads::tick(LOOK_EVERY).await;
+            runtime::tick(LOOK_EVERY).await;
         }
     }
 }

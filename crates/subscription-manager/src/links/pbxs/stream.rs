@@ -61,7 +61,7 @@ impl HubStream {
     pub fn start(hubs: PbxHubs, group: Group, term: u64, driver: mpsc::Sender<Input>, run: u64) -> HubStream {
         let (orders, received) = mpsc::unbounded_channel();
         let task =
-            threads::spawn(StreamTask { hubs, group, term, driver, run, orders: received }.follow_hub());
+            runtime::spawn(StreamTask { hubs, group, term, driver, run, orders: received }.follow_hub());
         HubStream { orders, call_permits: Arc::new(Semaphore::new(MAX_CALLS)), task: task.abort_handle() }
     }
 

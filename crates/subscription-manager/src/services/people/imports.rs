@@ -72,7 +72,9 @@ pub async fn import(
     };
     let (mut plan, lists) = match source {
         ImportSource::Scim => plan(),
-        _ => allocator::spawn_large(plan).await.map_err(|error| Status::internal(error.to_string()))?,
+        _ => runtime::allocator::spawn_large(plan)
+            .await
+            .map_err(|error| Status::internal(error.to_string()))?,
     };
     if source == ImportSource::Scim
         && let Some(bad) = plan.refusal.take()
@@ -207,7 +209,7 @@ fn store_in_task(
     // There is a piece for each command, so the queue is shorter than the rows.
     let (sender, pieces) = mpsc::unbounded_channel();
     let _ = sender.send(Ok(first));
-    threads::spawn(async move {
+    runtime::spawn(async move {
         let _turn = turn;
         let piece =
             |stored: usize, version| ImportPiece { stored: stored as u32, version, ..ImportPiece::default() };

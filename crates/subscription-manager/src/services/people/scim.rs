@@ -31,7 +31,7 @@ pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::
         let _permit = permit;
         page()
     };
-    allocator::spawn_large(scan).await.map_err(|error| Status::internal(error.to_string()))
+    runtime::allocator::spawn_large(scan).await.map_err(|error| Status::internal(error.to_string()))
 }
 
 /// Returns the users in the order of their ids, so that a new name or extension moves no user to another page.

@@ -117,6 +117,6 @@ async fn parse(file: Bytes, options: SheetOptions) -> Result<Result<PeopleSheet,
         let _permit = permit;
         sheets::people(&file, &options)
     };
-    let parsed = threads::spawn_blocking(parse).await;
+    let parsed = runtime::spawn_blocking(parse).await;
     parsed.map_err(|_| ApiError::bad_request("the file cannot be read", "save it as CSV in UTF-8"))
 }

@@ -246,5 +246,5 @@ async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
 ) -> Result<T, ApiError> {
     let stopped = |_| ApiError::busy("the server stops", "send the file again");
-    threads::spawn_blocking(work).await.map_err(stopped)?
+    runtime::spawn_blocking(work).await.map_err(stopped)?
 }

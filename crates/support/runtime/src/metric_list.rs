@@ -1,12 +1,9 @@
 //! Lists the metrics of a crate: each with its kind, name and help text.
 
-#[doc(hidden)]
-pub use metrics;
-
 /// Declares a constant with the name of each metric, and the function `describe`, which registers the help texts.
 ///
 /// ```
-/// metric_list::metric_list! {
+/// runtime::metric_list! {
 ///     counter REQUESTS = "example_requests_total"
 ///         "Requests received, by `method`.";
 ///     gauge CONNECTIONS = "example_connections"

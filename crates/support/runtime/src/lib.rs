@@ -1,0 +1,13 @@
+//! What every shell needs from its process: threads, memory and the list of its metrics.
+
+pub mod allocator;
+mod metric_list;
+mod threads;
+
+#[doc(hidden)]
+pub use metrics;
+
+pub use self::threads::{
+    end_turn, in_pool, is_in_pool, long_step, movable, run, spawn, spawn_blocking, spawn_in_pool, started,
+    tick,
+};
