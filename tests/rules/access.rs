@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use call_rules::Decision;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::position::Position;
 use presence::repeat::IdempotencyKey;
@@ -664,7 +664,7 @@ fn a_repeated_write_does_not_undo_a_later_one() {
     );
     let list = |document: &'static str, write| SetDocument {
         key: key("team"),
-        fact: Fact::List,
+        kind: DocumentKind::List,
         document: document.into(),
         replaces: Position::default(),
         write,
@@ -683,7 +683,7 @@ fn a_repeated_write_does_not_undo_a_later_one() {
     assert!(repeats.iter().all(|reply| matches!(reply, Some(ApiReply::Done(_)))), "{repeats:?}");
     assert_eq!(status(&mut server), Status::Away);
     assert_eq!(
-        server.ask(ApiRequest::Document(key("team"), Fact::List)),
+        server.ask(ApiRequest::Document(key("team"), DocumentKind::List)),
         Some(ApiReply::Document("".into(), Position::default()))
     );
 }
@@ -695,7 +695,8 @@ fn a_document_larger_than_a_command_is_stored_whole() {
 
     server.store("team@lab.test", "list", &list.join(" "));
 
-    let Some(ApiReply::Document(stored, _)) = server.ask(ApiRequest::Document(key("team"), Fact::List))
+    let Some(ApiReply::Document(stored, _)) =
+        server.ask(ApiRequest::Document(key("team"), DocumentKind::List))
     else {
         panic!("no document")
     };
@@ -713,5 +714,5 @@ fn stored_rules_that_cannot_be_parsed_show_nothing_and_are_reported() {
     assert_eq!(view(&mut server, "bob"), (WatcherStatus::Active, false));
     assert_eq!(asked(&mut server, "INVITE", "alice", "bob"), "SIP/2.0 200 OK");
     server.advance(100);
-    assert_eq!(server.unreadable, [Fact::Rules, Fact::CallRules].into());
+    assert_eq!(server.unreadable, [DocumentKind::Rules, DocumentKind::CallRules].into());
 }

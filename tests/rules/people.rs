@@ -1,6 +1,6 @@
 //! The directory of people as phones meet it: accounts, names, the lists of departments, tenants and erasures.
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use people::Editor;
 use placement::PresentityKey;
 use presence_agent::AgentConfig;
@@ -188,10 +188,13 @@ fn an_erased_person_leaves_nothing_and_the_watchers_of_the_address_stay() {
     );
     assert_eq!(server.ask(ApiRequest::History(key("anna"))), Some(ApiReply::History(Vec::new())));
     assert_eq!(
-        [stored(&mut server, "anna", Fact::CallRules), stored(&mut server, "team", Fact::List)],
+        [
+            stored(&mut server, "anna", DocumentKind::CallRules),
+            stored(&mut server, "team", DocumentKind::List)
+        ],
         ["", "bob@lab.test"]
     );
-    let of_bob = stored(&mut server, "bob", Fact::Rules);
+    let of_bob = stored(&mut server, "bob", DocumentKind::Rules);
     assert!(
         of_bob.contains("eve@") && !of_bob.contains("anna@") && server.catalogue.served.catalogue.is_empty(),
         "{of_bob}"
@@ -243,8 +246,8 @@ pub fn change(server: &mut Server, kind: Kind) -> Vec<Message> {
     notifies
 }
 
-fn stored(server: &mut Server, user: &str, fact: Fact) -> String {
-    let Some(ApiReply::Document(document, _)) = server.ask(ApiRequest::Document(key(user), fact)) else {
+fn stored(server: &mut Server, user: &str, kind: DocumentKind) -> String {
+    let Some(ApiReply::Document(document, _)) = server.ask(ApiRequest::Document(key(user), kind)) else {
         panic!("no reply")
     };
     String::from_utf8(document.to_vec()).unwrap()

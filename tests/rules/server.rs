@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::{PresentityKey, Urgency};
 use presence::position::Position;
 use presence::time::Timestamp;
@@ -70,7 +70,7 @@ pub struct Lab {
     /// The last catalogue of the agent.
     pub catalogue: CatalogueState,
     /// The kinds of documents that were reported as unreadable.
-    pub unreadable: BTreeSet<Fact>,
+    pub unreadable: BTreeSet<DocumentKind>,
     /// What the agent has passed to its router.
     pub routed: Vec<ToRouter>,
     /// The questions that wait for [`Server::answer_billing`]; `None`: billing answers at once.
@@ -274,11 +274,11 @@ impl Server {
     /// Stores a document about a presentity or a domain, as the API does. Returns the messages to phones.
     pub fn store(&mut self, owner: &str, name: &str, document: &str) -> Vec<Message> {
         let key = PresentityKey::restored(owner);
-        let fact = Fact::of_stored(name).unwrap();
-        let replaces = self.agent.document(&key, fact).map_or(Position::default(), |(_, at)| at);
+        let kind = DocumentKind::of_stored(name).unwrap();
+        let replaces = self.agent.document(&key, kind).map_or(Position::default(), |(_, at)| at);
         let change = SetDocument {
             key,
-            fact,
+            kind,
             document: document.to_owned().into(),
             replaces,
             write: Write::internal(),
@@ -454,7 +454,7 @@ impl Shell for Lab {
             }
             AgentOutput::Reply { reply, .. } => self.reply = Some(reply),
             AgentOutput::Catalogue(catalogue) => self.catalogue = *catalogue,
-            AgentOutput::Unreadable(_, fact) => drop(self.unreadable.insert(fact)),
+            AgentOutput::Unreadable(_, kind) => drop(self.unreadable.insert(kind)),
             AgentOutput::LoginRefused(_) => self.refused_logins += 1,
             AgentOutput::Diverged { .. } | AgentOutput::Stop(_) => {
                 panic!("{output:?}")

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 
 use super::{Register, Rule};
@@ -48,12 +48,12 @@ impl World {
         self.invariants.versions.times.entry(version).or_insert(self.now);
         let key = PresentityKey::of_domain(DOMAIN);
         let documents = self.catalogue().documents();
-        if self.invariants.versions.moved.is_some() || !documents.has_moved(&key, Fact::Rules) {
+        if self.invariants.versions.moved.is_some() || !documents.has_moved(&key, DocumentKind::Rules) {
             return;
         }
         let group = self.group_of_domain();
-        let original = self.groups[group].committed.shard().document(&key, Fact::Rules);
-        if documents.get(&key, Fact::Rules) != original {
+        let original = self.groups[group].committed.shard().document(&key, DocumentKind::Rules);
+        if documents.get(&key, DocumentKind::Rules) != original {
             self.violated(Rule::AcknowledgedIsStored, "the move has changed the rules of the domain".into());
         } else if original.is_some() {
             self.seen.count(Seen::RulesMoved);

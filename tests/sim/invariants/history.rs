@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::{NodeId, PresentityKey, Split};
 use presence::compositor::{Contribution, SourceOrigin, View, compose};
-use presence::package::{self, Facts};
+use presence::package::{self, EventState};
 use presence::policy::{self, Handling, Ruleset};
 use presence::position::Position;
 use presence::repeat::IdempotencyKey;
@@ -165,8 +165,8 @@ impl History {
     /// Returns the documents of a domain in the catalogue.
     pub fn catalogued(&self, key: &PresentityKey) -> impl Iterator<Item = Stored<'_>> {
         let of_key = self.shard.catalogue().documents().iter().filter(move |(of, ..)| *of == key);
-        of_key.map(|(_, fact, stored)| Stored {
-            name: fact.name(),
+        of_key.map(|(_, kind, stored)| Stored {
+            name: kind.name(),
             document: &stored.document,
             changed_at: stored.changed_at,
         })
@@ -335,8 +335,8 @@ fn composed(key: &PresentityKey, presentity: &Presentity) -> Bytes {
     });
     let contributions = published.chain(calls).collect();
     let is_reachable = presentity.is_reachable();
-    let facts = Facts { entity: &key.uri(), contributions, is_reachable, ..Facts::default() };
-    let rules = presentity.documents.get(Fact::Rules);
+    let event_state = EventState { entity: &key.uri(), contributions, is_reachable, ..EventState::default() };
+    let rules = presentity.documents.get(DocumentKind::Rules);
     let rules =
         rules.map(|stored| Ruleset::parse(&stored.document).expect("a program has stored valid rules"));
     let watcher =
@@ -344,8 +344,8 @@ fn composed(key: &PresentityKey, presentity: &Presentity) -> Bytes {
     match rules.as_ref().and_then(|rules| rules.decide(&watcher)) {
         Some(verdict) if verdict.handling == Handling::PoliteBlock => nothing(key).body,
         Some(verdict) if !verdict.shows.is_everything() => {
-            package::presence().compose_part(View::Watcher, &facts, &verdict.shows).document
+            package::presence().compose_part(View::Watcher, &event_state, &verdict.shows).document
         }
-        _ => package::presence().compose(View::Watcher, &facts).document,
+        _ => package::presence().compose(View::Watcher, &event_state).document,
     }
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::{PresentityKey, Slot, Split};
 use presence::position::Position;
 use presence_agent::feature_code;
@@ -95,10 +95,10 @@ impl Register {
         match self {
             Register::Status(_) => name == PORTAL,
             Register::Dialled(_) => name == feature_code::SOURCE,
-            Register::Calendar(_) => name == Fact::Calendar.name(),
-            Register::Forward(_) => name == Fact::CallRules.name() || name == "forwardBusy",
-            Register::Rules(_) | Register::DomainRules(_) => name == Fact::Rules.name(),
-            Register::List(_) => name == Fact::List.name(),
+            Register::Calendar(_) => name == DocumentKind::Calendar.name(),
+            Register::Forward(_) => name == DocumentKind::CallRules.name() || name == "forwardBusy",
+            Register::Rules(_) | Register::DomainRules(_) => name == DocumentKind::Rules.name(),
+            Register::List(_) => name == DocumentKind::List.name(),
             Register::Messages(_) | Register::Person(_) => false,
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use call_rules::Decision;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use people::{BadChange, CatalogueRefusal, Editor};
 use placement::Slot;
 use presence_agent::api::{
@@ -39,7 +39,7 @@ pub enum Operation {
     ErasePerson,
     /// Reads the position of a document, and then replaces the document.
     SetDocument {
-        fact: Fact,
+        kind: DocumentKind,
         document: Bytes,
         /// The group that has the rules of the domain until they move to the catalogue.
         copy_in: Option<usize>,
@@ -120,13 +120,14 @@ impl World {
                 credentials: None,
                 write: Write { admitted_at, ..write },
             }),
-            Operation::SetDocument { fact, document, .. } => {
+            Operation::SetDocument { kind, document, .. } => {
                 let Some(replaces) = attempt.replaces else {
-                    return self.read_position(group, attempt, fact);
+                    return self.read_position(group, attempt, kind);
                 };
-                let document = fact.check(document, &facts::DocumentSubject { key: &key, addresses: &[] });
+                let document =
+                    kind.check(document, &document_kinds::DocumentSubject { key: &key, addresses: &[] });
                 let document = document.expect("users write valid documents");
-                let change = SetDocument { key, fact, document, replaces, write };
+                let change = SetDocument { key, kind, document, replaces, write };
                 if self.is_for_catalogue(&attempt) {
                     return self.set_catalogued(attempt, change);
                 }
@@ -186,12 +187,12 @@ impl World {
 
     fn has_moved(&self, attempt: &Attempt) -> bool {
         let documents = self.managers[attempt.node].catalogue.catalogue.documents();
-        self.is_for_catalogue(attempt) && documents.has_moved(&attempt.address, Fact::Rules)
+        self.is_for_catalogue(attempt) && documents.has_moved(&attempt.address, DocumentKind::Rules)
     }
 
-    fn read_position(&mut self, group: usize, attempt: Attempt, fact: Fact) {
+    fn read_position(&mut self, group: usize, attempt: Attempt, kind: DocumentKind) {
         self.catch_up(group, attempt, move |world, attempt| {
-            let read = ApiRequest::Document(attempt.address.clone(), fact);
+            let read = ApiRequest::Document(attempt.address.clone(), kind);
             world.ask(group, attempt, read, |world, attempt, reply| match reply {
                 ApiReply::Document(_, position) => world.finish(&attempt, Outcome::Read(position)),
                 _ => world.finish(&attempt, Outcome::Unavailable),

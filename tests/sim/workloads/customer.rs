@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use people::{DomainUsage, Served};
 use placement::PresentityKey;
 use presence::position::Position;
@@ -113,7 +113,7 @@ impl World {
         let key = address(self.rng.index(ADDRESSES));
         let calendar = SetDocument {
             key: key.clone(),
-            fact: Fact::Calendar,
+            kind: DocumentKind::Calendar,
             document: "{}".into(),
             replaces: Position::default(),
             write: self.write_of_customer(),
@@ -132,7 +132,9 @@ impl World {
 
     fn stored_of_customer(&self) -> BTreeSet<PresentityKey> {
         let has_calendar = |key: &PresentityKey| {
-            self.groups.iter().any(|group| group.committed.shard().document(key, Fact::Calendar).is_some())
+            self.groups
+                .iter()
+                .any(|group| group.committed.shard().document(key, DocumentKind::Calendar).is_some())
         };
         (0..ADDRESSES).map(address).filter(has_calendar).collect()
     }

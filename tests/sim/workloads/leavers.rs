@@ -2,7 +2,7 @@
 //!
 //! They are not among the users, so the other invariants need not know of erasures.
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::position::Position;
 use presence_agent::api::{ApiRequest, ApiTicket, ChangeRoster, SetDocument, Write};
@@ -40,15 +40,16 @@ impl World {
         match event {
             LeaverEvent::Store(leaver) => {
                 let list = format!("{} stays@{DOMAIN}", address(leaver));
-                for (key, fact, document) in
-                    [(address(leaver), Fact::Calendar, "{}".to_owned()), (list_of(leaver), Fact::List, list)]
-                {
+                for (key, kind, document) in [
+                    (address(leaver), DocumentKind::Calendar, "{}".to_owned()),
+                    (list_of(leaver), DocumentKind::List, list),
+                ] {
                     let document = document.into();
                     let replaces = Position::default();
                     let write = Write::internal();
                     self.ask_any(
                         &key.clone(),
-                        ApiRequest::SetDocument(SetDocument { key, fact, document, replaces, write }),
+                        ApiRequest::SetDocument(SetDocument { key, kind, document, replaces, write }),
                     );
                 }
             }
@@ -77,7 +78,7 @@ impl World {
             }
             self.seen.count(Seen::Erased);
             let stored = |key| self.groups[self.topology.group_of(key)].committed.stored(key);
-            let has_state = stored(&key).any(|stored| stored.name != Fact::HistoryDeleted.name());
+            let has_state = stored(&key).any(|stored| stored.name != DocumentKind::HistoryDeleted.name());
             let is_wrong = |text: &str| text.contains(key.as_str()) || !text.contains("stays@");
             if has_state || stored(&list).any(|list| is_wrong(&String::from_utf8_lossy(list.document))) {
                 self.violated(Rule::ErasedIsGone, format!("{key} is free, but has state or is in {list}"));

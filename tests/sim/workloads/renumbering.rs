@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use people::{Configured, Editor, Served};
 use placement::PresentityKey;
 use presence::position::Position;
@@ -87,8 +87,9 @@ impl World {
         }
         self.count_desks(DeskSituation::Completed);
         let expected = self.expected_documents();
-        let at_desks = (0..DESKS).flat_map(|number| Fact::all().map(move |fact| (desk(number), fact)));
-        let at_desks = at_desks.filter(|(_, fact)| fact.is_public() || *fact == Fact::Parcel);
+        let at_desks =
+            (0..DESKS).flat_map(|number| DocumentKind::all().map(move |kind| (desk(number), kind)));
+        let at_desks = at_desks.filter(|(_, kind)| kind.is_public() || *kind == DocumentKind::Parcel);
         for name in at_desks.chain(expected.keys().cloned()) {
             let stored = self.committed_text(&name);
             if stored.as_ref() != expected.get(&name) {
@@ -140,11 +141,11 @@ impl World {
         let mut missing = self.expected_documents();
         missing.retain(|name, _| self.committed_text(name).is_none());
         self.desks.is_prepared = missing.is_empty();
-        for ((key, fact), text) in missing {
+        for ((key, kind), text) in missing {
             let write = Write { admitted_at: Some(self.catalogue().version()), ..Write::internal() };
             let change = SetDocument {
                 key: key.clone(),
-                fact,
+                kind,
                 document: text.into(),
                 replaces: Position::default(),
                 write,
@@ -212,32 +213,36 @@ impl World {
         people
     }
 
-    fn expected_documents(&self) -> BTreeMap<(PresentityKey, Fact), String> {
+    fn expected_documents(&self) -> BTreeMap<(PresentityKey, DocumentKind), String> {
         let desks: Vec<_> =
             self.colleagues().iter().map(|person| PresentityKey::restored(&person.address)).collect();
         let mut documents = BTreeMap::from([
             (
-                (address("project"), Fact::List),
+                (address("project"), DocumentKind::List),
                 Vec::from_iter(desks.iter().map(PresentityKey::as_str)).join(" "),
             ),
-            ((address("boss"), Fact::PermanentStatus), status(&address("boss"), NOTE_OF_BOSS)),
-            ((address("boss"), Fact::Rules), block(&desks[0])),
-            ((PresentityKey::of_domain(DOMAIN), Fact::Rules), block(&desks[1])),
+            ((address("boss"), DocumentKind::PermanentStatus), status(&address("boss"), NOTE_OF_BOSS)),
+            ((address("boss"), DocumentKind::Rules), block(&desks[0])),
+            ((PresentityKey::of_domain(DOMAIN), DocumentKind::Rules), block(&desks[1])),
         ]);
         for (number, own) in desks.iter().enumerate() {
             let next = &desks[(number + 1) % COLLEAGUES];
-            documents
-                .insert((own.clone(), Fact::PermanentStatus), status(own, &format!("colleague {number}")));
-            documents.insert((own.clone(), Fact::Rules), block(next));
-            documents
-                .insert((own.clone(), Fact::CallRules), format!(r#"{{"ring_through":["{}"]}}"#, next.user()));
+            documents.insert(
+                (own.clone(), DocumentKind::PermanentStatus),
+                status(own, &format!("colleague {number}")),
+            );
+            documents.insert((own.clone(), DocumentKind::Rules), block(next));
+            documents.insert(
+                (own.clone(), DocumentKind::CallRules),
+                format!(r#"{{"ring_through":["{}"]}}"#, next.user()),
+            );
         }
         documents
     }
 
-    fn committed_text(&self, (key, fact): &(PresentityKey, Fact)) -> Option<String> {
+    fn committed_text(&self, (key, kind): &(PresentityKey, DocumentKind)) -> Option<String> {
         let shard = self.groups[self.topology.group_of(key)].committed.shard();
-        let stored = shard.current_document(self.catalogue(), key, *fact)?;
+        let stored = shard.current_document(self.catalogue(), key, *kind)?;
         Some(String::from_utf8_lossy(&stored.document).into_owned())
     }
 

@@ -6,13 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use facts::{Fact, StoredDocument};
+use document_kinds::{DocumentKind, StoredDocument};
 use placement::{PresentityKey, Slot};
 use presence::position::Position;
 
 #[derive(Clone, Debug, Default)]
 pub struct CatalogueDocuments {
-    stored: BTreeMap<(Fact, PresentityKey), StoredDocument>,
+    stored: BTreeMap<(DocumentKind, PresentityKey), StoredDocument>,
     /// The number of domains with rules.
     rules: usize,
     moved: BTreeSet<Slot>,
@@ -22,8 +22,8 @@ pub struct CatalogueDocuments {
 
 impl CatalogueDocuments {
     /// Returns whether the catalogue counts for this document. If not, its absence here says nothing.
-    pub fn has_moved(&self, key: &PresentityKey, fact: Fact) -> bool {
-        fact.is_catalogued(key) && (self.unmoved_slots() == 0 || self.moved.contains(&Slot::of(key)))
+    pub fn has_moved(&self, key: &PresentityKey, kind: DocumentKind) -> bool {
+        kind.is_catalogued(key) && (self.unmoved_slots() == 0 || self.moved.contains(&Slot::of(key)))
     }
 
     pub fn moved_slots(&self) -> &BTreeSet<Slot> {
@@ -39,18 +39,19 @@ impl CatalogueDocuments {
     }
 
     /// Returns a document, or a copy that does not count yet.
-    pub fn get(&self, key: &PresentityKey, fact: Fact) -> Option<&StoredDocument> {
-        self.stored.get(&(fact, key.clone()))
+    pub fn get(&self, key: &PresentityKey, kind: DocumentKind) -> Option<&StoredDocument> {
+        self.stored.get(&(kind, key.clone()))
     }
 
     /// Returns all documents and copies.
-    pub fn iter(&self) -> impl Iterator<Item = (&PresentityKey, Fact, &StoredDocument)> {
-        self.stored.iter().map(|((fact, key), stored)| (key, *fact, stored))
+    pub fn iter(&self) -> impl Iterator<Item = (&PresentityKey, DocumentKind, &StoredDocument)> {
+        self.stored.iter().map(|((kind, key), stored)| (key, *kind, stored))
     }
 
     /// Returns the documents of one kind that count.
-    pub fn of_kind(&self, kind: Fact) -> impl Iterator<Item = (&PresentityKey, &StoredDocument)> {
-        let counting = self.iter().filter(move |(key, fact, _)| *fact == kind && self.has_moved(key, kind));
+    pub fn of_kind(&self, kind: DocumentKind) -> impl Iterator<Item = (&PresentityKey, &StoredDocument)> {
+        let counting =
+            self.iter().filter(move |(key, stored, _)| *stored == kind && self.has_moved(key, kind));
         counting.map(|(key, _, stored)| (key, stored))
     }
 
@@ -65,9 +66,9 @@ impl CatalogueDocuments {
     }
 
     /// Stores a document. An empty document removes the stored document.
-    pub fn set(&mut self, key: PresentityKey, fact: Fact, document: &[u8], changed_at: Position) {
-        let name = (fact, key);
-        let rules = usize::from(fact == Fact::Rules);
+    pub fn set(&mut self, key: PresentityKey, kind: DocumentKind, document: &[u8], changed_at: Position) {
+        let name = (kind, key);
+        let rules = usize::from(kind == DocumentKind::Rules);
         if self.stored.remove(&name).is_some() {
             self.rules -= rules;
         }

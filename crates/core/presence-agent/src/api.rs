@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use call_rules::Decision;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use people::{DomainUsage, Served};
 use placement::{NodeId, PresentityKey, Slot};
 use presence::call::LiveCall;
@@ -89,7 +89,7 @@ pub enum ApiRequest {
     Watchers(PresentityKey),
     /// The recorded changes, oldest first.
     History(PresentityKey),
-    Document(PresentityKey, Fact),
+    Document(PresentityKey, DocumentKind),
     /// Answered also while the agent does not serve.
     Counts,
 }
@@ -98,8 +98,8 @@ impl ApiRequest {
     /// Returns the one presentity whose group must get the request. After a split its former group replies with [`CommandRefusal::Moved`].
     pub fn presentity(&self) -> Option<&PresentityKey> {
         match self {
-            Self::SetDocument(SetDocument { key, fact, .. }) | Self::Document(key, fact) => {
-                (!fact.is_copied(key)).then_some(key)
+            Self::SetDocument(SetDocument { key, kind, .. }) | Self::Document(key, kind) => {
+                (!kind.is_copied(key)).then_some(key)
             }
             Self::SetSource(SetSource { presentity: key, .. })
             | Self::Show(_, BoardAdmission { main: key, .. })
@@ -348,7 +348,7 @@ pub struct SourceState {
 #[derive(Clone, Debug)]
 pub struct SetDocument {
     pub key: PresentityKey,
-    pub fact: Fact,
+    pub kind: DocumentKind,
     /// Empty removes it.
     pub document: Bytes,
     /// The position of the document that was read before.

@@ -21,7 +21,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use calendars::Calendars;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use pbx::PbxSources;
 use people::Served;
 use placement::{PresentityKey, Slot};
@@ -75,7 +75,7 @@ pub(crate) trait Job {
     fn found(&mut self, key: &PresentityKey, presentity: &Presentity, cx: &Context<'_>) -> bool;
 
     /// Handles a change of the status, or of a stored document. Returns whether the presentity needs a visit.
-    fn changed(&mut self, key: &PresentityKey, document: Option<Fact>, cx: &Context<'_>) -> bool;
+    fn changed(&mut self, key: &PresentityKey, document: Option<DocumentKind>, cx: &Context<'_>) -> bool;
 
     fn visit(&mut self, key: &PresentityKey, cx: &mut Context<'_>) -> Next;
 }
@@ -204,9 +204,9 @@ impl Jobs {
                 self.mailboxes.handle_new_phone(cx, user);
                 self.wake_voicemail(user.clone(), cx);
             }
-            Effect::DocumentChanged(user, Fact::Message) => self.mailboxes.handle_change(cx, user),
-            Effect::DocumentChanged(_, Fact::Connector | Fact::Pbx) => {}
-            Effect::DocumentChanged(key, fact) => self.changed(key, Some(*fact), cx),
+            Effect::DocumentChanged(user, DocumentKind::Message) => self.mailboxes.handle_change(cx, user),
+            Effect::DocumentChanged(_, DocumentKind::Connector | DocumentKind::Pbx) => {}
+            Effect::DocumentChanged(key, kind) => self.changed(key, Some(*kind), cx),
             _ => {}
         }
     }
@@ -368,7 +368,7 @@ impl Jobs {
         }
     }
 
-    fn changed(&mut self, key: &PresentityKey, document: Option<Fact>, cx: &Context<'_>) {
+    fn changed(&mut self, key: &PresentityKey, document: Option<DocumentKind>, cx: &Context<'_>) {
         for name in JOBS {
             if self.term.is_some() && self.job(name).changed(key, document, cx) {
                 self.schedule(name, key.clone(), Some(cx.now.monotonic));

@@ -13,7 +13,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
-use facts::{DocumentSubject, Fact};
+use document_kinds::{DocumentKind, DocumentSubject};
 use futures_util::StreamExt;
 use placement::PresentityKey;
 use proto::{Precondition, UnmetCondition, v1};
@@ -51,8 +51,8 @@ async fn handle(Shared(service): Shared<Arc<Service>>, request: Request) -> Resp
         let path = uri.path().strip_prefix(ROOT).unwrap_or_default();
         let target = XcapTarget::parse(path, uri.query())?;
         let is_read = matches!(method, Method::GET | Method::HEAD);
-        let (fact, user) = match (&target.tree, Fact::of_usage(target.usage)) {
-            (Tree::User(user), Some(fact)) => (fact, user),
+        let (kind, user) = match (&target.tree, DocumentKind::of_usage(target.usage)) {
+            (Tree::User(user), Some(kind)) => (kind, user),
             (_, Some(_)) => return Err(XcapRefusal::UnknownPath(path.to_owned()).into()),
             (_, None) if !is_read => return Err(XcapRefusal::ReadOnly("the document of xcap-caps").into()),
             (_, None) => {
@@ -68,7 +68,7 @@ async fn handle(Shared(service): Shared<Arc<Service>>, request: Request) -> Resp
         let subject = &subject;
         let target = &target;
         let headers = &headers;
-        let request = Exchange { service, caller, subject, fact, target, headers };
+        let request = Exchange { service, caller, subject, kind, target, headers };
         match method {
             _ if is_read => request.read().await,
             Method::PUT => {
@@ -125,7 +125,7 @@ struct Exchange<'r> {
     service: &'r Arc<Service>,
     caller: &'r Caller,
     subject: &'r PresentityKey,
-    fact: Fact,
+    kind: DocumentKind,
     target: &'r XcapTarget,
     headers: &'r HeaderMap,
 }
@@ -135,7 +135,7 @@ type Lists = [Bytes; 2];
 
 impl Exchange<'_> {
     async fn read(&self) -> Result<Response, Failure> {
-        let stored = self.service.documents.get(self.caller, self.subject, self.fact).await?;
+        let stored = self.service.documents.get(self.caller, self.subject, self.kind).await?;
         let document = Stored::parse(&stored.document).existing(self.target)?;
         respond(document, stored.position, self.target, self.headers)
     }
@@ -150,7 +150,7 @@ impl Exchange<'_> {
         };
         let user = self.service.readers.resolve(RequestKind::Write, self.subject).await?;
         let subject = &DocumentSubject { key: &user.main, addresses: &user.addresses };
-        if self.fact == Fact::RlsServices && body.is_some() {
+        if self.kind == DocumentKind::RlsServices && body.is_some() {
             self.check_new_services(body, subject).await?;
         }
         let mut status = StatusCode::OK;
@@ -165,7 +165,7 @@ impl Exchange<'_> {
             }
             Ok::<_, Failure>(stored)
         };
-        let stored = self.service.documents.change(self.caller, self.subject, self.fact, change).await?;
+        let stored = self.service.documents.change(self.caller, self.subject, self.kind, change).await?;
         if lists.is_some() {
             // The task outlives a request that times out, because the document is stored already.
             let task = finish_own_lists(self.service.clone(), self.caller.clone(), user);
@@ -209,14 +209,17 @@ impl Exchange<'_> {
         lists: Option<&Lists>,
         subject: &DocumentSubject<'_>,
     ) -> Result<(), XcapRefusal> {
-        let check = |fact: Fact, document| {
-            let checked = fact.check(document, subject);
+        let check = |kind: DocumentKind, document| {
+            let checked = kind.check(document, subject);
             checked.map(drop).map_err(|bad| XcapRefusal::Constraint(bad.to_string()))
         };
-        check(self.fact, document.clone())?;
+        check(self.kind, document.clone())?;
         let Some(mut lists) = lists.cloned() else { return Ok(()) };
-        lists[usize::from(self.fact == Fact::ResourceLists)] = document.clone();
-        check(Fact::OwnLists, facts::lists::own(&lists[0], &lists[1], subject)?.complete.into())
+        lists[usize::from(self.kind == DocumentKind::ResourceLists)] = document.clone();
+        check(
+            DocumentKind::OwnLists,
+            document_kinds::lists::own(&lists[0], &lists[1], subject)?.complete.into(),
+        )
     }
 
     /// Refuses a new service at the address of another user or of a list for everybody (RFC 4826 section 4.4.5). OMA clients use
@@ -226,12 +229,13 @@ impl Exchange<'_> {
         body: Option<&[u8]>,
         subject: &DocumentSubject<'_>,
     ) -> Result<(), Failure> {
-        let present = self.service.documents.get(self.caller, self.subject, self.fact).await?;
+        let present = self.service.documents.get(self.caller, self.subject, self.kind).await?;
         let [old, new] = [&present.document[..], &self.changed(&present, body)?.0]
-            .map(|services| facts::lists::service_addresses(services, subject));
+            .map(|services| document_kinds::lists::service_addresses(services, subject));
         for address in new.difference(&old).filter(|address| address.domain() == subject.key.domain()) {
             let user = self.service.readers.resolve(RequestKind::Write, address).await?;
-            let is_list = !self.service.documents.stored(address, Fact::List).await?.document.is_empty();
+            let is_list =
+                !self.service.documents.stored(address, DocumentKind::List).await?.document.is_empty();
             if is_list || user.is_account && user.main != *subject.key {
                 let path = "rls-services/service/@uri".to_owned();
                 return Err(XcapRefusal::NotUnique { path, value: address.uri() }.into());
@@ -273,12 +277,12 @@ async fn update_own_lists(
     let store = async |document: String| {
         service
             .documents
-            .overwrite(caller, subject, Fact::OwnLists, document.into(), Precondition::NONE)
+            .overwrite(caller, subject, DocumentKind::OwnLists, document.into(), Precondition::NONE)
             .await
     };
     let mut used = lists(service, caller, subject).await?;
     loop {
-        let own = facts::lists::own(&used[0], &used[1], user)?;
+        let own = document_kinds::lists::own(&used[0], &used[1], user)?;
         match store(own.complete).await {
             // With its display names the document may be too large.
             Err(error) if matches!(error.status(), StatusCode::BAD_REQUEST | StatusCode::CONFLICT) => {
@@ -295,8 +299,8 @@ async fn update_own_lists(
 }
 
 async fn lists(service: &Service, caller: &Caller, subject: &PresentityKey) -> Result<Lists, ApiError> {
-    let read = async |fact: Fact| service.documents.get(caller, subject, fact).await;
-    Ok([read(Fact::RlsServices).await?.document, read(Fact::ResourceLists).await?.document])
+    let read = async |kind: DocumentKind| service.documents.get(caller, subject, kind).await;
+    Ok([read(DocumentKind::RlsServices).await?.document, read(DocumentKind::ResourceLists).await?.document])
 }
 
 /// Answers a GET for a document with this revision (RFC 9110 section 13.2.2).

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::{Clocks, Group, Members, Splits};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use presence_agent::api::{AddressUser, ApiReply, ApiRequest, CatalogueState, Cause, SetDocument, Write};
 use rpc::RefusalCause;
 
@@ -143,17 +143,17 @@ impl ApiLink {
         &self,
         group: GroupId,
         key: PresentityKey,
-        fact: Fact,
+        kind: DocumentKind,
     ) -> Result<(Bytes, Position), Status> {
         let api = self.api()?;
         api.refuse_renumbering(&key)?;
         // After a split the agent would pass the read on to the group of the key, which may lag or have no majority.
-        if !fact.is_copied(&key) && group == api.home() && documents::has_moved(api, &key, fact) {
+        if !kind.is_copied(&key) && group == api.home() && documents::has_moved(api, &key, kind) {
             let catalogue = api.catalogue()?.served.catalogue;
-            let stored = catalogue.documents().get(&key, fact);
+            let stored = catalogue.documents().get(&key, kind);
             return Ok(stored.map(|stored| (stored.document.clone(), stored.changed_at)).unwrap_or_default());
         }
-        Ok(call!(self, group, ApiRequest::Document(key, fact), Document(document, position)))
+        Ok(call!(self, group, ApiRequest::Document(key, kind), Document(document, position)))
     }
 
     pub(crate) async fn key(&self, presentity: &str) -> Result<(PresentityKey, GroupId), Status> {
@@ -215,16 +215,16 @@ impl ApiLink {
         &self,
         group: GroupId,
         key: &PresentityKey,
-        fact: Fact,
+        kind: DocumentKind,
         write: Write,
         change: impl Fn(&Bytes, Position) -> Result<Bytes, Status>,
     ) -> Result<(Position, Bytes), Status> {
         for _ in 0..ATTEMPTS {
             self.catch_up(group).await?;
-            let (stored, replaces) = self.document(group, key.clone(), fact).await?;
+            let (stored, replaces) = self.document(group, key.clone(), kind).await?;
             let document = change(&stored, replaces)?;
             let write = write.clone();
-            let request = SetDocument { key: key.clone(), fact, document: document.clone(), replaces, write };
+            let request = SetDocument { key: key.clone(), kind, document: document.clone(), replaces, write };
             match documents::store(self, group, request).await? {
                 ApiReply::Refused(CommandRefusal::DocumentChanged) => {}
                 reply => return Ok((done(reply)?, document)),

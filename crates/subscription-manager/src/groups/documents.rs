@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::{GroupId, PresentityKey, Slot};
 use presence_agent::api::{ApiReply, ApiRequest, CatalogueState, Cause, SetDocument};
 use presence_agent::shard::CommandRefusal;
@@ -18,14 +18,14 @@ const CATCH_UP: Duration = Duration::from_millis(500);
 /// How long it waits for the move to the catalogue, which follows the first start of a cluster or its restore.
 const MOVE_TIMEOUT: Duration = Duration::from_millis(1_200);
 
-pub fn group_of(api: &Api, key: &PresentityKey, fact: Fact) -> GroupId {
-    if has_moved(api, key, fact) { api.home() } else { api.demux.group_of(key) }
+pub fn group_of(api: &Api, key: &PresentityKey, kind: DocumentKind) -> GroupId {
+    if has_moved(api, key, kind) { api.home() } else { api.demux.group_of(key) }
 }
 
 /// Stores a document in the place that counts. `group` is the group from which the replaced document was read.
 pub async fn store(link: &ApiLink, group: GroupId, change: SetDocument) -> Result<ApiReply, Status> {
     let api = link.api()?;
-    if !has_moved(api, &change.key, change.fact) {
+    if !has_moved(api, &change.key, change.kind) {
         match link.call(group, ApiRequest::SetDocument(change.clone())).await? {
             ApiReply::Refused(CommandRefusal::Frozen) => {
                 debug!(%group, key = %change.key, "The change of a frozen document is passed to the catalogue");
@@ -59,9 +59,9 @@ pub fn unmoved_groups(api: &Api) -> BTreeSet<GroupId> {
 }
 
 /// Returns whether the catalogue stores this document.
-pub fn has_moved(api: &Api, key: &PresentityKey, fact: Fact) -> bool {
+pub fn has_moved(api: &Api, key: &PresentityKey, kind: DocumentKind) -> bool {
     api.catalogue
         .borrow()
         .as_ref()
-        .is_some_and(|state| state.served.catalogue.documents().has_moved(key, fact))
+        .is_some_and(|state| state.served.catalogue.documents().has_moved(key, kind))
 }

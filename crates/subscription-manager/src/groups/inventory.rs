@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cluster::LostGroup;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use people::Catalogue;
 use placement::PresentityKey;
 use presence_agent::shard::Shard;
@@ -15,7 +15,7 @@ use crate::groups::restore::replay;
 pub struct BackupInventory {
     catalogue: Catalogue,
     /// Below level 4 the groups store the connectors and PBXs.
-    in_groups: Vec<(PresentityKey, Fact)>,
+    in_groups: Vec<(PresentityKey, DocumentKind)>,
     subscriptions: usize,
     publications: usize,
     sources: usize,
@@ -44,7 +44,7 @@ impl BackupInventory {
             let documents = &presentity.documents;
             self.documents += documents.iter().count();
             self.messages += documents.messages().count();
-            for kind in [Fact::Connector, Fact::Pbx] {
+            for kind in [DocumentKind::Connector, DocumentKind::Pbx] {
                 if documents.get(kind).is_some() {
                     self.in_groups.push((key.clone(), kind));
                 }
@@ -58,8 +58,8 @@ impl BackupInventory {
             ("people", self.catalogue.len()),
             ("tenants", self.catalogue.tenants().len()),
             ("tokens", self.tokens_missing_in(&BackupInventory::default(), now).len()),
-            ("connectors", self.entries(Fact::Connector)),
-            ("PBXs", self.entries(Fact::Pbx)),
+            ("connectors", self.entries(DocumentKind::Connector)),
+            ("PBXs", self.entries(DocumentKind::Pbx)),
             ("stored documents", self.documents - self.messages - self.in_groups.len()),
             ("kept messages", self.messages),
             ("sources", self.sources),
@@ -100,10 +100,10 @@ impl BackupInventory {
         self.catalogue.version() > other.catalogue.version()
     }
 
-    fn entries(&self, kind: Fact) -> usize {
+    fn entries(&self, kind: DocumentKind) -> usize {
         let documents = self.catalogue.documents();
         let unmoved =
-            self.in_groups.iter().filter(|(key, fact)| *fact == kind && !documents.has_moved(key, kind));
+            self.in_groups.iter().filter(|(key, stored)| *stored == kind && !documents.has_moved(key, kind));
         documents.of_kind(kind).count() + unmoved.count()
     }
 }

@@ -190,7 +190,7 @@ mod tests {
     fn set_rules(index: u64, user: &str) -> CommittedEntry {
         let set = v1::SetDocument {
             presentity: user.to_owned(),
-            name: facts::Fact::Rules.name().to_owned(),
+            name: document_kinds::DocumentKind::Rules.name().to_owned(),
             document: "<ruleset/>".into(),
             ..Default::default()
         };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use connectors::StoredConnector;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use metrics::counter;
 use pbx::StoredPbx;
 use people::{BadChangeKind, DomainUsage};
@@ -76,14 +76,14 @@ pub async fn stored_in(link: &ApiLink, domain: &str) -> Result<BTreeSet<Presenti
 }
 
 /// Returns the default rules, PBXs and connectors of these domains in the catalogue. Refuses if one of them serves another domain too.
-pub fn documents_of(api: &Api, domains: &[String]) -> Result<Vec<(PresentityKey, Fact)>, Status> {
+pub fn documents_of(api: &Api, domains: &[String]) -> Result<Vec<(PresentityKey, DocumentKind)>, Status> {
     let catalogue = api.catalogue()?.served.catalogue;
     if catalogue.documents().unmoved_slots() > 0 {
         return Err(Status::unavailable("the upgrade is still moving documents; retry in a few seconds"));
     }
     let mut own = Vec::new();
-    for (key, fact, stored) in catalogue.documents().iter() {
-        let (title, named) = named_domains(key, fact, &stored.document).unwrap_or_default();
+    for (key, kind, stored) in catalogue.documents().iter() {
+        let (title, named) = named_domains(key, kind, &stored.document).unwrap_or_default();
         let inside = named.iter().filter(|domain| domains.contains(&connectors::normalized(domain))).count();
         if 0 < inside && inside < named.len() {
             return Err(refusal(BadChangeKind::Conflict.because(
@@ -92,20 +92,20 @@ pub fn documents_of(api: &Api, domains: &[String]) -> Result<Vec<(PresentityKey,
             )));
         }
         if inside > 0 {
-            own.push((key.clone(), fact));
+            own.push((key.clone(), kind));
         }
     }
     Ok(own)
 }
 
 /// Returns what a refusal calls a document, and the domains that the document names.
-fn named_domains(key: &PresentityKey, fact: Fact, document: &[u8]) -> Option<(String, Vec<String>)> {
-    Some(match fact {
-        Fact::Connector => {
+fn named_domains(key: &PresentityKey, kind: DocumentKind, document: &[u8]) -> Option<(String, Vec<String>)> {
+    Some(match kind {
+        DocumentKind::Connector => {
             let settings = StoredConnector::read(document)?.settings().ok()?;
             (format!("the connector {}", settings.name), settings.domains)
         }
-        Fact::Pbx => {
+        DocumentKind::Pbx => {
             let mut settings = StoredPbx::read(document)?.settings();
             settings.domains.push(settings.domain.clone());
             (format!("the PBX of {}", settings.domain), settings.domains)

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use connectors::{Connector, Connectors, StoredConnector};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use metrics::gauge;
 use parking_lot::Mutex;
 use pbx::metrics::PBXS;
@@ -173,15 +173,15 @@ impl Integrations {
     }
 
     /// Returns the revision of a document for its ETag; empty unless the catalogue stores exactly this document.
-    pub fn revision(&self, key: &PresentityKey, fact: Fact, document: &Bytes) -> String {
+    pub fn revision(&self, key: &PresentityKey, kind: DocumentKind, document: &Bytes) -> String {
         let catalogue = self.sources.lock().catalogue.clone();
-        let stored = catalogue.get(key, fact).filter(|stored| stored.document == *document);
+        let stored = catalogue.get(key, kind).filter(|stored| stored.document == *document);
         stored.map(|stored| stored.changed_at.to_string()).unwrap_or_default()
     }
 
     fn derive(&self, sources: &Sources) {
-        let connectors = sources.documents(Fact::Connector, facts::connector_name);
-        let pbxs = sources.documents(Fact::Pbx, facts::pbx_domain);
+        let connectors = sources.documents(DocumentKind::Connector, document_kinds::connector_name);
+        let pbxs = sources.documents(DocumentKind::Pbx, document_kinds::pbx_domain);
         self.change(|entries| {
             replace_stored(&mut entries.connectors, connectors, |name, document| {
                 self.check_connector(document).inspect_err(|reason| {
@@ -358,7 +358,11 @@ impl Integration<LocatedPbx> {
 
 impl Sources {
     /// Returns the documents of one kind, by name.
-    fn documents(&self, kind: Fact, name_of: fn(&PresentityKey) -> Option<&str>) -> BTreeMap<&str, &Bytes> {
+    fn documents(
+        &self,
+        kind: DocumentKind,
+        name_of: fn(&PresentityKey) -> Option<&str>,
+    ) -> BTreeMap<&str, &Bytes> {
         self.catalogue
             .of_kind(kind)
             .filter_map(|(key, stored)| Some((name_of(key)?, &stored.document)))
@@ -420,13 +424,13 @@ pub mod tests {
     async fn a_pbx_runs_on_while_its_document_is_unchanged_and_ends_with_its_removal() {
         let known = known(&[]);
         let stored = StoredPbx::new("a.test", br#"{"server": "127.0.0.1"}"#, None, PbxAuthor::Operator);
-        store(&known, facts::pbx_key("a.test"), Fact::Pbx, &stored.unwrap().document());
+        store(&known, document_kinds::pbx_key("a.test"), DocumentKind::Pbx, &stored.unwrap().document());
         let before = known.entries().pbx("a.test").unwrap();
 
         store_connector(&known, "other", &webhook("other", "https://api.test"));
         assert!(Arc::ptr_eq(&before, &known.entries().pbx("a.test").unwrap()));
 
-        store(&known, facts::pbx_key("a.test"), Fact::Pbx, b"");
+        store(&known, document_kinds::pbx_key("a.test"), DocumentKind::Pbx, b"");
         assert!(known.entries().pbxs.get("a.test").is_none());
     }
 
@@ -438,7 +442,12 @@ pub mod tests {
         pbxs.add(pbx(r#"{"server": "127.0.0.1"}"#).settings()).unwrap();
         let known = Integrations::new(Connectors::default(), pbxs, Egress::open());
 
-        store(&known, facts::pbx_key("a.test"), Fact::Pbx, &pbx(r#"{"server": "127.0.0.2"}"#).document());
+        store(
+            &known,
+            document_kinds::pbx_key("a.test"),
+            DocumentKind::Pbx,
+            &pbx(r#"{"server": "127.0.0.2"}"#).document(),
+        );
 
         assert_eq!(known.entries().pbx("a.test").unwrap().settings.server.as_deref(), Some("127.0.0.1"));
         assert_eq!(known.entries().pbxs.added().count(), 0);
@@ -474,7 +483,7 @@ pub mod tests {
             |entries: &IntegrationEntries| (entries.connectors.iter().count(), entries.pbxs.iter().count());
 
         store_connector(&known, "stored", &webhook("stored", "https://api.test"));
-        store(&known, facts::pbx_key("a.test"), Fact::Pbx, &pbx.document());
+        store(&known, document_kinds::pbx_key("a.test"), DocumentKind::Pbx, &pbx.document());
 
         assert_eq!(counts(&known.entries()), (2, 1));
         assert_eq!(counts(&known.changes().borrow()), (0, 0));
@@ -487,7 +496,7 @@ pub mod tests {
         let known = known(&["of-all-domains"]);
         let sent = br#"{"server": "127.0.0.1", "upstream": true}"#;
         let pbx = StoredPbx::new("a.test", sent, None, PbxAuthor::Operator).unwrap();
-        store(&known, facts::pbx_key("a.test"), Fact::Pbx, &pbx.document());
+        store(&known, document_kinds::pbx_key("a.test"), DocumentKind::Pbx, &pbx.document());
         let running = known.changes();
 
         known.set_suspended(&Arc::new(["a.test".to_owned()].into()));
@@ -513,13 +522,13 @@ pub mod tests {
     }
 
     pub fn store_connector(known: &Integrations, name: &str, document: &[u8]) {
-        store(known, facts::connector_key(name), Fact::Connector, document);
+        store(known, document_kinds::connector_key(name), DocumentKind::Connector, document);
     }
 
-    fn store(known: &Integrations, key: PresentityKey, fact: Fact, document: &[u8]) {
+    fn store(known: &Integrations, key: PresentityKey, kind: DocumentKind, document: &[u8]) {
         let mut catalogue = CatalogueDocuments::clone(&known.sources.lock().catalogue);
         catalogue.mark_moved(Slot::all(), Position(0));
-        catalogue.set(key, fact, document, Position(1));
+        catalogue.set(key, kind, document, Position(1));
         known.set_catalogue(&Arc::new(catalogue));
     }
 

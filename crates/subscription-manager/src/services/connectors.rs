@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use connectors::guard::Forbidden;
 use connectors::{Author, BadConnectors, BadRequest, BadSettings, ConnectorSettings, Flaw, StoredConnector};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use futures_util::future::join_all;
 use metrics::counter;
 use proto::v1::{
@@ -69,9 +69,9 @@ impl Connectors for ConnectorsService {
             let stored = checked(&name, &settings, before.as_ref(), &rights, api)?;
             Ok(stored.document().into())
         };
-        let key = facts::connector_key(&stored_name);
+        let key = document_kinds::connector_key(&stored_name);
         let (revision, document) =
-            change_integration(&self.link, &key, Fact::Connector, write, replace).await?;
+            change_integration(&self.link, &key, DocumentKind::Connector, write, replace).await?;
         let settings = StoredConnector::read(&document).and_then(|stored| stored.settings().ok());
         let settings = settings.ok_or_else(|| Status::internal("the connector cannot be read"))?;
         let settings = ConnectorSettings { name, ..settings };
@@ -86,8 +86,8 @@ impl Connectors for ConnectorsService {
         let RemoveConnectorRequest { rights, name } = request.into_inner();
         let api = self.link.api()?;
         let rights = rights.unwrap_or_default();
-        let key = facts::connector_key(&self.stored_name(&rights, &name).await?);
-        change_integration(&self.link, &key, Fact::Connector, write, |stored| {
+        let key = document_kinds::connector_key(&self.stored_name(&rights, &name).await?);
+        change_integration(&self.link, &key, DocumentKind::Connector, write, |stored| {
             if StoredConnector::read(stored)
                 .map_or(rights.is_operator && !stored.is_empty(), |stored| opens(&rights, &stored))
             {
@@ -223,7 +223,11 @@ fn listed(
             Err(reason) => reason.clone(),
             Ok(_) => hold.to_owned(),
         };
-        let revision = integrations.revision(&facts::connector_key(name), Fact::Connector, &entry.document);
+        let revision = integrations.revision(
+            &document_kinds::connector_key(name),
+            DocumentKind::Connector,
+            &entry.document,
+        );
         let delivered = delivered.get(name).filter(|_| !is_hidden);
         let mut settings = stored.settings().ok()?;
         if stored_name(&entries, rights, &settings.name) != *name {

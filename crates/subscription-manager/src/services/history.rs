@@ -1,7 +1,7 @@
 //! The gRPC service of the permanent history: exports, deletion, and changes for other managers.
 
 use bytes::Bytes;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use futures_util::future::join_all;
 use history::{Query, Who};
 use people::Served;
@@ -69,7 +69,7 @@ impl HistoryService {
         if let Some(reader) = self.reader.get()?.as_ref().filter(|_| !has_all) {
             // The changes of a group at other managers arrive once a second.
             self.link.ask(group, Input::FlushHistory).await?;
-            let (_, deleted) = self.link.document(group, key.clone(), Fact::HistoryDeleted).await?;
+            let (_, deleted) = self.link.document(group, key.clone(), DocumentKind::HistoryDeleted).await?;
             let mut recorded = reader.latest(key.as_str(), past, limit).await?;
             recorded.extend(reader.latest(key.as_str(), future, limit).await?);
             changes.extend(recorded.into_iter().filter(|change| change.position > deleted.0));
@@ -136,13 +136,21 @@ impl Record for HistoryService {
         let write = checked_write(&self.link, &request)?;
         // An alias has a history if it was the main address earlier.
         let aliases = self.link.resolve(key.clone()).await?.addresses;
-        let (position, _) =
-            self.link.change_document(group, &key, Fact::HistoryDeleted, write.clone(), document).await?;
+        let (position, _) = self
+            .link
+            .change_document(group, &key, DocumentKind::HistoryDeleted, write.clone(), document)
+            .await?;
         for address in aliases.iter().filter(|address| **address != key) {
             let group = self.link.api()?.demux.group_of(address);
             let deleted = self
                 .link
-                .change_document(group, address, Fact::HistoryDeleted, write.part(address.as_str()), document)
+                .change_document(
+                    group,
+                    address,
+                    DocumentKind::HistoryDeleted,
+                    write.part(address.as_str()),
+                    document,
+                )
                 .await;
             deleted.map_err(|_| {
                 Status::deadline_exceeded("the history is partly deleted; send the request again")

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use control_link::{CallKind, CallRefusal};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use futures_util::future::join_all;
 use metrics::counter;
 use pbx::{BadPbx, CallOrder, CheckedPbx, PbxAuthor, PbxSettings, StoredPbx};
@@ -82,8 +82,8 @@ impl Pbxs for PbxsService {
                 stored.propose_kind(kind);
             }
             let document = stored.document();
-            if document.len() > Fact::Pbx.max_bytes() {
-                let error = format!("the settings have more than {} bytes", Fact::Pbx.max_bytes());
+            if document.len() > DocumentKind::Pbx.max_bytes() {
+                let error = format!("the settings have more than {} bytes", DocumentKind::Pbx.max_bytes());
                 return Err(refused(
                     Code::InvalidArgument,
                     error,
@@ -98,8 +98,14 @@ impl Pbxs for PbxsService {
             }
             Ok(document.into())
         };
-        let (revision, document) =
-            change_integration(&self.link, &facts::pbx_key(&domain), Fact::Pbx, write, replace).await?;
+        let (revision, document) = change_integration(
+            &self.link,
+            &document_kinds::pbx_key(&domain),
+            DocumentKind::Pbx,
+            write,
+            replace,
+        )
+        .await?;
         let stored = StoredPbx::read(&document).ok_or_else(|| Status::internal("the PBX cannot be read"))?;
         Ok(Response::new(Pbx { revision, ..shown(&stored.settings()) }))
     }
@@ -121,7 +127,8 @@ impl Pbxs for PbxsService {
             }
             Ok(Bytes::new())
         };
-        change_integration(&self.link, &facts::pbx_key(&domain), Fact::Pbx, write, remove).await?;
+        change_integration(&self.link, &document_kinds::pbx_key(&domain), DocumentKind::Pbx, write, remove)
+            .await?;
         Ok(Response::new(PbxRemoved {}))
     }
 
@@ -361,7 +368,8 @@ fn listed(api: &Api, domain: &str, entry: &Integration<LocatedPbx>, groups: &[Pb
         }
     }
     let by_operator = stored.is_some_and(|stored| stored.by_operator());
-    let revision = api.integrations.revision(&facts::pbx_key(domain), Fact::Pbx, &entry.document);
+    let revision =
+        api.integrations.revision(&document_kinds::pbx_key(domain), DocumentKind::Pbx, &entry.document);
     Pbx { is_in_file: entry.document.is_empty(), by_operator, problem, revision, ..pbx }
 }
 

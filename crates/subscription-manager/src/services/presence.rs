@@ -1,7 +1,7 @@
 //! The gRPC services `Presence` and `CallPolicy`: states, sources and stored documents.
 
 use call_rules::{BadRules, CallRules};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::{GroupId, PresentityKey};
 use presence::package;
 use presence_agent::api::{AddressUser, ApiReply, ApiRequest, SetDocument, SetSource, Write};
@@ -100,12 +100,12 @@ impl Presence for PresenceService {
         let GetDocumentRequest { presentity, name } = request.into_inner();
         let api = self.link.api()?;
         let stored = async {
-            let (fact, owner, group) = self.fact(&presentity, &name).await?;
+            let (kind, owner, group) = self.kind(&presentity, &name).await?;
             // The client may just have changed it at another manager.
             self.link.catch_up(group).await?;
-            Ok::<_, Status>((self.link.document(group, owner.main.clone(), fact).await?, owner.main))
+            Ok::<_, Status>((self.link.document(group, owner.main.clone(), kind).await?, owner.main))
         };
-        let is_list = Fact::of_public(&name).is_ok_and(|fact| fact == Fact::List);
+        let is_list = DocumentKind::of_public(&name).is_ok_and(|kind| kind == DocumentKind::List);
         let ((mut document, position), owner) = match stored.await {
             // Pages ask this about each person, and the lost group may have reported its lists before.
             Err(error) if is_list && api.demux.is_of_lost_group(&error) => {
@@ -206,10 +206,11 @@ impl PresenceService {
         write: Write,
     ) -> Result<Response<Document>, Status> {
         let SetDocumentRequest { presentity, name, document, replaces } = request;
-        let (fact, AddressUser { main: key, addresses, .. }, own) = self.fact(&presentity, &name).await?;
-        let document = fact.check(document, &facts::DocumentSubject { key: &key, addresses: &addresses });
+        let (kind, AddressUser { main: key, addresses, .. }, own) = self.kind(&presentity, &name).await?;
+        let document =
+            kind.check(document, &document_kinds::DocumentSubject { key: &key, addresses: &addresses });
         let mut document = document.map_err(|bad| Status::invalid_argument(bad.to_string()))?;
-        if fact == Fact::CallRules
+        if kind == DocumentKind::CallRules
             && let Ok(rules) = CallRules::parse(&document)
         {
             document = rules.saved().to_json().into();
@@ -220,23 +221,23 @@ impl PresenceService {
         }
         let replaces = codec::position(&replaces).map_err(Status::invalid_argument)?.unwrap_or_default();
 
-        let change = SetDocument { key: key.clone(), fact, document: document.clone(), replaces, write };
+        let change = SetDocument { key: key.clone(), kind, document: document.clone(), replaces, write };
         let position = done(documents::store(&self.link, own, change).await?)?;
         // The same document again keeps its position, by which the client names it.
-        let stored = self.link.document(own, key.clone(), fact).await.unwrap_or_default();
+        let stored = self.link.document(own, key.clone(), kind).await.unwrap_or_default();
         let position = if !document.is_empty() && stored.0 == document { stored.1 } else { position };
         Ok(Response::new(Document { document, position: position.to_string() }))
     }
 
     /// Returns the kind of document that a client names, its owner, and the group of the owner.
-    async fn fact(&self, owner: &str, name: &str) -> Result<(Fact, AddressUser, GroupId), Status> {
+    async fn kind(&self, owner: &str, name: &str) -> Result<(DocumentKind, AddressUser, GroupId), Status> {
         let api = self.link.api()?;
         let owner = self
             .link
             .resolve(addresses::owner(owner, &api.domains()?).map_err(Status::invalid_argument)?)
             .await?;
-        let fact = Fact::of_public(name).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
-        let group = documents::group_of(api, &owner.main, fact);
-        Ok((fact, owner, group))
+        let kind = DocumentKind::of_public(name).map_err(|bad| Status::invalid_argument(bad.to_string()))?;
+        let group = documents::group_of(api, &owner.main, kind);
+        Ok((kind, owner, group))
     }
 }

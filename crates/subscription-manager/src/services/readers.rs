@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 use bytes::Bytes;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use placement::{PresentityKey, Slot};
 use presence_agent::api::{ApiReply, ApiRequest, LogIn, Write};
@@ -166,7 +166,8 @@ impl Readers for ReadersService {
         let api = self.link.api()?;
         let request = request.into_inner();
         let id = session_id(&request.id)?;
-        let (ended, _) = self.link.document(api.home(), sessions_key(id), Fact::EndedSessions).await?;
+        let (ended, _) =
+            self.link.document(api.home(), sessions_key(id), DocumentKind::EndedSessions).await?;
         if ended_sessions(&ended).contains_key(&id) {
             return Err(has_ended());
         }
@@ -221,7 +222,9 @@ impl Readers for ReadersService {
                 .map(|(id, expires)| v1::EndSessionRequest { id: id.to_be_bytes().to_vec().into(), expires });
             Ok(v1::EndedSessions { sessions: sessions.collect() }.encode_to_vec().into())
         };
-        self.link.change_document(api.home(), &key, Fact::EndedSessions, write_of(&request), add).await?;
+        self.link
+            .change_document(api.home(), &key, DocumentKind::EndedSessions, write_of(&request), add)
+            .await?;
         Ok(Response::new(v1::EndSessionResponse {}))
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use people::{BadChangeKind, Catalogue, Served};
 use placement::PresentityKey;
 use presence::position::Position;
@@ -94,17 +94,17 @@ where
 pub async fn change_integration(
     link: &ApiLink,
     key: &PresentityKey,
-    fact: Fact,
+    kind: DocumentKind,
     write: Write,
     change: impl Fn(&Bytes) -> Result<Bytes, Status>,
 ) -> Result<(String, Bytes), Status> {
-    let group = documents::group_of(link.api()?, key, fact);
+    let group = documents::group_of(link.api()?, key, kind);
     let conditional = |stored: &Bytes, position: Position| -> Result<Bytes, Status> {
         let document = change(stored)?;
         check_revision(&write, "the entry", (!stored.is_empty()).then_some(position))?;
         Ok(document)
     };
-    let unmet = match link.change_document(group, key, fact, write.clone(), conditional).await {
+    let unmet = match link.change_document(group, key, kind, write.clone(), conditional).await {
         Ok((position, document)) => return Ok((position.to_string(), document)),
         Err(status) if RefusalCause::Condition.is_cause_of(&status) && write.idempotency_key.is_some() => {
             status
@@ -115,7 +115,7 @@ pub async fn change_integration(
     // document has this content or this position, so the command changes nothing, and succeeds only as a repeat.
     let outdated = SetDocument {
         key: key.clone(),
-        fact,
+        kind,
         document: Bytes::from_static(b"{}"),
         replaces: Position(u64::MAX),
         write,
@@ -124,7 +124,7 @@ pub async fn change_integration(
         ApiReply::Done(_) => debug!(%key, "A write with a false condition is the repeat of a stored write"),
         _ => return Err(unmet),
     }
-    let (stored, position) = link.document(group, key.clone(), fact).await?;
+    let (stored, position) = link.document(group, key.clone(), kind).await?;
     let document = change(&stored)?;
     // The client must not get the revision of a later document, which it could then replace unread.
     Ok((if document == stored { position.to_string() } else { String::new() }, document))

@@ -78,11 +78,11 @@ async fn step(link: &ApiLink, served: &Served, tenant: &Tenant, domains: &[Strin
 
     // A manager that was paused must not remove a document of the domain's next tenant.
     let is_current = || api.known_catalogue().catalogue.tenants().get(&tenant.name) == Some(tenant);
-    for (key, fact) in tenants::documents_of(api, domains)? {
+    for (key, kind) in tenants::documents_of(api, domains)? {
         let remove = |_: &Bytes, _| {
             is_current().then(Bytes::new).ok_or_else(|| Status::aborted("the tenant has changed"))
         };
-        link.change_document(api.home(), &key, fact, write.clone(), remove).await?;
+        link.change_document(api.home(), &key, kind, write.clone(), remove).await?;
     }
 
     let plan = {

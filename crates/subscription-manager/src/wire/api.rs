@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use call_rules::{Decision, ForwardTarget};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::position::Position;
 use presence::repeat::IdempotencyKey;
@@ -67,7 +67,7 @@ fields! { api::Write, v1::WireWrite { idempotency_key, deadline, actor, admitted
 fields! { api::SetSource, v1::WireSetSource { presentity, source, state, credentials, write } }
 fields! { api::SourceState, v1::WireSourceState { status, note, contacts, expires, voice_messages } }
 fields! { api::ProgramCredentials, v1::Credentials { username, realm, password, source } }
-fields! { api::SetDocument, v1::WireSetDocument { key, name as fact, document, replaces, write } }
+fields! { api::SetDocument, v1::WireSetDocument { key, name as kind, document, replaces, write } }
 fields! { api::BoardAdmission, v1::WireAdmission { main, billing, addresses } }
 fields! { api::LogIn, v1::WireLogIn { authorization, method, realm, source, is_of_session } }
 tuple! { (u32, u32), v1::Mailbox { new, old } }
@@ -184,8 +184,8 @@ convert!(WatcherStatus, i32, |state| (*state).into(), |number| {
 convert!(Status, String, |status| status.name().to_owned(), |name| {
     Status::parse(&name).ok_or(WireFault::Unknown("status"))?
 });
-convert!(Fact, String, |fact| fact.name().to_owned(), |name| {
-    Fact::of_stored(&name).ok_or(WireFault::Unknown("kind of document"))?
+convert!(DocumentKind, String, |kind| kind.name().to_owned(), |name| {
+    DocumentKind::of_stored(&name).ok_or(WireFault::Unknown("kind of document"))?
 });
 convert!(IdempotencyKey, Bytes, |key| Bytes::copy_from_slice(&key.0), |bytes| {
     IdempotencyKey(bytes[..].try_into().map_err(WireFault::invalid)?)

@@ -32,21 +32,21 @@ impl LoginFlags {
 }
 
 /// Returns the lines of a tenant about its log-ins.
-pub fn facts(login: &TenantLogin) -> Vec<(&'static str, String)> {
-    let mut facts = Vec::new();
+pub fn properties(login: &TenantLogin) -> Vec<(&'static str, String)> {
+    let mut properties = Vec::new();
     if let Some(health) = &login.health {
         let reason = health.last_error.as_ref().filter(|_| health.status == HealthStatus::Failing);
-        facts.push((
+        properties.push((
             "single sign-on",
             reason.map_or_else(|| health.status.to_string(), |reason| format!("failing: {reason}")),
         ));
     }
-    facts.push(("required log-in", login.required.to_string()));
+    properties.push(("required log-in", login.required.to_string()));
     if !login.mail_domains.is_empty() {
-        facts.push((
+        properties.push((
             "mail domains",
             login.mail_domains.join(", ") + if login.trusts_mail { " (trusted)" } else { "" },
         ));
     }
-    facts
+    properties
 }

@@ -329,7 +329,7 @@ fn list(Tenants { tenants }: &Tenants) -> String {
 fn show(tenant: &Tenant) -> String {
     let issuer = tenant.issuer.clone().unwrap_or_default();
     let parties = if tenant.shows_other_parties { "shown to the user and to reception" } else { "hidden" };
-    let mut facts = vec![
+    let mut properties = vec![
         ("tenant", tenant.name.clone()),
         ("domains", tenant.domains.join(", ")),
         ("from", tenant.defined_in.to_string()),
@@ -344,8 +344,8 @@ fn show(tenant: &Tenant) -> String {
         ("issuer", issuer.url),
         ("client id", issuer.client_id),
     ];
-    facts.extend(crate::logins::facts(&tenant.login));
-    fields(facts)
+    properties.extend(crate::logins::properties(&tenant.login));
+    fields(properties)
 }
 
 fn usage(report: &UsageReport) -> String {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use serde_json::Value;
 
 use crate::doors::{self, USAGES};
@@ -49,15 +49,15 @@ fn every_route_grpc_method_and_event_package_is_a_door() {
 
 #[test]
 fn every_kind_of_stored_document_is_a_thing() {
-    for fact in Fact::all() {
-        let row = FACTS.iter().find(|(listed, _)| *listed == fact);
+    for kind in DocumentKind::all() {
+        let row = FACTS.iter().find(|(listed, _)| *listed == kind);
 
-        match row.unwrap_or_else(|| panic!("add {fact:?} to things.rs")) {
+        match row.unwrap_or_else(|| panic!("add {kind:?} to things.rs")) {
             (_, Ok(thing)) => {
                 assert!(RIGHTS.iter().any(|row| row.thing == *thing), "{thing:?} has no rights")
             }
             (_, Err(reason)) => {
-                assert!(!fact.is_public(), "clients store {fact:?}, so it is not true that it {reason}")
+                assert!(!kind.is_public(), "clients store {kind:?}, so it is not true that it {reason}")
             }
         }
     }

@@ -3,7 +3,7 @@
 //! A door with `{uri}` exists twice, for the main and for the alias of the owner. A visitor replaces `{me}` by its own
 //! address, `{web}` by the address of the test's web server, `{pbx}` by the port of its PBX, and `SESSION` by the id of the owner's session.
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 
 use crate::grpc::Call;
 use crate::readers::Reader::*;
@@ -319,11 +319,11 @@ fn of_server() -> Vec<Door> {
         manage("POST", "/v1/site/promotion"),
         manage("POST", "/v1/site/switchover"),
         grpc(Call::LogIn, "", &[]).closed(),
-        grpc(Call::GetDocument(Fact::Rules.name()), "@vedette.test", &[DomainRules]),
-        grpc(Call::GetDocument(Fact::List.name()), TEAM, &[ListMembers]),
-        grpc(Call::GetDocument(Fact::Connector.name()), facts::connector_key("helpdesk").as_str(), &[]).closed(),
-        grpc(Call::SetDocument(Fact::Rules.name()), "@vedette.test", &[]).for_writers(&[ADMINS]),
-        grpc(Call::SetDocument(Fact::List.name()), ALL, &[]).for_writers(&[ADMINS]),
+        grpc(Call::GetDocument(DocumentKind::Rules.name()), "@vedette.test", &[DomainRules]),
+        grpc(Call::GetDocument(DocumentKind::List.name()), TEAM, &[ListMembers]),
+        grpc(Call::GetDocument(DocumentKind::Connector.name()), document_kinds::connector_key("helpdesk").as_str(), &[]).closed(),
+        grpc(Call::SetDocument(DocumentKind::Rules.name()), "@vedette.test", &[]).for_writers(&[ADMINS]),
+        grpc(Call::SetDocument(DocumentKind::List.name()), ALL, &[]).for_writers(&[ADMINS]),
     ]
 }
 
@@ -335,7 +335,7 @@ fn of_pbx() -> Vec<Door> {
     vec![
         api("GET", "/v1/pbxs", "", "", &[PbxSettings]),
         api("GET", "/v1/pbxs/{domain=vedette.test}", "", "", &[PbxSettings]),
-        grpc(Call::GetDocument(Fact::Pbx.name()), facts::pbx_key("vedette.test").as_str(), &[]).closed(),
+        grpc(Call::GetDocument(DocumentKind::Pbx.name()), document_kinds::pbx_key("vedette.test").as_str(), &[]).closed(),
         call("/v1/calls/{uri}", OWNER, r#"{"to": "202"}"#),
         call("/v1/calls/{uri}", OWNERS_NUMBER, r#"{"to": "202"}"#),
         call("/v1/calls/{uri}/pickup", OWNER, r#"{"of": "202"}"#),
@@ -586,9 +586,9 @@ fn of_grpc(uri: &str) -> Vec<Door> {
         [Call::Publish, Call::Remove].map(|call| grpc(call, uri, &[]).for_writers(&[KEEPERS, RECEPTION])),
     );
     doors.push(grpc(Call::Dial, uri, &[]).for_writers(&[KEEPERS, &[PbxToken]]));
-    for fact in Fact::all().filter(|fact| uri == OWNER || *fact == Fact::Rules) {
-        let [get, set] = [Call::GetDocument, Call::SetDocument].map(|call| grpc(call(fact.name()), uri, &[]));
-        doors.extend(if fact.is_public() {
+    for kind in DocumentKind::all().filter(|kind| uri == OWNER || *kind == DocumentKind::Rules) {
+        let [get, set] = [Call::GetDocument, Call::SetDocument].map(|call| grpc(call(kind.name()), uri, &[]));
+        doors.extend(if kind.is_public() {
             [get, set.for_writers(&[KEEPERS])]
         } else {
             [get.closed(), set.closed()]

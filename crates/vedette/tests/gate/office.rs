@@ -8,7 +8,7 @@ use std::process::{Child, Stdio};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -247,9 +247,10 @@ let token = json!({ "name": format!("{reader:?}"), "role": role, "scope": scope,
     pub fn contents(&self) -> Vec<String> {
         let mut contents = Vec::new();
         for about in [OWNER, TEAM, ALL, "@vedette.test", &Removed.address()] {
-            let document =
-                |fact: Fact| format!("{fact:?} of {about}: {:?}", self.grpc.document(about, fact.name()));
-            contents.extend(Fact::all().filter(|fact| fact.is_public()).map(document));
+            let document = |kind: DocumentKind| {
+                format!("{kind:?} of {about}: {:?}", self.grpc.document(about, kind.name()))
+            };
+            contents.extend(DocumentKind::all().filter(|kind| kind.is_public()).map(document));
         }
         let list = |path: &str, list: &str, fields: &[&str]| {
             let answer: Value = serde_json::from_str(&self.get(path)).expect("the API returns JSON");

@@ -4,7 +4,7 @@
 //! docs/people.md. Change a row only together with the document that grants the right.
 
 use Thing::*;
-use facts::Fact;
+use document_kinds::DocumentKind;
 
 use crate::readers::Reader::{self, *};
 use crate::readers::SEE_COLLEAGUES;
@@ -150,23 +150,23 @@ pub fn is_in_backup(marker: &str) -> bool {
 }
 
 /// Each kind of stored document, with the thing that stands for it.
-pub const FACTS: &[(Fact, Result<Thing, &str>)] = &[
-    (Fact::Rules, Ok(Rules)),
-    (Fact::List, Ok(ListMembers)),
-    (Fact::OwnLists, Ok(Contacts)),
-    (Fact::ResourceLists, Ok(Contacts)),
-    (Fact::RlsServices, Ok(Contacts)),
-    (Fact::PermanentStatus, Ok(Note)),
-    (Fact::CallRules, Ok(ForwardTarget)),
-    (Fact::Calendar, Ok(CalendarUrl)),
-    (Fact::Connector, Ok(ConnectorUrl)),
-    (Fact::Pbx, Ok(PbxSettings)),
-    (Fact::Message, Ok(KeptMessage)),
-    (Fact::AddressOf, Err("has only a main address, which every watcher gets")),
-    (Fact::HistoryDeleted, Err("has no content of a user")),
-    (Fact::EndedSessions, Err("has random ids of sessions that have ended")),
-    (Fact::Reported, Err("has no content of a user")),
-    (Fact::Parcel, Err("exists only during a renumbering, and no door reads internal documents")),
+pub const FACTS: &[(DocumentKind, Result<Thing, &str>)] = &[
+    (DocumentKind::Rules, Ok(Rules)),
+    (DocumentKind::List, Ok(ListMembers)),
+    (DocumentKind::OwnLists, Ok(Contacts)),
+    (DocumentKind::ResourceLists, Ok(Contacts)),
+    (DocumentKind::RlsServices, Ok(Contacts)),
+    (DocumentKind::PermanentStatus, Ok(Note)),
+    (DocumentKind::CallRules, Ok(ForwardTarget)),
+    (DocumentKind::Calendar, Ok(CalendarUrl)),
+    (DocumentKind::Connector, Ok(ConnectorUrl)),
+    (DocumentKind::Pbx, Ok(PbxSettings)),
+    (DocumentKind::Message, Ok(KeptMessage)),
+    (DocumentKind::AddressOf, Err("has only a main address, which every watcher gets")),
+    (DocumentKind::HistoryDeleted, Err("has no content of a user")),
+    (DocumentKind::EndedSessions, Err("has random ids of sessions that have ended")),
+    (DocumentKind::Reported, Err("has no content of a user")),
+    (DocumentKind::Parcel, Err("exists only during a renumbering, and no door reads internal documents")),
 ];
 
 pub fn includes(readers: Readers, reader: Reader) -> bool {

@@ -5,7 +5,7 @@ mod old_rules;
 pub mod rules;
 mod stress;
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::status::Status;
 use presence_agent::api::SourceState;
@@ -85,7 +85,7 @@ impl World {
             return;
         };
         let entries: String = entries.iter().map(|entry| format!("{} ", entry.key())).collect();
-        self.write_document(list.key(), marker, Fact::List, format!("{entries}{marker}@{DOMAIN}"));
+        self.write_document(list.key(), marker, DocumentKind::List, format!("{entries}{marker}@{DOMAIN}"));
     }
 
     /// Writes the rules of a user, or those of the domain in a group.
@@ -102,7 +102,7 @@ impl World {
         self.call_api(
             key,
             Some(marker),
-            Operation::SetDocument { fact: Fact::Rules, document: document.into(), copy_in: group },
+            Operation::SetDocument { kind: DocumentKind::Rules, document: document.into(), copy_in: group },
         );
     }
 
@@ -152,7 +152,7 @@ impl World {
         }
         let address = self.own_address(user);
         let rules = format!(r#"{{"forward": {{"default": {{"busy": "{target}"}}}}}}"#);
-        self.write_document(address.key(), marker, Fact::CallRules, rules);
+        self.write_document(address.key(), marker, DocumentKind::CallRules, rules);
     }
 
     fn write_calendar(&mut self, user: User) {
@@ -164,7 +164,7 @@ impl World {
             true => format!(r#"{{"shows_titles": true, "busy": [{}]}}"#, meeting(marker)),
             false => format!(r#"{{"shows_titles": true, "url": "https://calendar.test/{marker}"}}"#),
         };
-        self.write_document(Address::Main(user).key(), marker, Fact::Calendar, calendar);
+        self.write_document(Address::Main(user).key(), marker, DocumentKind::Calendar, calendar);
     }
 
     fn write_message(&mut self, user: User, to: Address) {
@@ -176,11 +176,11 @@ impl World {
         }
     }
 
-    fn write_document(&mut self, key: PresentityKey, marker: Marker, fact: Fact, document: String) {
+    fn write_document(&mut self, key: PresentityKey, marker: Marker, kind: DocumentKind, document: String) {
         self.call_api(
             key,
             Some(marker),
-            Operation::SetDocument { fact, document: document.into(), copy_in: None },
+            Operation::SetDocument { kind, document: document.into(), copy_in: None },
         );
     }
 

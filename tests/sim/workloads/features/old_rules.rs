@@ -1,6 +1,6 @@
 //! The rules of the domain as a cluster at level 3 has left them: a copy in each group. They move to the catalogue during the run.
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence_agent::exchange::{FeedUpdate, ToRouter};
 use presence_agent::shard::Level;
@@ -25,7 +25,7 @@ impl World {
             let boot = v1::Boot { node: node_id(0).0, level: Level::THIRD.recorded(), ..v1::Boot::default() };
             let set = v1::SetDocument {
                 presentity: PresentityKey::of_domain(DOMAIN).to_string(),
-                name: Fact::Rules.name().to_owned(),
+                name: DocumentKind::Rules.name().to_owned(),
                 document: rules.document(marker, 0).into(),
                 ..v1::SetDocument::default()
             };

@@ -1,6 +1,6 @@
 //! A program that changes who may see what of the presentities.
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 
 use crate::names::Address;
 use crate::service::operations::Operation;
@@ -39,7 +39,7 @@ impl World {
         self.call_api(
             key,
             None,
-            Operation::SetDocument { fact: Fact::Rules, document: document.into(), copy_in: None },
+            Operation::SetDocument { kind: DocumentKind::Rules, document: document.into(), copy_in: None },
         );
     }
 }

@@ -1,7 +1,7 @@
 //! Passes each request of the API to its operation, and lets the shell read the state.
 
 use bytes::Bytes;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::{NodeId, PresentityKey};
 use presence::package;
 use presence::position::Position;
@@ -42,7 +42,7 @@ impl Agent {
                 return writes::set_source(cx, &mut self.senders, &self.billing, ticket, change);
             }
             ApiRequest::SetDocument(change) => {
-                let place = catalogue::place_of(cx, &change.key, change.fact);
+                let place = catalogue::place_of(cx, &change.key, change.kind);
                 return writes::set_document(cx, &self.billing, &mut self.addresses, ticket, change, place);
             }
             ApiRequest::SetInCatalogue(change) => {
@@ -119,8 +119,8 @@ impl Agent {
                     self.shard.presentity(&key).map(|presentity| presentity.history.changes().to_vec());
                 ApiReply::History(history.unwrap_or_default())
             }
-            ApiRequest::Document(key, fact) => {
-                let (document, position) = self.document(&key, fact).unwrap_or_default();
+            ApiRequest::Document(key, kind) => {
+                let (document, position) = self.document(&key, kind).unwrap_or_default();
                 ApiReply::Document(document, position)
             }
         };
@@ -133,11 +133,11 @@ impl Agent {
     }
 
     /// Returns a document about a presentity or a domain, with the position of its last change.
-    pub fn document(&self, key: &PresentityKey, fact: Fact) -> Option<(Bytes, Position)> {
-        if fact == Fact::CallRules && !key.is_domain() {
+    pub fn document(&self, key: &PresentityKey, kind: DocumentKind) -> Option<(Bytes, Position)> {
+        if kind == DocumentKind::CallRules && !key.is_domain() {
             return decision::stored_rules(&self.shard, key);
         }
-        let stored = self.shard.current_document(&self.env.served.catalogue, key, fact)?;
+        let stored = self.shard.current_document(&self.env.served.catalogue, key, kind)?;
         Some((stored.document.clone(), stored.changed_at))
     }
 

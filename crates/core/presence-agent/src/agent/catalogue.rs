@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use people::{Catalogue, CatalogueNews};
 use sip::Instant;
 
@@ -140,8 +140,8 @@ impl Agent {
     }
 
     fn needs_catalogue(&self, input: &Input, waited: Duration) -> bool {
-        let is_moving = |SetDocument { key, fact, .. }: &SetDocument| {
-            waited < MOVE_TIMEOUT && !self.shard.catalogue().documents().has_moved(key, *fact)
+        let is_moving = |SetDocument { key, kind, .. }: &SetDocument| {
+            waited < MOVE_TIMEOUT && !self.shard.catalogue().documents().has_moved(key, *kind)
         };
         let needs_newer = match input {
             Input::Api(_, ApiRequest::Counts) => false,
@@ -183,8 +183,8 @@ impl Agent {
         let has_new_rules = catalogue.rights().rules_version != before.rights().rules_version;
         if has_new_rules || has_new_marks && cx.shard.has_frozen() {
             self.notifier.handle_domain_rules(cx);
-            for (domain, rules) in catalogue.documents().of_kind(Fact::Rules) {
-                let former = cx.shard.current_document(before, domain, Fact::Rules);
+            for (domain, rules) in catalogue.documents().of_kind(DocumentKind::Rules) {
+                let former = cx.shard.current_document(before, domain, DocumentKind::Rules);
                 if former != Some(rules) {
                     self.addresses.note_rules(cx, domain, former, &rules.document);
                 }

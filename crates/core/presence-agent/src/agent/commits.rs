@@ -1,6 +1,6 @@
 //! Applies committed log entries and passes each outcome to the part that proposed the command.
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use presence::position::Position;
 use prost::Message as _;
 use proto::v1;
@@ -194,7 +194,7 @@ impl Agent {
                 self.outbox.push(AgentOutput::Diverged { index, slot, nodes })
             }
             Effect::Recorded(key, entry) => self.outbox.push(AgentOutput::Recorded(key, entry)),
-            Effect::DocumentChanged(key, Fact::HistoryDeleted) => {
+            Effect::DocumentChanged(key, DocumentKind::HistoryDeleted) => {
                 self.outbox.push(AgentOutput::HistoryDeleted(key, self.shard.position()))
             }
             Effect::PresentityChanged(key) if !self.status.booted && self.is_opening() => {

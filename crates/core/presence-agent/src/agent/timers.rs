@@ -97,8 +97,8 @@ impl Agent {
         if self.gate.forget_old(now.monotonic) {
             self.outbox.note_full(Bound::Documents);
         }
-        for (key, fact) in self.gate.take_unreadable() {
-            self.outbox.push(AgentOutput::Unreadable(key, fact));
+        for (key, kind) in self.gate.take_unreadable() {
+            self.outbox.push(AgentOutput::Unreadable(key, kind));
         }
         self.tick_catalogue(leading.is_some(), now);
         let cx = &mut context!(self, now);

@@ -84,7 +84,7 @@ impl Agent {
 
 #[cfg(test)]
 mod tests {
-    use facts::Fact;
+    use document_kinds::DocumentKind;
     use placement::NodeId;
     use proto::v1;
     use proto::v1::command::Kind;
@@ -102,7 +102,7 @@ mod tests {
         let mut second = start(2, Some(&first));
         second.apply(Kind::SetDocument(v1::SetDocument {
             presentity: "keys@lab.test".into(),
-            name: Fact::List.name().into(),
+            name: DocumentKind::List.name().into(),
             document: "carol@lab.test".into(),
             ..v1::SetDocument::default()
         }));

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::{NodeId, PresentityKey, SlotTable};
 use presence::position::Position;
 
@@ -66,7 +66,7 @@ pub enum AgentOutput {
         is_news: bool,
     },
     /// A stored document cannot be parsed. To be logged and counted.
-    Unreadable(PresentityKey, Fact),
+    Unreadable(PresentityKey, DocumentKind),
     /// An address with stored state has become an alias of a user, so that state does not apply. To be logged.
     Hidden {
         address: PresentityKey,

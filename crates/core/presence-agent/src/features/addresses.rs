@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use facts::{Fact, StoredDocument};
+use document_kinds::{DocumentKind, StoredDocument};
 use placement::PresentityKey;
 use presence::package;
 use presence::policy::Ruleset;
@@ -204,7 +204,7 @@ fn copy(cx: &mut Context<'_>, address: &PresentityKey, main: &str) {
         return;
     }
     remove_bindings_of_alias(cx, address);
-    let stored = cx.shard.document(address, Fact::AddressOf);
+    let stored = cx.shard.document(address, DocumentKind::AddressOf);
     // Phones and PBXs send their state again by themselves.
     let is_chosen = |state: &Presentity| {
         state.has_own_documents() || state.sources.values().any(|source| source.event.is_empty())
@@ -215,7 +215,7 @@ fn copy(cx: &mut Context<'_>, address: &PresentityKey, main: &str) {
     let document = if main == address.as_str() { "" } else { main };
     let set = v1::SetDocument {
         presentity: address.to_string(),
-        name: Fact::AddressOf.name().to_owned(),
+        name: DocumentKind::AddressOf.name().to_owned(),
         document: Bytes::copy_from_slice(document.as_bytes()),
         replaces: stored.map_or(0, |stored| stored.changed_at.0),
         ..v1::SetDocument::default()

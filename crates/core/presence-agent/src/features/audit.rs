@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use call_rules::CallRules;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::compositor::SourceOrigin;
 use prost::Message as _;
@@ -20,21 +20,23 @@ pub(crate) fn of_document(
     cx: &Context<'_>,
     actor: &Actor,
     key: &PresentityKey,
-    fact: Fact,
+    kind: DocumentKind,
     document: &[u8],
 ) -> Bytes {
-    let (whom, domain) = match fact {
-        Fact::Connector => (facts::connector_name(key).unwrap_or_default(), &*actor.domain),
-        Fact::Pbx => facts::pbx_domain(key).map(|domain| (domain, domain)).unwrap_or_default(),
+    let (whom, domain) = match kind {
+        DocumentKind::Connector => (document_kinds::connector_name(key).unwrap_or_default(), &*actor.domain),
+        DocumentKind::Pbx => {
+            document_kinds::pbx_domain(key).map(|domain| (domain, domain)).unwrap_or_default()
+        }
         // The first follows from other documents.
-        Fact::OwnLists | Fact::EndedSessions => return Bytes::new(),
+        DocumentKind::OwnLists | DocumentKind::EndedSessions => return Bytes::new(),
         _ => (key.as_str(), key.domain()),
     };
-    let what = match fact {
-        Fact::HistoryDeleted => "history deleted".to_owned(),
-        _ => format!("{} {}", fact.name(), if document.is_empty() { "removed" } else { "changed" }),
+    let what = match kind {
+        DocumentKind::HistoryDeleted => "history deleted".to_owned(),
+        _ => format!("{} {}", kind.name(), if document.is_empty() { "removed" } else { "changed" }),
     };
-    let rules = (fact == Fact::CallRules).then(|| CallRules::parse(document).ok()).flatten();
+    let rules = (kind == DocumentKind::CallRules).then(|| CallRules::parse(document).ok()).flatten();
     let detail = match rules.map(|rules| Vec::from_iter(rules.targets())).as_deref() {
         None => String::new(),
         Some([]) => "no forwards".to_owned(),

@@ -11,7 +11,7 @@
 mod arrivals;
 mod batch;
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::{PresentityKey, Slot};
 use proto::v1;
 use proto::v1::command::Kind;
@@ -90,7 +90,7 @@ impl Erasure {
         }
         let Some(batch) = Batch::up_to(catalogue, upto) else { return false };
         let changed =
-            catalogue.documents().iter().find_map(|(key, fact, stored)| batch.change(cx, key, fact, stored));
+            catalogue.documents().iter().find_map(|(key, kind, stored)| batch.change(cx, key, kind, stored));
         let repeat_key = new_idempotency_key(cx);
         if let Some(set) = changed {
             let place = v1::DocumentPlace::Catalogue.into();
@@ -159,8 +159,8 @@ impl Erasure {
         batch: &Batch,
     ) -> usize {
         for (name, stored) in presentity.documents.iter() {
-            let fact = Fact::of_stored(name).filter(|fact| !cx.shard.is_frozen(key, *fact));
-            if let Some(set) = fact.and_then(|fact| batch.change(cx, key, fact, stored)) {
+            let kind = DocumentKind::of_stored(name).filter(|kind| !cx.shard.is_frozen(key, *kind));
+            if let Some(set) = kind.and_then(|kind| batch.change(cx, key, kind, stored)) {
                 self.store(cx, set);
             }
         }

@@ -121,7 +121,7 @@ impl Gate<'_> {
 
 #[cfg(test)]
 mod tests {
-    use facts::Fact;
+    use document_kinds::DocumentKind;
     use presence::package;
     use proto::v1;
     use proto::v1::command::Kind;
@@ -150,10 +150,10 @@ mod tests {
             let mut config = config(true);
             config.settings.confirm_unlisted_watchers = Some(false);
             let mut manager = Manager::start(config, None);
-            for (fact, document) in [(Fact::Rules, POLITE_BLOCK), (Fact::CallRules, rules)] {
+            for (kind, document) in [(DocumentKind::Rules, POLITE_BLOCK), (DocumentKind::CallRules, rules)] {
                 manager.apply(Kind::SetDocument(v1::SetDocument {
                     presentity: ALICE.into(),
-                    name: fact.name().into(),
+                    name: kind.name().into(),
                     document: document.into(),
                     ..Default::default()
                 }));

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use call_rules::{CallRules, TargetLimits};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use limits::Cache;
 use people::Served;
 use placement::PresentityKey;
 use presence::call::LiveCall;
 use presence::compositor::{Composed, Contribution, SourceOrigin, View, dialogs};
 use presence::format::pidf::{Document, DocumentLimits};
-use presence::package::{self, Facts, Package, Relation};
+use presence::package::{self, EventState, Package, Relation};
 use presence::policy::Permissions;
 use presence::position::Position;
 use presence::time::Timestamp;
@@ -200,8 +200,9 @@ pub(super) fn sphere(key: &PresentityKey, presentity: &Presentity) -> Option<Str
 /// Returns the calls of a presentity with all that is known about them.
 pub(super) fn calls(presentity: &Presentity) -> Vec<LiveCall> {
     let scopes = scopes_of(presentity);
-    let facts = Facts { contributions: contributions(presentity, &scopes), ..Facts::default() };
-    dialogs::calls(&facts.of(package::DIALOG), &facts.of(package::PRESENCE), |source| {
+    let event_state =
+        EventState { contributions: contributions(presentity, &scopes), ..EventState::default() };
+    dialogs::calls(&event_state.of(package::DIALOG), &event_state.of(package::PRESENCE), |source| {
         let mut changes = presentity.history.changes().iter();
         changes.rfind(|change| change.position.0 == source.newest).map(|change| change.at)
     })
@@ -216,29 +217,29 @@ fn compose(
     options: &Options,
 ) -> Composed {
     let entity = key.uri();
-    let mut facts = Facts { entity: &entity, ..Facts::default() };
+    let mut event_state = EventState { entity: &entity, ..EventState::default() };
     let scopes: Vec<_>;
     if let Some(presentity) = presentity {
         scopes = scopes_of(presentity);
-        (facts.contributions, facts.is_reachable) =
+        (event_state.contributions, event_state.is_reachable) =
             (contributions(presentity, &scopes), presentity.is_reachable());
         if package.name == package::REGISTRATIONS {
-            facts.bindings = presentity.bindings.iter().collect();
-            facts.was_registered = presentity.position_of(package.name) != Position::default();
+            event_state.bindings = presentity.bindings.iter().collect();
+            event_state.was_registered = presentity.position_of(package.name) != Position::default();
         }
     }
     if package.name == package::DIALOG {
-        facts.is_lit = options.lamps.is_lit((key, presentity), &facts, view, part);
+        event_state.is_lit = options.lamps.is_lit((key, presentity), &event_state, view, part);
     }
     if package.name == package::FEATURE_KEYS {
-        let status = package::presence().compose(View::Watcher, &facts).status_for_calls;
+        let status = package::presence().compose(View::Watcher, &event_state).status_for_calls;
         let rules = stored_call_rules::parsed(key, presentity).unwrap_or_default();
         let rules = options.target_limits.get(key.domain()).into_iter().fold(rules, CallRules::within);
-        facts.forwards = rules.keys(status).into();
+        event_state.forwards = rules.keys(status).into();
     }
     let composed = match part {
-        Some(part) => package.compose_part(view, &facts, part),
-        None => package.compose(view, &facts),
+        Some(part) => package.compose_part(view, &event_state, part),
+        None => package.compose(view, &event_state),
     };
     Composed { hash: placement::hash(&composed.document), ..composed }
 }
@@ -268,11 +269,14 @@ fn contributions<'a>(presentity: &'a Presentity, scopes: &'a [String]) -> Vec<(&
         };
         (event, Contribution { scope: name, newest, document, origin })
     });
-    let permanent = presentity.documents.get(Fact::PermanentStatus).map(|stored| {
+    let permanent = presentity.documents.get(DocumentKind::PermanentStatus).map(|stored| {
         let newest = stored.changed_at.0;
         let document = &*stored.document;
         let origin = SourceOrigin::Program;
-        (package::PRESENCE, Contribution { scope: Fact::PermanentStatus.name(), newest, document, origin })
+        (
+            package::PRESENCE,
+            Contribution { scope: DocumentKind::PermanentStatus.name(), newest, document, origin },
+        )
     });
     published.chain(sources).chain(permanent).collect()
 }

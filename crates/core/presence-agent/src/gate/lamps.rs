@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use placement::PresentityKey;
 use presence::compositor::View;
 use presence::format::feature_event::ForwardKind;
-use presence::package::{self, Facts};
+use presence::package::{self, EventState};
 use presence::policy::Permissions;
 use presence::status::Status;
 
@@ -34,7 +34,7 @@ impl LampStates {
     pub fn is_lit(
         &self,
         (key, presentity): (&PresentityKey, Option<&Presentity>),
-        facts: &Facts<'_>,
+        event_state: &EventState<'_>,
         view: View,
         part: Option<&Permissions>,
     ) -> bool {
@@ -45,8 +45,8 @@ impl LampStates {
             return false;
         }
         let shown = match part {
-            Some(part) => package::presence().compose_part(View::Watcher, facts, part),
-            None => package::presence().compose(View::Watcher, facts),
+            Some(part) => package::presence().compose_part(View::Watcher, event_state, part),
+            None => package::presence().compose(View::Watcher, event_state),
         };
         if is_lit_at_pbx && shown.status == Status::DoNotDisturb {
             return true;

@@ -14,8 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(crate) use calls::COLLEAGUE;
+use document_kinds::DocumentKind;
 use documents::Documents;
-use facts::Fact;
 pub use own_status::OwnStatus;
 use placement::PresentityKey;
 use presence::compositor::{Composed, View};
@@ -32,7 +32,7 @@ use crate::environment::Environment;
 use crate::mutants::{Mutant, broken};
 use crate::shard::{Presentity, Shard, WatcherStatus};
 use presence::compositor::Contribution;
-use presence::package::Facts;
+use presence::package::EventState;
 
 /// Who reads the state of a presentity.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -92,8 +92,8 @@ impl Caches {
     }
 
     /// Returns the stored documents that could not be parsed since the last call.
-    pub fn take_unreadable(&mut self) -> impl Iterator<Item = (PresentityKey, Fact)> + use<> {
-        self.rules.take_unreadable().into_iter().map(|key| (key, Fact::Rules))
+    pub fn take_unreadable(&mut self) -> impl Iterator<Item = (PresentityKey, DocumentKind)> + use<> {
+        self.rules.take_unreadable().into_iter().map(|key| (key, DocumentKind::Rules))
     }
 }
 
@@ -259,7 +259,11 @@ impl Gate<'_> {
         let entity = PresentityKey::restored(presentity).uri();
         let composed = package.compose(
             View::Watcher,
-            &Facts { entity: &entity, contributions: sent.into_iter().collect(), ..Facts::default() },
+            &EventState {
+                entity: &entity,
+                contributions: sent.into_iter().collect(),
+                ..EventState::default()
+            },
         );
         Arc::new(Composed { hash: placement::hash(&composed.document), ..composed })
     }

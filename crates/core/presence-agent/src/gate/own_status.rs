@@ -3,7 +3,7 @@
 //! The PBX reports a lit lamp back as a call. So this status has nothing that can come from a PBX: not the sources of the job of
 //! PBXs, and no call that is published by SIP. Otherwise the report would keep the lamp lit.
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::compositor::{self, Contribution, SourceOrigin};
 use presence::document_summary::summarize;
@@ -46,7 +46,7 @@ impl Gate<'_> {
                     add("", published.documented_at, &*published.document, SourceOrigin::Device);
                 }
             }
-            if let Some(stored) = presentity.documents.get(Fact::PermanentStatus) {
+            if let Some(stored) = presentity.documents.get(DocumentKind::PermanentStatus) {
                 add("", stored.changed_at, &*stored.document, SourceOrigin::Program);
             }
         }

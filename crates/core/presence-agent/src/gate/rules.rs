@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use facts::{Fact, StoredDocument};
+use document_kinds::{DocumentKind, StoredDocument};
 use limits::Cache;
 use people::Catalogue;
 use placement::PresentityKey;
@@ -131,17 +131,17 @@ impl Rules {
         now: Timestamp,
     ) -> Option<Permit> {
         let (key, state) = presentity;
-        let own = state.and_then(|state| self.parsed(key, Log::Group, |fact| state.documents.get(fact), now));
+        let own = state.and_then(|state| self.parsed(key, Log::Group, |kind| state.documents.get(kind), now));
         let is_from_client = own.iter().flatten().any(|rules| rules.is_from_client());
         let permit = own.and_then(|rules| self.decide(key, rules, watcher, presentity, now)).or_else(|| {
             let domain = PresentityKey::of_domain(key.domain());
-            let log = if catalogue.documents().has_moved(&domain, Fact::Rules) {
+            let log = if catalogue.documents().has_moved(&domain, DocumentKind::Rules) {
                 Log::Catalogue
             } else {
                 Log::Group
             };
             let rules =
-                self.parsed(&domain, log, |fact| shard.current_document(catalogue, &domain, fact), now)?;
+                self.parsed(&domain, log, |kind| shard.current_document(catalogue, &domain, kind), now)?;
             self.decide(&domain, rules, watcher, presentity, now)
         });
         let handling = Handling::Confirm;
@@ -176,11 +176,11 @@ impl Rules {
         &mut self,
         key: &PresentityKey,
         log: Log,
-        stored: impl Fn(Fact) -> Option<&'a StoredDocument>,
+        stored: impl Fn(DocumentKind) -> Option<&'a StoredDocument>,
         now: Timestamp,
     ) -> Option<Readable> {
-        let document = stored(Fact::Rules)?;
-        let lists = stored(Fact::ResourceLists);
+        let document = stored(DocumentKind::Rules)?;
+        let lists = stored(DocumentKind::ResourceLists);
         let changed_at = [document.changed_at, lists.map(|lists| lists.changed_at).unwrap_or_default()];
         if let Some(known) = self.parsed.get(key) {
             if known.changed_at == changed_at && known.log == log {
@@ -191,7 +191,7 @@ impl Rules {
             }
         }
         let lists = lists.map_or(&[][..], |lists| &lists.document);
-        let rules = facts::rules_with_lists(&document.document, lists).map(Arc::new);
+        let rules = document_kinds::rules_with_lists(&document.document, lists).map(Arc::new);
         self.unreadable.extend(rules.is_none().then(|| key.clone()));
         self.parsed.insert(key.clone(), Parsed { changed_at, log, rules: rules.clone(), sphere: None });
         Some(rules)

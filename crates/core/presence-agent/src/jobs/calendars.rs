@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use calendar::{LastRead, Meeting, UserCalendar};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::position::Position;
 use presence::status::Status;
@@ -85,13 +85,13 @@ impl Job for Calendars {
         // The previous leader may have failed before it removed the source of a removed calendar.
         let is_set =
             presentity.sources.get(SOURCE).is_some_and(|source| source.expires_at < Timestamp::NEVER);
-        is_set || presentity.documents.get(Fact::Calendar).is_some()
+        is_set || presentity.documents.get(DocumentKind::Calendar).is_some()
     }
 
-    fn changed(&mut self, key: &PresentityKey, document: Option<Fact>, _: &Context<'_>) -> bool {
+    fn changed(&mut self, key: &PresentityKey, document: Option<DocumentKind>, _: &Context<'_>) -> bool {
         document.map_or_else(
             || self.users.contains_key(key),
-            |fact| fact == Fact::Calendar || fact == Fact::AddressOf,
+            |kind| kind == DocumentKind::Calendar || kind == DocumentKind::AddressOf,
         )
     }
 
@@ -172,15 +172,17 @@ impl Calendars {
 impl User {
     /// Parses the stored calendar if it has changed.
     fn load(&mut self, key: &PresentityKey, is_new: bool, cx: &mut Context<'_>) {
-        let stored =
-            cx.shard.document(key, Fact::Calendar).filter(|_| cx.shard.main_address(key.as_str()).is_none());
+        let stored = cx
+            .shard
+            .document(key, DocumentKind::Calendar)
+            .filter(|_| cx.shard.main_address(key.as_str()).is_none());
         let stored_at = stored.map(|stored| stored.changed_at);
         if std::mem::replace(&mut self.stored_at, stored_at) == stored_at {
             return;
         }
         let parsed = stored.map(|stored| serde_json::from_slice::<UserCalendar>(&stored.document));
         if let Some(Err(_)) = parsed {
-            cx.outbox.push(AgentOutput::Unreadable(key.clone(), Fact::Calendar));
+            cx.outbox.push(AgentOutput::Unreadable(key.clone(), DocumentKind::Calendar));
         }
         let before = std::mem::replace(&mut self.calendar, parsed.and_then(Result::ok).unwrap_or_default());
         // By gRPC a client can store any times.
@@ -259,7 +261,7 @@ impl User {
         let document = UserCalendar { last_read: Some(read.clone()), ..self.calendar.clone() }.document();
         (document.len() <= MAX_PART).then(|| v1::SetDocument {
             presentity: key.to_string(),
-            name: Fact::Calendar.name().to_owned(),
+            name: DocumentKind::Calendar.name().to_owned(),
             document: document.into(),
             // The command is refused if a client has changed the calendar meanwhile.
             replaces: self.stored_at.unwrap_or_default().0,

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::status::Status;
 use proto::v1;
@@ -29,10 +29,10 @@ const MAX_WAIT: u32 = 600;
 
 impl Job for QuietHours {
     fn found(&mut self, _: &PresentityKey, presentity: &Presentity, _: &Context<'_>) -> bool {
-        presentity.documents.get(Fact::CallRules).is_some() || presentity.sources.contains_key(SOURCE)
+        presentity.documents.get(DocumentKind::CallRules).is_some() || presentity.sources.contains_key(SOURCE)
     }
 
-    fn changed(&mut self, key: &PresentityKey, _: Option<Fact>, cx: &Context<'_>) -> bool {
+    fn changed(&mut self, key: &PresentityKey, _: Option<DocumentKind>, cx: &Context<'_>) -> bool {
         cx.shard.presentity(key).is_some_and(|presentity| self.found(key, presentity, cx))
     }
 

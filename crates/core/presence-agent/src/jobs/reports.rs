@@ -2,13 +2,13 @@
 //!
 //! What was delivered is not replicated. So a new leader, and a new or changed connector, repeats the state of every user who has a
 //! status or had one within [`RECENT`]. Nothing else may be left of a user whose last registration has ended, so the stored document
-//! [`Fact::Reported`] marks a user from before the first report of a status until [`RECENT`] after the last one.
+//! [`DocumentKind::Reported`] marks a user from before the first report of a status until [`RECENT`] after the last one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use people::{Catalogue, Served};
 use placement::PresentityKey;
 use presence::document_summary::summarize;
@@ -66,10 +66,10 @@ impl Job for Reports {
         is_marked != self.needs_mark(key, presentity) || self.removals.contains_key(key)
     }
 
-    fn changed(&mut self, key: &PresentityKey, document: Option<Fact>, cx: &Context<'_>) -> bool {
+    fn changed(&mut self, key: &PresentityKey, document: Option<DocumentKind>, cx: &Context<'_>) -> bool {
         let is_due = match document {
             None => true,
-            Some(fact) => fact == Fact::Reported && cx.shard.presentity(key).is_some_and(is_marked),
+            Some(kind) => kind == DocumentKind::Reported && cx.shard.presentity(key).is_some_and(is_marked),
         };
         let mut is_reported = false;
         for connector in self.connectors.values_mut().filter(|connector| is_due && connector.reports(key)) {
@@ -83,7 +83,7 @@ impl Job for Reports {
     fn visit(&mut self, key: &PresentityKey, cx: &mut Context<'_>) -> Next {
         let presentity = cx.shard.presentity(key);
         let now = cx.now.monotonic;
-        let mark = cx.shard.document(key, Fact::Reported);
+        let mark = cx.shard.document(key, DocumentKind::Reported);
         let is_needed = presentity.is_some_and(|presentity| self.needs_mark(key, presentity));
         let removal = self.removals.remove(key).unwrap_or(now + RECENT);
         let (document, replaces) = match (mark, is_needed) {
@@ -98,7 +98,7 @@ impl Job for Reports {
             _ => return Next::Nothing,
         };
         let presentity = key.to_string();
-        let name = Fact::Reported.name().to_owned();
+        let name = DocumentKind::Reported.name().to_owned();
         let set = v1::SetDocument { presentity, name, document, replaces, ..v1::SetDocument::default() };
         Next::Propose(Kind::SetDocument(set))
     }
@@ -297,11 +297,11 @@ fn unfinished(catalogue: &Catalogue) -> impl Iterator<Item = (&PresentityKey, u6
 
 /// Returns whether a user of this group has a status, or a receiver may still show an earlier status under the user's mail address.
 ///
-/// The mark alone does not decide that. An `Erase` removes the mark and leaves [`Fact::HistoryDeleted`], and a renumbered person
+/// The mark alone does not decide that. An `Erase` removes the mark and leaves [`DocumentKind::HistoryDeleted`], and a renumbered person
 /// arrives without a mark, while the report that ends the former status may still wait.
 fn may_be_shown(cx: &Context<'_>, user: &PresentityKey) -> bool {
     let is_known = cx.shard.presentity(user).is_some_and(|state| is_marked(state) || has_status(state));
-    let was_erased = cx.shard.document(user, Fact::HistoryDeleted).is_some();
+    let was_erased = cx.shard.document(user, DocumentKind::HistoryDeleted).is_some();
     cx.env.holds(user) && (is_known || was_erased || cx.env.served.catalogue.is_renumbering(user.as_str()))
 }
 
@@ -309,9 +309,9 @@ fn has_status(presentity: &Presentity) -> bool {
     presentity.is_reachable()
         || !presentity.publications.is_empty()
         || !presentity.sources.is_empty()
-        || presentity.documents.get(Fact::PermanentStatus).is_some()
+        || presentity.documents.get(DocumentKind::PermanentStatus).is_some()
 }
 
 fn is_marked(presentity: &Presentity) -> bool {
-    presentity.documents.get(Fact::Reported).is_some()
+    presentity.documents.get(DocumentKind::Reported).is_some()
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use calendar::{LastRead, Meeting, UserCalendar};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::status::Status;
 use presence::time::Timestamp;
@@ -370,12 +370,12 @@ fn the_commands_of_a_large_group_wait_for_the_log_and_every_user_is_reported() {
 fn a_renumbering_stops_at_a_parcel_that_cannot_be_decoded() {
     let mut leader = Leader::start();
     leader.set_email(ANNA, "");
-    leader.set_document(ANNA, Fact::Parcel, Bytes::from_static(b"\xff"));
+    leader.set_document(ANNA, DocumentKind::Parcel, Bytes::from_static(b"\xff"));
 
     leader.renumber(&[(ANNA, BERT)]);
 
     assert!(leader.catalogue.has_renumberings());
-    assert!(leader.agent.document(&PresentityKey::restored(ANNA), Fact::Parcel).is_some());
+    assert!(leader.agent.document(&PresentityKey::restored(ANNA), DocumentKind::Parcel).is_some());
 }
 
 #[test]
@@ -386,11 +386,12 @@ fn a_renumbered_person_has_no_forward_to_the_own_extension() {
         let mut leader = Leader::start();
         moves.iter().for_each(|(from, _)| leader.set_email(from, ""));
         let rules = r#"{"forward": {"away": {"always": "102"}, "default": {"busy": "*101"}}}"#;
-        leader.set_document(ANNA, Fact::CallRules, rules.into());
+        leader.set_document(ANNA, DocumentKind::CallRules, rules.into());
 
         leader.renumber(moves);
 
-        let (moved, _) = leader.agent.document(&PresentityKey::restored(BERT), Fact::CallRules).unwrap();
+        let (moved, _) =
+            leader.agent.document(&PresentityKey::restored(BERT), DocumentKind::CallRules).unwrap();
         let mut targets = Vec::from_iter(call_rules::CallRules::parse(&moved).unwrap().targets());
         targets.sort();
         assert_eq!(targets, expected);
@@ -408,14 +409,14 @@ fn a_write_is_refused_while_an_address_in_its_document_is_being_replaced() {
         let key = PresentityKey::restored("team@lab.test");
         let change = SetDocument {
             key: key.clone(),
-            fact: Fact::List,
+            kind: DocumentKind::List,
             document: entry.into(),
             replaces: Default::default(),
             write: Write::internal(),
         };
         leader.agent.handle_api(ApiTicket(1), ApiRequest::SetDocument(change), leader.now());
         leader.wait(MOMENT);
-        leader.agent.document(&key, Fact::List).is_some()
+        leader.agent.document(&key, DocumentKind::List).is_some()
     });
 
     assert_eq!(stored, [false, true]);
@@ -633,14 +634,14 @@ impl Leader {
     }
 
     fn set_calendar(&mut self, document: Bytes) {
-        self.set_document(ALICE, Fact::Calendar, document);
+        self.set_document(ALICE, DocumentKind::Calendar, document);
     }
 
-    fn set_document(&mut self, user: &str, fact: Fact, document: Bytes) {
-        let replaces = self.agent.document(&PresentityKey::restored(user), fact).unwrap_or_default().1.0;
+    fn set_document(&mut self, user: &str, kind: DocumentKind, document: Bytes) {
+        let replaces = self.agent.document(&PresentityKey::restored(user), kind).unwrap_or_default().1.0;
         self.apply(Kind::SetDocument(v1::SetDocument {
             presentity: user.into(),
-            name: fact.name().into(),
+            name: kind.name().into(),
             document,
             replaces,
             ..Default::default()
@@ -706,7 +707,8 @@ impl Leader {
     }
 
     fn last_read(&self) -> Option<LastRead> {
-        let (document, _) = self.agent.document(&PresentityKey::restored(ALICE), Fact::Calendar).unwrap();
+        let (document, _) =
+            self.agent.document(&PresentityKey::restored(ALICE), DocumentKind::Calendar).unwrap();
         serde_json::from_slice::<UserCalendar>(&document).unwrap().last_read
     }
 

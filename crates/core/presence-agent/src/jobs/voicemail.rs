@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::package;
 use presence::position::Position;
@@ -72,7 +72,7 @@ impl Job for VoicemailLamps {
             && presentity.has_mailbox()
     }
 
-    fn changed(&mut self, key: &PresentityKey, _: Option<Fact>, cx: &Context<'_>) -> bool {
+    fn changed(&mut self, key: &PresentityKey, _: Option<DocumentKind>, cx: &Context<'_>) -> bool {
         let position = self.mailbox(key, cx).map(|presentity| presentity.position_of(package::MAILBOX));
         position != self.users.get(key).map(|owner| owner.position)
     }

@@ -26,8 +26,8 @@ use crate::subscription_log::log_subscription;
 use crate::values::disposition::Disposition;
 use crate::values::next_hop::NextHop;
 use deliveries::Deliveries;
+use document_kinds::DocumentKind;
 use entry_times::EntryTimes;
-use facts::Fact;
 use lists::Lists;
 use pacing::Pacing;
 use partial_documents::PartialDocuments;
@@ -283,10 +283,13 @@ impl Notifier {
                     self.handle_rules(cx, key);
                 }
             }
-            Effect::DocumentChanged(ref key, Fact::Rules | Fact::ResourceLists) => self.handle_rules(cx, key),
-            Effect::DocumentChanged(ref key, Fact::List | Fact::OwnLists | Fact::AddressOf) => {
-                self.lists.handle_stored(cx, key)
+            Effect::DocumentChanged(ref key, DocumentKind::Rules | DocumentKind::ResourceLists) => {
+                self.handle_rules(cx, key)
             }
+            Effect::DocumentChanged(
+                ref key,
+                DocumentKind::List | DocumentKind::OwnLists | DocumentKind::AddressOf,
+            ) => self.lists.handle_stored(cx, key),
             Effect::CatalogueRecorded { has_new_rules: true } => self.handle_domain_rules(cx),
             Effect::AddressesChanged(ref user) => self.handle_addresses(cx, user),
             Effect::NotifyDue(id) => {

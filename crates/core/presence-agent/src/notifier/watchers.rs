@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use placement::{NodeId, PresentityKey};
 use presence::compositor::{Composed, View};
-use presence::package::{Facts, ListedWatcher, Package};
+use presence::package::{EventState, ListedWatcher, Package};
 
 use super::Notifier;
 use crate::api::{ExplainedSubscription, WatcherState};
@@ -183,7 +183,7 @@ impl Notifier {
         });
         package.compose(
             View::Watcher,
-            &Facts { entity: &key.uri(), watchers: watchers.collect(), ..Facts::default() },
+            &EventState { entity: &key.uri(), watchers: watchers.collect(), ..EventState::default() },
         )
     }
 

@@ -1,6 +1,6 @@
 //! Writes of the API to the catalogue.
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use prost::Message as _;
 use proto::v1;
@@ -44,8 +44,8 @@ pub(crate) fn change_catalogue(
 }
 
 /// Returns where this group stores a document for a key of its own.
-pub(crate) fn place_of(cx: &Context<'_>, key: &PresentityKey, fact: Fact) -> DocumentPlace {
-    if cx.env.holds(key) && cx.shard.catalogue().documents().has_moved(key, fact) {
+pub(crate) fn place_of(cx: &Context<'_>, key: &PresentityKey, kind: DocumentKind) -> DocumentPlace {
+    if cx.env.holds(key) && cx.shard.catalogue().documents().has_moved(key, kind) {
         DocumentPlace::Catalogue
     } else {
         DocumentPlace::Group

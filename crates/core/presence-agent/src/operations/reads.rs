@@ -1,6 +1,6 @@
 //! The reads of the API that need billing, the gate or the log, and those that collect records.
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::call::LiveCall;
 use presence::compositor::Composed;
@@ -146,7 +146,10 @@ pub(crate) fn belongings(cx: &Context<'_>, key: &PresentityKey) -> ApiReply {
         contact: binding.contact.clone(),
         seconds_left: binding.expires_at.seconds_after(cx.now.log),
     });
-    let messages = state.documents.iter().filter(|(name, _)| Fact::of_stored(name) == Some(Fact::Message));
+    let messages = state
+        .documents
+        .iter()
+        .filter(|(name, _)| DocumentKind::of_stored(name) == Some(DocumentKind::Message));
     let mut messages: Vec<_> = messages.collect();
     messages.sort_by_key(|(_, message)| message.changed_at);
     ApiReply::Belongings(

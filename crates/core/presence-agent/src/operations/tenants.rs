@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use people::{DomainUsage, domain_of};
 use placement::{PresentityKey, Slot};
 
@@ -54,8 +54,8 @@ pub(crate) fn stored_in(cx: &Context<'_>, domain: &str) -> Vec<PresentityKey> {
         return all.into_iter().map(PresentityKey::restored).collect();
     }
     let own_key = PresentityKey::of_domain(domain);
-    let has_documents = Fact::all().any(|fact| {
-        fact.is_public() && cx.shard.current_document(&cx.env.served.catalogue, &own_key, fact).is_some()
+    let has_documents = DocumentKind::all().any(|kind| {
+        kind.is_public() && cx.shard.current_document(&cx.env.served.catalogue, &own_key, kind).is_some()
     });
     let lasting = users.filter(|(_, state)| is_lasting(state)).map(|(key, _)| key.clone());
     has_documents.then_some(own_key).into_iter().chain(lasting).take(MAX_NAMED).collect()

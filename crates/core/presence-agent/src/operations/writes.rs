@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use call_rules::CallRules;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::compositor::SourceOrigin;
 use presence::format::message_summary::MessageSummary;
@@ -190,7 +190,7 @@ fn end_earlier_choice(
     cx.outbox.propose_write(Waiting::Nothing, Kind::SetSource(command), deadline);
 }
 
-/// Sets or removes a document about a presentity or a domain. The document has passed [`Fact::check`].
+/// Sets or removes a document about a presentity or a domain. The document has passed [`DocumentKind::check`].
 pub(crate) fn set_document(
     cx: &mut Context<'_>,
     billing: &Billing,
@@ -199,27 +199,29 @@ pub(crate) fn set_document(
     change: SetDocument,
     place: v1::DocumentPlace,
 ) {
-    let SetDocument { key, fact, document, replaces, write } = change;
-    let deletes = document.is_empty() || matches!(fact, Fact::HistoryDeleted | Fact::EndedSessions);
+    let SetDocument { key, kind, document, replaces, write } = change;
+    let deletes =
+        document.is_empty() || matches!(kind, DocumentKind::HistoryDeleted | DocumentKind::EndedSessions);
     if !cx.admit_api(ticket) {
         return;
     }
-    if place == v1::DocumentPlace::Catalogue && !cx.shard.catalogue().documents().has_moved(&key, fact) {
+    if place == v1::DocumentPlace::Catalogue && !cx.shard.catalogue().documents().has_moved(&key, kind) {
         return cx.outbox.reply(ticket, ApiReply::Refused(CommandRefusal::Frozen));
     }
-    if fact.is_public() && may_be_alias(cx, billing, &key) {
+    if kind.is_public() && may_be_alias(cx, billing, &key) {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Billing));
     }
     let catalogue = &cx.env.served.catalogue;
-    if catalogue.is_closed(key.as_str()) || names_renumbered(catalogue, key.domain(), fact, &document) {
+    if catalogue.is_closed(key.as_str()) || names_renumbered(catalogue, key.domain(), kind, &document) {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Erasure));
     }
     if !deletes && cx.env.served.is_being_removed(key.domain()) {
         return cx.outbox.reply(ticket, ApiReply::Denied("the tenant is being removed".to_owned()));
     }
-    let limits = (fact == Fact::CallRules).then(|| cx.env.served.target_limits(key.domain())).flatten();
+    let limits =
+        (kind == DocumentKind::CallRules).then(|| cx.env.served.target_limits(key.domain())).flatten();
     let check = |limits| {
-        let stored = cx.shard.document(&key, fact).and_then(|stored| CallRules::parse(&stored.document).ok());
+        let stored = cx.shard.document(&key, kind).and_then(|stored| CallRules::parse(&stored.document).ok());
         Some(CallRules::parse(&document).ok()?.check_new_targets(&limits, &stored.unwrap_or_default()))
     };
     if let Some(Err(bad)) = limits.and_then(check) {
@@ -230,16 +232,16 @@ pub(crate) fn set_document(
         return cx.outbox.reply(ticket, ApiReply::Short(bound));
     }
 
-    if fact == Fact::Rules && place == v1::DocumentPlace::Group {
-        addresses.note_rules(cx, &key, cx.shard.document(&key, fact), &document);
+    if kind == DocumentKind::Rules && place == v1::DocumentPlace::Group {
+        addresses.note_rules(cx, &key, cx.shard.document(&key, kind), &document);
     }
     let deadline = write.deadline.unwrap_or(cx.now.write_deadline());
-    let audit = write.actor.as_ref().map(|actor| audit::of_document(cx, actor, &key, fact, &document));
+    let audit = write.actor.as_ref().map(|actor| audit::of_document(cx, actor, &key, kind, &document));
     let set = v1::SetDocument {
         repeat_key: idempotency_key(cx, &write),
         deadline: deadline.0,
         presentity: key.to_string(),
-        name: fact.name().to_owned(),
+        name: kind.name().to_owned(),
         document,
         replaces: replaces.0,
         admitted_at: Some(admitted_at(cx, &write)),

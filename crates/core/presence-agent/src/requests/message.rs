@@ -60,7 +60,7 @@ impl MessageRequest {
     pub fn command(&self, client: &ClientRequest) -> v1::SetDocument {
         v1::SetDocument {
             presentity: self.presentity.to_string(),
-            name: facts::message_name(client.id.key.0),
+            name: document_kinds::message_name(client.id.key.0),
             document: self.kept.encode_to_vec().into(),
             repeat_key: client.idempotency_key(),
             ..v1::SetDocument::default()

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use call_rules::{BadRules, CallRules};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::format::feature_event::{Forward, ForwardKind};
 use presence::package;
@@ -23,25 +23,25 @@ pub(crate) fn parsed(user: &PresentityKey, state: Option<&Presentity>) -> Result
 }
 
 pub(crate) fn exist(state: Option<&Presentity>) -> bool {
-    state.is_some_and(|state| state.documents.get(Fact::CallRules).is_some())
+    state.is_some_and(|state| state.documents.get(DocumentKind::CallRules).is_some())
         || key_sources(state).next().is_some()
 }
 
 /// Returns the document as clients read it, and the position of the stored document.
 pub(crate) fn document(user: &PresentityKey, state: Option<&Presentity>) -> Option<(Bytes, Position)> {
-    let stored = state?.documents.get(Fact::CallRules).map(|stored| stored.document.clone());
+    let stored = state?.documents.get(DocumentKind::CallRules).map(|stored| stored.document.clone());
     let merged = key_sources(state).next().and_then(|_| parsed(user, state).ok());
     let merged = merged.map(|rules| written(&rules)).filter(|document| !document.is_empty());
     Some((merged.or(stored)?, position(state)))
 }
 
 pub(crate) fn without_keys(state: Option<&Presentity>) -> Result<CallRules, BadRules> {
-    let stored = state.and_then(|state| state.documents.get(Fact::CallRules));
+    let stored = state.and_then(|state| state.documents.get(DocumentKind::CallRules));
     stored.map_or(Ok(CallRules::default()), |stored| CallRules::parse(&stored.document))
 }
 
 pub(crate) fn position(state: Option<&Presentity>) -> Position {
-    let stored = state.and_then(|state| state.documents.get(Fact::CallRules));
+    let stored = state.and_then(|state| state.documents.get(DocumentKind::CallRules));
     stored.map_or(Position::default(), |stored| stored.changed_at)
 }
 

@@ -1,7 +1,7 @@
-//! The content of [`Fact::Parcel`]: the documents that go along with a renumbered person.
+//! The content of [`DocumentKind::Parcel`]: the documents that go along with a renumbered person.
 
 use bytes::Bytes;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use prost::Message as _;
 use proto::v1;
 
@@ -18,7 +18,9 @@ impl Parcel {
     const MAX_BYTES: usize = 7 << 20;
 
     pub(crate) fn pack(stored: &StoredDocuments) -> Parcel {
-        let own = stored.iter().filter(|(name, _)| Fact::of_stored(name).is_some_and(Fact::is_public));
+        let own = stored
+            .iter()
+            .filter(|(name, _)| DocumentKind::of_stored(name).is_some_and(DocumentKind::is_public));
         let mut documents: Vec<_> =
             own.map(|(name, stored)| (name.to_owned(), stored.document.clone())).collect();
         let mut bytes: usize = documents.iter().map(|(_, document)| document.len()).sum();

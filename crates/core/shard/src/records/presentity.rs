@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 
 use bytes::Bytes;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use presence::entity_tag::EntityTag;
 use presence::package;
 use presence::position::Position;
@@ -414,8 +414,8 @@ impl Presentity {
 
     /// Returns whether there are documents of the user or kept messages.
     pub fn has_own_documents(&self) -> bool {
-        let mut facts = self.documents.iter().filter_map(|(name, _)| Fact::of_stored(name));
-        facts.any(|fact| fact.is_public() || fact == Fact::Message)
+        let mut kinds = self.documents.iter().filter_map(|(name, _)| DocumentKind::of_stored(name));
+        kinds.any(|kind| kind.is_public() || kind == DocumentKind::Message)
     }
 
     pub(crate) fn is_empty(&self) -> bool {

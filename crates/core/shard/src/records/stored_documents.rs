@@ -1,10 +1,10 @@
-//! The stored documents of a presentity, by the names of the crate `facts`. They do not expire.
+//! The stored documents of a presentity, by the names of the crate `document-kinds`. They do not expire.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use facts::Fact;
-pub use facts::StoredDocument;
+use document_kinds::DocumentKind;
+pub use document_kinds::StoredDocument;
 use presence::position::Position;
 use proto::v1;
 
@@ -47,8 +47,8 @@ impl StoredDocuments {
         Ok(true)
     }
 
-    pub fn get(&self, fact: Fact) -> Option<&StoredDocument> {
-        self.named(fact.name())
+    pub fn get(&self, kind: DocumentKind) -> Option<&StoredDocument> {
+        self.named(kind.name())
     }
 
     pub fn named(&self, name: &str) -> Option<&StoredDocument> {
@@ -115,7 +115,7 @@ pub(crate) fn is_change(
 }
 
 fn is_message(name: &str) -> bool {
-    Fact::of_stored(name) == Some(Fact::Message)
+    DocumentKind::of_stored(name) == Some(DocumentKind::Message)
 }
 
 #[cfg(test)]
@@ -138,7 +138,7 @@ mod tests {
         assert_eq!(set(&mut documents, 2, "two", 1), Ok(true));
         assert_eq!(set(&mut documents, 3, "lost", 1), Err(()));
 
-        assert_eq!(documents.get(Fact::Rules).unwrap().document, "two");
+        assert_eq!(documents.get(DocumentKind::Rules).unwrap().document, "two");
     }
 
     #[test]
@@ -147,7 +147,7 @@ mod tests {
         let _ = set(&mut documents, 1, "one", 0);
 
         assert_eq!(set(&mut documents, 2, "one", 0), Ok(false));
-        assert_eq!(documents.get(Fact::Rules).unwrap().changed_at, Position(1));
+        assert_eq!(documents.get(DocumentKind::Rules).unwrap().changed_at, Position(1));
 
         assert_eq!((set(&mut documents, 3, "", 1), set(&mut documents, 4, "", 1)), (Ok(true), Ok(false)));
         assert!(documents.is_empty());

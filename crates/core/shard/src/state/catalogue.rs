@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use mutants::{Mutant, broken};
 use people::{Catalogue, CatalogueNews, RightsVersion};
 use placement::{NodeId, PresentityKey, Slot};
@@ -55,10 +55,11 @@ impl Shard {
         let is_whole = self.uploads.complete(&mut set, moment.now);
         let key = PresentityKey::restored(&set.presentity);
         let documents = self.catalogue.documents();
-        let Some(fact) = Fact::of_stored(&set.name).filter(|fact| documents.has_moved(&key, *fact)) else {
+        let Some(kind) = DocumentKind::of_stored(&set.name).filter(|kind| documents.has_moved(&key, *kind))
+        else {
             return Applied::refused(CommandRefusal::Frozen);
         };
-        let stored = documents.get(&key, fact);
+        let stored = documents.get(&key, kind);
         let position = documents.position_of(moment.at);
         // A repeat must not get the position of another client's document, which it could then replace unread.
         let same = stored.filter(|stored| stored.document == set.document);
@@ -81,10 +82,10 @@ impl Shard {
             return done;
         }
 
-        self.catalogue.documents_mut().set(key, fact, &set.document, position);
+        self.catalogue.documents_mut().set(key, kind, &set.document, position);
         self.catalogue.raise_version();
-        let narrowed = match fact {
-            Fact::Rules | Fact::ResourceLists => Narrowed::Rules,
+        let narrowed = match kind {
+            DocumentKind::Rules | DocumentKind::ResourceLists => Narrowed::Rules,
             _ => Narrowed::Other,
         };
         self.note_narrowed(narrowed, moment);
@@ -158,9 +159,9 @@ impl Shard {
                 self.catalogue.set_rights(RightsVersion { version, rules_version });
             }
             Kind::Document(v1::CataloguedDocument { key, name, document, position }) => {
-                let fact = Fact::of_stored(&name).ok_or(BadSnapshot::UnknownKind)?;
+                let kind = DocumentKind::of_stored(&name).ok_or(BadSnapshot::UnknownKind)?;
                 let key = PresentityKey::restored(&key);
-                self.catalogue.documents_mut().set(key, fact, &document, Position(position));
+                self.catalogue.documents_mut().set(key, kind, &document, Position(position));
             }
         }
         Ok(())
@@ -179,10 +180,10 @@ pub(super) fn parts(catalogue: &Catalogue) -> impl Iterator<Item = v1::Catalogue
         let slots = documents.moved_slots().iter().map(|slot| slot.number().into()).collect();
         parts.push(Kind::Moved(v1::MarkMoved { slots, position: documents.former_position().0 }));
     }
-    for (key, fact, stored) in documents.iter() {
+    for (key, kind, stored) in documents.iter() {
         parts.push(Kind::Document(v1::CataloguedDocument {
             key: key.to_string(),
-            name: fact.name().to_owned(),
+            name: kind.name().to_owned(),
             document: stored.document.clone(),
             position: stored.changed_at.0,
         }));

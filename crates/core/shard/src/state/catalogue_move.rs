@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use facts::{Fact, StoredDocument};
+use document_kinds::{DocumentKind, StoredDocument};
 use mutants::{Mutant, broken};
 use people::{Catalogue, CatalogueNews};
 use placement::{PresentityKey, Slot};
@@ -27,7 +27,7 @@ pub struct FrozenDocuments {
     pub slots: BTreeSet<Slot>,
     /// A position of the group's log after the freeze.
     pub position: Position,
-    pub documents: Vec<(PresentityKey, Fact, StoredDocument)>,
+    pub documents: Vec<(PresentityKey, DocumentKind, StoredDocument)>,
 }
 
 impl Shard {
@@ -36,18 +36,18 @@ impl Shard {
         &'a self,
         catalogue: &'a Catalogue,
         key: &PresentityKey,
-        fact: Fact,
+        kind: DocumentKind,
     ) -> Option<&'a StoredDocument> {
         let documents = catalogue.documents();
-        if documents.has_moved(key, fact) || broken(Mutant::AbsenceIsNoRules) && self.is_frozen(key, fact) {
-            return documents.get(key, fact);
+        if documents.has_moved(key, kind) || broken(Mutant::AbsenceIsNoRules) && self.is_frozen(key, kind) {
+            return documents.get(key, kind);
         }
-        self.document(key, fact)
+        self.document(key, kind)
     }
 
     /// Returns whether this group refuses changes of a document, because the document belongs in the catalogue.
-    pub fn is_frozen(&self, key: &PresentityKey, fact: Fact) -> bool {
-        self.level.has(Capability::Catalogue) && fact.is_catalogued(key) && !broken(Mutant::NoFreeze)
+    pub fn is_frozen(&self, key: &PresentityKey, kind: DocumentKind) -> bool {
+        self.level.has(Capability::Catalogue) && kind.is_catalogued(key) && !broken(Mutant::NoFreeze)
     }
 
     pub fn has_frozen(&self) -> bool {
@@ -61,22 +61,23 @@ impl Shard {
         }
         let slots: BTreeSet<_> = slots.filter(|slot| !self.has_moved(*slot)).collect();
         let originals = self.catalogued().filter(|(key, ..)| slots.contains(&Slot::of(key)));
-        let documents = originals.map(|(key, fact, stored)| (key.clone(), fact, stored.clone())).collect();
+        let documents = originals.map(|(key, kind, stored)| (key.clone(), kind, stored.clone())).collect();
         Some(FrozenDocuments { slots, position: self.position, documents })
     }
 
     /// Returns the documents in this group that belong in the catalogue, with the copies of other groups' domains.
-    pub fn catalogued(&self) -> impl Iterator<Item = (&PresentityKey, Fact, &StoredDocument)> {
+    pub fn catalogued(&self) -> impl Iterator<Item = (&PresentityKey, DocumentKind, &StoredDocument)> {
         self.indexes.catalogued.iter().flat_map(|key| self.catalogued_of(key))
     }
 
     fn catalogued_of<'a>(
         &'a self,
         key: &'a PresentityKey,
-    ) -> impl Iterator<Item = (&'a PresentityKey, Fact, &'a StoredDocument)> {
+    ) -> impl Iterator<Item = (&'a PresentityKey, DocumentKind, &'a StoredDocument)> {
         let documents = self.presentity(key).into_iter().flat_map(|state| state.documents.iter());
-        let known = documents.filter_map(move |(name, stored)| Some((key, Fact::of_stored(name)?, stored)));
-        known.filter(|(key, fact, _)| fact.is_catalogued(key))
+        let known =
+            documents.filter_map(move |(name, stored)| Some((key, DocumentKind::of_stored(name)?, stored)));
+        known.filter(|(key, kind, _)| kind.is_catalogued(key))
     }
 
     pub(super) fn index_catalogued(&mut self, key: &PresentityKey) {
@@ -99,14 +100,14 @@ impl Shard {
             return Applied::refused(CommandRefusal::Late);
         }
         let key = PresentityKey::restored(&set.presentity);
-        let Some(fact) = Fact::of_stored(&set.name).filter(|fact| fact.is_catalogued(&key)) else {
+        let Some(kind) = DocumentKind::of_stored(&set.name).filter(|kind| kind.is_catalogued(&key)) else {
             return Applied::refused(CommandRefusal::Malformed(
                 "a copy that does not belong in the catalogue",
             ));
         };
         // A late copy would undo the changes since the mark.
-        if !self.catalogue.documents().has_moved(&key, fact) {
-            self.catalogue.documents_mut().set(key, fact, &set.document, Position(set.position));
+        if !self.catalogue.documents().has_moved(&key, kind) {
+            self.catalogue.documents_mut().set(key, kind, &set.document, Position(set.position));
         }
         Applied::done()
     }
@@ -131,18 +132,18 @@ impl Shard {
         }
         let names: BTreeSet<&str> = erase.addresses.iter().chain(&erase.others).map(String::as_str).collect();
         let mut changed = Vec::new();
-        for (key, fact, stored) in self.catalogued() {
-            let rest = fact.without(&stored.document, key.domain(), |user| names.contains(user.as_str()));
+        for (key, kind, stored) in self.catalogued() {
+            let rest = kind.without(&stored.document, key.domain(), |user| names.contains(user.as_str()));
             if let Some(rest) = rest {
-                changed.push((key.clone(), fact, rest, stored.changed_at));
+                changed.push((key.clone(), kind, rest, stored.changed_at));
             }
         }
-        for (key, fact, rest, changed_at) in changed {
+        for (key, kind, rest, changed_at) in changed {
             let documents = &mut self.slots.get_mut(Slot::of(&key)).presentity_mut(&key).documents;
             if rest.is_empty() {
-                documents.remove(fact.name());
+                documents.remove(kind.name());
             } else {
-                documents.restore(fact.name().to_owned(), &rest, changed_at);
+                documents.restore(kind.name().to_owned(), &rest, changed_at);
             }
             self.update_indexes(&key);
             self.index_documents(&key);
@@ -150,9 +151,9 @@ impl Shard {
     }
 
     pub(super) fn remove_frozen(&mut self) {
-        let frozen: Vec<_> = self.catalogued().map(|(key, fact, _)| (key.clone(), fact)).collect();
-        for (key, fact) in frozen {
-            self.slots.get_mut(Slot::of(&key)).presentity_mut(&key).documents.remove(fact.name());
+        let frozen: Vec<_> = self.catalogued().map(|(key, kind, _)| (key.clone(), kind)).collect();
+        for (key, kind) in frozen {
+            self.slots.get_mut(Slot::of(&key)).presentity_mut(&key).documents.remove(kind.name());
             self.update_indexes(&key);
             self.index_documents(&key);
         }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use mutants::{Mutant, broken};
 use people::{Catalogue, CatalogueNews, CatalogueRefusal};
 use placement::{PresentityKey, Slot};
@@ -36,7 +36,7 @@ impl Shard {
     pub(super) fn has_erased_since(&self, version: Option<u64>, address: &PresentityKey) -> bool {
         version.is_some_and(|version| version < self.erased)
             && self.level.has(Capability::Admissions)
-            && self.document(address, Fact::HistoryDeleted).is_some()
+            && self.document(address, DocumentKind::HistoryDeleted).is_some()
             && !broken(Mutant::ErasureUnchecked)
     }
 
@@ -133,13 +133,17 @@ impl Shard {
         let parcel = self.presentity(key).map(|state| Parcel::pack(&state.documents)).unwrap_or_default();
         if !parcel.documents.is_empty() {
             let documents = &mut self.slots.get_mut(Slot::of(key)).presentity_mut(key).documents;
-            documents.restore(Fact::Parcel.name().to_owned(), &parcel.encode(), moment.at);
+            documents.restore(DocumentKind::Parcel.name().to_owned(), &parcel.encode(), moment.at);
         }
     }
 
     fn remove_parcel(&mut self, key: &PresentityKey) {
-        if self.document(key, Fact::Parcel).is_some() {
-            self.slots.get_mut(Slot::of(key)).presentity_mut(key).documents.remove(Fact::Parcel.name());
+        if self.document(key, DocumentKind::Parcel).is_some() {
+            self.slots
+                .get_mut(Slot::of(key))
+                .presentity_mut(key)
+                .documents
+                .remove(DocumentKind::Parcel.name());
         }
     }
 
@@ -147,29 +151,34 @@ impl Shard {
     fn clear(&mut self, key: PresentityKey, moment: Moment) -> Vec<Effect> {
         let presentities = &mut self.slots.get_mut(Slot::of(&key)).presentities;
         let Some(presentity) = presentities.get_mut(&key).map(Arc::make_mut) else { return Vec::new() };
-        let facts = presentity.documents.iter().filter_map(|(name, _)| Fact::of_stored(name));
-        let facts: std::collections::BTreeSet<_> =
-            facts.filter(|fact| !matches!(fact, Fact::HistoryDeleted | Fact::Parcel)).collect();
-        let parcel = presentity.documents.get(Fact::Parcel).cloned();
+        let kinds = presentity.documents.iter().filter_map(|(name, _)| DocumentKind::of_stored(name));
+        let kinds: std::collections::BTreeSet<_> = kinds
+            .filter(|kind| !matches!(kind, DocumentKind::HistoryDeleted | DocumentKind::Parcel))
+            .collect();
+        let parcel = presentity.documents.get(DocumentKind::Parcel).cloned();
         presentity.clear(moment);
         if let Some(parcel) = parcel {
-            presentity.documents.restore(Fact::Parcel.name().to_owned(), &parcel.document, parcel.changed_at);
+            presentity.documents.restore(
+                DocumentKind::Parcel.name().to_owned(),
+                &parcel.document,
+                parcel.changed_at,
+            );
         }
         self.update_indexes(&key);
         let owners = self.index_documents(&key).into_iter().map(Effect::AddressesChanged);
-        let documents = facts.into_iter().map(|fact| Effect::DocumentChanged(key.clone(), fact));
+        let documents = kinds.into_iter().map(|kind| Effect::DocumentChanged(key.clone(), kind));
         owners.chain(documents).chain([Effect::PresentityChanged(key.clone())]).collect()
     }
 
     fn delete_history(&mut self, key: &PresentityKey, moment: Moment) -> Effect {
         let documents = &mut self.slots.get_mut(Slot::of(key)).presentity_mut(key).documents;
         documents.restore(
-            Fact::HistoryDeleted.name().to_owned(),
+            DocumentKind::HistoryDeleted.name().to_owned(),
             &format!("erased {}", moment.at.0).into(),
             moment.at,
         );
         self.update_indexes(key);
-        Effect::DocumentChanged(key.clone(), Fact::HistoryDeleted)
+        Effect::DocumentChanged(key.clone(), DocumentKind::HistoryDeleted)
     }
 }
 

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::{PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::package;
@@ -29,8 +29,8 @@ const MAX_UPLOADED: usize = 8 << 20;
 pub(super) struct Uploads(BTreeMap<u64, (u64, Vec<u8>)>);
 
 impl Shard {
-    pub fn document(&self, owner: &PresentityKey, fact: Fact) -> Option<&StoredDocument> {
-        self.presentity(owner)?.documents.get(fact)
+    pub fn document(&self, owner: &PresentityKey, kind: DocumentKind) -> Option<&StoredDocument> {
+        self.presentity(owner)?.documents.get(kind)
     }
 
     /// Returns whether there are rules for this presentity, whether a rule matches or not.
@@ -55,14 +55,14 @@ impl Shard {
     /// Returns the presentities whose history was deleted, with the positions of that. Reads all presentities.
     pub fn deleted_histories(&self) -> Vec<(PresentityKey, Position)> {
         let deleted = |(key, presentity): (&PresentityKey, &Presentity)| {
-            Some((key.clone(), presentity.documents.get(Fact::HistoryDeleted)?.changed_at))
+            Some((key.clone(), presentity.documents.get(DocumentKind::HistoryDeleted)?.changed_at))
         };
         self.presentities().filter_map(deleted).collect()
     }
 
     pub(super) fn set_document(&mut self, mut set: v1::SetDocument, moment: Moment) -> Applied {
         let key = PresentityKey::restored(&set.presentity);
-        let fact = Fact::of_stored(&set.name);
+        let kind = DocumentKind::of_stored(&set.name);
         let slot = Slot::of(&key);
         let request = (!set.repeat_key.is_empty()).then(|| RequestId::asked(&set.repeat_key, moment.now));
         let is_whole = self.uploads.complete(&mut set, moment.now);
@@ -75,12 +75,12 @@ impl Shard {
         if self.has_erased_since(set.admitted_at, &key) {
             return Applied::refused(CommandRefusal::Erased);
         }
-        if fact.is_some_and(|fact| self.is_frozen(&key, fact)) {
+        if kind.is_some_and(|kind| self.is_frozen(&key, kind)) {
             return Applied::refused(CommandRefusal::Frozen);
         }
         let is_removal = set.document.is_empty();
         let max = StoredDocuments::MAX_MESSAGE_BYTES;
-        if fact == Some(Fact::Message)
+        if kind == Some(DocumentKind::Message)
             && !is_removal
             && self.indexes.message_bytes() + set.document.len() > max
         {
@@ -92,16 +92,16 @@ impl Shard {
         let audited = super::directory::audited(&set.audit, moment);
         let mut applied = self.change(key.clone(), slot, EntityTag::default(), moment, |presentity| {
             is_new = presentity.documents.set(set, moment)?;
-            if is_new && !is_removal && fact == Some(Fact::HistoryDeleted) {
+            if is_new && !is_removal && kind == Some(DocumentKind::HistoryDeleted) {
                 presentity.history.clear();
             }
-            if fact == Some(Fact::CallRules) && level.has(Capability::CallRulesOnKeys) {
+            if kind == Some(DocumentKind::CallRules) && level.has(Capability::CallRulesOnKeys) {
                 // Level 2 stored the forwards of phone keys as sources. The writer has read them as part of the rules.
                 let keys =
                     presentity.sources.extract_if(.., |_, source| source.event == package::FEATURE_KEYS);
                 is_new |= keys.count() > 0;
             }
-            let visibly = is_new && fact.is_some_and(|fact| fact.is_shown_at(level.number()));
+            let visibly = is_new && kind.is_some_and(|kind| kind.is_shown_at(level.number()));
             if visibly {
                 presentity.position = moment.at;
                 presentity.positions.set_all(moment.at);
@@ -111,7 +111,7 @@ impl Shard {
         });
         applied.effects.extend(self.index_documents(&key).into_iter().map(Effect::AddressesChanged));
         applied
-            .with(fact.filter(|_| is_new).map(|fact| Effect::DocumentChanged(key, fact)))
+            .with(kind.filter(|_| is_new).map(|kind| Effect::DocumentChanged(key, kind)))
             .with(audited.filter(|_| is_new))
     }
 
@@ -120,7 +120,7 @@ impl Shard {
         let documents = self.presentity(key).map(|state| &state.documents);
         let changed_at =
             documents.and_then(|documents| documents.iter().map(|(_, stored)| stored.changed_at).max());
-        let main = documents.and_then(|documents| documents.get(Fact::AddressOf));
+        let main = documents.and_then(|documents| documents.get(DocumentKind::AddressOf));
         let main =
             main.and_then(|main| std::str::from_utf8(&main.document).ok()).map(PresentityKey::restored);
         if key.is_domain() {
@@ -144,7 +144,7 @@ pub fn in_parts(mut set: v1::SetDocument, id: u64) -> Vec<v1::command::Kind> {
     commands
 }
 
-/// The documents [`Fact::AddressOf`] in both directions.
+/// The documents [`DocumentKind::AddressOf`] in both directions.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Addresses {
     main: BTreeMap<PresentityKey, PresentityKey>,

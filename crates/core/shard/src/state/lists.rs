@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use proto::v1;
 
@@ -55,22 +55,22 @@ impl Shard {
         if dialog.entries() != STORED {
             return dialog.entries().split(' ').map(entry_key).collect();
         }
-        let text = |address, fact| {
-            std::str::from_utf8(&self.presentity_of(address)?.documents.get(fact)?.document).ok()
+        let text = |address, kind| {
+            std::str::from_utf8(&self.presentity_of(address)?.documents.get(kind)?.document).ok()
         };
         let own = || {
-            let mut lines = text(dialog.watcher(), Fact::OwnLists)?
+            let mut lines = text(dialog.watcher(), DocumentKind::OwnLists)?
                 .lines()
                 .map(|line| line.split_once(' ').unwrap_or((line, "")));
             lines.find_map(|(address, entries)| (address == dialog.presentity()).then_some(entries))
         };
         let mut entries = Vec::new();
         let mut met = BTreeSet::from([dialog.presentity()]);
-        let list = text(dialog.presentity(), Fact::List).or_else(own);
+        let list = text(dialog.presentity(), DocumentKind::List).or_else(own);
         let mut ahead: Vec<_> = list.into_iter().flat_map(|list| list.split_whitespace().rev()).collect();
         while let Some(next) = ahead.pop().filter(|_| entries.len() < MAX_ENTRIES_AS_TEXT) {
             if met.insert(next) {
-                match text(next, Fact::List) {
+                match text(next, DocumentKind::List) {
                     Some(inner) => ahead.extend(inner.split(' ').rev()),
                     None => entries.push(PresentityKey::restored(next)),
                 }

@@ -24,9 +24,9 @@ use std::sync::Arc;
 use catalogue::RecordedCatalogue;
 pub use catalogue_move::FrozenDocuments;
 use checksums::Checksums;
+use document_kinds::DocumentKind;
 use documents::Uploads;
 pub use documents::{MAX_PART, in_parts};
-use facts::Fact;
 pub use founding::Founding;
 pub use indexes::account_hash;
 use indexes::{Deadline, Indexes};
@@ -95,7 +95,7 @@ pub struct Shard {
 pub enum Effect {
     PresentityChanged(PresentityKey),
     /// A document about a presentity or a domain.
-    DocumentChanged(PresentityKey, Fact),
+    DocumentChanged(PresentityKey, DocumentKind),
     /// The aliases of the user with this main address.
     AddressesChanged(PresentityKey),
     /// A phone of a user with messages or a mailbox has registered.

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::{GroupId, PresentityKey, Slot, Split};
 use presence::position::Position;
 use proto::v1;
@@ -69,8 +69,8 @@ impl Shard {
     /// Returns whether a command would write to a moved slot. A command about a subscription finds none there, so it needs no check.
     pub(super) fn is_for_moved_slot(&self, command: &Kind) -> bool {
         let is_copy = |set: &v1::SetDocument| {
-            Fact::of_stored(&set.name)
-                .is_some_and(|fact| fact.is_copied(&PresentityKey::restored(&set.presentity)))
+            DocumentKind::of_stored(&set.name)
+                .is_some_and(|kind| kind.is_copied(&PresentityKey::restored(&set.presentity)))
         };
         let key = match command {
             _ if self.moved.is_empty() => return false,
@@ -144,8 +144,8 @@ impl Shard {
         let mut copies = Vec::new();
         for key in domains.chain(self.all_aliases().cloned()) {
             let documents = self.presentity(&key).into_iter().flat_map(|state| state.documents.iter());
-            let copied =
-                documents.filter(|(name, _)| Fact::of_stored(name).is_some_and(|fact| fact.is_copied(&key)));
+            let copied = documents
+                .filter(|(name, _)| DocumentKind::of_stored(name).is_some_and(|kind| kind.is_copied(&key)));
             copies.extend(copied.map(|(name, stored)| (key.clone(), name.to_owned(), stored.clone())));
         }
         copies

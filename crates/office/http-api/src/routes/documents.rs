@@ -1,6 +1,6 @@
 //! What is stored about a user or a domain: rules, lists, call rules, calendars and connectors.
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use proto::{Operation, op};
 use serde_json::json;
 
@@ -33,7 +33,7 @@ routes! {
         performs(op::SetDocument::INFO);
         segment("id", RULE_ID);
         example(json!({ "watchers": ["bob@vedette.test"], "handling": "allow" }));
-        max_body(Fact::List.max_bytes());
+        max_body(DocumentKind::List.max_bytes());
         returns(200, "All rules.");
         conditional();
         tagged();
@@ -59,7 +59,7 @@ routes! {
     SET_LIST: Put "/v1/lists/{uri}", query SetListQuery, body List, reply List {
         performs(op::SetDocument::INFO);
         example(json!({ "entries": ["bob@vedette.test"], "names": { "bob@vedette.test": "Bob" } }));
-        max_body(Fact::List.max_bytes());
+        max_body(DocumentKind::List.max_bytes());
         returns(200, "The list.");
         conditional();
         tagged();

@@ -4,7 +4,7 @@ use axum::Extension;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use calendar::UserCalendar;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use http_api::json::ShownCalendar;
 use http_api::query::CalendarQuery;
 use notation::quoted;
@@ -32,7 +32,7 @@ pub async fn calendar(
     caller: Caller,
     Presentity(user): Presentity,
 ) -> TaggedReply<ShownCalendar> {
-    let stored = service.documents.get(&caller, &user, Fact::Calendar).await?;
+    let stored = service.documents.get(&caller, &user, DocumentKind::Calendar).await?;
     if stored.document.is_empty() {
         let error = format!("{} has no calendar", user.uri());
         return Err(ApiError::new(StatusCode::NOT_FOUND, error, "`PUT /v1/calendars/{uri}` sets one"));
@@ -74,9 +74,14 @@ pub async fn set_calendar(
     let condition = Precondition::read(&headers);
     // An upload may take minutes, in which the token can be revoked.
     let caller = in_own_time(service.gate.identify_again(&caller)).await?;
-    let stored =
-        in_own_time(service.documents.overwrite(&caller, &user, Fact::Calendar, document.into(), &condition))
-            .await?;
+    let stored = in_own_time(service.documents.overwrite(
+        &caller,
+        &user,
+        DocumentKind::Calendar,
+        document.into(),
+        &condition,
+    ))
+    .await?;
     let mut shown = ShownCalendar::new(calendar, clock::now());
     shown.passed_over = passed_over;
     shown.warning = accounts::warning(&service, user.domain(), vec![user.clone()]).await;
@@ -89,7 +94,7 @@ pub async fn remove_calendar(
     Conditional(condition): Conditional,
     Presentity(user): Presentity,
 ) -> Result<StatusCode, ApiError> {
-    service.documents.overwrite(&caller, &user, Fact::Calendar, Bytes::new(), &condition).await?;
+    service.documents.overwrite(&caller, &user, DocumentKind::Calendar, Bytes::new(), &condition).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

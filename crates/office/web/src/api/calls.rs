@@ -5,7 +5,7 @@ use axum::body::Bytes;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use call_rules::CallRules;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use http_api::json;
 use http_api::query::CallQuery;
 use placement::PresentityKey;
@@ -35,7 +35,7 @@ pub async fn rules(
     caller: Caller,
     Presentity(user): Presentity,
 ) -> Result<Response, ApiError> {
-    let stored = service.documents.get(&caller, &user, Fact::CallRules).await?;
+    let stored = service.documents.get(&caller, &user, DocumentKind::CallRules).await?;
     let mut reasons = Vec::from_iter(ignored(&service, &user).await);
     if let Ok(rules) = CallRules::parse(&stored.document) {
         reasons.extend(rules.idle_redirection());
@@ -56,7 +56,7 @@ pub async fn set_rules(
     let rules = checked(&utf_8(sent)?, &user)?;
     let stored = service
         .documents
-        .overwrite(&caller, &user, Fact::CallRules, rules.to_json().into(), &condition)
+        .overwrite(&caller, &user, DocumentKind::CallRules, rules.to_json().into(), &condition)
         .await?;
     let Json(mut shown) = written(&stored.document)?;
     // The manager may have added a field.
@@ -93,7 +93,7 @@ pub async fn remove_rules(
     Conditional(condition): Conditional,
     Presentity(user): Presentity,
 ) -> Result<StatusCode, ApiError> {
-    service.documents.overwrite(&caller, &user, Fact::CallRules, Bytes::new(), &condition).await?;
+    service.documents.overwrite(&caller, &user, DocumentKind::CallRules, Bytes::new(), &condition).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -7,7 +7,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use http_api::json::{Change, History};
 use http_api::names::NDJSON;
@@ -209,7 +209,7 @@ async fn first_if_not_served(
     pieces: &mut ReceivedStream<v1::ExportPiece>,
 ) -> Result<Option<v1::ExportPiece>, ApiError> {
     // Only the managers know the served domains, and they refuse to look up a document of another domain.
-    let found = service.documents.stored(&PresentityKey::of_domain(domain), Fact::CallRules).await;
+    let found = service.documents.stored(&PresentityKey::of_domain(domain), DocumentKind::CallRules).await;
     let Some(refusal) = found.err().filter(|error| error.status() == StatusCode::BAD_REQUEST) else {
         return Ok(None);
     };

@@ -12,7 +12,7 @@ use axum::extract::rejection::{BytesRejection, QueryRejection};
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use http_api::query::TableFormat;
 use notation::DayEdge;
 use placement::PresentityKey;
@@ -145,8 +145,10 @@ pub fn unchecked_body<T>(sent: Sent<T>, hint: &str) -> Result<Value, ApiError> {
 /// Returns the body without a byte-order mark, which editors on Windows write.
 pub fn utf_8<T>(body: Sent<T>) -> Result<Bytes, ApiError> {
     let JsonBody(body, _) = body.map_err(|error| {
-        let hint =
-            format!("a body has at most {MAX_BODY} bytes, a list or a rule {}", Fact::List.max_bytes());
+        let hint = format!(
+            "a body has at most {MAX_BODY} bytes, a list or a rule {}",
+            DocumentKind::List.max_bytes()
+        );
         ApiError::new(error.status(), error.body_text(), hint)
     })?;
     if body.starts_with(&[0xff, 0xfe]) || body.starts_with(&[0xfe, 0xff]) {

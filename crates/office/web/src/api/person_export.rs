@@ -7,7 +7,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt, stream};
 use http_api::json;
@@ -65,9 +65,9 @@ pub async fn export_person(
             ..among(kind, main.as_str())
         })
     };
-    let documents = Fact::all()
-        .filter(|fact| fact.is_public())
-        .map(|fact| exported_document(service, caller, &main, fact));
+    let documents = DocumentKind::all()
+        .filter(|kind| kind.is_public())
+        .map(|kind| exported_document(service, caller, &main, kind));
     let (state, sources, documents, sessions, tokens, (latest, next)) = tokio::try_join!(
         service.statuses.get(caller, &main, true),
         service.statuses.sources(caller, &main),
@@ -129,15 +129,15 @@ async fn exported_document(
     service: &Service,
     caller: &Caller,
     owner: &PresentityKey,
-    fact: Fact,
+    kind: DocumentKind,
 ) -> Result<Option<(&'static str, Value)>, ApiError> {
-    let stored = service.documents.get(caller, owner, fact).await?.document;
+    let stored = service.documents.get(caller, owner, kind).await?.document;
     let mut document =
         serde_json::from_slice(&stored).unwrap_or_else(|_| Value::from(String::from_utf8_lossy(&stored)));
-    if let Some(url) = document.get_mut("url").filter(|_| fact == Fact::Calendar) {
+    if let Some(url) = document.get_mut("url").filter(|_| kind == DocumentKind::Calendar) {
         *url = server_of(url.as_str().unwrap_or_default()).into();
     }
-    Ok((!stored.is_empty()).then_some((fact.name(), document)))
+    Ok((!stored.is_empty()).then_some((kind.name(), document)))
 }
 
 /// Returns a URL without its user, path and query, each of which can be the key to a calendar.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::body::Bytes;
 use axum::http::StatusCode;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use http_api::json;
 use http_api::query::{ExplainQuery, ListQuery, SetListQuery};
 use notation::{BadInput, Doubt, Party, quoted};
@@ -53,7 +53,7 @@ pub async fn list(
     query: Parameters<ListQuery>,
 ) -> TaggedReply<json::List> {
     let ListQuery { names } = parameters(query, "there is `names=true`")?;
-    let found = service.documents.get(&caller, &address, Fact::List).await?;
+    let found = service.documents.get(&caller, &address, DocumentKind::List).await?;
     if found.document.is_empty() {
         let hint = "`PUT /v1/lists/{uri}` makes one";
         return Err(ApiError::new(StatusCode::NOT_FOUND, format!("{} is no list", address.uri()), hint));
@@ -104,9 +104,11 @@ pub async fn set_list(
         service.documents.check_writer(&caller, &address).await?;
         accounts::settle_entries(&service, address.domain(), doubts).await?;
     }
-    let document = facts::lists::list(&entries, address.domain());
-    let stored =
-        service.documents.overwrite(&caller, &address, Fact::List, document.into(), &condition).await?;
+    let document = document_kinds::lists::list(&entries, address.domain());
+    let stored = service
+        .documents
+        .overwrite(&caller, &address, DocumentKind::List, document.into(), &condition)
+        .await?;
     let list = written(&address, &stored.document)?;
     // Older clients refuse a field that they do not know.
     let warns = warning && has_accounts;
@@ -121,7 +123,7 @@ pub async fn remove_list(
     Conditional(condition): Conditional,
     Presentity(address): Presentity,
 ) -> Result<StatusCode, ApiError> {
-    service.documents.overwrite(&caller, &address, Fact::List, Bytes::new(), &condition).await?;
+    service.documents.overwrite(&caller, &address, DocumentKind::List, Bytes::new(), &condition).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -159,7 +161,7 @@ fn written(address: &PresentityKey, document: &[u8]) -> Result<json::List, ApiEr
     })?;
     let mut list = json::List { list: address.uri(), ..json::List::default() };
     for ResourceEntry { uri, name } in entries {
-        let uri = facts::lists::key(&uri, address.domain()).map_or(uri, |key| key.uri());
+        let uri = document_kinds::lists::key(&uri, address.domain()).map_or(uri, |key| key.uri());
         list.names.extend((!name.is_empty()).then(|| (uri.clone(), name)));
         list.entries.push(uri);
     }

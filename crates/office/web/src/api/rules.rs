@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use axum::body::Bytes;
 use axum::http::StatusCode;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use futures_util::future::join_all;
 use http_api::json;
 use jiff::Timestamp as Moment;
@@ -43,7 +43,7 @@ pub async fn rules(
     Segments(subject): Segments<String>,
 ) -> TaggedReply<json::Rules> {
     let subject = service.addresses.user_or_domain(&subject)?;
-    let stored = service.documents.get(&caller, &subject, Fact::Rules).await?;
+    let stored = service.documents.get(&caller, &subject, DocumentKind::Rules).await?;
     Ok(Tagged(listed(&subject, &parsed(&stored.document)?), revision(&stored)))
 }
 
@@ -115,7 +115,7 @@ pub async fn change(
         let stored = Stored { document: document.as_bytes(), ..Stored::parse(&present.document) };
         Ok::<_, ApiError>(Bytes::from(stored.to_bytes()))
     };
-    let stored = service.documents.change(caller, subject, Fact::Rules, change).await?;
+    let stored = service.documents.change(caller, subject, DocumentKind::Rules, change).await?;
     Ok(Tagged(rules, revision(&stored)))
 }
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use call_rules::CallRules;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use proto::{op, v1};
 use tokio::time::timeout;
@@ -60,7 +60,7 @@ impl PeopleApi {
         if self.suspension(&self.details_or_default(user).await).await.is_some() {
             return None;
         }
-        let stored = self.documents.stored(user, Fact::CallRules).await.ok()?;
+        let stored = self.documents.stored(user, DocumentKind::CallRules).await.ok()?;
         let rules = CallRules::parse(&stored.document).ok()?.within(&self.target_limits(user).await);
         let targets = Vec::from_iter(rules.targets()).join(", ");
         (!targets.is_empty()).then(|| format!("the forwards to {targets} apply again; check them"))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Bytes;
 use axum::http::StatusCode;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use proto::{Operation, Precondition, op, v1};
 use rpc::RefusalCause;
@@ -37,15 +37,19 @@ impl DocumentApi {
         &self,
         caller: &Caller,
         subject: &PresentityKey,
-        fact: Fact,
+        kind: DocumentKind,
     ) -> Result<v1::Document, ApiError> {
-        let request = v1::GetDocumentRequest { presentity: address(subject), name: fact.name().to_owned() };
+        let request = v1::GetDocumentRequest { presentity: address(subject), name: kind.name().to_owned() };
         self.gate.call::<op::GetDocument>(caller, request).await
     }
 
     /// Returns such a document to a caller whose rights were checked.
-    pub async fn stored(&self, subject: &PresentityKey, fact: Fact) -> Result<v1::Document, ApiError> {
-        let request = v1::GetDocumentRequest { presentity: address(subject), name: fact.name().to_owned() };
+    pub async fn stored(
+        &self,
+        subject: &PresentityKey,
+        kind: DocumentKind,
+    ) -> Result<v1::Document, ApiError> {
+        let request = v1::GetDocumentRequest { presentity: address(subject), name: kind.name().to_owned() };
         Ok(self.managers.read::<op::GetDocument>(request).await?)
     }
 
@@ -72,17 +76,17 @@ impl DocumentApi {
         &self,
         caller: &Caller,
         subject: &PresentityKey,
-        fact: Fact,
+        kind: DocumentKind,
         mut change: impl FnMut(&v1::Document) -> Result<Bytes, E>,
     ) -> Result<v1::Document, E> {
         let request = v1::SetDocumentRequest {
             presentity: address(subject),
-            name: fact.name().to_owned(),
+            name: kind.name().to_owned(),
             ..Default::default()
         };
         let admitted = self.gate.admit::<op::SetDocument>(caller, request).await?;
         let subject = &self.addresses.subject(&admitted.presentity)?;
-        let mut present = self.stored(subject, fact).await?;
+        let mut present = self.stored(subject, kind).await?;
         for _ in 0..CHANGE_ATTEMPTS {
             let request = v1::SetDocumentRequest {
                 document: change(&present)?,
@@ -99,7 +103,7 @@ impl DocumentApi {
                 }
                 Err(status) => return Err(ApiError::from(status).into()),
             };
-            let replaced = std::mem::replace(&mut present, self.stored(subject, fact).await?);
+            let replaced = std::mem::replace(&mut present, self.stored(subject, kind).await?);
             // A limit is refused with the same code as a changed document.
             if present.position == replaced.position {
                 return Err(ApiError::from(refusal).into());
@@ -113,13 +117,13 @@ impl DocumentApi {
         &self,
         caller: &Caller,
         subject: &PresentityKey,
-        fact: Fact,
+        kind: DocumentKind,
         document: Bytes,
         condition: &Precondition,
     ) -> Result<v1::Document, ApiError> {
         let replace =
             |present: &v1::Document| conditions::check(condition, present).map(|()| document.clone());
-        self.change(caller, subject, fact, replace).await
+        self.change(caller, subject, kind, replace).await
     }
 
     /// Returns the addresses of the stored lists.
@@ -148,7 +152,7 @@ impl DocumentApi {
         caller: &Caller,
         request: v1::SetDocumentRequest,
     ) -> Result<Result<v1::Document, Status>, ApiError> {
-        if request.name == Fact::List.name() && !request.document.is_empty() {
+        if request.name == DocumentKind::List.name() && !request.document.is_empty() {
             self.check_no_account(caller, &self.addresses.subject(&request.presentity)?).await?;
         }
         Ok(self.managers.perform::<op::SetDocument>(caller, request).await)

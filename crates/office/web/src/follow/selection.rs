@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use notation::{BadInput, ListedParty, Party};
@@ -285,7 +285,7 @@ impl PeopleSelector<'_> {
     /// Adds the named lists that the user's clients have stored; all of them if nothing is named.
     async fn add_own_lists(&self, selected: &mut SelectedPeople) -> Result<(), ApiError> {
         let Some(user) = self.caller.own_address() else { return Ok(()) };
-        let stored = self.service.documents.get(self.caller, user, Fact::OwnLists).await?.document;
+        let stored = self.service.documents.get(self.caller, user, DocumentKind::OwnLists).await?.document;
         for list in parse_own(&stored).map_err(unreadable)? {
             let address = PresentityKey::restored(&list.address);
             let is_named = address != *user && selected.named.contains(&address);
@@ -374,7 +374,7 @@ impl PeopleSelector<'_> {
     async fn entries(&self, address: &PresentityKey) -> Result<Option<Entries>, ApiError> {
         let read = async {
             self.service.gate.count(RequestKind::Read, self.caller)?;
-            let document = self.service.documents.stored(address, Fact::List).await?.document;
+            let document = self.service.documents.stored(address, DocumentKind::List).await?.document;
             let entries = parse_stored(&document).map_err(unreadable)?;
             let entries: Entries = entries.iter().filter_map(|entry| key_of(entry, address)).collect();
             Ok(Some(entries).filter(|entries| !entries.is_empty()))
@@ -448,7 +448,7 @@ pub async fn refuse_list(service: &Service, address: &PresentityKey) -> Result<(
             return Some(false);
         }
         if people::is_list_name(&address.user()) {
-            return match service.documents.stored(address, Fact::List).await {
+            return match service.documents.stored(address, DocumentKind::List).await {
                 Ok(list) => Some(!list.document.is_empty()),
                 // The list has too many people.
                 Err(error) => Some(error.status() == StatusCode::CONFLICT),

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use axum::http::{HeaderMap, header};
 use axum::routing::{MethodRouter, any};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use futures_util::{StreamExt, TryStreamExt};
 use presence::position::Position;
 use proto::op;
@@ -49,7 +49,7 @@ pub const STATES_PATH: &str = "/vedette.v1.States/{*method}";
 pub const CALL_POLICY_PATH: &str = "/vedette.v1.CallPolicy/{*method}";
 pub const USAGE_PATH: &str = "/vedette.v1.Usage/{*method}";
 /// The longest `SetDocument`, in bytes: the largest document, and the other fields of its message.
-const MAX_DOCUMENT_MESSAGE: usize = Fact::MAX_BYTES + 4096;
+const MAX_DOCUMENT_MESSAGE: usize = DocumentKind::MAX_BYTES + 4096;
 
 /// Returns whether a request is a gRPC call, whose client needs a gRPC status in every response.
 pub fn is_call(headers: &HeaderMap) -> bool {

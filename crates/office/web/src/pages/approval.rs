@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::policy::{Handling, Ruleset, Watcher};
 use proto::Precondition;
@@ -22,7 +22,7 @@ pub async fn named(
     caller: &Caller,
     subject: &PresentityKey,
 ) -> Result<BTreeMap<PresentityKey, Handling>, ApiError> {
-    let stored = service.documents.get(caller, subject, Fact::Rules).await?;
+    let stored = service.documents.get(caller, subject, DocumentKind::Rules).await?;
     let mut named = BTreeMap::new();
     for (uri, handling) in parsed(&stored.document)?.handlings_by_name() {
         if let Some(watcher) = PresentityKey::of(uri) {
@@ -41,7 +41,7 @@ pub async fn set(
     approval: Approval,
 ) -> Result<(), ApiError> {
     let domain = PresentityKey::of_domain(subject.domain());
-    let defaults = parsed(&service.documents.stored(&domain, Fact::Rules).await?.document)?;
+    let defaults = parsed(&service.documents.stored(&domain, DocumentKind::Rules).await?.document)?;
     let now = clock::now();
     let user = service.readers.resolve(RequestKind::Write, watcher).await?;
     let others: Vec<_> =

@@ -11,7 +11,7 @@ mod values;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use call_rules::{BadRules, ForwardTarget};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use proto::v1;
 use serde_json::Value;
@@ -63,7 +63,7 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
             let document = checked(sent.to_string().as_bytes(), &who)?.to_json();
             Ok::<_, BadForm>(Bytes::from(if document == "{}" { String::new() } else { document }))
         };
-        pages.service.documents.change(caller, &who, Fact::CallRules, change).await
+        pages.service.documents.change(caller, &who, DocumentKind::CallRules, change).await
     };
     let (fields, error) = match save.await {
         Ok(_) => return Ok(see_other(&back(caller, &who, "forwards"))),
@@ -85,7 +85,7 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
 
 /// Returns why a part of a person's call rules probably has no effect; empty if there is no such part.
 pub async fn warning(service: &Service, caller: &Caller, who: &PresentityKey) -> Result<String, ApiError> {
-    match checked(&service.documents.get(caller, who, Fact::CallRules).await?.document, who) {
+    match checked(&service.documents.get(caller, who, DocumentKind::CallRules).await?.document, who) {
         Ok(rules) => Ok(calls::warning(service, who, &rules).await),
         Err(_) => Ok(String::new()),
     }

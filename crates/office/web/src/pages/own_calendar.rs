@@ -3,7 +3,7 @@
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use calendar::UserCalendar;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use http_api::json::{Health, ShownCalendar};
 use placement::PresentityKey;
 use presence::time::Timestamp;
@@ -36,7 +36,7 @@ impl CalendarFields {
         caller: &Caller,
         who: &PresentityKey,
     ) -> Result<CalendarFields, ApiError> {
-        let stored = parsed(&service.documents.get(caller, who, Fact::Calendar).await?);
+        let stored = parsed(&service.documents.get(caller, who, DocumentKind::Calendar).await?);
         let UserCalendar { url, do_not_disturb, shows_titles, .. } = stored.clone().unwrap_or_default();
         Ok(CalendarFields {
             url: Field {
@@ -92,7 +92,7 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
             UserCalendar { url, owner, time_zone, do_not_disturb, shows_titles, ..UserCalendar::default() };
         Ok(calendar.document().into())
     };
-    match pages.service.documents.change(caller, &who, Fact::Calendar, change).await {
+    match pages.service.documents.change(caller, &who, DocumentKind::Calendar, change).await {
         Ok(_) => Ok(see_other(&back(caller, &who, if is_removal { "no-calendar" } else { "calendar" }))),
         Err(error) if error.status() == StatusCode::BAD_REQUEST => {
             // The remedy for an empty URL describes the JSON of the API.

@@ -190,7 +190,7 @@ async fn a_calendar_is_connected_shown_with_its_health_and_disconnected() {
     let (manager, api) = Api::with_manager().await;
     let mut browser = Browser::new(&api);
     browser.log_in(PASSWORD).await;
-    let name = facts::Fact::Calendar.name();
+    let name = document_kinds::DocumentKind::Calendar.name();
     let stored = async || manager.document("alice", name).await;
 
     let refused = browser.send("/me", "/me/calendar", &[("url", "file:///calendar.ics")]).await;

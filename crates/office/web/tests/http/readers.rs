@@ -242,7 +242,7 @@ async fn the_address_of_an_account_becomes_no_list_at_any_door() {
     assert_eq!(refused.unwrap_err().code(), Code::FailedPrecondition);
     assert_eq!(manager.document(BOB_URI, "list").await, "");
     grpc.set_document(list(BOB_URI, String::new())).await.expect("a list of an older release can be removed");
-    let largest = "x".repeat(facts::Fact::MAX_BYTES);
+    let largest = "x".repeat(document_kinds::DocumentKind::MAX_BYTES);
     let of_guest = list("sip:all@vedette.test", largest.clone()).into_inner();
     assert_eq!(grpc.set_document(of_guest).await.unwrap_err().code(), Code::OutOfRange);
     let refused = grpc.set_document(list("sip:all@vedette.test", largest)).await.unwrap_err();
@@ -251,7 +251,7 @@ async fn the_address_of_an_account_becomes_no_list_at_any_door() {
         "the largest document reaches the check of its kind: {refused}"
     );
     let entry = "carol@vedette.test";
-    let padded = entry.to_owned() + &" ".repeat(facts::Fact::List.max_bytes() - entry.len());
+    let padded = entry.to_owned() + &" ".repeat(document_kinds::DocumentKind::List.max_bytes() - entry.len());
     grpc.set_document(list("sip:all@vedette.test", padded)).await.expect("the largest list fits");
 }
 

@@ -1,7 +1,7 @@
 //! The `as-feature-event` package (Device Feature Key Synchronization): the do-not-disturb and forward keys of desk phones
 //! follow the state at the server, and change it; see `features/calls` in the presence agent.
 
-use super::{CheckedBody, Facts, PLAIN, Package};
+use super::{CheckedBody, EventState, PLAIN, Package};
 use crate::compositor::{self, Composed, View};
 use crate::format::feature_event::do_not_disturb;
 use crate::status::Status;
@@ -22,11 +22,11 @@ const BOUNDARY: &str = "vedette-features";
 const MIXED: &str = "multipart/mixed;boundary=vedette-features";
 
 /// Do not disturb is the presentity's status, whoever set it.
-fn compose(_: View, facts: &Facts<'_>) -> Composed {
-    let is_on = compositor::decisive_status(&facts.of("presence")) == Some(Status::DoNotDisturb);
-    let device = facts.entity.trim_start_matches("sip:");
+fn compose(_: View, event_state: &EventState<'_>) -> Composed {
+    let is_on = compositor::decisive_status(&event_state.of("presence")) == Some(Status::DoNotDisturb);
+    let device = event_state.entity.trim_start_matches("sip:");
     let mut events = vec![do_not_disturb(device, is_on)];
-    events.extend(facts.forwards.iter().map(|forward| forward.document(device)));
+    events.extend(event_state.forwards.iter().map(|forward| forward.document(device)));
     if let [only] = &events[..] {
         return Composed::of(only.clone().into());
     }
@@ -47,8 +47,9 @@ mod tests {
     const ALICE: &str = "sip:alice@lab.test";
 
     fn body(contributions: Vec<(&str, Contribution<'_>)>) -> String {
-        let facts = Facts { entity: ALICE, contributions, is_reachable: true, ..Facts::default() };
-        String::from_utf8(compose(View::Watcher, &facts).document.to_vec()).unwrap()
+        let event_state =
+            EventState { entity: ALICE, contributions, is_reachable: true, ..EventState::default() };
+        String::from_utf8(compose(View::Watcher, &event_state).document.to_vec()).unwrap()
     }
 
     fn contribution(document: &[u8]) -> Contribution<'_> {
@@ -67,9 +68,9 @@ mod tests {
     fn a_forward_is_a_part_of_its_own() {
         let forward =
             Forward { kind: ForwardKind::Always, is_active: true, to: "2424".into(), rings: String::new() };
-        let facts = Facts { entity: ALICE, forwards: vec![forward], ..Facts::default() };
+        let event_state = EventState { entity: ALICE, forwards: vec![forward], ..EventState::default() };
 
-        let body = String::from_utf8(compose(View::Watcher, &facts).document.to_vec()).unwrap();
+        let body = String::from_utf8(compose(View::Watcher, &event_state).document.to_vec()).unwrap();
 
         assert_eq!(body.matches("--vedette-features\r\n").count(), 2, "{body}");
         assert!(body.contains("<forwardTo>2424</forwardTo>"), "{body}");

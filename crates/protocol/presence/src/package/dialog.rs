@@ -1,6 +1,6 @@
 //! The `dialog` event package (RFC 4235), which lights the lamps of colleagues.
 
-use super::{CheckedBody, Facts, PLAIN, Package, Relation};
+use super::{CheckedBody, EventState, PLAIN, Package, Relation};
 use crate::compositor::{Composed, View, dialogs};
 use crate::format::dialog_info::DialogInfo;
 use crate::format::encoding::to_utf8;
@@ -36,6 +36,12 @@ fn view(watcher: Relation, _: Timestamp) -> View {
     }
 }
 
-fn compose(view: View, facts: &Facts<'_>) -> Composed {
-    dialogs::compose(view, facts.entity, &facts.of("dialog"), &facts.of("presence"), facts.is_lit)
+fn compose(view: View, event_state: &EventState<'_>) -> Composed {
+    dialogs::compose(
+        view,
+        event_state.entity,
+        &event_state.of("dialog"),
+        &event_state.of("presence"),
+        event_state.is_lit,
+    )
 }

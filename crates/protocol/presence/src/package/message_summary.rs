@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
-use super::{CheckedBody, Facts, PLAIN, Package};
+use super::{CheckedBody, EventState, PLAIN, Package};
 use crate::compositor::{Composed, Contribution, SourceOrigin, View};
 use crate::format::message_summary::MessageSummary;
 use crate::format::pidf::BadDocument;
@@ -25,8 +25,8 @@ fn check<'b>(body: &'b [u8], _: Option<&str>) -> Result<CheckedBody<'b>, BadDocu
 
 /// The mailbox has one state, so the newest document counts. A PBX reports a mailbox for each extension of the user; of those the
 /// fullest counts. Phones need a body even if nothing was published.
-fn compose(_: View, facts: &Facts<'_>) -> Composed {
-    let published = facts.of("message-summary");
+fn compose(_: View, event_state: &EventState<'_>) -> Composed {
+    let published = event_state.of("message-summary");
     let is_of_pbx = |one: &&Contribution<'_>| SourceOrigin::of_source(one.scope) == SourceOrigin::Pbx;
     let fullness = |one: &&Contribution<'_>| {
         MessageSummary::parse(one.document).ok().map(|summary| (summary.is_waiting, summary.voice))
@@ -55,7 +55,10 @@ mod tests {
         let contributions =
             vec![of("vedette-pbx:101", 1, full), of("vedette-pbx:102", 2, b"Messages-Waiting: no\r\n")];
 
-        assert_eq!(compose(View::Watcher, &Facts { contributions, ..Facts::default() }).document, full);
+        assert_eq!(
+            compose(View::Watcher, &EventState { contributions, ..EventState::default() }).document,
+            full
+        );
     }
 
     #[test]
@@ -65,8 +68,8 @@ mod tests {
             ("message-summary", contribution)
         };
         let composed = |contributions: &[_]| {
-            let facts = Facts { contributions: contributions.to_vec(), ..Facts::default() };
-            compose(View::Watcher, &facts).document
+            let event_state = EventState { contributions: contributions.to_vec(), ..EventState::default() };
+            compose(View::Watcher, &event_state).document
         };
 
         assert_eq!(composed(&[]), "Messages-Waiting: no\r\n");

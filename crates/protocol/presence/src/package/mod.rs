@@ -63,7 +63,7 @@ pub struct Package {
     check: for<'b> fn(&'b [u8], Option<&str>) -> Result<CheckedBody<'b>, BadDocument>,
     /// Returns what a watcher may see. Watchers with the same view share a document.
     view: fn(Relation, Timestamp) -> View,
-    compose: fn(View, &Facts<'_>) -> Composed,
+    compose: fn(View, &EventState<'_>) -> Composed,
     /// The documents for phones that need another form.
     forms: &'static [Form],
 }
@@ -107,7 +107,7 @@ pub enum Relation {
 
 /// The recorded state of a presentity, from which the documents of all packages are composed.
 #[derive(Clone, Debug, Default)]
-pub struct Facts<'a> {
+pub struct EventState<'a> {
     /// The URI of the presentity.
     pub entity: &'a str,
     /// The documents of all sources, each with the name of its package.
@@ -179,7 +179,7 @@ pub fn accept() -> &'static str {
     &ACCEPT
 }
 
-impl<'a> Facts<'a> {
+impl<'a> EventState<'a> {
     /// Returns the documents for a package.
     pub fn of(&self, package: &str) -> Vec<Contribution<'a>> {
         let of_package = self.contributions.iter().filter(|(event, _)| *event == package);
@@ -194,22 +194,26 @@ impl Package {
     }
 
     /// Composes the document for watchers with this view.
-    pub fn compose(&self, view: View, facts: &Facts<'_>) -> Composed {
-        (self.compose)(view, facts)
+    pub fn compose(&self, view: View, event_state: &EventState<'_>) -> Composed {
+        (self.compose)(view, event_state)
     }
 
     /// Composes what these permissions leave of the document.
-    pub fn compose_part(&self, view: View, facts: &Facts<'_>, part: &Permissions) -> Composed {
+    pub fn compose_part(&self, view: View, event_state: &EventState<'_>, part: &Permissions) -> Composed {
         if self.name != PRESENCE {
             // A lamp shows an activity.
-            let none = Facts { entity: facts.entity, is_lit: facts.is_lit, ..Facts::default() };
-            return self.compose(view, if part.shows_activities() { facts } else { &none });
+            let none = EventState {
+                entity: event_state.entity,
+                is_lit: event_state.is_lit,
+                ..EventState::default()
+            };
+            return self.compose(view, if part.shows_activities() { event_state } else { &none });
         }
-        let whole = self.compose(view, facts);
+        let whole = self.compose(view, event_state);
         let document = part.filter(&whole.document);
         // Its summary must not contain more than it does.
         let permitted = Contribution { document: &document, ..Contribution::default() };
-        let composed = compositor::compose_view(view, facts.entity, &[permitted], false);
+        let composed = compositor::compose_view(view, event_state.entity, &[permitted], false);
         Composed { hides_location: whole.hides_location && part.shows_location(), ..composed }
     }
 

@@ -1,6 +1,6 @@
 //! The `presence` event package (RFC 3856).
 
-use super::{CheckedBody, Facts, Form, PLAIN, Package, Relation};
+use super::{CheckedBody, EventState, Form, PLAIN, Package, Relation};
 use crate::compositor::other_forms::{digium, xpidf};
 use crate::compositor::{self, Composed, Contribution, SourceOrigin, View, dialogs};
 use crate::document_summary::DocumentSummary;
@@ -52,16 +52,16 @@ fn view(watcher: Relation, now: Timestamp) -> View {
     }
 }
 
-fn compose(view: View, facts: &Facts<'_>) -> Composed {
-    let mut contributions = facts.of("presence");
-    let calls = facts.of("dialog");
+fn compose(view: View, event_state: &EventState<'_>) -> Composed {
+    let mut contributions = event_state.of("presence");
+    let calls = event_state.of("dialog");
     let status = dialogs::status(&calls, &contributions);
-    let document = status.map(|status| Status::document(Some(status), facts.entity, None, &[]));
+    let document = status.map(|status| Status::document(Some(status), event_state.entity, None, &[]));
     if let Some(document) = &document {
         let newest = calls.iter().map(|call| call.newest).max().unwrap_or_default();
         contributions.push(Contribution { scope: "calls", newest, document, origin: SourceOrigin::Program });
     }
-    compositor::compose_view(view, facts.entity, &contributions, facts.is_reachable)
+    compositor::compose_view(view, event_state.entity, &contributions, event_state.is_reachable)
 }
 
 fn check<'b>(body: &'b [u8], charset: Option<&str>) -> Result<CheckedBody<'b>, BadDocument> {

@@ -1,6 +1,6 @@
 //! The `reg` event package (RFC 3680): tells users which phones are registered for them.
 
-use super::{Facts, PLAIN, Package};
+use super::{EventState, PLAIN, Package};
 use crate::compositor::{Composed, View};
 use crate::format::page::Page;
 
@@ -11,19 +11,19 @@ pub const PACKAGE: Package =
 const MAX_INSTANCE: usize = 256;
 
 /// Writes the full state. It has no lifetimes, so the refresh of a binding causes no NOTIFY.
-fn compose(_: View, facts: &Facts<'_>) -> Composed {
+fn compose(_: View, event_state: &EventState<'_>) -> Composed {
     let mut page = Page::root("reginfo", "urn:ietf:params:xml:ns:reginfo");
     page.markup(" version=\"");
     let version_at = page.size();
     page.markup("\" state=\"full\">\n<registration");
-    page.attribute("aor", facts.entity);
+    page.attribute("aor", event_state.entity);
     page.attribute("id", "registration");
     // The return from `terminated` to `init` must not be reported (section 4.7.1).
-    let without_contacts = if facts.was_registered { "terminated" } else { "init" };
-    page.attribute("state", if facts.bindings.is_empty() { without_contacts } else { "active" });
+    let without_contacts = if event_state.was_registered { "terminated" } else { "init" };
+    page.attribute("state", if event_state.bindings.is_empty() { without_contacts } else { "active" });
     page.markup(">\n");
 
-    let mut bindings = facts.bindings.clone();
+    let mut bindings = event_state.bindings.clone();
     bindings.sort_by_key(|binding| (&binding.contact, &binding.instance, binding.reg_id));
     for binding in bindings {
         let uri = without_push(&binding.contact);

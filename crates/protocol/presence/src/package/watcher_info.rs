@@ -1,6 +1,6 @@
 //! The packages `presence.winfo` and `dialog.winfo` (RFC 3857): they tell users who watches them, and who waits for approval.
 
-use super::{Facts, PLAIN, Package};
+use super::{EventState, PLAIN, Package};
 use crate::compositor::Composed;
 use crate::format::page::Page;
 
@@ -9,14 +9,14 @@ pub const OF_PRESENCE: Package = Package {
     content_types: &["application/watcherinfo+xml"],
     is_private: true,
     reports_on: Some("presence"),
-    compose: |_, facts| compose("presence", facts),
+    compose: |_, event_state| compose("presence", event_state),
     ..PLAIN
 };
 
 pub const OF_DIALOG: Package = Package {
     name: "dialog.winfo",
     reports_on: Some("dialog"),
-    compose: |_, facts| compose("dialog", facts),
+    compose: |_, event_state| compose("dialog", event_state),
     ..OF_PRESENCE
 };
 
@@ -24,15 +24,16 @@ pub const OF_DIALOG: Package = Package {
 const MAX_BYTES: usize = 40 * 1024;
 
 /// Writes the full state (RFC 3858). Those who wait come first, so that a very long list lacks none of them.
-fn compose(package: &str, facts: &Facts<'_>) -> Composed {
+fn compose(package: &str, event_state: &EventState<'_>) -> Composed {
     let mut page = Page::root("watcherinfo", "urn:ietf:params:xml:ns:watcherinfo");
     page.markup(" version=\"");
     let version_at = page.size();
     page.markup("\" state=\"full\">\n<watcher-list");
-    page.attribute("resource", facts.entity);
+    page.attribute("resource", event_state.entity);
     page.attribute("package", package);
     page.markup(">\n");
-    let (waiting, others): (Vec<_>, Vec<_>) = facts.watchers.iter().partition(|watcher| watcher.is_pending);
+    let (waiting, others): (Vec<_>, Vec<_>) =
+        event_state.watchers.iter().partition(|watcher| watcher.is_pending);
     for watcher in waiting.into_iter().chain(others) {
         if page.size() > MAX_BYTES {
             break;
@@ -70,8 +71,10 @@ mod tests {
         let many = (0..10_000).map(|number| watcher(&format!("user{number}"), false));
         let watchers = many.chain([watcher("eve", true)]).collect();
 
-        let composed =
-            compose("presence", &Facts { entity: "sip:a&b@lab.test", watchers, ..Facts::default() });
+        let composed = compose(
+            "presence",
+            &EventState { entity: "sip:a&b@lab.test", watchers, ..EventState::default() },
+        );
 
         let text = String::from_utf8(composed.document.to_vec()).unwrap();
         assert!(text.contains(

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use presence::compositor::Contribution;
-use presence::package::{self, Facts, Relation};
+use presence::package::{self, EventState, Relation};
 use presence::time::Timestamp;
 
 /// File, event package, Accept and User-Agent.
@@ -24,18 +24,18 @@ const CALLS: &str = r#"<dialog-info xmlns="urn:ietf:params:xml:ns:dialog-info" v
 fn each_phone_gets_the_form_that_it_shows() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/documents/phones");
     let calls = Contribution { scope: "pbx", document: CALLS.as_bytes(), ..Contribution::default() };
-    let facts = Facts {
+    let event_state = EventState {
         entity: "sip:alice@lab.test",
         contributions: vec![("dialog", calls)],
         is_reachable: true,
-        ..Facts::default()
+        ..EventState::default()
     };
     for (phone, event, accept, agent) in PHONES {
         let package = package::find(event).unwrap();
-        let composed =
-            package.compose(package.view(Relation::Colleague { sees_remote: false }, Timestamp(0)), &facts);
+        let composed = package
+            .compose(package.view(Relation::Colleague { sees_remote: false }, Timestamp(0)), &event_state);
         let form = package.form([accept].into_iter(), agent).unwrap();
-        let shown = package.render(form, || facts.entity.to_owned(), &composed).unwrap_or(composed);
+        let shown = package.render(form, || event_state.entity.to_owned(), &composed).unwrap_or(composed);
         let (before, behind) = shown.document.split_at(shown.version_at.unwrap_or(0));
         let version: &[u8] = if shown.version_at.is_some() { b"1" } else { b"" };
         let document = String::from_utf8([before, version, behind].concat()).unwrap();

@@ -5,7 +5,7 @@ use presence::compositor::{Composed, Contribution, SourceOrigin, View};
 use presence::document_summary::summarize;
 use presence::format::dialog_info::DialogState;
 use presence::format::pidf::Basic;
-use presence::package::{self, Facts};
+use presence::package::{self, EventState};
 use presence::status::{Status, without_pbx_words};
 
 use crate::support::ENTITY;
@@ -205,9 +205,13 @@ fn composed(package: &str, sources: &[Source], is_reachable: bool) -> Composed {
         (0..).zip(["a", "b", "c"]).zip(sources).map(|((newest, scope), (event, origin, document))| {
             (*event, Contribution { scope, newest, document, origin: *origin })
         });
-    let facts =
-        Facts { entity: ENTITY, contributions: contributions.collect(), is_reachable, ..Facts::default() };
-    package::find(package).unwrap().compose(View::Watcher, &facts)
+    let event_state = EventState {
+        entity: ENTITY,
+        contributions: contributions.collect(),
+        is_reachable,
+        ..EventState::default()
+    };
+    package::find(package).unwrap().compose(View::Watcher, &event_state)
 }
 
 fn is_lit(sources: &[Source]) -> bool {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::Group;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use metrics::counter;
 use placement::{GroupId, PresentityKey, Urgency};
 use presence::time::Timestamp;
@@ -125,7 +125,7 @@ impl Shell for ManagerShell {
             }
             AgentOutput::Invalidated(invalidated) => self.boards.handle_invalidated(&invalidated),
             AgentOutput::Changed(key) => self.boards.handle_change(&key),
-            AgentOutput::Unreadable(key, fact) => unreadable(&key, fact),
+            AgentOutput::Unreadable(key, kind) => unreadable(&key, kind),
             AgentOutput::Hidden { address, main } => {
                 warn!(%address, %main, "What is stored under an alias does not apply; set it again for the main address");
             }
@@ -215,11 +215,11 @@ impl Clock {
 }
 
 /// Counts and logs a stored document that cannot be parsed.
-fn unreadable(owner: &PresentityKey, fact: Fact) {
+fn unreadable(owner: &PresentityKey, kind: DocumentKind) {
     static LOGGED: LogLimit<(PresentityKey, &str)> = LogLimit::new();
-    counter!(UNREADABLE, "document" => fact.name()).increment(1);
-    if LOGGED.admits((owner.clone(), fact.name())) {
-        error!(%owner, document = fact.name(), "A stored document cannot be parsed; store it again");
+    counter!(UNREADABLE, "document" => kind.name()).increment(1);
+    if LOGGED.admits((owner.clone(), kind.name())) {
+        error!(%owner, document = kind.name(), "A stored document cannot be parsed; store it again");
     }
 }
 

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::{GroupId, NodeId, PresentityKey, Slot};
 use presence::position::Position;
 use presence::status::Status;
@@ -96,10 +96,10 @@ fn a_group_offers_no_slot_that_a_split_has_taken_from_it() {
     let offer = parent.frozen_documents(Slot::all()).unwrap();
     assert!(!offer.slots.contains(&Slot::of(&domain())));
     assert_eq!(
-        Vec::from_iter(offer.documents.iter().map(|(_, fact, _)| *fact)),
-        [Fact::Connector, Fact::Pbx]
+        Vec::from_iter(offer.documents.iter().map(|(_, kind, _)| *kind)),
+        [DocumentKind::Connector, DocumentKind::Pbx]
     );
-    assert!(parent.document(&domain(), Fact::Rules).is_some(), "its copy counts until the mark");
+    assert!(parent.document(&domain(), DocumentKind::Rules).is_some(), "its copy counts until the mark");
 }
 
 #[test]
@@ -178,8 +178,8 @@ fn a_backup_with_the_catalogue_from_before_the_move_and_a_group_from_after_an_er
     erase_eve_during_the_move(&mut managers);
     let group = Shard::restore(managers.agents[&(ONE, USERS)].shard.snapshot().chunks(), 99).unwrap();
 
-    for ((key, fact), (expected, _)) in names().into_iter().zip(documents(&managers)) {
-        let restored = group.current_document(&older_catalogue, &key, fact).expect("the group has it");
+    for ((key, kind), (expected, _)) in names().into_iter().zip(documents(&managers)) {
+        let restored = group.current_document(&older_catalogue, &key, kind).expect("the group has it");
         assert_eq!(restored.document, expected);
     }
     assert_eq!(group.frozen_documents(Slot::all()).unwrap().documents.len(), 3, "the move can begin again");
@@ -222,10 +222,10 @@ fn a_snapshot_keeps_the_catalogue_and_a_restore_forgets_the_recorded_version() {
 fn at_level_3() -> TwoManagers {
     let large = [&blocking("eve")[..], &vec![b' '; 2 * MAX_PART]].concat();
     let mut commands = Vec::new();
-    for ((key, fact), document) in names().into_iter().zip([large.into(), "hook".into(), "pbx".into()]) {
+    for ((key, kind), document) in names().into_iter().zip([large.into(), "hook".into(), "pbx".into()]) {
         let set = v1::SetDocument {
             presentity: key.to_string(),
-            name: fact.name().to_owned(),
+            name: kind.name().to_owned(),
             document,
             deadline: now().log.0 + 1_000,
             ..v1::SetDocument::default()
@@ -245,16 +245,16 @@ fn domain() -> PresentityKey {
     PresentityKey::of_domain("lab.test")
 }
 
-fn names() -> [(PresentityKey, Fact); 3] {
+fn names() -> [(PresentityKey, DocumentKind); 3] {
     [
-        (domain(), Fact::Rules),
-        (facts::connector_key("desk"), Fact::Connector),
-        (facts::pbx_key("lab.test"), Fact::Pbx),
+        (domain(), DocumentKind::Rules),
+        (document_kinds::connector_key("desk"), DocumentKind::Connector),
+        (document_kinds::pbx_key("lab.test"), DocumentKind::Pbx),
     ]
 }
 
 fn documents(managers: &TwoManagers) -> [(Bytes, Position); 3] {
-    names().map(|(key, fact)| managers.agents[&(TWO, USERS)].document(&key, fact).expect("it is stored"))
+    names().map(|(key, kind)| managers.agents[&(TWO, USERS)].document(&key, kind).expect("it is stored"))
 }
 
 fn has_moved(managers: &TwoManagers) -> bool {
@@ -273,7 +273,7 @@ fn blocking(user: &str) -> Bytes {
 fn rules(blocked: &str, replaces: Position) -> SetDocument {
     SetDocument {
         key: domain(),
-        fact: Fact::Rules,
+        kind: DocumentKind::Rules,
         document: blocking(blocked),
         replaces,
         write: Write::internal(),

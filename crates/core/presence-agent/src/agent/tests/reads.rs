@@ -152,7 +152,7 @@ fn kept_messages_are_exported_oldest_first() {
     for (key, text) in [(9, "first"), (1, "second")] {
         manager.apply(Kind::SetDocument(v1::SetDocument {
             presentity: alice.to_string(),
-            name: facts::message_name([key; 16]),
+            name: document_kinds::message_name([key; 16]),
             document: text.into(),
             ..v1::SetDocument::default()
         }));

@@ -1,4 +1,4 @@
-use facts::Fact;
+use document_kinds::DocumentKind;
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::{FlowToken, Message, MessageLimits, Secret, Transport};
@@ -28,7 +28,7 @@ fn a_phone_is_asked_to_subscribe_again_if_the_replica_had_not_applied_its_list()
     let mut manager = Manager::start(config(true), None);
     let list = v1::SetDocument {
         presentity: "keys@lab.test".into(),
-        name: Fact::List.name().into(),
+        name: DocumentKind::List.name().into(),
         document: "alice@lab.test".into(),
         ..v1::SetDocument::default()
     };

@@ -1,4 +1,4 @@
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::position::Position;
 use presence::status::Status;
@@ -25,7 +25,7 @@ fn a_refused_write_has_an_unknown_result_if_a_snapshot_may_contain_its_first_cop
         let key = PresentityKey::restored("alice@lab.test");
         let outdated = SetDocument {
             key,
-            fact: Fact::Calendar,
+            kind: DocumentKind::Calendar,
             document: "{}".into(),
             replaces: Position(5),
             write: Write::internal(),

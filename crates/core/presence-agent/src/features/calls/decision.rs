@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use call_rules::{Call, CallRules, Decision, ForwardTarget};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::{PresentityKey, Slot};
 use presence::package;
 use presence::position::Position;
@@ -257,7 +257,7 @@ pub(crate) fn stored_rules(shard: &Shard, user: &PresentityKey) -> Option<(Bytes
 /// Returns the rules of a user without the forwards that the tenant forbids.
 fn permitted_rules(cx: &mut Context<'_>, called: &PresentityKey) -> CallRules {
     let rules = rules::parsed(called, cx.shard.presentity(called)).unwrap_or_else(|_| {
-        cx.outbox.push(AgentOutput::Unreadable(called.clone(), Fact::CallRules));
+        cx.outbox.push(AgentOutput::Unreadable(called.clone(), DocumentKind::CallRules));
         CallRules::default()
     });
     cx.env.served.target_limits(called.domain()).iter().fold(rules, CallRules::within)
@@ -295,9 +295,9 @@ fn decide(
 /// Returns whether the user or the domain has rules about watchers.
 fn has_rules(cx: &Context<'_>, user: &PresentityKey) -> bool {
     let owners = [user, &PresentityKey::of_domain(user.domain())];
-    owners
-        .into_iter()
-        .any(|owner| cx.shard.current_document(&cx.env.served.catalogue, owner, Fact::Rules).is_some())
+    owners.into_iter().any(|owner| {
+        cx.shard.current_document(&cx.env.served.catalogue, owner, DocumentKind::Rules).is_some()
+    })
 }
 
 /// Returns the address of a caller. A number is a user of the called domain.
@@ -352,12 +352,12 @@ mod tests {
             }),
             now(),
         );
-        let (fact, document) = (Fact::CallRules, Bytes::copy_from_slice(rules.as_bytes()));
+        let (kind, document) = (DocumentKind::CallRules, Bytes::copy_from_slice(rules.as_bytes()));
         manager.agent.handle_api(
             TICKET,
             crate::api::ApiRequest::SetDocument(SetDocument {
                 key,
-                fact,
+                kind,
                 document,
                 replaces: Position(0),
                 write: crate::api::Write::internal(),
@@ -423,7 +423,7 @@ mod tests {
             }));
         }
         let read = |manager: &Manager| {
-            let (document, _) = manager.agent.document(&alice, Fact::CallRules).unwrap();
+            let (document, _) = manager.agent.document(&alice, DocumentKind::CallRules).unwrap();
             ["201", "202", "203"].map(|target| String::from_utf8_lossy(&document).matches(target).count())
         };
         assert_eq!(manager.decide(&alice, "100"), Decision::Forward("202".parse().unwrap()));

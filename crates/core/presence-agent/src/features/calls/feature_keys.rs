@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use call_rules::{BadRules, CallRules};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::format::feature_event::{FeatureChange, Forward};
 use presence::package;
@@ -79,7 +79,7 @@ fn set_forward(
     }
     let mut set = set_rules(user, state, &pressed, idempotency_key);
     let actor = Actor { who: user.to_string(), door: "phone".to_owned(), ..Default::default() };
-    set.audit = audit::of_document(cx, &actor, user, Fact::CallRules, &set.document);
+    set.audit = audit::of_document(cx, &actor, user, DocumentKind::CallRules, &set.document);
     Ok(Kind::SetDocument(set))
 }
 
@@ -91,7 +91,7 @@ fn set_rules(
 ) -> v1::SetDocument {
     v1::SetDocument {
         presentity: user.to_string(),
-        name: Fact::CallRules.name().to_owned(),
+        name: DocumentKind::CallRules.name().to_owned(),
         document: rules::written(new),
         replaces: rules::position(state).0,
         repeat_key: idempotency_key,

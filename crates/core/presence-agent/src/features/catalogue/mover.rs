@@ -86,15 +86,15 @@ impl DocumentMover {
 /// Returns the commands that copy the next document, or the mark if the catalogue has all documents.
 fn next_step(cx: &mut Context<'_>, frozen: &FrozenDocuments) -> Vec<Kind> {
     let catalogue = cx.shard.catalogue().documents();
-    let mut unmoved = frozen.documents.iter().filter(|(key, fact, _)| !catalogue.has_moved(key, *fact));
-    let missing = unmoved.find(|(key, fact, stored)| catalogue.get(key, *fact) != Some(stored));
-    let Some((key, fact, stored)) = missing.filter(|_| !broken(Mutant::MarkBeforeCopy)) else {
+    let mut unmoved = frozen.documents.iter().filter(|(key, kind, _)| !catalogue.has_moved(key, *kind));
+    let missing = unmoved.find(|(key, kind, stored)| catalogue.get(key, *kind) != Some(stored));
+    let Some((key, kind, stored)) = missing.filter(|_| !broken(Mutant::MarkBeforeCopy)) else {
         let slots = frozen.slots.iter().map(|slot| slot.number().into()).collect();
         return vec![Kind::MarkMoved(v1::MarkMoved { slots, position: frozen.position.0 })];
     };
     let copy = v1::SetDocument {
         presentity: key.to_string(),
-        name: fact.name().to_owned(),
+        name: kind.name().to_owned(),
         document: stored.document.clone(),
         place: v1::DocumentPlace::Copy.into(),
         position: stored.changed_at.0,

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use call_rules::CallRules;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use people::Renumbering;
 use placement::{GroupId, Slot};
 use proto::v1;
@@ -74,7 +74,8 @@ impl Arrivals {
                     let mut commands = missing(cx, arrival, parcel);
                     if *attempts > MAX_MESSAGE_ATTEMPTS {
                         let before = commands.len();
-                        commands.retain(|set| Fact::of_stored(&set.name) != Some(Fact::Message));
+                        commands
+                            .retain(|set| DocumentKind::of_stored(&set.name) != Some(DocumentKind::Message));
                         let dropped = before - commands.len();
                         if dropped > 0 && *attempts == MAX_MESSAGE_ATTEMPTS + 1 {
                             warn!(
@@ -113,7 +114,7 @@ impl Arrivals {
         };
         self.state = match (&self.state, reply) {
             (Transfer::CatchingUp(_, group), Some(ApiReply::Done(_))) => {
-                let read = ApiRequest::Document(arrival.from.clone(), Fact::Parcel);
+                let read = ApiRequest::Document(arrival.from.clone(), DocumentKind::Parcel);
                 Transfer::Reading(cx.outbox.call(*group, RoutedCall::Api(Box::new(read))))
             }
             (Transfer::Reading(_), Some(ApiReply::Document(encoded, _))) => {
@@ -131,7 +132,7 @@ impl Arrivals {
 
 fn fetch(cx: &mut Context<'_>, arrival: &Renumbering) -> Transfer {
     if cx.env.holds(&arrival.from) {
-        let stored = cx.shard.document(&arrival.from, Fact::Parcel);
+        let stored = cx.shard.document(&arrival.from, DocumentKind::Parcel);
         return storing(arrival, stored.map(|stored| stored.document.clone()).unwrap_or_default());
     }
     let group = cx.env.slots.group_of(Slot::of(&arrival.from));
@@ -149,7 +150,7 @@ fn storing(arrival: &Renumbering, encoded: Bytes) -> Transfer {
     };
     // A forward to the new address would lead back to the person. The partner of a swap has a placeholder, so that forward stays.
     for (name, document) in &mut parcel.documents {
-        if Fact::of_stored(name) == Some(Fact::CallRules)
+        if DocumentKind::of_stored(name) == Some(DocumentKind::CallRules)
             && let Ok(rules) = CallRules::parse(document)
         {
             *document = rules.without_forwards_to(&arrival.to.uri()).to_json().into();

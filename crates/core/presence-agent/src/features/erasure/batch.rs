@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use facts::{Fact, StoredDocument, placeholder};
+use document_kinds::{DocumentKind, StoredDocument, placeholder};
 use people::{Catalogue, Renumbering, RenumberingStage};
 use placement::PresentityKey;
 use proto::v1;
@@ -33,9 +33,14 @@ pub(super) fn unfinished(catalogue: &Catalogue) -> impl Iterator<Item = u64> {
 
 /// Returns whether a stage of a renumbering would change a document. The meaning of such a write would depend on whether the leader's
 /// pass comes before or after the write.
-pub(crate) fn names_renumbered(catalogue: &Catalogue, domain: &str, fact: Fact, document: &[u8]) -> bool {
+pub(crate) fn names_renumbered(
+    catalogue: &Catalogue,
+    domain: &str,
+    kind: DocumentKind,
+    document: &[u8],
+) -> bool {
     let new_addresses = catalogue.renumberings().filter_map(replacement).collect();
-    fact.with_addresses(document, domain, &new_addresses).is_some()
+    kind.with_addresses(document, domain, &new_addresses).is_some()
 }
 
 impl Batch {
@@ -65,17 +70,17 @@ impl Batch {
         &self,
         cx: &Context<'_>,
         key: &PresentityKey,
-        fact: Fact,
+        kind: DocumentKind,
         stored: &StoredDocument,
     ) -> Option<v1::SetDocument> {
-        let document = match fact {
-            Fact::Parcel => self.changed_parcel(key.domain(), &stored.document),
-            Fact::AddressOf => self.changed_owner(cx.env, key, &stored.document),
-            _ => self.changed(key.domain(), fact, &stored.document),
+        let document = match kind {
+            DocumentKind::Parcel => self.changed_parcel(key.domain(), &stored.document),
+            DocumentKind::AddressOf => self.changed_owner(cx.env, key, &stored.document),
+            _ => self.changed(key.domain(), kind, &stored.document),
         }?;
         Some(v1::SetDocument {
             presentity: key.to_string(),
-            name: fact.name().to_owned(),
+            name: kind.name().to_owned(),
             document,
             replaces: stored.changed_at.0,
             deadline: cx.now.write_deadline().0,
@@ -137,12 +142,12 @@ impl Batch {
         self.renumberings.iter().filter(move |renumbering| renumbering.stage == stage)
     }
 
-    fn changed(&self, domain: &str, fact: Fact, document: &Bytes) -> Option<Bytes> {
-        let renumbered = fact.with_addresses(document, domain, &self.new_addresses);
+    fn changed(&self, domain: &str, kind: DocumentKind, document: &Bytes) -> Option<Bytes> {
+        let renumbered = kind.with_addresses(document, domain, &self.new_addresses);
         if self.erased.is_empty() {
             return renumbered;
         }
-        fact.without(renumbered.as_ref().unwrap_or(document), domain, |user| self.erases(user)).or(renumbered)
+        kind.without(renumbered.as_ref().unwrap_or(document), domain, |user| self.erases(user)).or(renumbered)
     }
 
     /// Other people may be erased or renumbered while a parcel waits.
@@ -150,7 +155,8 @@ impl Batch {
         let mut parcel = Parcel::decode(encoded.clone())?;
         let mut has_changed = false;
         for (name, document) in &mut parcel.documents {
-            if let Some(changed) = Fact::of_stored(name).and_then(|fact| self.changed(domain, fact, document))
+            if let Some(changed) =
+                DocumentKind::of_stored(name).and_then(|kind| self.changed(domain, kind, document))
             {
                 *document = changed;
                 has_changed = true;

@@ -97,7 +97,7 @@ fn a_user_with_call_rules_is_subscribed_to_without_a_watcher() {
     let document = r#"{"forward": {"unreachable": {"always": "200"}}}"#.into();
     let rules = SetDocument {
         key: key(DESK),
-        fact: facts::Fact::CallRules,
+        kind: document_kinds::DocumentKind::CallRules,
         document,
         replaces: Position(0),
         write: crate::api::Write::internal(),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::document_summary::summarize;
 use presence::format::dialog_info;
@@ -41,14 +41,14 @@ impl Job for PbxSources {
             || has_own_sources(presentity)
     }
 
-    fn changed(&mut self, key: &PresentityKey, document: Option<Fact>, cx: &Context<'_>) -> bool {
+    fn changed(&mut self, key: &PresentityKey, document: Option<DocumentKind>, cx: &Context<'_>) -> bool {
         let Some(known) = self.names.get_mut(key) else {
-            return (document == Some(Fact::CallRules) || gets_voicemail(key, cx))
+            return (document == Some(DocumentKind::CallRules) || gets_voicemail(key, cx))
                 && self.has_pbx(key.domain());
         };
         known.watched.mailbox |= gets_voicemail(key, cx);
-        known.watched.status |= document == Some(Fact::CallRules);
-        if document == Some(Fact::AddressOf) {
+        known.watched.status |= document == Some(DocumentKind::CallRules);
+        if document == Some(DocumentKind::AddressOf) {
             known.ask_at = Instant(0);
         }
         true
@@ -367,7 +367,7 @@ impl Known {
 
 /// Call rules read the status: without the PBX's state the user would get the forwards of `unreachable`.
 fn has_call_rules(presentity: &Presentity) -> bool {
-    presentity.documents.get(Fact::CallRules).is_some()
+    presentity.documents.get(DocumentKind::CallRules).is_some()
 }
 
 /// Returns whether a phone of the user gets the state of its mailbox without a subscription.

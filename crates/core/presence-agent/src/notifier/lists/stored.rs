@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, MAX_ENTRIES, ResourceEntry};
 
@@ -29,9 +29,9 @@ const MAX_READ: usize = 10 * MAX_ENTRIES;
 
 /// Returns `None` if the presentity has no list.
 pub(super) fn documents_of(presentity: &Presentity) -> Option<Arc<ListDocuments>> {
-    let document = |fact| presentity.documents.get(fact).map(|stored| stored.document.clone());
-    let list = document(Fact::List);
-    let own = document(Fact::OwnLists).unwrap_or_default();
+    let document = |kind| presentity.documents.get(kind).map(|stored| stored.document.clone());
+    let list = document(DocumentKind::List);
+    let own = document(DocumentKind::OwnLists).unwrap_or_default();
     if list.is_none() && own.is_empty() {
         return None;
     }

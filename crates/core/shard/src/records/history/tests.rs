@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use prost::Message as _;
 use proto::v1::command::Kind;
@@ -294,7 +294,7 @@ fn a_deleted_history_is_empty_and_the_state_stays() {
     let mut log = Log::default();
     log.source("portal", "away");
     let delete = |replaces, document: &'static str| {
-        let (name, document) = (Fact::HistoryDeleted.name().to_owned(), document.into());
+        let (name, document) = (DocumentKind::HistoryDeleted.name().to_owned(), document.into());
         Kind::SetDocument(v1::SetDocument {
             presentity: ALICE.to_owned(),
             name,

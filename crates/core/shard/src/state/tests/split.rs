@@ -62,11 +62,11 @@ fn the_parent_keeps_nothing_of_a_moved_slot_and_refuses_it_after_a_snapshot_too(
 #[test]
 fn both_groups_keep_the_rules_of_a_domain_and_the_owners_of_addresses() {
     let (domain, number) = (PresentityKey::of_domain("lab.test"), PresentityKey::restored("201@lab.test"));
-    let stored = [(&domain, Fact::Rules, "<ruleset/>"), (&number, Fact::AddressOf, ALICE)];
+    let stored = [(&domain, DocumentKind::Rules, "<ruleset/>"), (&number, DocumentKind::AddressOf, ALICE)];
     for moved in [&domain, &number] {
         let mut parent = booted(&[1]);
-        for (key, fact, document) in stored {
-            let (presentity, name) = (key.to_string(), fact.name().to_owned());
+        for (key, kind, document) in stored {
+            let (presentity, name) = (key.to_string(), kind.name().to_owned());
             let set = v1::SetDocument { presentity, name, document: document.into(), ..Default::default() };
             parent.apply(Kind::SetDocument(set), at(2), Timestamp(0));
         }
@@ -75,7 +75,10 @@ fn both_groups_keep_the_rules_of_a_domain_and_the_owners_of_addresses() {
 
         for shard in [&parent, &child] {
             assert_eq!(shard.main_address(number.as_str()).map(PresentityKey::as_str), Some(ALICE));
-            assert_eq!(shard.document(&domain, Fact::Rules).map(|rules| rules.changed_at), Some(at(2)));
+            assert_eq!(
+                shard.document(&domain, DocumentKind::Rules).map(|rules| rules.changed_at),
+                Some(at(2))
+            );
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use facts::Fact;
+use document_kinds::DocumentKind;
 use futures_util::future::join_all;
 use notation::Doubt;
 use placement::PresentityKey;
@@ -109,7 +109,7 @@ async fn unknown(service: &Service, address: &PresentityKey) -> Option<(String, 
 }
 
 async fn is_list(service: &Service, address: &PresentityKey) -> bool {
-    let stored = timeout(LOOKUP_TIMEOUT, service.documents.stored(address, Fact::List)).await;
+    let stored = timeout(LOOKUP_TIMEOUT, service.documents.stored(address, DocumentKind::List)).await;
     matches!(stored, Ok(Ok(list)) if !list.document.is_empty())
 }
 

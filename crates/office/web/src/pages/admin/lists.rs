@@ -3,7 +3,7 @@
 use askama::Template;
 use axum::extract::Query;
 use axum::http::Uri;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use http_api::json;
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, MAX_ENTRIES, ResourceEntry};
@@ -56,7 +56,7 @@ impl Editor for ListsEditor {
         let mut revision = String::new();
         if !visit.query.get("list").is_empty() {
             let address = address(visit, visit.query.get("list"))?;
-            let list = service.documents.get(visit.caller(), &address, Fact::List).await?;
+            let list = service.documents.get(visit.caller(), &address, DocumentKind::List).await?;
             revision = conditions::revision(&list).unwrap_or_default();
             if !list.document.is_empty() {
                 let lines = resource_lists::parse_stored(&list.document).unwrap_or_else(|error| {
@@ -113,7 +113,9 @@ impl Editor for ListsEditor {
             visit.pages.service.streams.lists.forget(&list);
             return Ok(Outcome::done(Done::Removed, PATH, &[domain]));
         }
-        if is_new && !visit.service().documents.get(&caller, &list, Fact::List).await?.document.is_empty() {
+        if is_new
+            && !visit.service().documents.get(&caller, &list, DocumentKind::List).await?.document.is_empty()
+        {
             return Err(taken("list", list.as_str()));
         }
         let entries = visit.with_names_resolved(list.domain(), fields.get("entries")).await?;

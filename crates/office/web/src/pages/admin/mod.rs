@@ -39,7 +39,7 @@ use axum::extract::{DefaultBodyLimit, FromRequestParts, State};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::routing::MethodRouter;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use form::{Form, Outcome};
 use jiff::civil::Date;
 use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
@@ -58,7 +58,7 @@ use crate::server::routing::{get, post};
 use crate::service::Service;
 
 /// The longest form with a list or a rule, in bytes. A form escapes most punctuation as three bytes.
-const MAX_LONG_FORM: usize = 2 * Fact::List.max_bytes();
+const MAX_LONG_FORM: usize = 2 * DocumentKind::List.max_bytes();
 
 pub(super) fn routes() -> Router<Arc<Pages>> {
     Router::new()

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use axum::body::Bytes;
 use axum::http::StatusCode;
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, ResourceEntry};
 use proto::v1;
@@ -38,7 +38,7 @@ pub(super) async fn submit(pages: Shared, visitor: Visitor, body: Bytes) -> Answ
         (Vec::new(), chosen_addresses(&pages, caller, &fields).await?)
     };
     let change = |stored: &v1::Document| changed(&stored.document, &list, &added, &removed);
-    pages.service.documents.change(caller, &list, Fact::List, change).await?;
+    pages.service.documents.change(caller, &list, DocumentKind::List, change).await?;
     pages.service.streams.lists.forget(&list);
     Ok(see_other(&format!("/reception?of={}&done=list", escape(list.as_str()))))
 }
@@ -92,7 +92,7 @@ fn changed(
         ApiError::new(StatusCode::BAD_GATEWAY, format!("the stored list cannot be read: {bad}"), "replace it")
     })?;
     let count = entries.len();
-    let key = |entry: &ResourceEntry| facts::lists::key(&entry.uri, list.domain());
+    let key = |entry: &ResourceEntry| document_kinds::lists::key(&entry.uri, list.domain());
     entries.retain(|entry| key(entry).is_none_or(|key| !removed.contains(&key)));
     let mut present: BTreeSet<_> = entries.iter().map(key).collect();
     entries.extend(added.iter().filter(|entry| present.insert(key(entry))).cloned());
@@ -100,5 +100,5 @@ fn changed(
         let hint = "add people who are not in it, or remove people who are";
         return Err(ApiError::bad_request("the list would stay the same", hint));
     }
-    Ok(facts::lists::list(&entries, list.domain()).into())
+    Ok(document_kinds::lists::list(&entries, list.domain()).into())
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use call_rules::{Call, CallRules, Decision, ForwardTarget, TargetLimits};
-use facts::Fact;
+use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::status::Status;
 use serde_json::{Value, json};
@@ -69,7 +69,7 @@ impl CallFields {
         caller: &Caller,
         who: &PresentityKey,
     ) -> Result<CallFields, ApiError> {
-        let rules = parsed(&service.documents.get(caller, who, Fact::CallRules).await?);
+        let rules = parsed(&service.documents.get(caller, who, DocumentKind::CallRules).await?);
         Ok(CallFields {
             stored: values(&rules),
             rules,

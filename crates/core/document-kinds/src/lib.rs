@@ -1,5 +1,5 @@
 //! The kinds of stored documents. One table has the name, check, limit and rights of each kind, and every door stores through
-//! [`Fact::check`], so no door accepts what another door refuses.
+//! [`DocumentKind::check`], so no door accepts what another door refuses.
 //!
 //! The names and the stored forms are part of the data format: every later release reads them.
 
@@ -19,12 +19,12 @@ pub use crate::renumbering::placeholder;
 
 /// A kind of stored document. A presentity has at most one document of each kind, except messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Fact {
+pub enum DocumentKind {
     /// Who may see the presentity (RFC 5025). The rules of a domain apply to watchers that no rule of a user matches.
     Rules,
     /// The presentities of the list with this address.
     List,
-    /// The lists that a user made for itself, derived from [`Fact::ResourceLists`] and [`Fact::RlsServices`].
+    /// The lists that a user made for itself, derived from [`DocumentKind::ResourceLists`] and [`DocumentKind::RlsServices`].
     OwnLists,
     /// The contacts of a user (RFC 4826 section 3).
     ResourceLists,
@@ -63,8 +63,8 @@ pub struct StoredDocument {
 }
 
 /// A row of the table.
-struct Kind {
-    fact: Fact,
+struct Row {
+    kind: DocumentKind,
     name: &'static str,
     /// The maximum size. The check has the limits in the user's units, which are reached first.
     max_bytes: usize,
@@ -87,8 +87,8 @@ pub struct DocumentSubject<'a> {
 
 /// Why a document is not stored.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
-pub enum BadFact {
-    #[error("{0:?} is not a document that a presentity has; use one of {names}", names = Fact::public_names())]
+pub enum UnstorableDocument {
+    #[error("{0:?} is not a document that a presentity has; use one of {names}", names = DocumentKind::public_names())]
     Unknown(String),
     #[error("the document has {size} bytes; the limit is {max}, so remove about {} % of its entries", 100 - max * 100 / size)]
     TooLarge { size: usize, max: usize },
@@ -102,112 +102,117 @@ const LIST: usize = resource_lists::MAX_BYTES;
 /// Room for 2,000 rules, or for 2,000 contacts with what clients store about them.
 const LARGE: usize = xcap::DOCUMENT_BYTES;
 
-const fn public(fact: Fact, name: &'static str, max_bytes: usize, check: Check) -> Kind {
-    Kind { fact, name, max_bytes, shown_from_level: None, check: Some(check) }
+const fn public(kind: DocumentKind, name: &'static str, max_bytes: usize, check: Check) -> Row {
+    Row { kind, name, max_bytes, shown_from_level: None, check: Some(check) }
 }
 
-const fn internal(fact: Fact, name: &'static str) -> Kind {
-    Kind { fact, name, max_bytes: SMALL, shown_from_level: None, check: None }
+const fn internal(kind: DocumentKind, name: &'static str) -> Row {
+    Row { kind, name, max_bytes: SMALL, shown_from_level: None, check: None }
 }
 
-const fn shown_from(level: u32, kind: Kind) -> Kind {
-    Kind { shown_from_level: Some(level), ..kind }
+const fn shown_from(level: u32, row: Row) -> Row {
+    Row { shown_from_level: Some(level), ..row }
 }
 
-/// In the order of [`Fact`].
-const KINDS: [Kind; 16] = [
-    shown_from(2, public(Fact::Rules, "pres-rules", LARGE, checks::rules)),
-    public(Fact::List, "list", LIST, lists::check),
-    public(Fact::OwnLists, "own-lists", LIST, lists::check_own),
+/// In the order of [`DocumentKind`].
+const ROWS: [Row; 16] = [
+    shown_from(2, public(DocumentKind::Rules, "pres-rules", LARGE, checks::rules)),
+    public(DocumentKind::List, "list", LIST, lists::check),
+    public(DocumentKind::OwnLists, "own-lists", LIST, lists::check_own),
     // Rules may refer to these lists.
-    shown_from(3, public(Fact::ResourceLists, "resource-lists", LARGE, checks::resource_lists)),
-    public(Fact::RlsServices, "rls-services", LIST, checks::rls_services),
-    shown_from(2, public(Fact::PermanentStatus, "pidf-manipulation", SMALL, checks::permanent_status)),
-    shown_from(3, public(Fact::CallRules, "call-rules", CallRules::MAX_BYTES, checks::call_rules)),
-    public(Fact::Calendar, "calendar", SMALL, checks::calendar),
-    internal(Fact::Connector, "connector"),
-    internal(Fact::Pbx, "pbx"),
-    internal(Fact::AddressOf, "address-of"),
-    internal(Fact::HistoryDeleted, "history-deleted"),
-    internal(Fact::EndedSessions, "ended-sessions"),
-    internal(Fact::Reported, "reported"),
-    internal(Fact::Parcel, "parcel"),
-    internal(Fact::Message, "message:"),
+    shown_from(3, public(DocumentKind::ResourceLists, "resource-lists", LARGE, checks::resource_lists)),
+    public(DocumentKind::RlsServices, "rls-services", LIST, checks::rls_services),
+    shown_from(
+        2,
+        public(DocumentKind::PermanentStatus, "pidf-manipulation", SMALL, checks::permanent_status),
+    ),
+    shown_from(3, public(DocumentKind::CallRules, "call-rules", CallRules::MAX_BYTES, checks::call_rules)),
+    public(DocumentKind::Calendar, "calendar", SMALL, checks::calendar),
+    internal(DocumentKind::Connector, "connector"),
+    internal(DocumentKind::Pbx, "pbx"),
+    internal(DocumentKind::AddressOf, "address-of"),
+    internal(DocumentKind::HistoryDeleted, "history-deleted"),
+    internal(DocumentKind::EndedSessions, "ended-sessions"),
+    internal(DocumentKind::Reported, "reported"),
+    internal(DocumentKind::Parcel, "parcel"),
+    internal(DocumentKind::Message, "message:"),
 ];
 
 const CONNECTOR_KEY: &str = "connector:";
 const PBX_KEY: &str = "pbx:";
 
-impl Fact {
+impl DocumentKind {
     /// The maximum size of any document.
     pub const MAX_BYTES: usize = LARGE;
 
-    pub fn all() -> impl Iterator<Item = Fact> {
-        KINDS.iter().map(|kind| kind.fact)
+    pub fn all() -> impl Iterator<Item = DocumentKind> {
+        ROWS.iter().map(|row| row.kind)
     }
 
     /// Returns the kind of a stored document; `None` if a newer release has stored the document.
-    pub fn of_stored(name: &str) -> Option<Fact> {
-        let is_message = name.starts_with(Fact::Message.name());
-        Fact::all().find(|fact| fact.name() == name).or(is_message.then_some(Fact::Message))
+    pub fn of_stored(name: &str) -> Option<DocumentKind> {
+        let is_message = name.starts_with(DocumentKind::Message.name());
+        DocumentKind::all().find(|kind| kind.name() == name).or(is_message.then_some(DocumentKind::Message))
     }
 
     /// Returns the kind that a client names. Internal kinds are unknown to clients.
-    pub fn of_public(name: &str) -> Result<Fact, BadFact> {
-        let fact = Fact::of_stored(name).filter(|fact| fact.is_public());
-        fact.ok_or_else(|| BadFact::Unknown(name.to_owned()))
+    pub fn of_public(name: &str) -> Result<DocumentKind, UnstorableDocument> {
+        let kind = DocumentKind::of_stored(name).filter(|kind| kind.is_public());
+        kind.ok_or_else(|| UnstorableDocument::Unknown(name.to_owned()))
     }
 
     /// Returns the kind of an XCAP usage; `None` for xcap-caps, which is not stored.
-    pub fn of_usage(usage: Usage) -> Option<Fact> {
+    pub fn of_usage(usage: Usage) -> Option<DocumentKind> {
         match usage {
             Usage::Capabilities => None,
-            Usage::PresRules => Some(Fact::Rules),
-            Usage::ResourceLists => Some(Fact::ResourceLists),
-            Usage::RlsServices => Some(Fact::RlsServices),
-            Usage::PidfManipulation => Some(Fact::PermanentStatus),
+            Usage::PresRules => Some(DocumentKind::Rules),
+            Usage::ResourceLists => Some(DocumentKind::ResourceLists),
+            Usage::RlsServices => Some(DocumentKind::RlsServices),
+            Usage::PidfManipulation => Some(DocumentKind::PermanentStatus),
         }
     }
 
     pub const fn name(self) -> &'static str {
-        self.kind().name
+        self.row().name
     }
 
     pub const fn max_bytes(self) -> usize {
-        self.kind().max_bytes
+        self.row().max_bytes
     }
 
     /// Returns whether the user and the tokens for the user may read and write the document.
     pub fn is_public(self) -> bool {
-        self.kind().check.is_some()
+        self.row().check.is_some()
     }
 
     /// Returns whether any group may store this document, and not only the group of its key.
     pub fn is_copied(self, key: &PresentityKey) -> bool {
-        self == Fact::AddressOf || key.is_domain() && self.is_public()
+        self == DocumentKind::AddressOf || key.is_domain() && self.is_public()
     }
 
     /// Returns whether all groups read this document, so that it belongs in the catalogue.
     pub fn is_catalogued(self, key: &PresentityKey) -> bool {
-        matches!(self, Fact::Connector | Fact::Pbx) || key.is_domain() && self.is_public()
+        matches!(self, DocumentKind::Connector | DocumentKind::Pbx) || key.is_domain() && self.is_public()
     }
 
     /// Returns whether a change alters what watchers see, in a group of this level.
     pub fn is_shown_at(self, level: u32) -> bool {
-        self.kind().shown_from_level.is_some_and(|from| from <= level)
+        self.row().shown_from_level.is_some_and(|from| from <= level)
     }
 
     /// Checks the document of a client, and returns the form to store. An empty document removes the stored one.
-    pub fn check(self, document: Bytes, owner: &DocumentSubject<'_>) -> Result<Bytes, BadFact> {
-        let check = self.kind().check.ok_or_else(|| BadFact::Unknown(self.name().to_owned()))?;
+    pub fn check(self, document: Bytes, owner: &DocumentSubject<'_>) -> Result<Bytes, UnstorableDocument> {
+        let check = self.row().check.ok_or_else(|| UnstorableDocument::Unknown(self.name().to_owned()))?;
         let fitting = |document: Bytes| match document.len() {
-            size if size > self.max_bytes() => Err(BadFact::TooLarge { size, max: self.max_bytes() }),
+            size if size > self.max_bytes() => {
+                Err(UnstorableDocument::TooLarge { size, max: self.max_bytes() })
+            }
             _ => Ok(document),
         };
         match document.is_empty() {
             true => Ok(document),
             // The form to store may be the longer one.
-            false => fitting(check(fitting(document)?, owner).map_err(BadFact::Invalid)?),
+            false => fitting(check(fitting(document)?, owner).map_err(UnstorableDocument::Invalid)?),
         }
     }
 
@@ -220,21 +225,25 @@ impl Fact {
     ) -> Option<Bytes> {
         let names = |uri: &str| lists::key(uri, domain).is_some_and(|key| is_erased(&key));
         match self {
-            Fact::Rules | Fact::ResourceLists | Fact::RlsServices => {
+            DocumentKind::Rules | DocumentKind::ResourceLists | DocumentKind::RlsServices => {
                 xcap::without_users(document, &names).map(Bytes::from)
             }
-            Fact::List => lists::list_without(document, domain, names).map(Bytes::from),
-            Fact::OwnLists => lists::own_without(document, domain, names).map(Bytes::from),
+            DocumentKind::List => lists::list_without(document, domain, names).map(Bytes::from),
+            DocumentKind::OwnLists => lists::own_without(document, domain, names).map(Bytes::from),
             _ => None,
         }
     }
 
-    const fn kind(self) -> &'static Kind {
-        &KINDS[self as usize]
+    const fn row(self) -> &'static Row {
+        &ROWS[self as usize]
     }
 
     fn public_names() -> String {
-        Fact::all().filter(|fact| fact.is_public()).map(Fact::name).collect::<Vec<_>>().join(", ")
+        DocumentKind::all()
+            .filter(|kind| kind.is_public())
+            .map(DocumentKind::name)
+            .collect::<Vec<_>>()
+            .join(", ")
     }
 }
 
@@ -258,7 +267,7 @@ pub fn rules_with_lists(rules: &[u8], resource_lists: &[u8]) -> Option<Ruleset> 
 
 /// Returns the name of the message that the request with this idempotency key brings.
 pub fn message_name(idempotency_key: [u8; 16]) -> String {
-    format!("{}{:032x}", Fact::Message.name(), u128::from_be_bytes(idempotency_key))
+    format!("{}{:032x}", DocumentKind::Message.name(), u128::from_be_bytes(idempotency_key))
 }
 
 /// Returns the key of the connector with this name. No address has the key, because the key has no domain.
@@ -285,23 +294,23 @@ pub fn pbx_domain(key: &PresentityKey) -> Option<&str> {
 mod tests {
     use super::*;
 
-    pub fn check(fact: Fact, document: &str) -> Result<Bytes, BadFact> {
+    pub fn check(kind: DocumentKind, document: &str) -> Result<Bytes, UnstorableDocument> {
         let [key, number] = ["alice@lab.test", "201@lab.test"].map(PresentityKey::restored);
-        fact.check(document.to_owned().into(), &DocumentSubject { key: &key, addresses: &[number] })
+        kind.check(document.to_owned().into(), &DocumentSubject { key: &key, addresses: &[number] })
     }
 
     #[test]
     fn each_kind_is_in_its_row_and_is_found_by_its_name() {
-        for (row, fact) in Fact::all().enumerate() {
-            assert_eq!((fact as usize, Fact::of_stored(fact.name())), (row, Some(fact)));
+        for (row, kind) in DocumentKind::all().enumerate() {
+            assert_eq!((kind as usize, DocumentKind::of_stored(kind.name())), (row, Some(kind)));
         }
-        assert_eq!(Fact::of_stored(&message_name([7; 16])), Some(Fact::Message));
+        assert_eq!(DocumentKind::of_stored(&message_name([7; 16])), Some(DocumentKind::Message));
     }
 
     #[test]
     fn a_client_neither_names_nor_removes_an_internal_document() {
-        for fact in Fact::all().filter(|fact| !fact.is_public()) {
-            assert!(Fact::of_public(fact.name()).is_err() && check(fact, "").is_err(), "{fact:?}");
+        for kind in DocumentKind::all().filter(|kind| !kind.is_public()) {
+            assert!(DocumentKind::of_public(kind.name()).is_err() && check(kind, "").is_err(), "{kind:?}");
         }
     }
 
@@ -322,22 +331,23 @@ mod tests {
             rules(format!("<o:external-list><o:entry anc='{anchor}'/></o:external-list>"))
         };
 
-        for (fact, document, is_accepted) in [
-            (Fact::ResourceLists, lists("<list/>"), true),
-            (Fact::ResourceLists, lists("<list><entry/></list>"), false),
-            (Fact::RlsServices, lists(""), false),
-            (Fact::Rules, list_of("201"), true),
-            (Fact::Rules, list_of("bob"), false),
-            (Fact::Rules, rules("<o:media-list/>".into()), false),
+        for (kind, document, is_accepted) in [
+            (DocumentKind::ResourceLists, lists("<list/>"), true),
+            (DocumentKind::ResourceLists, lists("<list><entry/></list>"), false),
+            (DocumentKind::RlsServices, lists(""), false),
+            (DocumentKind::Rules, list_of("201"), true),
+            (DocumentKind::Rules, list_of("bob"), false),
+            (DocumentKind::Rules, rules("<o:media-list/>".into()), false),
         ] {
-            assert_eq!(check(fact, &document).is_ok(), is_accepted, "{document}");
+            assert_eq!(check(kind, &document).is_ok(), is_accepted, "{document}");
         }
     }
 
     #[test]
     fn a_forward_to_any_address_of_the_owner_is_refused() {
-        let forward =
-            |to| check(Fact::CallRules, &format!(r#"{{"forward":{{"default":{{"always":"{to}"}}}}}}"#));
+        let forward = |to| {
+            check(DocumentKind::CallRules, &format!(r#"{{"forward":{{"default":{{"always":"{to}"}}}}}}"#))
+        };
 
         assert!(forward("202").is_ok());
         for own in ["sip:alice@lab.test", "201"] {
@@ -347,7 +357,7 @@ mod tests {
 
     #[test]
     fn call_rules_are_stored_as_they_were_understood() {
-        let stored = check(Fact::CallRules, r#"{"ring_through": "100, +43*"}"#);
+        let stored = check(DocumentKind::CallRules, r#"{"ring_through": "100, +43*"}"#);
 
         assert_eq!(stored.unwrap(), r#"{"ring_through":["100","_+43!"]}"#);
     }

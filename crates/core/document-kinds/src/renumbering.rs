@@ -3,7 +3,7 @@
 //! A swap that is applied to a document twice undoes itself. So each address first becomes a [`placeholder`], and the placeholder later
 //! becomes the new address. Each of the two steps can be repeated.
 //!
-//! A longer address can take a document beyond [`Fact::max_bytes`]. That is a limit of writes, and the parsers of stored documents accept more.
+//! A longer address can take a document beyond [`DocumentKind::max_bytes`]. That is a limit of writes, and the parsers of stored documents accept more.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use placement::PresentityKey;
 use presence::format::resource_lists::{self, ResourceEntry};
 use serde_json::Value;
 
-use crate::{Fact, lists};
+use crate::{DocumentKind, lists};
 
 const PLACEHOLDER: &str = "renumbered-";
 /// Marks the placeholder of a number in call rules, which becomes a number again: unlike an address it matches callers of any domain.
@@ -29,7 +29,7 @@ pub fn placeholder(former: &PresentityKey) -> PresentityKey {
     PresentityKey::restored(&format!("{PLACEHOLDER}{hash:016x}@{}", former.domain()))
 }
 
-impl Fact {
+impl DocumentKind {
     /// Returns a document of `domain` with new addresses; `None` if the document has none of the old addresses. No new address may be
     /// among the old addresses.
     pub fn with_addresses(
@@ -43,13 +43,16 @@ impl Fact {
         }
         let replacer = Replacer { domain, new_addresses };
         match self {
-            Fact::Rules | Fact::ResourceLists | Fact::RlsServices | Fact::PermanentStatus => {
+            DocumentKind::Rules
+            | DocumentKind::ResourceLists
+            | DocumentKind::RlsServices
+            | DocumentKind::PermanentStatus => {
                 let new_address = |uri: &str| replacer.new_address(uri).map(ToString::to_string);
                 xcap::with_users_replaced(document, &new_address).map(Bytes::from)
             }
-            Fact::List => replacer.list(document).map(Bytes::from),
-            Fact::OwnLists => replacer.own_lists(document).map(Bytes::from),
-            Fact::CallRules => replacer.call_rules(document).map(Bytes::from),
+            DocumentKind::List => replacer.list(document).map(Bytes::from),
+            DocumentKind::OwnLists => replacer.own_lists(document).map(Bytes::from),
+            DocumentKind::CallRules => replacer.call_rules(document).map(Bytes::from),
             _ => None,
         }
     }
@@ -168,10 +171,13 @@ mod tests {
     #[test]
     fn two_people_swap_their_places_in_lists() {
         assert_eq!(
-            swapped(Fact::List, "101@lab.test 101@other.test 102@lab.test"),
+            swapped(DocumentKind::List, "101@lab.test 101@other.test 102@lab.test"),
             "102@lab.test 101@other.test 101@lab.test"
         );
-        assert_eq!(swapped(Fact::OwnLists, "mine@lab.test 101@lab.test"), "mine@lab.test 102@lab.test");
+        assert_eq!(
+            swapped(DocumentKind::OwnLists, "mine@lab.test 101@lab.test"),
+            "mine@lab.test 102@lab.test"
+        );
     }
 
     #[test]
@@ -182,20 +188,26 @@ mod tests {
             )
         };
 
-        assert_eq!(swapped(Fact::CallRules, &rules("101", "102")), rules("102", "101"));
+        assert_eq!(swapped(DocumentKind::CallRules, &rules("101", "102")), rules("102", "101"));
     }
 
     #[test]
     fn a_forward_to_a_mailbox_follows_its_owner() {
         let rules = |to: &str| format!(r#"{{"forward":{{"default":{{"busy":[{{"to":"{to}"}}]}}}}}}"#);
         for target in ["*102", "*99102", "sip:*102@lab.test"] {
-            assert_eq!(swapped(Fact::CallRules, &rules(target)), rules(&target.replace("102", "101")));
+            assert_eq!(
+                swapped(DocumentKind::CallRules, &rules(target)),
+                rules(&target.replace("102", "101"))
+            );
         }
 
         let moved = ["102@lab.test", "97@lab.test"].map(PresentityKey::restored);
         let step = BTreeMap::from(moved.map(|former| (former.clone(), placeholder(&former))));
         for target in ["*97", "*1102", "99102", "sip:*102@other.test"] {
-            assert_eq!(Fact::CallRules.with_addresses(rules(target).as_bytes(), "lab.test", &step), None);
+            assert_eq!(
+                DocumentKind::CallRules.with_addresses(rules(target).as_bytes(), "lab.test", &step),
+                None
+            );
         }
     }
 
@@ -211,20 +223,20 @@ mod tests {
             "<presence xmlns='urn:ietf:params:xml:ns:pidf' entity='sip:101@lab.test'><!--PAD--></presence>";
         let call_rules = r#"{"ring_through":["101"],"forward":{"default":{"busy":[{"to":"101"},{"to":"sip:a@lab.test;x=PAD"}]}}}"#;
 
-        for (fact, document) in [
-            (Fact::CallRules, call_rules),
-            (Fact::List, list.as_str()),
-            (Fact::OwnLists, own.as_str()),
-            (Fact::ResourceLists, list.as_str()),
-            (Fact::RlsServices, services),
-            (Fact::PermanentStatus, status),
-            (Fact::Rules, RULES),
+        for (kind, document) in [
+            (DocumentKind::CallRules, call_rules),
+            (DocumentKind::List, list.as_str()),
+            (DocumentKind::OwnLists, own.as_str()),
+            (DocumentKind::ResourceLists, list.as_str()),
+            (DocumentKind::RlsServices, services),
+            (DocumentKind::PermanentStatus, status),
+            (DocumentKind::Rules, RULES),
         ] {
-            let document = filled(fact, document);
+            let document = filled(kind, document);
 
-            let is_replaced = swapped(fact, &document) == document.replace("101", "102");
+            let is_replaced = swapped(kind, &document) == document.replace("101", "102");
 
-            assert!(is_replaced, "{fact:?}");
+            assert!(is_replaced, "{kind:?}");
         }
     }
 
@@ -232,32 +244,32 @@ mod tests {
     fn rules_that_have_grown_beyond_their_limit_are_read_and_lose_an_erased_user() {
         let former = PresentityKey::restored("101@lab.test");
         let step = BTreeMap::from([(former, PresentityKey::restored("10001@lab.test"))]);
-        let rules = filled(Fact::Rules, RULES);
+        let rules = filled(DocumentKind::Rules, RULES);
 
-        let grown = Fact::Rules.with_addresses(rules.as_bytes(), "lab.test", &step).unwrap();
+        let grown = DocumentKind::Rules.with_addresses(rules.as_bytes(), "lab.test", &step).unwrap();
 
-        assert!(grown.len() > Fact::Rules.max_bytes());
+        assert!(grown.len() > DocumentKind::Rules.max_bytes());
         assert!(crate::rules_with_lists(&grown, b"").is_some());
-        assert!(Fact::Rules.without(&grown, "lab.test", |_| true).is_some());
+        assert!(DocumentKind::Rules.without(&grown, "lab.test", |_| true).is_some());
     }
 
     const RULES: &str = "<ruleset xmlns='urn:ietf:params:xml:ns:common-policy'><rule id='a'><conditions><identity>\
                          <one id='sip:101@lab.test'/></identity></conditions></rule><!--PAD--></ruleset>";
 
     /// Replaces `PAD` so that the document has the maximum size.
-    fn filled(fact: Fact, document: &str) -> String {
-        document.replace("PAD", &"x".repeat(fact.max_bytes() + "PAD".len() - document.len()))
+    fn filled(kind: DocumentKind, document: &str) -> String {
+        document.replace("PAD", &"x".repeat(kind.max_bytes() + "PAD".len() - document.len()))
     }
 
     /// Applies both steps, and checks that a repeat of each step changes nothing.
-    fn swapped(fact: Fact, document: &str) -> String {
+    fn swapped(kind: DocumentKind, document: &str) -> String {
         let [one, other] = ["101@lab.test", "102@lab.test"].map(PresentityKey::restored);
         let first = BTreeMap::from([&one, &other].map(|former| (former.clone(), placeholder(former))));
         let second = BTreeMap::from([(placeholder(&one), other.clone()), (placeholder(&other), one.clone())]);
         let mut document = Bytes::from(document.to_owned());
         for step in [first, second] {
-            document = fact.with_addresses(&document, "lab.test", &step).unwrap();
-            assert_eq!(fact.with_addresses(&document, "lab.test", &step), None);
+            document = kind.with_addresses(&document, "lab.test", &step).unwrap();
+            assert_eq!(kind.with_addresses(&document, "lab.test", &step), None);
         }
         String::from_utf8(document.to_vec()).unwrap()
     }

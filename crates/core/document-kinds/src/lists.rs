@@ -15,7 +15,7 @@ use crate::checks::Checked;
 /// The entries of a list that managers of level 2 serve.
 const MAX_PLAIN: usize = 1_000;
 
-/// The document [`crate::Fact::OwnLists`] in two forms.
+/// The document [`crate::DocumentKind::OwnLists`] in two forms.
 pub struct OwnLists {
     /// With the display names, and with each URI as the user wrote it. That may need level 3.
     pub complete: String,
@@ -39,7 +39,7 @@ pub fn key(uri: &str, domain: &str) -> Option<PresentityKey> {
     PresentityKey::of_uri_in(uri, domain).or_else(|| PresentityKey::read(uri).ok())
 }
 
-/// Returns the document [`crate::Fact::List`].
+/// Returns the document [`crate::DocumentKind::List`].
 pub fn list(entries: &[ResourceEntry], domain: &str) -> String {
     match is_plain(entries, domain) {
         true => addresses(entries, domain).join(" "),
@@ -69,7 +69,7 @@ pub fn own(
     Ok(OwnLists { complete: write_own(&lists, domain), addresses_only: lines(&lists, domain) })
 }
 
-/// Returns the addresses of the services in a document [`crate::Fact::RlsServices`].
+/// Returns the addresses of the services in a document [`crate::DocumentKind::RlsServices`].
 pub fn service_addresses(rls_services: &[u8], owner: &DocumentSubject<'_>) -> BTreeSet<PresentityKey> {
     let services = xcap::services_of(&owner.all_addresses(), rls_services, b"").unwrap_or_default();
     services.iter().filter_map(|service| key(&service.uri, owner.key.domain())).collect()
@@ -166,7 +166,7 @@ fn is_plain(entries: &[ResourceEntry], domain: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Fact;
+    use crate::DocumentKind;
     use crate::tests::check;
 
     #[test]
@@ -176,15 +176,18 @@ mod tests {
         };
         let named =
             resource_lists::write(&[ResourceEntry { uri: "bob@lab.test".into(), name: "Bob".into() }]);
-        let is_xml = |document: &str| check(Fact::List, document).unwrap().starts_with(b"<");
+        let is_xml = |document: &str| check(DocumentKind::List, document).unwrap().starts_with(b"<");
 
-        assert_eq!(check(Fact::List, "sip:a@LAB.test  b@lab.test").unwrap(), "a@lab.test b@lab.test");
+        assert_eq!(check(DocumentKind::List, "sip:a@LAB.test  b@lab.test").unwrap(), "a@lab.test b@lab.test");
         assert!(
             !is_xml(&numbers(1_000)) && is_xml(&numbers(1_001)) && is_xml(&numbers(2_000)) && is_xml(&named)
         );
-        let refusal = check(Fact::List, &numbers(2_001)).unwrap_err().to_string();
+        let refusal = check(DocumentKind::List, &numbers(2_001)).unwrap_err().to_string();
         assert_eq!(refusal, "the list alice@lab.test has 2001 entries; the limit is 2000");
-        assert!(check(Fact::List, "bob").is_err() && check(Fact::OwnLists, "mine@lab.test bob").is_err());
+        assert!(
+            check(DocumentKind::List, "bob").is_err()
+                && check(DocumentKind::OwnLists, "mine@lab.test bob").is_err()
+        );
     }
 
     #[test]
@@ -200,7 +203,8 @@ mod tests {
         )
         .unwrap();
 
-        let stored = resource_lists::parse_own(&check(Fact::OwnLists, &own.complete).unwrap()).unwrap();
+        let stored =
+            resource_lists::parse_own(&check(DocumentKind::OwnLists, &own.complete).unwrap()).unwrap();
         let entries: Vec<_> = stored[0].entries.iter().map(|entry| (&*entry.uri, &*entry.name)).collect();
         assert_eq!(entries, [("sip:bob@lab.test", "Bob"), ("tel:+431", "")]);
         assert_eq!(own.addresses_only, "mine@lab.test bob@lab.test +431@lab.test");
