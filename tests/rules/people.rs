@@ -177,7 +177,7 @@ fn an_erased_person_leaves_nothing_and_the_watchers_of_the_address_stay() {
     server.exchange(&watch("anna", "carol", 1, "", PRESENCE));
     server.exchange(&watch("carol", "anna", 1, "", PRESENCE));
 
-    let anna = server.catalogue.served.catalogue.person("anna@lab.test").unwrap();
+    let anna = server.catalogue.tenancy.catalogue.person("anna@lab.test").unwrap();
     let sent = change(&mut server, Kind::SetPerson(Person { erasure: 1, ..anna }));
 
     let last = |call: &str| sent.iter().rfind(|notify| notify.call_id() == call).unwrap();
@@ -196,7 +196,7 @@ fn an_erased_person_leaves_nothing_and_the_watchers_of_the_address_stay() {
     );
     let of_bob = stored(&mut server, "bob", DocumentKind::Rules);
     assert!(
-        of_bob.contains("eve@") && !of_bob.contains("anna@") && server.catalogue.served.catalogue.is_empty(),
+        of_bob.contains("eve@") && !of_bob.contains("anna@") && server.catalogue.tenancy.catalogue.is_empty(),
         "{of_bob}"
     );
 }
@@ -209,7 +209,7 @@ fn the_directory_is_in_a_snapshot() {
     server.catalogue = Default::default();
     server.restart(AgentConfig { incarnation: 2, ..config(true) });
 
-    assert_eq!(server.catalogue.served.catalogue.name_of("anna@lab.test").as_deref(), Some("Anna"));
+    assert_eq!(server.catalogue.tenancy.catalogue.name_of("anna@lab.test").as_deref(), Some("Anna"));
 }
 
 /// The SIP password is the user name followed by `pw`.
@@ -227,7 +227,7 @@ fn person(user: &str, name: &str, department: &str) -> PersonFields {
 
 fn set(server: &mut Server, fields: PersonFields) -> Vec<Message> {
     let rights = ConnectorRights { is_operator: true, domains: Vec::new() };
-    let (_, person) = Editor { served: &server.catalogue.served, rights: &rights, has_accounts: true }
+    let (_, person) = Editor { tenancy: &server.catalogue.tenancy, rights: &rights, has_accounts: true }
         .edit(&fields, 1)
         .unwrap();
     change(server, Kind::SetPerson(person))

@@ -78,6 +78,6 @@ fn a_count_has_the_phones_and_the_live_subscriptions_of_its_slots() {
 }
 
 fn set_standing(server: &mut Server, standing: TenantStanding) -> Vec<Message> {
-    let stored = server.catalogue.served.options_of("lab.test").cloned().unwrap_or_default();
+    let stored = server.catalogue.tenancy.options_of("lab.test").cloned().unwrap_or_default();
     change(server, Kind::SetTenant(Tenant { name: "lab.test".into(), standing: standing.into(), ..stored }))
 }

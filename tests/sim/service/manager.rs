@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use people::Served;
+use people::Tenancy;
 use placement::Topology;
 use presence_agent::LinkId;
 use presence_agent::driver::Input;
@@ -48,7 +48,7 @@ pub struct Manager {
     pub streams: BTreeMap<StreamId, Stream>,
     pub operations: Operations,
     /// The catalogue of its own replica.
-    pub catalogue: Served,
+    pub catalogue: Tenancy,
     /// The dispatchers that it reaches.
     pub dispatchers: BTreeMap<SocketAddr, LinkId>,
     /// Until then the commands that it sends to a leader hang in their connections.
@@ -80,7 +80,7 @@ impl Manager {
             streams: BTreeMap::new(),
             dispatchers: BTreeMap::new(),
             operations: Operations::default(),
-            catalogue: Served::default(),
+            catalogue: Tenancy::default(),
             stalled_until: 0,
             inbox: Vec::new(),
         }

@@ -228,16 +228,16 @@ impl World {
     }
 
     fn plan(&mut self, attempt: &Attempt) -> Result<Option<ChangeRoster>, BadChange> {
-        let served = &self.managers[attempt.node].catalogue;
+        let tenancy = &self.managers[attempt.node].catalogue;
         let Operation::SetPerson { fields, is_new } = &attempt.operation else {
             let erasure = |person| {
                 ChangeRoster::one(&attempt.write, Kind::SetPerson(Person { erasure: 1, ..person }), None)
             };
-            return Ok(served.catalogue.present(attempt.address.as_str()).map(erasure));
+            return Ok(tenancy.catalogue.present(attempt.address.as_str()).map(erasure));
         };
         let rights = ConnectorRights { is_operator: true, domains: Vec::new() };
         let edit = PersonEdit { fields, is_new: *is_new, new_id: self.rng.next(), needs_account: false };
-        edit.plan(Editor { served, rights: &rights, has_accounts: false }, &attempt.write)
+        edit.plan(Editor { tenancy, rights: &rights, has_accounts: false }, &attempt.write)
     }
 
     /// Ends an operation with the reply to its last call.

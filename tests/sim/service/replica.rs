@@ -336,7 +336,7 @@ impl World {
             {
                 self.perform_job(place, output, has_lease)
             }
-            AgentOutput::Catalogue(state) => self.managers[node].catalogue = state.served,
+            AgentOutput::Catalogue(state) => self.managers[node].catalogue = state.tenancy,
             AgentOutput::SlotsMoved(slots) => {
                 self.with_router(node, |router, now| router.set_slots(&slots, now))
             }

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use document_kinds::DocumentKind;
-use people::{DomainUsage, Served};
+use people::{DomainUsage, Tenancy};
 use placement::PresentityKey;
 use presence::position::Position;
 use presence::time::Timestamp;
@@ -58,12 +58,12 @@ impl World {
         }
         self.after(150, World::serve_customer);
         let node = self.any_member();
-        let served = self.managers[node].catalogue.clone();
+        let tenancy = self.managers[node].catalogue.clone();
         let mut commands = Vec::new();
-        if let Some((tenant, domains)) = served.removals().next() {
-            match served.people_to_remove(&domains) {
+        if let Some((tenant, domains)) = tenancy.removals().next() {
+            match tenancy.people_to_remove(&domains) {
                 Some(people) if people.is_empty() => {
-                    commands.push(Served::last_removal_step(tenant, &self.stored_of_customer()))
+                    commands.push(Tenancy::last_removal_step(tenant, &self.stored_of_customer()))
                 }
                 Some(people) => commands.push(
                     people.into_iter().map(|(person, _)| people::change(Kind::SetPerson(person))).collect(),
@@ -71,9 +71,9 @@ impl World {
                 None => {}
             }
         } else if self.now >= REMOVAL_AT {
-            commands.extend(set_standing(&served, TenantStanding::Removing));
+            commands.extend(set_standing(&tenancy, TenantStanding::Removing));
         } else if self.now < WRITES_UNTIL {
-            commands = self.use_service(&served);
+            commands = self.use_service(&tenancy);
         }
         let place = Place { node, group: self.topology.group_of(&people::catalogue_key()) };
         for changes in commands {
@@ -105,10 +105,10 @@ impl World {
         }
     }
 
-    fn use_service(&mut self, served: &Served) -> Vec<Vec<RosterChange>> {
-        if served.tenant_of(DOMAIN).is_none() || self.rng.percent(15) {
+    fn use_service(&mut self, tenancy: &Tenancy) -> Vec<Vec<RosterChange>> {
+        if tenancy.tenant_of(DOMAIN).is_none() || self.rng.percent(15) {
             let standing = self.pick(&[TenantStanding::Active, TenantStanding::Suspended]);
-            return Vec::from_iter(set_standing(served, standing));
+            return Vec::from_iter(set_standing(tenancy, standing));
         }
         let key = address(self.rng.index(ADDRESSES));
         let calendar = SetDocument {
@@ -121,7 +121,7 @@ impl World {
         self.ask_any(&key, ApiRequest::SetDocument(calendar));
         let counted =
             DomainUsage { domain: DOMAIN.to_owned(), phones: self.rng.index(100) as u32, subscriptions: 0 };
-        let mut changes = served.record_usage(&[counted], STARTED_AT + self.now);
+        let mut changes = tenancy.record_usage(&[counted], STARTED_AT + self.now);
         changes.push(people::change(Kind::SetPerson(Person {
             id: 1,
             address: key.to_string(),
@@ -172,7 +172,7 @@ impl Customer {
 }
 
 /// Also adds the tenant, unless it is to be removed.
-fn set_standing(served: &Served, standing: TenantStanding) -> Option<Vec<RosterChange>> {
+fn set_standing(tenancy: &Tenancy, standing: TenantStanding) -> Option<Vec<RosterChange>> {
     let request = SetTenantRequest {
         rights: Some(ConnectorRights { is_operator: true, domains: Vec::new() }),
         name: NAME.to_owned(),
@@ -182,7 +182,7 @@ fn set_standing(served: &Served, standing: TenantStanding) -> Option<Vec<RosterC
         max_people: Some(MAX_PEOPLE),
         ..SetTenantRequest::default()
     };
-    Some(vec![people::change(served.change_tenant(&request).ok()?)])
+    Some(vec![people::change(tenancy.change_tenant(&request).ok()?)])
 }
 
 fn address(number: usize) -> PresentityKey {

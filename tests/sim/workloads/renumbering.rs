@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use document_kinds::DocumentKind;
-use people::{Configured, Editor, Served};
+use people::{Configured, Editor, Tenancy};
 use placement::PresentityKey;
 use presence::position::Position;
 use presence_agent::api::{
@@ -164,17 +164,18 @@ impl World {
         let length = self.rng.between(2, 4);
         let cycle: Vec<_> = (0..length).map(|_| desks.swap_remove(self.rng.index(desks.len()))).collect();
         let wishes = cycle.iter().cloned().zip(cycle.iter().cycle().skip(1).cloned()).collect();
-        let mut served =
-            Served::new(Configured { domains: vec![DOMAIN.to_owned()], ..Configured::default() });
-        served.set_catalogue(self.catalogue().clone());
+        let mut tenancy =
+            Tenancy::new(Configured { domains: vec![DOMAIN.to_owned()], ..Configured::default() });
+        tenancy.set_catalogue(self.catalogue().clone());
         let rights = ConnectorRights { is_operator: true, domains: Vec::new() };
-        let plan = Editor { served: &served, rights: &rights, has_accounts: false }.plan_renumbering(&wishes);
+        let plan =
+            Editor { tenancy: &tenancy, rights: &rights, has_accounts: false }.plan_renumbering(&wishes);
         for command in plan.commands {
             let group = |address: &str| self.topology.group_of(&PresentityKey::restored(address));
             if command.changes.iter().any(|change| group(&change.from) != group(&change.to)) {
                 self.count_desks(DeskSituation::BetweenGroups);
             }
-            if served.catalogue.has_renumberings() {
+            if tenancy.catalogue.has_renumberings() {
                 self.count_desks(DeskSituation::Overlapping);
             }
             self.change_people(vec![Kind::Renumber(command)]);

@@ -7,7 +7,7 @@ use proto::v1::{ConnectorRights, Holder, Pass, PassKind, Person, RequiredLogin, 
 use crate::BadChangeKind::{Conflict, Forbidden, Invalid, Missing};
 use crate::account::is_blocked;
 use crate::succession::{UNNAMED, has_id};
-use crate::{BadChange, Editor, Maker, Served, covers, domain_of};
+use crate::{BadChange, Editor, Maker, Tenancy, covers, domain_of};
 
 const MAX_NAME: usize = 64;
 
@@ -16,7 +16,7 @@ pub fn credential_id(credential: &Pass) -> String {
     sip::hex(credential.key.get(..6).unwrap_or_default())
 }
 
-impl Served {
+impl Tenancy {
     /// Returns the holder of a token, an invitation or a session; `None` if the credential or its person or scope is gone.
     pub fn holder(&self, kind: PassKind, key: &[u8], now: u64) -> Option<Holder> {
         let credential =
@@ -121,7 +121,7 @@ impl Editor<'_> {
         }
         if let Some(Maker::Token(key)) = Maker::of(&credential) {
             let ended = || Forbidden.because("this token was revoked or has ended", "use another token");
-            let maker = self.served.catalogue.credential(key, now).ok_or_else(ended)?;
+            let maker = self.tenancy.catalogue.credential(key, now).ok_or_else(ended)?;
             if maker.ends != 0 && (credential.ends == 0 || credential.ends > maker.ends) {
                 credential.ends = maker.ends;
             }
@@ -132,8 +132,8 @@ impl Editor<'_> {
         if credential.kind() == PassKind::Invitation || !credential.address.is_empty() {
             let address = self.address(&credential.address)?;
             let person = match credential.kind() {
-                PassKind::Session => self.served.person_of_account(address.as_str()),
-                _ => self.served.catalogue.present(address.as_str()),
+                PassKind::Session => self.tenancy.person_of_account(address.as_str()),
+                _ => self.tenancy.catalogue.present(address.as_str()),
             };
             match person {
                 Some(person) => {
@@ -151,7 +151,7 @@ impl Editor<'_> {
                     (credential.address, credential.person) = (person.address, person.id);
                 }
                 None if credential.kind() == PassKind::Session => {}
-                None if self.served.catalogue.person(address.as_str()).is_some() => {
+                None if self.tenancy.catalogue.person(address.as_str()).is_some() => {
                     return Err(Conflict.because(
                         format!("{address} has no account any more, or is being erased"),
                         "bring the account back first",
@@ -166,7 +166,7 @@ impl Editor<'_> {
             }
         }
         if credential.kind() == PassKind::Session {
-            self.served.check_login(&credential.address, &credential.name)?;
+            self.tenancy.check_login(&credential.address, &credential.name)?;
         }
         credential.by_operator = self.rights.is_operator && credential.kind() == PassKind::Token;
         let maker_starts_calls =
@@ -177,7 +177,7 @@ impl Editor<'_> {
     }
 
     fn check_token(&self, credential: &mut Pass, now: u64) -> Result<(), BadChange> {
-        let served = self.served;
+        let tenancy = self.tenancy;
         let rights = self.rights;
         credential.name = credential.name.trim().to_owned();
         if credential.name.is_empty()
@@ -237,7 +237,7 @@ impl Editor<'_> {
                 && other.scope == credential.scope
                 && domain_of(&other.address) == domain_of(&credential.address)
         };
-        match served.credentials(rights, PassKind::Token, "", now).iter().any(has_name) {
+        match tenancy.credentials(rights, PassKind::Token, "", now).iter().any(has_name) {
             true => Err(Conflict.because(
                 format!("there is a token {:?} already", credential.name),
                 "choose another name, or revoke that token",
@@ -249,13 +249,13 @@ impl Editor<'_> {
     /// Without a scope a token is for the only tenant or domain that the rights cover.
     fn scope(&self, typed: String) -> Result<String, BadChange> {
         let is_covered = |scope: &String| {
-            let domains = self.served.domains_of(scope);
+            let domains = self.tenancy.domains_of(scope);
             !domains.is_empty() && domains.iter().all(|domain| covers(self.rights, domain))
         };
-        let own = self.served.domains().iter().filter(|domain| covers(self.rights, domain));
+        let own = self.tenancy.domains().iter().filter(|domain| covers(self.rights, domain));
         let mut scopes: Vec<_> = own
             .map(|domain| {
-                self.served
+                self.tenancy
                     .tenant_of(domain)
                     .map(str::to_owned)
                     .filter(is_covered)
@@ -284,11 +284,11 @@ mod tests {
 
     #[test]
     fn the_session_of_an_account_is_not_that_of_the_person_with_such_an_alias() {
-        let served = crate::testing::company();
+        let tenancy = crate::testing::company();
         let kind = PassKind::Session.into();
         let session = Pass { kind, address: "102@lab.test".into(), ..Default::default() };
 
-        let session = crate::testing::editor(&served).new_credential(session, 1).unwrap();
+        let session = crate::testing::editor(&tenancy).new_credential(session, 1).unwrap();
 
         assert_eq!((&*session.address, session.person), ("102@lab.test", 0));
     }
@@ -303,14 +303,14 @@ mod tests {
             person: bob.id,
             ..Pass::default()
         };
-        let served = applied(&company(), Kind::AddPass(credential(PassKind::Session)));
+        let tenancy = applied(&company(), Kind::AddPass(credential(PassKind::Session)));
         let account = Some(proto::v1::SipAccount { is_blocked: true, ..Default::default() });
 
-        let served = applied(&served, Kind::SetPerson(Person { account, ..bob.clone() }));
+        let tenancy = applied(&tenancy, Kind::SetPerson(Person { account, ..bob.clone() }));
 
-        assert_eq!(served.catalogue.credentials(0).count(), 0);
+        assert_eq!(tenancy.catalogue.credentials(0).count(), 0);
         assert_eq!(
-            crate::testing::editor(&served)
+            crate::testing::editor(&tenancy)
                 .new_credential(credential(PassKind::Invitation), 1)
                 .unwrap_err()
                 .kind,
@@ -321,7 +321,7 @@ mod tests {
     #[test]
     fn a_new_sip_password_ends_only_the_sessions_that_began_with_the_old_one() {
         let bob = company().catalogue.person("bob@lab.test").unwrap();
-        let served = ["password", crate::BY_SIP_PASSWORD].into_iter().fold(company(), |served, name| {
+        let tenancy = ["password", crate::BY_SIP_PASSWORD].into_iter().fold(company(), |tenancy, name| {
             let (kind, address) = (PassKind::Session.into(), bob.address.clone());
             let session = Pass {
                 key: name.into(),
@@ -331,12 +331,12 @@ mod tests {
                 person: bob.id,
                 ..Pass::default()
             };
-            applied(&served, Kind::AddPass(session))
+            applied(&tenancy, Kind::AddPass(session))
         });
         let account = Some(proto::v1::SipAccount { ha1s: vec![7; 16].into(), ..Default::default() });
 
-        let renamed = applied(&served, Kind::SetPerson(Person { name: "Rob".into(), ..bob.clone() }));
-        let changed = applied(&served, Kind::SetPerson(Person { account, ..bob }));
+        let renamed = applied(&tenancy, Kind::SetPerson(Person { name: "Rob".into(), ..bob.clone() }));
+        let changed = applied(&tenancy, Kind::SetPerson(Person { account, ..bob }));
 
         assert_eq!(renamed.catalogue.credentials(0).count(), 2);
         assert_eq!(
@@ -347,9 +347,9 @@ mod tests {
 
     #[test]
     fn no_token_has_more_rights_than_its_maker() {
-        let (served, own) = (company(), rights("lab.test"));
+        let (tenancy, own) = (company(), rights("lab.test"));
         let made = |role, scope| {
-            new(&served, &own, role, scope)
+            new(&tenancy, &own, role, scope)
                 .map(|credential| credential.scope + &credential.address)
                 .map_err(|bad| bad.kind)
         };
@@ -365,15 +365,15 @@ mod tests {
     #[test]
     fn a_token_has_a_holder_until_its_end_and_is_no_invitation() {
         let credential = new(&company(), &OPERATOR, Role::Reception, "lab").unwrap();
-        let served = applied(&company(), Kind::AddPass(credential));
+        let tenancy = applied(&company(), Kind::AddPass(credential));
 
-        assert_eq!(served.holder(PassKind::Token, b"key", 999).unwrap().domains, ["lab.test"]);
-        assert_eq!(served.holder(PassKind::Token, b"key", 1_000), None);
-        assert_eq!(served.holder(PassKind::Invitation, b"key", 999), None);
-        assert!(served.credentials(&rights("other.test"), PassKind::Token, "", 999).is_empty());
+        assert_eq!(tenancy.holder(PassKind::Token, b"key", 999).unwrap().domains, ["lab.test"]);
+        assert_eq!(tenancy.holder(PassKind::Token, b"key", 1_000), None);
+        assert_eq!(tenancy.holder(PassKind::Invitation, b"key", 999), None);
+        assert!(tenancy.credentials(&rights("other.test"), PassKind::Token, "", 999).is_empty());
     }
 
-    fn new(served: &Served, rights: &ConnectorRights, role: Role, scope: &str) -> Result<Pass, BadChange> {
+    fn new(tenancy: &Tenancy, rights: &ConnectorRights, role: Role, scope: &str) -> Result<Pass, BadChange> {
         let credential = Pass {
             key: b"key"[..].into(),
             name: "lobby".into(),
@@ -382,6 +382,6 @@ mod tests {
             ends: 1_000,
             ..Pass::default()
         };
-        Editor { served, rights, has_accounts: false }.new_credential(credential, 1)
+        Editor { tenancy, rights, has_accounts: false }.new_credential(credential, 1)
     }
 }

@@ -113,9 +113,9 @@ impl Editor<'_> {
     ) -> ImportPlan {
         let mut plan = ImportPlan::default();
         let mut rows = rows::read(*self, rows, options, &mut plan.warnings);
-        let served = matching::settle(*self, &mut rows, options, &mut plan);
+        let tenancy = matching::settle(*self, &mut rows, options, &mut plan);
         // The records are made from the catalogue as the erasures and the renumberings will leave it.
-        let editor = Editor { served: &served, ..*self };
+        let editor = Editor { tenancy: &tenancy, ..*self };
         absence::list(editor, &rows, options, &mut plan);
         records::make(editor, rows, options, &mut new_id, &mut plan);
         let erased = plan
@@ -124,7 +124,7 @@ impl Editor<'_> {
             .map(|(person, _)| format!("the former holder of {} is erased, with all data", person.address));
         plan.warnings.extend(limited(erased.collect(), "erase a former holder"));
         plan.moves_many =
-            plan.renumbered.len() > SWAP && absence::are_many(self.served, plan.renumbered.keys());
+            plan.renumbered.len() > SWAP && absence::are_many(self.tenancy, plan.renumbered.keys());
         if plan.moves_many {
             plan.warnings.push(format!(
                 "{} people move, more than a fifth, which needs a confirmation",
@@ -148,7 +148,7 @@ impl Editor<'_> {
             plan.warnings.insert(0, warning);
         }
         if options.source != RowSource::Scim {
-            let warnings = absence::emptied_departments(&served, &plan);
+            let warnings = absence::emptied_departments(&tenancy, &plan);
             plan.warnings.extend(limited(warnings, "empty a department"));
         }
         plan

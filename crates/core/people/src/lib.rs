@@ -10,9 +10,9 @@
 //! | `layered` | the rule that the settings win over the catalogue |
 //! | `catalogue/search`, `naming` | people by name and department, and the lists that follow from them |
 //! | `words` | when a name or a number matches a search |
-//! | `served` | the tenants and domains of the catalogue together with those of the settings |
-//! | `served/limits`, `served/standing` | the operator's limits for a tenant; its suspension and its removal |
-//! | `served/usage`, `catalogue/usage` | what each tenant has used on each day |
+//! | `tenancy` | the tenants and domains of the catalogue together with those of the settings |
+//! | `tenancy/limits`, `tenancy/standing` | the operator's limits for a tenant; its suspension and its removal |
+//! | `tenancy/usage`, `catalogue/usage` | what each tenant has used on each day |
 //! | `person`, `account` | from what was typed to a record; the HA1s of phones |
 //! | `texts` | the table of the texts that describe a person |
 //! | `import`, `supply` | the reconciliation of rows with people, and the accounts as such rows |
@@ -37,9 +37,9 @@ mod naming;
 mod person;
 mod renumbering;
 mod roles;
-mod served;
 mod succession;
 mod supply;
+mod tenancy;
 #[cfg(test)]
 mod testing;
 mod texts;
@@ -63,8 +63,8 @@ use placement::PresentityKey;
 use proto::v1;
 pub use renumbering::{RenumberingPlan, renumbering_entries};
 pub use roles::{role_name, role_of};
-pub use served::{Configured, DomainUsage, PeopleRoom, Served};
 pub use succession::{SCIM, supplier_record};
+pub use tenancy::{Configured, DomainUsage, PeopleRoom, Tenancy};
 pub use texts::{PERSON_TEXTS, PersonText, PersonTextKind};
 pub use vouching::PhoneEvidence;
 pub use words::Words;

@@ -6,7 +6,7 @@ use proto::v1::{LoginPolicy, RequiredLogin, Role, SetTenantRequest, Tenant};
 
 use crate::BadChangeKind::{Conflict, Forbidden, Invalid};
 use crate::succession::is_other_name;
-use crate::{BY_SIP_PASSWORD, BadChange, ImportPlan, Served, domain_of};
+use crate::{BY_SIP_PASSWORD, BadChange, ImportPlan, Tenancy, domain_of};
 
 /// The name of a session that began at the OpenID provider.
 pub const BY_SINGLE_SIGN_ON: &str = "single sign-on";
@@ -14,7 +14,7 @@ pub const BY_SINGLE_SIGN_ON: &str = "single sign-on";
 pub const OWN_LOCK_OUT: &str = "this import locks you out, because another person may have your extension; if the row is about you, decide that it is the same person, or else first invite yourself on your page under People";
 const MAX_MAIL_DOMAINS: usize = 20;
 
-impl Served {
+impl Tenancy {
     /// Returns the weakest log-in that the tenant of an address accepts.
     pub fn required_login(&self, address: &str) -> RequiredLogin {
         self.options_of(domain_of(address)).map_or(RequiredLogin::Any, required)
@@ -170,7 +170,7 @@ pub fn required_login_name(required: RequiredLogin) -> &'static str {
 }
 
 /// Returns what a changed record changes of the policy, for the audit log.
-pub fn login_changes(served: &Served, changed: &Tenant) -> Vec<String> {
+pub fn login_changes(tenancy: &Tenancy, changed: &Tenant) -> Vec<String> {
     let describe = |tenant: Option<&Tenant>| {
         let policy = tenant.and_then(|tenant| tenant.login.clone()).unwrap_or_default();
         let domains =
@@ -181,7 +181,7 @@ pub fn login_changes(served: &Served, changed: &Tenant) -> Vec<String> {
             format!("unverified mail addresses: {}", if policy.trusts_mail { "trusted" } else { "refused" }),
         ]
     };
-    let before = describe(served.catalogue.tenants().get(&changed.name));
+    let before = describe(tenancy.catalogue.tenants().get(&changed.name));
     describe(Some(changed)).into_iter().filter(|text| !before.contains(text)).collect()
 }
 
@@ -210,21 +210,22 @@ mod tests {
     #[test]
     fn a_weaker_log_in_than_the_required_one_neither_begins_nor_lasts() {
         let names = [BY_SIP_PASSWORD, "password", "invitation", BY_SINGLE_SIGN_ON];
-        let before =
-            names.into_iter().fold(company(), |served, name| applied(&served, Kind::AddPass(session(name))));
+        let before = names
+            .into_iter()
+            .fold(company(), |tenancy, name| applied(&tenancy, Kind::AddPass(session(name))));
         for (required, accepted) in [
             ("any", [true, true, true, true]),
             ("password", [false, true, true, true]),
             ("single-sign-on", [false, false, false, true]),
         ] {
-            let served = with(&before, &requiring(required)).unwrap();
+            let tenancy = with(&before, &requiring(required)).unwrap();
 
-            assert_eq!(names.map(|name| editor(&served).new_credential(session(name), 1).is_ok()), accepted);
+            assert_eq!(names.map(|name| editor(&tenancy).new_credential(session(name), 1).is_ok()), accepted);
             assert_eq!(
-                names.map(|name| served.holder(PassKind::Session, name.as_bytes(), 1).is_some()),
+                names.map(|name| tenancy.holder(PassKind::Session, name.as_bytes(), 1).is_some()),
                 accepted
             );
-            assert_eq!(served.check_login("eve@other.test", BY_SIP_PASSWORD), Ok(()));
+            assert_eq!(tenancy.check_login("eve@other.test", BY_SIP_PASSWORD), Ok(()));
         }
     }
 
@@ -243,25 +244,25 @@ mod tests {
             (Person { is_missing: true, is_supplied: true, ..bob }, true),
             (reopened, true),
         ] {
-            let served = applied(&company(), Kind::SetPerson(person.clone()));
+            let tenancy = applied(&company(), Kind::SetPerson(person.clone()));
 
-            let begun = editor(&served).new_credential(session(BY_SIP_PASSWORD), 1);
+            let begun = editor(&tenancy).new_credential(session(BY_SIP_PASSWORD), 1);
 
             assert_eq!(begun.is_ok(), opens, "{person:?}");
-            assert_eq!(served.check_login("102@lab.test", BY_SIP_PASSWORD), Ok(()), "an alias");
+            assert_eq!(tenancy.check_login("102@lab.test", BY_SIP_PASSWORD), Ok(()), "an alias");
         }
     }
 
     #[test]
     fn a_requirement_that_would_lock_out_its_author_or_all_people_is_refused() {
-        let served = with(&company(), &requiring("single-sign-on")).unwrap();
-        let tenant = served.options_of("lab.test").unwrap();
+        let tenancy = with(&company(), &requiring("single-sign-on")).unwrap();
+        let tenant = tenancy.options_of("lab.test").unwrap();
         let removal = SetTenantRequest { issuer: Some(Issuer::default()), login: None, ..requiring("") };
 
         assert_eq!(company().check_own_login(tenant, BOB).unwrap_err().kind, Conflict);
         assert_eq!(company().check_own_login(tenant, "operator"), Ok(()));
-        assert_eq!(served.check_own_login(tenant, BOB), Ok(()), "the requirement is not new");
-        assert_eq!(with(&served, &removal).unwrap_err().kind, Conflict);
+        assert_eq!(tenancy.check_own_login(tenant, BOB), Ok(()), "the requirement is not new");
+        assert_eq!(with(&tenancy, &removal).unwrap_err().kind, Conflict);
     }
 
     #[test]
@@ -273,14 +274,14 @@ mod tests {
             ..Default::default()
         };
 
-        let served = with(&company(), &giving(OPERATOR, "lab")).unwrap();
+        let tenancy = with(&company(), &giving(OPERATOR, "lab")).unwrap();
 
-        assert_eq!(served.tenant_of_mail_domain("firm.test"), Some("lab"));
+        assert_eq!(tenancy.tenant_of_mail_domain("firm.test"), Some("lab"));
         assert_eq!(
-            login_changes(&company(), served.options_of("lab.test").unwrap()),
+            login_changes(&company(), tenancy.options_of("lab.test").unwrap()),
             ["mail domains: firm.test"]
         );
-        assert_eq!(with(&served, &giving(OPERATOR, "other.test")).unwrap_err().kind, Conflict);
+        assert_eq!(with(&tenancy, &giving(OPERATOR, "other.test")).unwrap_err().kind, Conflict);
         assert_eq!(with(&company(), &giving(rights("lab.test"), "lab")).unwrap_err().kind, Forbidden);
     }
 
@@ -288,7 +289,7 @@ mod tests {
     fn connectors_get_no_mail_address_in_the_mail_domain_of_another_tenant() {
         let mut bob = company().catalogue.person(BOB).unwrap();
         bob.email = "zora@firm.test".into();
-        let served = applied(&company(), Kind::SetPerson(bob));
+        let tenancy = applied(&company(), Kind::SetPerson(bob));
 
         let reported = ["lab", "other.test"].map(|owner| {
             let giving = SetTenantRequest {
@@ -297,11 +298,11 @@ mod tests {
                 login: Some(LoginPolicyChange { mail_domains: texts(&["firm.test"]), ..Default::default() }),
                 ..Default::default()
             };
-            with(&served, &giving).unwrap().reported_email(BOB).is_some()
+            with(&tenancy, &giving).unwrap().reported_email(BOB).is_some()
         });
 
         assert_eq!(reported, [true, false]);
-        assert_eq!(served.reported_email(BOB).as_deref(), Some("zora@firm.test"));
+        assert_eq!(tenancy.reported_email(BOB).as_deref(), Some("zora@firm.test"));
     }
 
     fn requiring(required: &str) -> SetTenantRequest {
@@ -329,7 +330,7 @@ mod tests {
         }
     }
 
-    fn with(served: &Served, request: &SetTenantRequest) -> Result<Served, BadChange> {
-        Ok(applied(served, served.change_tenant(request)?))
+    fn with(tenancy: &Tenancy, request: &SetTenantRequest) -> Result<Tenancy, BadChange> {
+        Ok(applied(tenancy, tenancy.change_tenant(request)?))
     }
 }

@@ -8,7 +8,7 @@ use proto::v1::{Pass, PassKind, Role, RosterChange};
 
 use crate::catalogue::has_lost_page_login;
 use crate::{
-    Catalogue, CatalogueNews, CatalogueRefusal, Served, domain_of, has_lost_sip_password, is_blocked,
+    Catalogue, CatalogueNews, CatalogueRefusal, Tenancy, domain_of, has_lost_sip_password, is_blocked,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ impl Maker<'_> {
     }
 }
 
-impl Served {
+impl Tenancy {
     /// Returns whether the maker of an invitation still administers the invited person.
     pub(crate) fn has_maker(&self, invitation: &Pass, now: u64) -> bool {
         let Some(maker) = Maker::of(invitation) else { return true };
@@ -109,10 +109,10 @@ mod tests {
     #[test]
     fn an_invitation_ends_when_its_maker_is_erased_hidden_demoted_or_blocked() {
         let carol = company().catalogue.person(CAROL).unwrap();
-        let served =
+        let tenancy =
             applied(&company(), Kind::SetPerson(Person { role: Role::Administrator.into(), ..carol }));
-        let served = applied(&served, Kind::AddPass(Pass { origin: CAROL.into(), ..invitation() }));
-        let carol = || served.catalogue.person(CAROL).unwrap();
+        let tenancy = applied(&tenancy, Kind::AddPass(Pass { origin: CAROL.into(), ..invitation() }));
+        let carol = || tenancy.catalogue.person(CAROL).unwrap();
         let account = Some(SipAccount { is_blocked: true, ..SipAccount::default() });
 
         for (changed, lasts) in [
@@ -122,26 +122,26 @@ mod tests {
             (Person { role: Role::Reception.into(), ..carol() }, false),
             (Person { account, ..carol() }, false),
         ] {
-            assert_invitation(&served, Kind::SetPerson(changed), lasts);
+            assert_invitation(&tenancy, Kind::SetPerson(changed), lasts);
         }
     }
 
     #[test]
     fn an_invitation_ends_when_the_token_that_made_it_is_revoked() {
-        let served =
+        let tenancy =
             applied(&with_token(), Kind::AddPass(Pass { maker_token: "maker".into(), ..invitation() }));
-        assert!(served.holder(PassKind::Invitation, b"code", 1).is_some());
+        assert!(tenancy.holder(PassKind::Invitation, b"code", 1).is_some());
 
-        assert_invitation(&served, Kind::RemovePass("maker".into()), false);
+        assert_invitation(&tenancy, Kind::RemovePass("maker".into()), false);
     }
 
     #[test]
     fn no_token_or_invitation_ends_later_than_the_token_that_made_it() {
-        let served = with_token();
+        let tenancy = with_token();
         for credential in [user_token(), invitation()] {
             let end = |ends, now| {
                 let credential = Pass { ends, maker_token: "maker".into(), ..credential.clone() };
-                editor(&served).new_credential(credential, now).ok().map(|credential| credential.ends)
+                editor(&tenancy).new_credential(credential, now).ok().map(|credential| credential.ends)
             };
 
             assert_eq!([end(0, 1), end(9_000, 1), end(500, 1)], [Some(8_000), Some(8_000), Some(500)]);
@@ -151,13 +151,13 @@ mod tests {
 
     #[test]
     fn the_token_of_a_user_starts_calls_only_if_the_operator_or_that_user_made_it() {
-        let served = company();
+        let tenancy = company();
         for (rights, origin, starts_calls) in [
             (OPERATOR, "operator", true),
             (rights("lab.test"), BOB, true),
             (rights("lab.test"), CAROL, false),
         ] {
-            let editor = Editor { rights: &rights, ..editor(&served) };
+            let editor = Editor { rights: &rights, ..editor(&tenancy) };
 
             let token = editor.new_credential(Pass { origin: origin.into(), ..user_token() }, 1).unwrap();
 
@@ -166,10 +166,10 @@ mod tests {
     }
 
     /// Checks whether the invitation is valid after a change at level 3, and whether it is stored after that change at level 4.
-    fn assert_invitation(served: &Served, kind: Kind, lasts: bool) {
-        let holder = applied(served, kind.clone()).holder(PassKind::Invitation, b"code", 1);
+    fn assert_invitation(tenancy: &Tenancy, kind: Kind, lasts: bool) {
+        let holder = applied(tenancy, kind.clone()).holder(PassKind::Invitation, b"code", 1);
         assert_eq!(holder.is_some(), lasts, "{kind:?}");
-        let mut catalogue = served.catalogue.clone();
+        let mut catalogue = tenancy.catalogue.clone();
         catalogue.apply_with_makers(vec![change(kind.clone())], 0).unwrap();
         assert_eq!(catalogue.credential(b"code", 1).is_some(), lasts, "{kind:?}");
     }
@@ -189,7 +189,7 @@ mod tests {
         Pass { name: "crm".into(), scope: BOB.into(), ..Pass::default() }
     }
 
-    fn with_token() -> Served {
+    fn with_token() -> Tenancy {
         let role = Role::Administrator.into();
         let token = Pass { key: "maker".into(), role, scope: "lab".into(), ends: 8_000, ..Pass::default() };
         applied(&company(), Kind::AddPass(token))

@@ -5,12 +5,12 @@ use proto::v1::{self, Person};
 
 use crate::catalogue::search::{DEPARTMENT, EVERYBODY, LIST_PREFIXES, PeopleQuery, are_colleagues, slug};
 use crate::words::fold;
-use crate::{BadChange, BadChangeKind, Served, covers, domain_of};
+use crate::{BadChange, BadChangeKind, Tenancy, covers, domain_of};
 
 /// The least similarity of a name that is suggested for another.
 const SIMILAR: f64 = 0.85;
 
-impl Served {
+impl Tenancy {
     /// Returns the main addresses in the list of a department or a tenant, at most `max`. `None` if the address is no such list, or the
     /// watcher belongs to another tenant.
     pub fn list(&self, address: &str, watcher: &str, max: usize) -> Option<Vec<PresentityKey>> {

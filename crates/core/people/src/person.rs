@@ -11,7 +11,7 @@ use crate::catalogue::names;
 use crate::succession::{SCIM, for_new_user, is_other_name, supplier_ids, supplier_record};
 use crate::texts::{PERSON_TEXTS, text};
 use crate::vouching::HIDDEN_BY_LIST;
-use crate::{BadChange, Served, account, covers, domain_of, role_of};
+use crate::{BadChange, Tenancy, account, covers, domain_of, role_of};
 
 /// As in `auth.proto`.
 const MAX_ADDRESSES: usize = 32;
@@ -19,7 +19,7 @@ const MAX_ADDRESSES: usize = 32;
 /// Who changes people.
 #[derive(Clone, Copy)]
 pub struct Editor<'a> {
-    pub served: &'a Served,
+    pub tenancy: &'a Tenancy,
     pub rights: &'a ConnectorRights,
     /// Whether the catalogue has the accounts of phones. Otherwise SIP passwords are refused.
     pub has_accounts: bool,
@@ -46,7 +46,7 @@ impl Editor<'_> {
                 format!("use {}", self.rights.domains.join(" or ")),
             ));
         }
-        match self.served.tenant_of(domain) {
+        match self.tenancy.tenant_of(domain) {
             Some(_) => Ok(key),
             None => Err(Invalid.because(
                 format!("the domain {domain} is not served here"),
@@ -81,7 +81,7 @@ impl Editor<'_> {
     ) -> Result<(Option<Person>, Person), BadChange> {
         let address = self.address(&fields.address)?;
         let before = known
-            .or_else(|| self.served.catalogue.person(address.as_str()))
+            .or_else(|| self.tenancy.catalogue.person(address.as_str()))
             .filter(|_| !freed.contains(address.as_str()));
         let mut person = match before.clone() {
             Some(owner) if owner.address != address.as_str() => return Err(taken(address.as_str(), &owner)),
@@ -180,7 +180,7 @@ impl Editor<'_> {
             person.is_sip_login_closed = fields.role.is_none() && !has_new_password;
         }
         let other = |name| {
-            Some((name, self.served.catalogue.person(name).filter(|owner| owner.address != person.address)?))
+            Some((name, self.tenancy.catalogue.person(name).filter(|owner| owner.address != person.address)?))
         };
         if let Some((name, owner)) =
             names(&person).filter(|name| *name != person.address && !freed.contains(*name)).find_map(other)
@@ -195,8 +195,9 @@ impl Editor<'_> {
 
     /// Reception and administrators have rights in all domains of their tenant, so changing, inviting or erasing them needs such rights too.
     pub fn check_role(&self, person: &Person) -> Result<(), BadChange> {
-        let domains =
-            || self.served.domains_of(self.served.tenant_of(domain_of(&person.address)).unwrap_or_default());
+        let domains = || {
+            self.tenancy.domains_of(self.tenancy.tenant_of(domain_of(&person.address)).unwrap_or_default())
+        };
         match person.role() == Role::User || domains().iter().all(|domain| covers(self.rights, domain)) {
             true => Ok(()),
             false => Err(Forbidden.because(
@@ -225,7 +226,7 @@ impl Editor<'_> {
                     self.address(key.as_str())?;
                     // Billing and the accounts file decide by themselves which addresses an account has.
                     if (self.has_accounts || !self.rights.is_operator)
-                        && self.served.tenant_of(key.domain()) != self.served.tenant_of(main.domain())
+                        && self.tenancy.tenant_of(key.domain()) != self.tenancy.tenant_of(main.domain())
                     {
                         return Err(
                             Forbidden.because(format!("{key} is in another tenant than {main}"), "remove it")
@@ -353,9 +354,9 @@ mod tests {
             is_missing: true,
             ..company().catalogue.person("bob@lab.test").unwrap()
         };
-        let served = crate::testing::applied(&company(), v1::roster_change::Kind::SetPerson(bob));
+        let tenancy = crate::testing::applied(&company(), v1::roster_change::Kind::SetPerson(bob));
 
-        let (_, bob) = Editor { served: &served, rights: &OPERATOR, has_accounts: true }
+        let (_, bob) = Editor { tenancy: &tenancy, rights: &OPERATOR, has_accounts: true }
             .edit(&PersonFields { role: Some("administrator".into()), ..fields("bob@lab.test") }, 9)
             .unwrap();
 
@@ -375,10 +376,10 @@ mod tests {
     fn rights_for_one_domain_of_a_tenant_make_no_administrator() {
         let domains = vec!["a.test".into(), "b.test".into()];
         let tenant = v1::Tenant { name: "acme".into(), domains, ..Default::default() };
-        let served =
+        let tenancy =
             crate::testing::applied(&crate::testing::company(), v1::roster_change::Kind::SetTenant(tenant));
         let editor =
-            Editor { served: &served, rights: &crate::testing::rights("a.test"), has_accounts: true };
+            Editor { tenancy: &tenancy, rights: &crate::testing::rights("a.test"), has_accounts: true };
         let add = |role: &str| {
             editor.edit(&PersonFields { role: Some(role.into()), ..crate::testing::fields("x@a.test") }, 9)
         };
@@ -399,18 +400,18 @@ mod tests {
     #[test]
     fn a_block_needs_no_sip_password_and_outlasts_it() {
         let blocked = PersonFields { is_blocked: Some(true), ..crate::testing::fields("bob@lab.test") };
-        let mut served = crate::testing::company();
+        let mut tenancy = crate::testing::company();
         for sip_password in [None, Some("secret".into()), Some(String::new())] {
             let fields = PersonFields {
                 is_blocked: blocked.is_blocked.filter(|_| sip_password.is_none()),
                 sip_password,
                 ..blocked.clone()
             };
-            let editor = Editor { served: &served, rights: &crate::testing::OPERATOR, has_accounts: true };
+            let editor = Editor { tenancy: &tenancy, rights: &crate::testing::OPERATOR, has_accounts: true };
             let (_, bob) = editor.edit(&fields, 9).unwrap();
 
-            assert_eq!(served.holder_of(&bob), None);
-            served = crate::testing::applied(&served, v1::roster_change::Kind::SetPerson(bob));
+            assert_eq!(tenancy.holder_of(&bob), None);
+            tenancy = crate::testing::applied(&tenancy, v1::roster_change::Kind::SetPerson(bob));
         }
     }
 
@@ -459,6 +460,6 @@ mod tests {
     }
 
     fn edit(rights: &ConnectorRights, fields: &PersonFields) -> Result<(Option<Person>, Person), BadChange> {
-        Editor { served: &company(), rights, has_accounts: true }.edit(fields, 7)
+        Editor { tenancy: &company(), rights, has_accounts: true }.edit(fields, 7)
     }
 }

@@ -7,7 +7,7 @@ use proto::v1::roster_change::Kind;
 use proto::v1::{AddressChange, AuditEntry, Person, Renumber};
 
 use crate::BadChangeKind::{Conflict, Invalid, Missing};
-use crate::{BadChange, Editor, Served, domain_of};
+use crate::{BadChange, Editor, Tenancy, domain_of};
 
 /// The changes in one command, which has at most 60 KiB. A cycle must fit into one command.
 const MAX_CHANGES: usize = 100;
@@ -19,7 +19,7 @@ pub struct RenumberingPlan {
     /// By the present main address.
     pub refused: BTreeMap<String, BadChange>,
     /// With the catalogue after the commands.
-    pub served: Served,
+    pub tenancy: Tenancy,
 }
 
 impl Editor<'_> {
@@ -37,7 +37,7 @@ impl Editor<'_> {
     /// Plans an administrator's change of one person. If `swaps` is set, the person at `to` gets `from`.
     pub fn renumber(&self, from: &PresentityKey, to: &str, swaps: bool) -> Result<Renumber, BadChange> {
         let person = self.movable(from.as_str())?;
-        let other = self.served.catalogue.person(to).filter(|other| swaps && other.address == to);
+        let other = self.tenancy.catalogue.person(to).filter(|other| swaps && other.address == to);
         if swaps && other.is_none() {
             return Err(Conflict.because(
                 format!("no person has {to} as the main address"),
@@ -68,7 +68,7 @@ impl Editor<'_> {
     /// Plans the wishes that can be fulfilled together. A wish leads from a present main address to a new main address.
     pub fn plan_renumbering(&self, wishes: &BTreeMap<String, String>) -> RenumberingPlan {
         let mut plan =
-            RenumberingPlan { commands: Vec::new(), refused: BTreeMap::new(), served: self.served.clone() };
+            RenumberingPlan { commands: Vec::new(), refused: BTreeMap::new(), tenancy: self.tenancy.clone() };
         let mut by_target = BTreeMap::new();
         for (from, to) in wishes.iter().filter(|(from, to)| from != to) {
             match self.address_change(from, to, &by_target) {
@@ -80,7 +80,7 @@ impl Editor<'_> {
         // A chain begins at a free address, and each change frees the address for the next change.
         for (from, to) in wishes {
             let is_planned = by_target.get(to).is_some_and(|change| change.from == *from);
-            if is_planned && self.served.catalogue.person(to).is_none_or(|owner| owner.address == *from) {
+            if is_planned && self.tenancy.catalogue.person(to).is_none_or(|owner| owner.address == *from) {
                 take_chain(&mut by_target, to).into_iter().for_each(|change| plan.add(vec![change]));
             }
         }
@@ -106,7 +106,7 @@ impl Editor<'_> {
 
         for command in &plan.commands {
             let applied =
-                plan.served.catalogue.apply(vec![crate::change(Kind::Renumber(command.clone()))], 0);
+                plan.tenancy.catalogue.apply(vec![crate::change(Kind::Renumber(command.clone()))], 0);
             debug_assert!(applied.is_ok(), "the plan has checked what the catalogue checks");
         }
         plan
@@ -142,7 +142,7 @@ impl Editor<'_> {
 
     fn movable(&self, address: &str) -> Result<Person, BadChange> {
         self.address(address)?;
-        let Some(person) = self.served.catalogue.person(address) else {
+        let Some(person) = self.tenancy.catalogue.person(address) else {
             return Err(Missing.because(
                 format!("the directory has no person with the address {address}"),
                 "check the address",
@@ -155,7 +155,7 @@ impl Editor<'_> {
             ));
         }
         self.check_role(&person)?;
-        if self.served.catalogue.is_closed(address) {
+        if self.tenancy.catalogue.is_closed(address) {
             return Err(Conflict
                 .because(format!("{address} is being erased or renumbered"), "try again in a few seconds"));
         }
@@ -163,7 +163,7 @@ impl Editor<'_> {
     }
 
     fn occupied(&self, address: &str) -> BadChange {
-        let owner = self.served.catalogue.person(address).unwrap_or_default();
+        let owner = self.tenancy.catalogue.person(address).unwrap_or_default();
         if owner.address != address {
             return Conflict.because(
                 format!("{address} is an alias or the login of another person"),
@@ -223,24 +223,24 @@ mod tests {
             account: Some(SipAccount { ha1s: vec![1; 16].into(), ..SipAccount::default() }),
             ..company().catalogue.person("101@lab.test").unwrap()
         };
-        let mut served = applied(&company(), Kind::SetPerson(anna.clone()));
+        let mut tenancy = applied(&company(), Kind::SetPerson(anna.clone()));
         for (key, kind) in [("token", PassKind::Token), ("session", PassKind::Session)] {
             let address = anna.address.clone();
             let credential =
                 Pass { key: key.into(), kind: kind.into(), address, person: anna.id, ..Pass::default() };
-            served = applied(&served, Kind::AddPass(credential));
+            tenancy = applied(&tenancy, Kind::AddPass(credential));
         }
 
-        let served = renumbered(&served, "101", "carol", true).unwrap();
+        let tenancy = renumbered(&tenancy, "101", "carol", true).unwrap();
 
-        let moved = served.catalogue.person("carol@lab.test").unwrap();
+        let moved = tenancy.catalogue.person("carol@lab.test").unwrap();
         assert_eq!(
             (moved.id, moved.role, moved.password_hash, moved.account),
             (anna.id, anna.role, anna.password_hash, None)
         );
-        assert_eq!(served.holder(PassKind::Token, b"token", 0).unwrap().address, "carol@lab.test");
-        assert_eq!(served.catalogue.credentials(0).count(), 1);
-        assert_eq!(served.catalogue.person("101@lab.test").unwrap().role(), Role::User);
+        assert_eq!(tenancy.holder(PassKind::Token, b"token", 0).unwrap().address, "carol@lab.test");
+        assert_eq!(tenancy.catalogue.credentials(0).count(), 1);
+        assert_eq!(tenancy.catalogue.person("101@lab.test").unwrap().role(), Role::User);
     }
 
     #[test]
@@ -268,7 +268,7 @@ mod tests {
 
     #[test]
     fn the_administrator_of_another_tenant_is_refused() {
-        let editor = Editor { served: &company(), rights: &rights("other.test"), has_accounts: true };
+        let editor = Editor { tenancy: &company(), rights: &rights("other.test"), has_accounts: true };
 
         let refusal =
             editor.renumber(&PresentityKey::restored("101@lab.test"), "205@lab.test", false).unwrap_err();
@@ -285,7 +285,7 @@ mod tests {
 
         assert_eq!((plan.refused.len(), plan.commands.len()), (0, 3));
         for (from, to) in wishes {
-            assert_eq!(plan.served.catalogue.person(&address(to)).unwrap().id, from);
+            assert_eq!(plan.tenancy.catalogue.person(&address(to)).unwrap().id, from);
         }
     }
 
@@ -301,10 +301,10 @@ mod tests {
 
     #[test]
     fn both_addresses_are_closed_through_all_stages_and_in_a_snapshot() {
-        let mut served = renumbered(&company(), "bob", "205", false).unwrap();
+        let mut tenancy = renumbered(&company(), "bob", "205", false).unwrap();
         for stage in [RenumberingStage::Pack, RenumberingStage::Unpack, RenumberingStage::CleanUp] {
             let mut restored = Catalogue::default();
-            served.catalogue.clone().into_parts().for_each(|part| restored.restore(part).unwrap());
+            tenancy.catalogue.clone().into_parts().for_each(|part| restored.restore(part).unwrap());
             let erasure = Person { erasure: 1, ..restored.person("205@lab.test").unwrap() };
 
             assert_eq!(restored.renumberings().next().unwrap().stage, stage);
@@ -313,31 +313,31 @@ mod tests {
                 restored.apply(vec![change(Kind::SetPerson(erasure))], 0),
                 Err(CatalogueRefusal::Changed)
             );
-            assert_eq!(renumbered(&served, "205", "206", false).unwrap_err().kind, Conflict);
+            assert_eq!(renumbered(&tenancy, "205", "206", false).unwrap_err().kind, Conflict);
 
-            let finish = Kind::FinishErasures(served.catalogue.version());
+            let finish = Kind::FinishErasures(tenancy.catalogue.version());
             // The repeat of the command must not end the next stage.
-            served = applied(&applied(&served, finish.clone()), finish);
+            tenancy = applied(&applied(&tenancy, finish.clone()), finish);
         }
-        assert!(!served.catalogue.is_closed("205@lab.test"));
+        assert!(!tenancy.catalogue.is_closed("205@lab.test"));
     }
 
     fn address(user: impl std::fmt::Display) -> String {
         format!("{user}@lab.test")
     }
 
-    fn renumbered(served: &Served, from: &str, to: &str, swaps: bool) -> Result<Served, BadChange> {
+    fn renumbered(tenancy: &Tenancy, from: &str, to: &str, swaps: bool) -> Result<Tenancy, BadChange> {
         let from = PresentityKey::restored(&address(from));
-        let to = editor(served).extension(&from, to)?;
-        let command = editor(served).renumber(&from, &to, swaps)?;
-        Ok(applied(served, Kind::Renumber(command)))
+        let to = editor(tenancy).extension(&from, to)?;
+        let command = editor(tenancy).renumber(&from, &to, swaps)?;
+        Ok(applied(tenancy, Kind::Renumber(command)))
     }
 
     /// Plans for the people 1000 to 1249, whose ids are their numbers.
     fn planned(wishes: &[(u64, u64)]) -> RenumberingPlan {
         let people = (1_000..1_250).map(|id| Person { id, address: address(id), ..Person::default() });
-        let served = people.fold(company(), |served, person| applied(&served, Kind::SetPerson(person)));
-        editor(&served)
+        let tenancy = people.fold(company(), |tenancy, person| applied(&tenancy, Kind::SetPerson(person)));
+        editor(&tenancy)
             .plan_renumbering(&wishes.iter().map(|(from, to)| (address(from), address(to))).collect())
     }
 }

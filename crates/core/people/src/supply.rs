@@ -19,7 +19,7 @@ impl Editor<'_> {
         let mut rows = self.account_rows(accounts);
         // The end of the erasure causes the next comparison.
         rows.retain(|row| {
-            row.fields.as_ref().is_some_and(|fields| !self.served.catalogue.is_leaving(&fields.address))
+            row.fields.as_ref().is_some_and(|fields| !self.tenancy.catalogue.is_leaving(&fields.address))
         });
         let options = ImportOptions { source: RowSource::Supply, hides_missing: true, ..options };
         let mut plan = self.plan(rows, &options, new_id);
@@ -66,7 +66,7 @@ impl Editor<'_> {
         let known = self
             .address(&account.address)
             .ok()
-            .and_then(|address| self.served.catalogue.person(address.as_str()));
+            .and_then(|address| self.tenancy.catalogue.person(address.as_str()));
         if let Some(person) = known.filter(|person| has_id(person, UNNAMED, id) != Some(false)) {
             account.addresses.splice(..0, person.addresses);
         }
@@ -75,7 +75,7 @@ impl Editor<'_> {
     /// Returns the problem of a new person who has the id of a stored person.
     fn second_account(&self, new: &v1::Person) -> Option<String> {
         let mut people =
-            self.served.catalogue.with_supplier_id(domain_of(&new.address), UNNAMED, &new.supplier_id);
+            self.tenancy.catalogue.with_supplier_id(domain_of(&new.address), UNNAMED, &new.supplier_id);
         let known = people.find(|person| person.billing_tenant == new.billing_tenant)?;
         Some(format!(
             "{} has the person id of {}, and is a second person, because only `AccountList` shows a move; if the person has moved, set the role anew and erase the former address",
@@ -110,63 +110,63 @@ mod tests {
     use proto::v1::{Person, Role};
 
     use super::*;
-    use crate::Served;
+    use crate::Tenancy;
     use crate::testing::{account, applied, company, complete, editor, fields, stored, supplied};
 
     #[test]
     fn an_account_with_another_name_waits_while_its_person_has_a_role() {
-        let served = supplied(&with_administrator(""), &[named("101", "")]);
+        let tenancy = supplied(&with_administrator(""), &[named("101", "")]);
 
-        let served = supplied(&served, &[named("Yan Li", "")]);
+        let tenancy = supplied(&tenancy, &[named("Yan Li", "")]);
 
-        assert_eq!([zoe(&served).name, zoe(&served).waiting.unwrap().name], ["Zoe Quandt", "Yan Li"]);
-        let again = editor(&served).supply(&[named("Yan Li", "")], complete(), || 9);
+        assert_eq!([zoe(&tenancy).name, zoe(&tenancy).waiting.unwrap().name], ["Zoe Quandt", "Yan Li"]);
+        let again = editor(&tenancy).supply(&[named("Yan Li", "")], complete(), || 9);
         assert_eq!((again.people().count(), again.problems.len()), (0, 1));
-        assert_eq!(zoe(&supplied(&served, &[named("Zoe Quandt", "")])).waiting, None);
+        assert_eq!(zoe(&supplied(&tenancy, &[named("Zoe Quandt", "")])).waiting, None);
     }
 
     #[test]
     fn the_former_user_of_the_address_of_a_list_is_hidden_once_and_not_erased() {
         let options = ImportOptions { lists: [PresentityKey::restored("600@lab.test")].into(), ..complete() };
-        let plan = |served: &Served| editor(served).supply(&[account("600", "b")], options.clone(), || 9);
-        let served = supplied(&company(), &[account("600", "a")]);
+        let plan = |tenancy: &Tenancy| editor(tenancy).supply(&[account("600", "b")], options.clone(), || 9);
+        let tenancy = supplied(&company(), &[account("600", "a")]);
 
-        let served = stored(&served, plan(&served));
+        let tenancy = stored(&tenancy, plan(&tenancy));
 
-        let former = served.catalogue.person("600@lab.test").unwrap();
+        let former = tenancy.catalogue.person("600@lab.test").unwrap();
         assert_eq!((&*former.supplier_id, former.is_missing), ("a", true));
-        assert_eq!((plan(&served).people().count(), plan(&served).problems.len()), (0, 1));
+        assert_eq!((plan(&tenancy).people().count(), plan(&tenancy).problems.len()), (0, 1));
     }
 
     #[test]
     fn a_person_follows_the_id_to_the_address_of_a_leaver() {
-        let served = supplied(&with_administrator("2"), &[account("201", "1"), account("zoe", "2")]);
+        let tenancy = supplied(&with_administrator("2"), &[account("201", "1"), account("zoe", "2")]);
 
-        let served = supplied(&served, &[account("201", "2")]);
+        let tenancy = supplied(&tenancy, &[account("201", "2")]);
 
-        let moved = served.catalogue.present("201@lab.test").unwrap();
+        let moved = tenancy.catalogue.present("201@lab.test").unwrap();
         assert_eq!((&*moved.name, moved.role()), ("Zoe Quandt", Role::Administrator));
-        assert_eq!(served.catalogue.person("zoe@lab.test"), None);
+        assert_eq!(tenancy.catalogue.person("zoe@lab.test"), None);
     }
 
     #[test]
     fn the_mail_address_of_an_account_moves_no_person() {
-        let served = with_administrator("");
-        let served =
-            applied(&served, Kind::SetPerson(Person { email: "zoe@mail.test".into(), ..zoe(&served) }));
+        let tenancy = with_administrator("");
+        let tenancy =
+            applied(&tenancy, Kind::SetPerson(Person { email: "zoe@mail.test".into(), ..zoe(&tenancy) }));
         let holder = v1::AccountHolder { email: "zoe@mail.test".into(), ..Default::default() };
 
-        let served = supplied(&served, &[v1::ListedAccount { holder: Some(holder), ..account("eve", "") }]);
+        let tenancy = supplied(&tenancy, &[v1::ListedAccount { holder: Some(holder), ..account("eve", "") }]);
 
-        assert_eq!(served.catalogue.present("eve@lab.test").unwrap().role(), Role::User);
+        assert_eq!(tenancy.catalogue.present("eve@lab.test").unwrap().role(), Role::User);
     }
 
     #[test]
     fn an_account_that_returns_without_its_id_and_its_name_gets_no_role() {
         let hidden = supplied(&with_administrator(""), &[]);
         let role = |name| {
-            let served = stored(&hidden, editor(&hidden).supply(&[named(name, "")], complete(), || 9));
-            served.catalogue.present("zoe@lab.test").map(|person| person.role())
+            let tenancy = stored(&hidden, editor(&hidden).supply(&[named(name, "")], complete(), || 9));
+            tenancy.catalogue.present("zoe@lab.test").map(|person| person.role())
         };
         let names = ["Zoe Quandt", "Yan Li", ""];
 
@@ -181,62 +181,62 @@ mod tests {
             addresses: vec![format!("sip:{number}@lab.test")],
             ..account(user, user)
         };
-        let served = supplied(&company(), &[with("zoe", 201), with("yan", 202)]);
+        let tenancy = supplied(&company(), &[with("zoe", 201), with("yan", 202)]);
         let swapped = [with("zoe", 202), with("yan", 201)];
 
-        let served = supplied(&supplied(&served, &swapped), &swapped);
+        let tenancy = supplied(&supplied(&tenancy, &swapped), &swapped);
 
-        assert_eq!(served.catalogue.person("201@lab.test").unwrap().address, "yan@lab.test");
+        assert_eq!(tenancy.catalogue.person("201@lab.test").unwrap().address, "yan@lab.test");
     }
 
     #[test]
     fn an_id_that_lost_its_zeros_and_an_address_with_two_ids_erase_nobody() {
-        let served = supplied(&company(), &[account("zoe", "001010"), account("yan", "2")]);
+        let tenancy = supplied(&company(), &[account("zoe", "001010"), account("yan", "2")]);
         let accounts = [account("zoe", "'1,010"), account("yan", "1"), account("yan", "2")];
 
-        let problems = editor(&served).supply(&accounts, complete(), || 9).problems;
-        let served = supplied(&served, &accounts);
+        let problems = editor(&tenancy).supply(&accounts, complete(), || 9).problems;
+        let tenancy = supplied(&tenancy, &accounts);
 
         assert_eq!(problems, ["yan@lab.test: it is listed with several person ids"]);
         assert!(
             ["zoe@lab.test", "yan@lab.test"]
                 .iter()
-                .all(|address| served.catalogue.present(address).is_some())
+                .all(|address| tenancy.catalogue.present(address).is_some())
         );
     }
 
     #[test]
     fn a_supplier_adds_people_and_hides_those_that_it_does_not_list_any_more() {
-        let served = supplied(&company(), &[account("zoe", "1"), account("yan", "2")]);
+        let tenancy = supplied(&company(), &[account("zoe", "1"), account("yan", "2")]);
 
-        let served = supplied(&served, &[account("zoe", "1")]);
+        let tenancy = supplied(&tenancy, &[account("zoe", "1")]);
 
         assert!(
-            served.catalogue.present("zoe@lab.test").is_some()
-                && served.catalogue.present("bob@lab.test").is_some()
+            tenancy.catalogue.present("zoe@lab.test").is_some()
+                && tenancy.catalogue.present("bob@lab.test").is_some()
         );
-        assert!(served.catalogue.person("yan@lab.test").unwrap().is_missing);
-        assert!(editor(&served).supply(&[account("zoe", "1")], complete(), || 9).changes.is_empty());
+        assert!(tenancy.catalogue.person("yan@lab.test").unwrap().is_missing);
+        assert!(editor(&tenancy).supply(&[account("zoe", "1")], complete(), || 9).changes.is_empty());
     }
 
     #[test]
     fn another_id_erases_the_former_holder() {
-        let served = with_administrator("1");
+        let tenancy = with_administrator("1");
 
-        let plan = editor(&served).supply(&[account("zoe", "2")], complete(), || 9);
+        let plan = editor(&tenancy).supply(&[account("zoe", "2")], complete(), || 9);
 
-        let erasing = applied(&served, Kind::SetPerson(plan.erasures[0].0.clone()));
+        let erasing = applied(&tenancy, Kind::SetPerson(plan.erasures[0].0.clone()));
         assert_eq!(editor(&erasing).supply(&[account("zoe", "2")], complete(), || 9).people().count(), 0);
-        let next = zoe(&stored(&served, plan));
+        let next = zoe(&stored(&tenancy, plan));
         assert_eq!((&*next.supplier_id, &*next.name, next.role()), ("2", "", Role::User));
     }
 
     #[test]
     fn another_id_in_an_answer_shows_that_the_role_is_the_former_holders() {
-        let served = with_administrator("1");
+        let tenancy = with_administrator("1");
 
         let are_other =
-            ["2", "001", "", "tbd"].map(|id| served.has_role_of_former_holder("zoe@lab.test", id));
+            ["2", "001", "", "tbd"].map(|id| tenancy.has_role_of_former_holder("zoe@lab.test", id));
 
         assert_eq!(are_other, [true, false, false, false]);
     }
@@ -244,11 +244,11 @@ mod tests {
     #[test]
     fn without_a_list_an_id_at_two_addresses_is_a_problem_and_prevents_the_erasure() {
         let options = ImportOptions { has_no_account_list: true, ..ImportOptions::default() };
-        let served = with_administrator("1");
+        let tenancy = with_administrator("1");
 
-        let moved = editor(&served).supply(&[account("150", "1")], options.clone(), || 9);
+        let moved = editor(&tenancy).supply(&[account("150", "1")], options.clone(), || 9);
         let problems = moved.problems.concat();
-        let succeeded = editor(&stored(&served, moved)).supply(&[account("zoe", "2")], options, || 10);
+        let succeeded = editor(&stored(&tenancy, moved)).supply(&[account("zoe", "2")], options, || 10);
 
         assert!(problems.starts_with("150@lab.test has the person id of zoe@lab.test"), "{problems}");
         assert!(succeeded.erasures.is_empty() && succeeded.rows[0].waits);
@@ -259,12 +259,12 @@ mod tests {
         v1::ListedAccount { holder: Some(holder), ..account("zoe", "") }
     }
 
-    fn with_administrator(id: &str) -> Served {
-        let served = supplied(&company(), &[named("Zoe Quandt", id)]);
-        applied(&served, Kind::SetPerson(Person { role: Role::Administrator.into(), ..zoe(&served) }))
+    fn with_administrator(id: &str) -> Tenancy {
+        let tenancy = supplied(&company(), &[named("Zoe Quandt", id)]);
+        applied(&tenancy, Kind::SetPerson(Person { role: Role::Administrator.into(), ..zoe(&tenancy) }))
     }
 
-    fn zoe(served: &Served) -> Person {
-        served.catalogue.person("zoe@lab.test").unwrap()
+    fn zoe(tenancy: &Tenancy) -> Person {
+        tenancy.catalogue.person("zoe@lab.test").unwrap()
     }
 }

@@ -3,14 +3,14 @@
 use proto::v1::roster_change::Kind;
 use proto::v1::{self, Addresses, ConnectorRights, PersonFields, Tenant};
 
-use crate::{Configured, Editor, ImportOptions, ImportPlan, PersonChange, Served, change};
+use crate::{Configured, Editor, ImportOptions, ImportPlan, PersonChange, Tenancy, change};
 
 pub const OPERATOR: ConnectorRights = ConnectorRights { is_operator: true, domains: Vec::new() };
 
 /// The tenant `lab` with three people, and the domain `other.test` without any.
-pub fn company() -> Served {
+pub fn company() -> Tenancy {
     let lab = Tenant { name: "lab".into(), domains: vec!["lab.test".into()], ..Tenant::default() };
-    let served = Served::new(Configured {
+    let tenancy = Tenancy::new(Configured {
         domains: vec!["lab.test".into(), "other.test".into()],
         tenants: vec![lab],
         peers: Vec::new(),
@@ -20,7 +20,7 @@ pub fn company() -> Served {
         ("bob", "Bob Stone", "sales", "102"),
         ("carol", "Carol Ng", "Research & Development", ""),
     ];
-    (1..).zip(people).fold(served, |served, (id, (user, name, department, number))| {
+    (1..).zip(people).fold(tenancy, |tenancy, (id, (user, name, department, number))| {
         let addresses = texts(&[number]);
         let fields = PersonFields {
             name: Some(name.into()),
@@ -29,16 +29,16 @@ pub fn company() -> Served {
             ..fields(&format!("{user}@lab.test"))
         };
         let (_, person) =
-            Editor { served: &served, rights: &OPERATOR, has_accounts: true }.edit(&fields, id).unwrap();
-        applied(&served, Kind::SetPerson(person))
+            Editor { tenancy: &tenancy, rights: &OPERATOR, has_accounts: true }.edit(&fields, id).unwrap();
+        applied(&tenancy, Kind::SetPerson(person))
     })
 }
 
-pub fn applied(served: &Served, kind: Kind) -> Served {
-    let (mut served, mut catalogue) = (served.clone(), served.catalogue.clone());
+pub fn applied(tenancy: &Tenancy, kind: Kind) -> Tenancy {
+    let (mut tenancy, mut catalogue) = (tenancy.clone(), tenancy.catalogue.clone());
     catalogue.apply(vec![change(kind)], 0).unwrap();
-    served.set_catalogue(catalogue);
-    served
+    tenancy.set_catalogue(catalogue);
+    tenancy
 }
 
 pub fn fields(address: &str) -> PersonFields {
@@ -53,9 +53,9 @@ pub fn texts(texts: &[&str]) -> Option<Addresses> {
     Some(Addresses { addresses: texts.iter().map(ToString::to_string).collect() })
 }
 
-pub fn editor(served: &Served) -> Editor<'_> {
+pub fn editor(tenancy: &Tenancy) -> Editor<'_> {
     static RIGHTS: v1::ConnectorRights = OPERATOR;
-    Editor { served, rights: &RIGHTS, has_accounts: false }
+    Editor { tenancy, rights: &RIGHTS, has_accounts: false }
 }
 
 pub fn account(user: &str, id: &str) -> v1::ListedAccount {
@@ -63,8 +63,8 @@ pub fn account(user: &str, id: &str) -> v1::ListedAccount {
     v1::ListedAccount { address: format!("sip:{user}@lab.test"), holder: Some(holder), ..Default::default() }
 }
 
-pub fn supplied(served: &Served, accounts: &[v1::ListedAccount]) -> Served {
-    stored(served, editor(served).supply(accounts, complete(), || 9))
+pub fn supplied(tenancy: &Tenancy, accounts: &[v1::ListedAccount]) -> Tenancy {
+    stored(tenancy, editor(tenancy).supply(accounts, complete(), || 9))
 }
 
 pub fn complete() -> ImportOptions {
@@ -72,22 +72,22 @@ pub fn complete() -> ImportOptions {
 }
 
 /// Stores a plan in the order of a manager, and finishes its jobs.
-pub fn stored(served: &Served, mut plan: ImportPlan) -> Served {
-    let store = |served: Served, people: Vec<PersonChange>| {
-        people.into_iter().fold(served, |served, (person, _)| applied(&served, Kind::SetPerson(person)))
+pub fn stored(tenancy: &Tenancy, mut plan: ImportPlan) -> Tenancy {
+    let store = |tenancy: Tenancy, people: Vec<PersonChange>| {
+        people.into_iter().fold(tenancy, |tenancy, (person, _)| applied(&tenancy, Kind::SetPerson(person)))
     };
-    let mut served = store(served.clone(), plan.erasures.clone());
-    served = applied(&served, Kind::FinishErasures(u64::MAX));
+    let mut tenancy = store(tenancy.clone(), plan.erasures.clone());
+    tenancy = applied(&tenancy, Kind::FinishErasures(u64::MAX));
     for renumbering in &plan.renumberings {
-        served = applied(&served, Kind::Renumber(renumbering.clone()));
+        tenancy = applied(&tenancy, Kind::Renumber(renumbering.clone()));
     }
-    plan.follow_renumberings(&served.catalogue);
-    served = store(served, plan.marks);
-    served = store(served, plan.changes);
-    let aliases = served.catalogue.with_addresses(plan.aliases);
-    served = store(served, aliases);
-    while served.catalogue.has_renumberings() {
-        served = applied(&served, Kind::FinishErasures(u64::MAX));
+    plan.follow_renumberings(&tenancy.catalogue);
+    tenancy = store(tenancy, plan.marks);
+    tenancy = store(tenancy, plan.changes);
+    let aliases = tenancy.catalogue.with_addresses(plan.aliases);
+    tenancy = store(tenancy, aliases);
+    while tenancy.catalogue.has_renumberings() {
+        tenancy = applied(&tenancy, Kind::FinishErasures(u64::MAX));
     }
-    served
+    tenancy
 }

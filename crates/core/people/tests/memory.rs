@@ -2,7 +2,7 @@
 
 use std::alloc::System;
 
-use people::{Catalogue, Configured, Editor, Served, change};
+use people::{Catalogue, Configured, Editor, Tenancy, change};
 use proto::v1::roster_change::Kind;
 use proto::v1::{ConnectorRights, PersonFields};
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
@@ -14,9 +14,9 @@ const PEOPLE: usize = 5_000;
 
 #[test]
 fn a_person_with_a_mail_address_and_a_sip_password_takes_at_most_600_bytes() {
-    let served = Served::new(Configured { domains: vec!["vedette.test".into()], ..Configured::default() });
+    let tenancy = Tenancy::new(Configured { domains: vec!["vedette.test".into()], ..Configured::default() });
     let rights = ConnectorRights { is_operator: true, domains: Vec::new() };
-    let editor = Editor { served: &served, rights: &rights, has_accounts: true };
+    let editor = Editor { tenancy: &tenancy, rights: &rights, has_accounts: true };
     let mut catalogue = Catalogue::default();
     let before = bytes_in_use();
 

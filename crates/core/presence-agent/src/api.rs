@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use call_rules::Decision;
 use document_kinds::DocumentKind;
-use people::{DomainUsage, Served};
+use people::{DomainUsage, Tenancy};
 use placement::{NodeId, PresentityKey, Slot};
 use presence::call::LiveCall;
 use presence::package::Package;
@@ -259,7 +259,7 @@ impl ChangeRoster {
 /// The catalogue of a replica, with the settings about it whose defaults depend on the age of the cluster.
 #[derive(Clone, Debug, Default)]
 pub struct CatalogueState {
-    pub served: Served,
+    pub tenancy: Tenancy,
     pub locks_operator_entries: bool,
     pub is_audited: bool,
     pub audits_calls: bool,

@@ -100,7 +100,7 @@ impl Billing {
         }
         let instead = peers::question_for_billing(cx.config, &question);
         let asked = instead.as_ref().unwrap_or(&question);
-        if cx.env.served.catalogue.is_closed(authorisation.account(asked)) {
+        if cx.env.tenancy.catalogue.is_closed(authorisation.account(asked)) {
             return Some(Answered { purpose, question, authorisation: Authorisation::unavailable() });
         }
         // The account changed after the question was sent, so this answer may be outdated.

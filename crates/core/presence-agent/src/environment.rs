@@ -1,7 +1,7 @@
 //! What an agent knows from outside its own log, and what changes while it runs: the catalogue, the topology and the cluster's level.
 //! `Shard::apply` reads none of it.
 
-use people::Served;
+use people::Tenancy;
 use placement::{PresentityKey, Slot, SlotTable};
 
 use crate::config::AgentConfig;
@@ -10,7 +10,7 @@ use crate::values::tenants::Tenants;
 pub(crate) struct Environment {
     pub config: AgentConfig,
     /// The newest catalogue together with the settings.
-    pub served: Served,
+    pub tenancy: Tenancy,
     /// Which users may watch which across domains, by the settings and the catalogue.
     pub tenants: Tenants,
     /// The groups of the presentities, after all splits.
@@ -25,9 +25,9 @@ impl Environment {
     pub fn new(config: AgentConfig) -> Environment {
         let tenants = config.configured_tenants.clone();
         let peers = config.peers.iter().flat_map(|peer| peer.domains.iter().chain([&peer.name]).cloned());
-        let served = Served::new(tenants.configured(config.domains.clone(), peers.collect()));
+        let tenancy = Tenancy::new(tenants.configured(config.domains.clone(), peers.collect()));
         Environment {
-            served,
+            tenancy,
             tenants,
             slots: config.initial_slots.clone(),
             level: config.level,
@@ -40,7 +40,7 @@ impl Environment {
         // A domain may end with the dot of the DNS root.
         let domain = domain.strip_suffix('.').unwrap_or(domain);
         self.config.domains.iter().any(|ours| ours.eq_ignore_ascii_case(domain))
-            || self.served.tenant_of(&domain.to_ascii_lowercase()).is_some()
+            || self.tenancy.tenant_of(&domain.to_ascii_lowercase()).is_some()
     }
 
     /// Returns whether the state of this presentity is in the group of the agent.

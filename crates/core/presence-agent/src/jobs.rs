@@ -23,7 +23,7 @@ use std::time::Duration;
 use calendars::Calendars;
 use document_kinds::DocumentKind;
 use pbx::PbxSources;
-use people::Served;
+use people::Tenancy;
 use placement::{PresentityKey, Slot};
 use proto::v1::command::Kind;
 use quiet_hours::QuietHours;
@@ -249,7 +249,7 @@ impl Jobs {
     }
 
     /// Handles a change of the records of these users in the catalogue.
-    pub fn handle_people(&mut self, cx: &Context<'_>, before: &Served, users: &BTreeSet<PresentityKey>) {
+    pub fn handle_people(&mut self, cx: &Context<'_>, before: &Tenancy, users: &BTreeSet<PresentityKey>) {
         self.reports.handle_people(cx, before, users);
     }
 
@@ -424,7 +424,7 @@ impl Jobs {
             "jobs run at the leader, with its lease"
         );
         // The shell withdraws the PBX of a suspended tenant, and the visits of that job end its subscriptions.
-        if name != JobName::Pbx && cx.env.served.is_user_suspended(key.as_str()) {
+        if name != JobName::Pbx && cx.env.tenancy.is_user_suspended(key.as_str()) {
             return self.schedule(name, key, None);
         }
         let after = match self.job(name).visit(&key, cx) {

@@ -21,15 +21,15 @@ mod outputs;
 mod passed_requests;
 mod quotas;
 mod remote;
+mod replica_stream;
 mod router;
 mod routes;
-mod served;
 #[cfg(test)]
 mod tests;
 
 pub use agents::AgentStatus;
 pub use messages::{FromReplica, StreamId, ToReplica};
 pub use outputs::{RouterBound, RouterEvent, RouterOutput, RouterWakeup, StreamEnd, UnexpectedInput};
+pub use replica_stream::is_routed;
 pub use router::{Router, RouterLimits, TICK};
 pub use routes::{AgentState, GroupLocation, GroupRoutes, SipRoute};
-pub use served::is_routed;

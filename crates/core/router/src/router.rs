@@ -23,8 +23,8 @@ use crate::messages::{FromReplica, StreamId, ToReplica};
 use crate::outputs::{Outputs, RouterBound, RouterOutput, RouterWakeup, StreamEnd, UnexpectedInput};
 use crate::quotas::Quotas;
 use crate::remote::{Context, RemoteGroups};
+use crate::replica_stream::{ReplicaStream, origin_of, routed_link};
 use crate::routes::{AgentState, GroupLocation, GroupRoutes};
-use crate::served::{ServedStream, origin_of, routed_link};
 
 /// The interval of [`Router::handle_tick`].
 pub const TICK: Duration = Duration::from_millis(100);
@@ -69,7 +69,7 @@ pub struct Router {
     routes: GroupRoutes,
     agents: BTreeMap<GroupId, LocalAgent>,
     remote: RemoteGroups,
-    served: BTreeMap<StreamId, ServedStream>,
+    served: BTreeMap<StreamId, ReplicaStream>,
     calls: OpenCalls,
     quotas: Quotas,
     outputs: Outputs,
@@ -518,7 +518,7 @@ impl Router {
             return Err(StreamEnd::TooMany);
         }
         let stream = self.outputs.next_stream();
-        self.served.insert(stream, ServedStream::new(stream, group, now));
+        self.served.insert(stream, ReplicaStream::new(stream, group, now));
         let catch_up = RoutedCall::Api(Box::new(ApiRequest::CatchUp));
         self.route_call(Caller::Acceptance(stream), group, catch_up, now);
         Ok(stream)

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use people::{Served, domain_of};
+use people::{Tenancy, domain_of};
 use placement::PresentityKey;
 use proto::v1::{Issuer, PassKind, Person};
 
@@ -13,50 +13,50 @@ const MAX_CANDIDATES: usize = 4;
 
 /// Returns the people with a password whom an account may mean: the holder of this address, and of each tenant the only person
 /// with this mail address. Any tenant can enter any mail address, so the password decides.
-pub fn password_users(served: &Served, account: &str) -> Vec<Person> {
+pub fn password_users(tenancy: &Tenancy, account: &str) -> Vec<Person> {
     let has_password = |person: &Person| !person.password_hash.is_empty();
     let mail = account.trim().to_lowercase();
-    let by_address = with_address(served, account).filter(has_password);
+    let by_address = with_address(tenancy, account).filter(has_password);
     let mut by_tenant = BTreeMap::<_, Vec<_>>::new();
-    for person in with_mail(served, &mail).filter(has_password) {
-        by_tenant.entry(tenant_of(served, &person)).or_default().push(person);
+    for person in with_mail(tenancy, &mail).filter(has_password) {
+        by_tenant.entry(tenant_of(tenancy, &person)).or_default().push(person);
     }
     if let Some(holder) = &by_address {
-        by_tenant.remove(&tenant_of(served, holder));
+        by_tenant.remove(&tenant_of(tenancy, holder));
     }
-    let owner = served.tenant_of_mail_domain(domain_of(&mail));
+    let owner = tenancy.tenant_of_mail_domain(domain_of(&mail));
     let mut by_mail: Vec<_> = by_tenant.into_values().filter_map(only).collect();
-    by_mail.sort_by_key(|person| (tenant_of(served, person) != owner, person.since));
+    by_mail.sort_by_key(|person| (tenant_of(tenancy, person) != owner, person.since));
     by_address.into_iter().chain(by_mail).take(MAX_CANDIDATES).collect()
 }
 
 /// Returns the holder of an address, or else the only person with this mail address.
-pub(crate) fn person_for(served: &Served, account: &str) -> Option<Person> {
+pub(crate) fn person_for(tenancy: &Tenancy, account: &str) -> Option<Person> {
     let mail = account.trim().to_lowercase();
-    with_address(served, account).or_else(|| only(with_mail(served, &mail)))
+    with_address(tenancy, account).or_else(|| only(with_mail(tenancy, &mail)))
 }
 
 /// Returns the person of an invitation that is valid at `now`, in calendar time.
-pub fn invited(served: &Served, key: &[u8], now: u64) -> Result<Person, LoginRefusal> {
-    let holder = served.holder(PassKind::Invitation, key, now);
-    holder.and_then(|holder| served.catalogue.present(&holder.address)).ok_or(LoginRefusal::InvitationGone)
+pub fn invited(tenancy: &Tenancy, key: &[u8], now: u64) -> Result<Person, LoginRefusal> {
+    let holder = tenancy.holder(PassKind::Invitation, key, now);
+    holder.and_then(|holder| tenancy.catalogue.present(&holder.address)).ok_or(LoginRefusal::InvitationGone)
 }
 
 /// Returns the tenant that a name, a domain, an address or a mail address means, with its issuer. An empty text means the only
 /// tenant with an issuer.
-pub fn tenant_for(served: &Served, typed: &str) -> Result<(String, Issuer), LoginRefusal> {
+pub fn tenant_for(tenancy: &Tenancy, typed: &str) -> Result<(String, Issuer), LoginRefusal> {
     let typed = typed.trim();
-    let tenants = served.catalogue.tenants();
+    let tenants = tenancy.catalogue.tenants();
     let domain = typed.rsplit('@').next().unwrap_or_default().to_lowercase();
     let name = if typed.is_empty() {
         let with_issuer = tenants.values().filter(|tenant| tenant.issuer.is_some());
-        only(with_issuer.map(|tenant| &*tenant.name).filter(|name| !served.domains_of(name).is_empty()))
+        only(with_issuer.map(|tenant| &*tenant.name).filter(|name| !tenancy.domains_of(name).is_empty()))
     } else if let Some(name) = [typed, &domain].into_iter().find(|name| tenants.contains_key(*name)) {
         Some(name)
-    } else if let Some(name) = served.tenant_of(&domain).or_else(|| served.tenant_of_mail_domain(&domain)) {
+    } else if let Some(name) = tenancy.tenant_of(&domain).or_else(|| tenancy.tenant_of_mail_domain(&domain)) {
         Some(name)
     } else {
-        tenant_by_people(served, &domain, &typed.to_lowercase())?
+        tenant_by_people(tenancy, &domain, &typed.to_lowercase())?
     };
     let found = name.and_then(|name| Some((name.to_owned(), tenants.get(name)?.issuer.clone()?)));
     found.ok_or(LoginRefusal::NoIssuer)
@@ -65,18 +65,18 @@ pub fn tenant_for(served: &Served, typed: &str) -> Result<(String, Issuer), Logi
 /// Returns the person of a tenant who has an identity, or to whom an invitation or the verified mail address binds it. The record
 /// is as it is stored.
 pub fn bind(
-    served: &Served,
+    tenancy: &Tenancy,
     tenant: &str,
     user: &ProvenUser,
     invited: Option<Person>,
 ) -> Result<Person, LoginRefusal> {
     // The scope of a domain that has joined another tenant is that domain.
-    let is_own = |domain: &str| served.tenant_of(domain) == Some(tenant);
-    let is_member = |person: &Person| served.has(person) && is_own(domain_of(&person.address));
-    let bound = served.catalogue.with_identity(&user.identity);
+    let is_own = |domain: &str| tenancy.tenant_of(domain) == Some(tenant);
+    let is_member = |person: &Person| tenancy.has(person) && is_own(domain_of(&person.address));
+    let bound = tenancy.catalogue.with_identity(&user.identity);
     // A new registration at Entra ID changes the subject.
     let bound = bound
-        .or_else(|| served.catalogue.with_oid(&user.identity.issuer, user.oid.as_deref()?).find(is_member));
+        .or_else(|| tenancy.catalogue.with_oid(&user.identity.issuer, user.oid.as_deref()?).find(is_member));
     let is_bound = bound.is_some();
     let person = match (bound.filter(is_member), invited) {
         (_, Some(invited)) if !is_own(domain_of(&invited.address)) => {
@@ -87,9 +87,9 @@ pub fn bind(
         (None, Some(invited)) => invited,
         (None, None) => {
             let mail =
-                user.mail.clone().or_else(|refusal| trusted_mail(served, tenant, user).ok_or(refusal))?;
+                user.mail.clone().or_else(|refusal| trusted_mail(tenancy, tenant, user).ok_or(refusal))?;
             let found =
-                served.catalogue.with_mail(&mail).filter(|person| person.email == mail && is_member(person));
+                tenancy.catalogue.with_mail(&mail).filter(|person| person.email == mail && is_member(person));
             let person = only(found).ok_or_else(|| LoginRefusal::MailUnmatched(mail.clone()))?;
             // A mail address can pass to another employee; a subject cannot. The identity of a former provider is replaced.
             if person.identity.as_ref().is_some_and(|bound| bound.issuer == user.identity.issuer) {
@@ -109,40 +109,40 @@ pub fn bind(
 /// Returns the tenant whose people have mail addresses in a domain. While that is one tenant, the result does not show who has an
 /// account.
 fn tenant_by_people<'s>(
-    served: &'s Served,
+    tenancy: &'s Tenancy,
     domain: &str,
     mail: &str,
 ) -> Result<Option<&'s str>, LoginRefusal> {
     let whole_domain = format!("@{domain}");
-    let people = served.catalogue.with_mail(&whole_domain).filter(|person| served.has(person));
-    let in_domain: BTreeSet<_> = people.filter_map(|person| tenant_of(served, &person)).collect();
+    let people = tenancy.catalogue.with_mail(&whole_domain).filter(|person| tenancy.has(person));
+    let in_domain: BTreeSet<_> = people.filter_map(|person| tenant_of(tenancy, &person)).collect();
     if in_domain.len() <= 1 {
         return Ok(in_domain.first().copied());
     }
     let has_issuer =
-        |name: &&str| served.catalogue.tenants().get(*name).is_some_and(|tenant| tenant.issuer.is_some());
-    let tenants = with_mail(served, mail).filter_map(|person| tenant_of(served, &person));
+        |name: &&str| tenancy.catalogue.tenants().get(*name).is_some_and(|tenant| tenant.issuer.is_some());
+    let tenants = with_mail(tenancy, mail).filter_map(|person| tenant_of(tenancy, &person));
     // A guess could send the person to the log-in form of another company.
     only(tenants.filter(has_issuer).collect::<BTreeSet<_>>()).map(Some).ok_or(LoginRefusal::TenantAmbiguous)
 }
 
 /// Returns the unverified mail address of a user if the tenant trusts its domain.
-fn trusted_mail(served: &Served, tenant: &str, user: &ProvenUser) -> Option<String> {
+fn trusted_mail(tenancy: &Tenancy, tenant: &str, user: &ProvenUser) -> Option<String> {
     let policy =
-        served.catalogue.tenants().get(tenant)?.login.as_ref().filter(|policy| policy.trusts_mail)?;
+        tenancy.catalogue.tenants().get(tenant)?.login.as_ref().filter(|policy| policy.trusts_mail)?;
     user.stated_mail.clone().filter(|mail| policy.mail_domains.iter().any(|domain| domain == domain_of(mail)))
 }
 
-fn with_address(served: &Served, account: &str) -> Option<Person> {
-    served.catalogue.present(PresentityKey::read(account.trim()).ok()?.as_str())
+fn with_address(tenancy: &Tenancy, account: &str) -> Option<Person> {
+    tenancy.catalogue.present(PresentityKey::read(account.trim()).ok()?.as_str())
 }
 
-fn with_mail(served: &Served, mail: &str) -> impl Iterator<Item = Person> {
-    served.catalogue.with_mail(mail).filter(move |person| person.email == mail && served.has(person))
+fn with_mail(tenancy: &Tenancy, mail: &str) -> impl Iterator<Item = Person> {
+    tenancy.catalogue.with_mail(mail).filter(move |person| person.email == mail && tenancy.has(person))
 }
 
-fn tenant_of<'s>(served: &'s Served, person: &Person) -> Option<&'s str> {
-    served.tenant_of(domain_of(&person.address))
+fn tenant_of<'s>(tenancy: &'s Tenancy, person: &Person) -> Option<&'s str> {
+    tenancy.tenant_of(domain_of(&person.address))
 }
 
 fn only<T>(all: impl IntoIterator<Item = T>) -> Option<T> {
@@ -190,22 +190,22 @@ pub(crate) mod tests {
         let waiting = Some(proto::v1::WaitingRow { email: anna.email.clone(), ..Default::default() });
 
         for person in [Person { waiting, ..anna.clone() }, Person { is_sip_login_closed: true, ..anna }] {
-            let served = applied(company(), Kind::SetPerson(person));
+            let tenancy = applied(company(), Kind::SetPerson(person));
 
-            assert!(bind(&served, "a.test", &user("new", Some("anna@mail.test")), None).is_err());
+            assert!(bind(&tenancy, "a.test", &user("new", Some("anna@mail.test")), None).is_err());
         }
     }
 
     #[test]
     fn an_invitation_binds_any_identity_that_no_other_person_has() {
-        let served = company();
-        let anna = invited(&served, b"key", 999).unwrap();
-        let bound = |tenant, subject| bind(&served, tenant, &user(subject, None), Some(anna.clone()));
+        let tenancy = company();
+        let anna = invited(&tenancy, b"key", 999).unwrap();
+        let bound = |tenant, subject| bind(&tenancy, tenant, &user(subject, None), Some(anna.clone()));
 
         assert_eq!(bound("a.test", "new"), Ok(anna.clone()));
         assert_eq!(bound("a.test", "of bert"), Err(LoginRefusal::IdentityTaken));
         assert_eq!(bound("b.test", "new"), Err(LoginRefusal::InvitationGone));
-        assert_eq!(invited(&served, b"key", 1_000), Err(LoginRefusal::InvitationGone));
+        assert_eq!(invited(&tenancy, b"key", 1_000), Err(LoginRefusal::InvitationGone));
     }
 
     #[test]
@@ -235,20 +235,20 @@ pub(crate) mod tests {
     #[test]
     fn a_mail_address_that_another_tenant_enters_locks_no_person_out() {
         let adviser = company().catalogue.person("2@b.test").unwrap();
-        let served =
+        let tenancy =
             applied(company(), Kind::SetPerson(Person { email: "anna@mail.test".into(), ..adviser }));
-        let tenant = |served: &Served, typed| tenant_for(served, typed).map(|(name, _)| name);
+        let tenant = |tenancy: &Tenancy, typed| tenant_for(tenancy, typed).map(|(name, _)| name);
 
-        let candidates = password_users(&served, "anna@mail.test").into_iter().map(|person| person.address);
+        let candidates = password_users(&tenancy, "anna@mail.test").into_iter().map(|person| person.address);
         assert_eq!(candidates.collect::<Vec<_>>(), ["1@a.test", "2@b.test"]);
-        assert_eq!(tenant(&served, "anna@mail.test"), Ok("a.test".into()));
+        assert_eq!(tenant(&tenancy, "anna@mail.test"), Ok("a.test".into()));
 
         let other = Tenant { name: "b.test".into(), issuer: Some(Issuer::default()), ..Tenant::default() };
-        let served = applied(served, Kind::SetTenant(other));
-        assert_eq!(tenant(&served, "bert@mail.test"), Ok("a.test".into()));
-        assert_eq!(tenant(&served, "anna@mail.test"), Err(LoginRefusal::TenantAmbiguous));
+        let tenancy = applied(tenancy, Kind::SetTenant(other));
+        assert_eq!(tenant(&tenancy, "bert@mail.test"), Ok("a.test".into()));
+        assert_eq!(tenant(&tenancy, "anna@mail.test"), Err(LoginRefusal::TenantAmbiguous));
         assert_eq!(
-            tenant(&with_mail_domain(served, "mail.test", false), "anna@mail.test"),
+            tenant(&with_mail_domain(tenancy, "mail.test", false), "anna@mail.test"),
             Ok("a.test".into())
         );
     }
@@ -271,27 +271,27 @@ pub(crate) mod tests {
             [("2@a.test", true), ("5@a.test", false), ("1@b.test", false), ("1@a.test", false)]
         {
             let person = company().catalogue.person(address).unwrap();
-            let served = applied(company(), Kind::SetPerson(Person { identity_oid: "7".into(), ..person }));
+            let tenancy = applied(company(), Kind::SetPerson(Person { identity_oid: "7".into(), ..person }));
             let again = ProvenUser { oid: Some("7".into()), ..user("registered again", None) };
 
-            let found = bind(&served, "a.test", &again, None).ok().map(|person| person.address);
+            let found = bind(&tenancy, "a.test", &again, None).ok().map(|person| person.address);
 
             assert_eq!(found.as_deref(), is_found.then_some(address));
         }
     }
 
-    fn with_mail_domain(served: Served, domain: &str, trusts_mail: bool) -> Served {
+    fn with_mail_domain(tenancy: Tenancy, domain: &str, trusts_mail: bool) -> Tenancy {
         let login =
             Some(LoginPolicy { mail_domains: vec![domain.into()], trusts_mail, ..Default::default() });
-        let tenant = served.catalogue.tenants()["a.test"].clone();
-        applied(served, Kind::SetTenant(Tenant { login, ..tenant }))
+        let tenant = tenancy.catalogue.tenants()["a.test"].clone();
+        applied(tenancy, Kind::SetTenant(Tenant { login, ..tenant }))
     }
 
-    pub fn applied(mut served: Served, change: Kind) -> Served {
-        let mut catalogue = served.catalogue.clone();
+    pub fn applied(mut tenancy: Tenancy, change: Kind) -> Tenancy {
+        let mut catalogue = tenancy.catalogue.clone();
         catalogue.apply(vec![people::change(change)], 2).unwrap();
-        served.set_catalogue(catalogue);
-        served
+        tenancy.set_catalogue(catalogue);
+        tenancy
     }
 
     fn user(subject: &str, mail: Option<&str>) -> ProvenUser {
@@ -303,7 +303,7 @@ pub(crate) mod tests {
         }
     }
 
-    pub fn company() -> Served {
+    pub fn company() -> Tenancy {
         let people = [
             ("1@a.test", "anna@mail.test", None),
             ("2@a.test", "bert@mail.test", Some((ISSUER, "of bert"))),
@@ -336,11 +336,11 @@ pub(crate) mod tests {
         });
         let mut catalogue = Catalogue::default();
         catalogue.apply(people.chain([tenant, invitation]).map(people::change).collect(), 1).unwrap();
-        let mut served = Served::new(Configured {
+        let mut tenancy = Tenancy::new(Configured {
             domains: vec!["a.test".into(), "b.test".into()],
             ..Configured::default()
         });
-        served.set_catalogue(catalogue);
-        served
+        tenancy.set_catalogue(catalogue);
+        tenancy
     }
 }

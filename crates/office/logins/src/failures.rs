@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use people::{Served, domain_of};
+use people::{Tenancy, domain_of};
 use proto::v1::{AuditEntry, FailedLogin};
 
 use crate::accounts::person_for;
@@ -40,14 +40,14 @@ struct Named {
 
 impl FailedLogins {
     /// Counts a failure. `tenant` is that of a single sign-on.
-    pub fn count(&mut self, served: &Served, tenant: Option<&str>, failure: FailedLogin) {
+    pub fn count(&mut self, tenancy: &Tenancy, tenant: Option<&str>, failure: FailedLogin) {
         // The typed text is not kept, because it may be a password in the wrong field.
-        let account = person_for(served, &failure.account).map(|person| person.address);
+        let account = person_for(tenancy, &failure.account).map(|person| person.address);
         let typed_domain = domain_of(account.as_ref().unwrap_or(&failure.account)).to_lowercase();
-        let scope = tenant.or_else(|| served.tenant_of_mail_domain(&typed_domain));
-        let domain = match served.tenant_of(&typed_domain) {
+        let scope = tenant.or_else(|| tenancy.tenant_of_mail_domain(&typed_domain));
+        let domain = match tenancy.tenant_of(&typed_domain) {
             Some(_) => Some(typed_domain),
-            None => scope.and_then(|tenant| served.domains_of(tenant).into_iter().next()),
+            None => scope.and_then(|tenant| tenancy.domains_of(tenant).into_iter().next()),
         };
         let summary = self.waiting.entry(domain.unwrap_or_default()).or_default();
         summary.count += 1;
@@ -118,13 +118,13 @@ mod tests {
 
     #[test]
     fn a_flood_is_one_short_entry_in_each_period_and_delays_no_other_tenant() {
-        let served = company();
+        let tenancy = company();
         let mut failed = FailedLogins::default();
-        failed.count(&served, None, failure("Anna@mail.test", 0));
+        failed.count(&tenancy, None, failure("Anna@mail.test", 0));
         let first = failed.take_due(0).remove(0);
 
-        (0..100).for_each(|client| failed.count(&served, None, failure("my-password@a.test", client)));
-        failed.count(&served, Some("b.test"), failure("", 0));
+        (0..100).for_each(|client| failed.count(&tenancy, None, failure("my-password@a.test", client)));
+        failed.count(&tenancy, Some("b.test"), failure("", 0));
 
         assert_eq!([first.whom, first.domain], ["1@a.test", "a.test"]);
         assert_eq!(failed.take_due(1).into_iter().map(|entry| entry.domain).collect::<Vec<_>>(), ["b.test"]);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use people::{BY_SINGLE_SIGN_ON, Served, domain_of};
+use people::{BY_SINGLE_SIGN_ON, Tenancy, domain_of};
 use proto::v1::{Health, Issuer, PassKind, TenantStanding};
 
 use crate::LoginRefusal;
@@ -36,8 +36,8 @@ impl IssuerHealth {
     }
 
     /// Returns the health by tenant, and forgets the providers that were changed or removed, or whose tenants are suspended.
-    pub fn current(&mut self, served: &Served) -> Vec<(String, Health)> {
-        let tenants = served.catalogue.tenants();
+    pub fn current(&mut self, tenancy: &Tenancy) -> Vec<(String, Health)> {
+        let tenants = tenancy.catalogue.tenants();
         self.by_tenant.retain(|name, (issuer, _)| {
             tenants.get(name).is_some_and(|tenant| {
                 tenant.issuer.as_ref() == Some(&*issuer) && tenant.standing() == TenantStanding::Active
@@ -47,14 +47,14 @@ impl IssuerHealth {
     }
 
     /// Ends the failures after which a person has logged in through another manager. Reads all sessions while any provider fails.
-    pub fn follow_sessions(&mut self, served: &Served, now: u64) {
+    pub fn follow_sessions(&mut self, tenancy: &Tenancy, now: u64) {
         if !self.by_tenant.values().any(|(_, health)| health.is_failing()) {
             return;
         }
         let sessions =
-            served.catalogue.credentials(now).filter(|credential| credential.kind() == PassKind::Session);
+            tenancy.catalogue.credentials(now).filter(|credential| credential.kind() == PassKind::Session);
         for session in sessions.filter(|session| session.name == BY_SINGLE_SIGN_ON) {
-            if let Some(tenant) = served.tenant_of(domain_of(&session.address))
+            if let Some(tenant) = tenancy.tenant_of(domain_of(&session.address))
                 && let Some((_, health)) = self.by_tenant.get_mut(tenant)
             {
                 health.last_success = health.last_success.max(session.began);

@@ -149,7 +149,7 @@ impl ApiLink {
         api.refuse_renumbering(&key)?;
         // After a split the agent would pass the read on to the group of the key, which may lag or have no majority.
         if !kind.is_copied(&key) && group == api.home() && documents::has_moved(api, &key, kind) {
-            let catalogue = api.catalogue()?.served.catalogue;
+            let catalogue = api.catalogue()?.tenancy.catalogue;
             let stored = catalogue.documents().get(&key, kind);
             return Ok(stored.map(|stored| (stored.document.clone(), stored.changed_at)).unwrap_or_default());
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use people::{BadChangeKind, CatalogueRefusal, Editor, PersonChange, Served};
+use people::{BadChangeKind, CatalogueRefusal, Editor, PersonChange, Tenancy};
 use placement::{GroupId, PresentityKey};
 use presence::format::resource_lists::MAX_ENTRIES;
 use presence_agent::api::{ApiReply, ApiRequest, CatalogueState, Cause, ChangeRoster, Write};
@@ -48,7 +48,7 @@ impl Api {
 
     /// Returns the served domains: those of the settings, and those of the catalogue.
     pub fn domains(&self) -> Result<Arc<[String]>, Status> {
-        self.catalogue.borrow().as_ref().map(|state| state.served.domains().clone()).ok_or_else(not_serving)
+        self.catalogue.borrow().as_ref().map(|state| state.tenancy.domains().clone()).ok_or_else(not_serving)
     }
 
     /// Returns the catalogue of this replica. A manager without a majority has none, because it would accept revoked tokens.
@@ -63,12 +63,12 @@ impl Api {
     }
 
     /// Returns the last catalogue of this replica, also without a majority.
-    pub fn known_catalogue(&self) -> Served {
-        self.catalogue.borrow().as_ref().map(|state| state.served.clone()).unwrap_or_default()
+    pub fn known_catalogue(&self) -> Tenancy {
+        self.catalogue.borrow().as_ref().map(|state| state.tenancy.clone()).unwrap_or_default()
     }
 
-    pub fn editor<'a>(&self, served: &'a Served, rights: &'a ConnectorRights) -> Editor<'a> {
-        Editor { served, rights, has_accounts: self.has_accounts }
+    pub fn editor<'a>(&self, tenancy: &'a Tenancy, rights: &'a ConnectorRights) -> Editor<'a> {
+        Editor { tenancy, rights, has_accounts: self.has_accounts }
     }
 
     /// Returns the calendar time of the catalogue in milliseconds, by which credentials end.
@@ -82,8 +82,11 @@ impl Api {
 
     /// Returns the list of a department or a tenant as a stored list; empty if the address has none.
     pub fn list_of_catalogue(&self, address: &PresentityKey) -> Result<Bytes, Status> {
-        let people =
-            self.catalogue()?.served.list(address.as_str(), address.as_str(), usize::MAX).unwrap_or_default();
+        let people = self
+            .catalogue()?
+            .tenancy
+            .list(address.as_str(), address.as_str(), usize::MAX)
+            .unwrap_or_default();
         if people.len() > MAX_ENTRIES {
             let fault =
                 format!("{address} has {} people, and a list has at most {MAX_ENTRIES}", people.len());
@@ -98,15 +101,15 @@ impl Api {
     /// Refuses changed records that would exceed the limit of the cluster or of a tenant.
     pub fn check_room<'a>(
         &self,
-        served: &Served,
+        tenancy: &Tenancy,
         people: impl IntoIterator<Item = &'a Person>,
     ) -> Result<(), Status> {
         let people: Vec<_> = people.into_iter().collect();
         let added = people.iter().filter(|person| person.revision == 0 && person.erasure == 0).count();
-        if added > 0 && served.catalogue.len() + added > self.limits().people {
+        if added > 0 && tenancy.catalogue.len() + added > self.limits().people {
             return Err(full("people", self.limits().people));
         }
-        people::PeopleRoom::new(served).take_all(people).map_err(|bad| {
+        people::PeopleRoom::new(tenancy).take_all(people).map_err(|bad| {
             metrics::counter!(crate::metrics::FULL, "bound" => "people_of_tenant").increment(1);
             refusal(bad)
         })
@@ -131,9 +134,9 @@ impl ApiLink {
 
 impl CatalogueLink<'_> {
     /// Returns the catalogue with every change that was committed before.
-    pub(crate) async fn newest(self) -> Result<Served, Status> {
+    pub(crate) async fn newest(self) -> Result<Tenancy, Status> {
         self.link.catch_up(self.link.api()?.home()).await?;
-        Ok(self.link.api()?.catalogue()?.served)
+        Ok(self.link.api()?.catalogue()?.tenancy)
     }
 
     /// Returns the version with the changes, once this manager has it. ABORTED if a record has changed since it was read.
@@ -160,11 +163,11 @@ impl CatalogueLink<'_> {
     /// Makes the change that `plan` derives from the newest catalogue, again if another change came between. Returns the version.
     pub(crate) async fn edit(
         self,
-        plan: impl Fn(&Served) -> Result<Option<ChangeRoster>, Status>,
+        plan: impl Fn(&Tenancy) -> Result<Option<ChangeRoster>, Status>,
     ) -> Result<u64, Status> {
         for _ in 0..ATTEMPTS {
-            let served = self.newest().await?;
-            let Some(ChangeRoster { changes, audit, write }) = plan(&served)? else {
+            let tenancy = self.newest().await?;
+            let Some(ChangeRoster { changes, audit, write }) = plan(&tenancy)? else {
                 // This may be the repeat of a write that is stored, and that some groups have not recorded yet.
                 return self.recorded_version().await;
             };
@@ -181,7 +184,7 @@ impl CatalogueLink<'_> {
         self,
         write: &Write,
         address: &PresentityKey,
-        plan: impl Fn(&Served) -> Result<Option<ChangeRoster>, Status>,
+        plan: impl Fn(&Tenancy) -> Result<Option<ChangeRoster>, Status>,
     ) -> Result<u64, Status> {
         let outdated = Person { address: address.to_string(), revision: u64::MAX, ..Person::default() };
         self.edit_or_repeat(write, Kind::SetPerson(outdated), plan).await
@@ -193,7 +196,7 @@ impl CatalogueLink<'_> {
         self,
         write: &Write,
         outdated: Kind,
-        plan: impl Fn(&Served) -> Result<Option<ChangeRoster>, Status>,
+        plan: impl Fn(&Tenancy) -> Result<Option<ChangeRoster>, Status>,
     ) -> Result<u64, Status> {
         let conflict = match self.edit(plan).await {
             Err(status)
@@ -234,7 +237,7 @@ impl CatalogueLink<'_> {
     /// Returns the present and former aliases of a person, without those that another person, an account or a list has by now.
     pub(crate) async fn addresses_to_erase(
         self,
-        served: &Served,
+        tenancy: &Tenancy,
         person: &Person,
     ) -> Result<Vec<String>, Status> {
         let api = self.link.api()?;
@@ -250,7 +253,7 @@ impl CatalogueLink<'_> {
         let mut own = Vec::new();
         for address in aliases().filter(|alias| !lists.contains(alias.as_str())) {
             let is_free =
-                served.catalogue.person(address).is_none_or(|owner| owner.address == person.address);
+                tenancy.catalogue.person(address).is_none_or(|owner| owner.address == person.address);
             let account = self.link.resolve(PresentityKey::restored(address)).await?;
             let is_foreign =
                 !api.has_accounts && account.is_account && account.main.as_str() != person.address;
@@ -262,9 +265,9 @@ impl CatalogueLink<'_> {
     }
 
     /// Refuses an alias of a person that billing gives to another account, because the request may mean either of the two.
-    pub(crate) async fn refuse_moved(self, served: &Served, address: &PresentityKey) -> Result<(), Status> {
+    pub(crate) async fn refuse_moved(self, tenancy: &Tenancy, address: &PresentityKey) -> Result<(), Status> {
         let person =
-            served.catalogue.present(address.as_str()).filter(|person| person.address != address.as_str());
+            tenancy.catalogue.present(address.as_str()).filter(|person| person.address != address.as_str());
         let Some(person) = person.filter(|_| self.link.api().is_ok_and(|api| !api.has_accounts)) else {
             return Ok(());
         };
@@ -316,7 +319,7 @@ impl CatalogueLink<'_> {
     pub(crate) async fn reach(self, version: u64) -> Result<(), Status> {
         let mut catalogue = self.link.api()?.catalogue.clone();
         let has_version = |state: &Option<CatalogueState>| {
-            state.as_ref().is_some_and(|state| state.served.catalogue.version() >= version)
+            state.as_ref().is_some_and(|state| state.tenancy.catalogue.version() >= version)
         };
         match tokio::time::timeout(REACH, catalogue.wait_for(has_version)).await {
             Ok(Ok(_)) => Ok(()),
@@ -352,8 +355,12 @@ fn batches(mut people: Vec<PersonChange>, actor: &AuditEntry) -> Vec<Vec<u8>> {
 }
 
 /// Refuses a new address of a person that a stored list has: phones would get the list, and an erasure would remove it.
-pub fn refuse_lists(served: &Served, lists: &BTreeSet<PresentityKey>, person: &Person) -> Result<(), Status> {
-    match people::names(person).find(|name| lists.contains(*name) && served.catalogue.person(name).is_none())
+pub fn refuse_lists(
+    tenancy: &Tenancy,
+    lists: &BTreeSet<PresentityKey>,
+    person: &Person,
+) -> Result<(), Status> {
+    match people::names(person).find(|name| lists.contains(*name) && tenancy.catalogue.person(name).is_none())
     {
         Some(list) => Err(refusal(BadChangeKind::Conflict.because(
             format!("{list} is the address of a list"),

@@ -41,7 +41,7 @@ pub async fn store(link: &ApiLink, group: GroupId, change: SetDocument) -> Resul
 pub async fn catch_up_integrations(link: &ApiLink) -> Result<(), Status> {
     let api = link.api()?;
     let mut catalogue = api.catalogue.clone();
-    let is_complete = |state: &CatalogueState| state.served.catalogue.documents().unmoved_slots() == 0;
+    let is_complete = |state: &CatalogueState| state.tenancy.catalogue.documents().unmoved_slots() == 0;
     let moved = catalogue.wait_for(|state| state.as_ref().is_some_and(is_complete));
     if !timeout(MOVE_TIMEOUT, moved).await.is_ok_and(|moved| moved.is_ok()) {
         return Err(failure(ApiReply::Unavailable(Cause::NoMajority)));
@@ -63,5 +63,5 @@ pub fn has_moved(api: &Api, key: &PresentityKey, kind: DocumentKind) -> bool {
     api.catalogue
         .borrow()
         .as_ref()
-        .is_some_and(|state| state.served.catalogue.documents().has_moved(key, kind))
+        .is_some_and(|state| state.tenancy.catalogue.documents().has_moved(key, kind))
 }

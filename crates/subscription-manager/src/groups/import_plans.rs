@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use people::{ImportOptions, ImportPlan, Served};
+use people::{ImportOptions, ImportPlan, Tenancy};
 use presence_agent::api::{CatalogueState, Write};
 use tokio::time::timeout;
 use tonic::Status;
@@ -21,11 +21,11 @@ pub async fn options(link: &ApiLink) -> Result<ImportOptions, Status> {
     Ok(ImportOptions { lists: link.catalogue().stored_lists().await?, ..ImportOptions::default() })
 }
 
-/// Stores a plan that was made from `served`. `progress` gets the number of stored `changes` and the version after each of their
+/// Stores a plan that was made from `tenancy`. `progress` gets the number of stored `changes` and the version after each of their
 /// commands; `may_continue` is asked before each command.
 pub async fn store(
     link: &ApiLink,
-    served: Served,
+    tenancy: Tenancy,
     mut plan: ImportPlan,
     write: &Write,
     mut progress: impl FnMut(usize, u64) + Send,
@@ -35,11 +35,11 @@ pub async fn store(
     let mut erasures = std::mem::take(&mut plan.erasures);
     let mut erased = Vec::new();
     for (person, _) in &mut erasures {
-        person.addresses = catalogue.addresses_to_erase(&served, person).await?;
+        person.addresses = catalogue.addresses_to_erase(&tenancy, person).await?;
         erased.push(person.address.clone());
     }
     // The former version would keep every replaced record in memory.
-    drop(served);
+    drop(tenancy);
     if !erasures.is_empty() {
         catalogue.store_people(erasures, &write.part("erasures"), &mut |_, _| {}, &mut may_continue).await?;
         while_wanted(wait_for_erasures(link, &erased), &mut may_continue).await?;
@@ -65,7 +65,7 @@ async fn wait_for_erasures(link: &ApiLink, addresses: &[String]) -> Result<(), S
     let are_finished = |state: &Option<CatalogueState>| {
         state
             .as_ref()
-            .is_some_and(|state| !addresses.iter().any(|address| state.served.catalogue.is_leaving(address)))
+            .is_some_and(|state| !addresses.iter().any(|address| state.tenancy.catalogue.is_leaving(address)))
     };
     match timeout(MAX_ERASURE_TIME, catalogue.wait_for(are_finished)).await {
         Ok(Ok(_)) => Ok(()),

@@ -70,5 +70,5 @@ pub fn request(
 }
 
 fn is_renumbering(state: Option<&CatalogueState>, main: &str) -> bool {
-    state.is_some_and(|state| state.served.catalogue.is_renumbering(main))
+    state.is_some_and(|state| state.tenancy.catalogue.is_renumbering(main))
 }

@@ -38,8 +38,8 @@ async fn count_and_store(link: &ApiLink) -> Result<u64, Status> {
         let slots = table.slots_of(group).collect();
         result = result.and(count_group(link, group, slots, &mut counted).await);
     }
-    let served = link.catalogue().newest().await?;
-    for change in served.record_usage(&counted, api.catalogue_time()) {
+    let tenancy = link.catalogue().newest().await?;
+    for change in tenancy.record_usage(&counted, api.catalogue_time()) {
         link.catalogue().change(Write::internal(), vec![change], Vec::new()).await?;
     }
     result.map(|()| counted.iter().map(|part| u64::from(part.phones) + u64::from(part.subscriptions)).sum())
@@ -77,7 +77,7 @@ pub async fn stored_in(link: &ApiLink, domain: &str) -> Result<BTreeSet<Presenti
 
 /// Returns the default rules, PBXs and connectors of these domains in the catalogue. Refuses if one of them serves another domain too.
 pub fn documents_of(api: &Api, domains: &[String]) -> Result<Vec<(PresentityKey, DocumentKind)>, Status> {
-    let catalogue = api.catalogue()?.served.catalogue;
+    let catalogue = api.catalogue()?.tenancy.catalogue;
     if catalogue.documents().unmoved_slots() > 0 {
         return Err(Status::unavailable("the upgrade is still moving documents; retry in a few seconds"));
     }

@@ -58,10 +58,10 @@ pub async fn collect(
         }
         all.extend(catalogue(api));
         // A manager without a majority cannot see whether the work goes on.
-        let served = api.catalogue().map(|state| state.served).unwrap_or_default();
-        let stuck = erasures.update(&served.catalogue, Instant::now());
+        let tenancy = api.catalogue().map(|state| state.tenancy).unwrap_or_default();
+        let stuck = erasures.update(&tenancy.catalogue, Instant::now());
         // An old version of the catalogue must not stay in memory until the next round.
-        drop(served);
+        drop(tenancy);
         all.extend(stuck.map(|reason| work(WorkKind::Erasure, "", failing(reason))));
         all.extend(site(api, &declared));
         all.extend(demo_accounts(api, time));
@@ -82,7 +82,7 @@ pub async fn collect(
 
 /// Returns nothing while the catalogue is complete and has a majority, and during the start of this manager.
 fn catalogue(api: &Api) -> Option<Work> {
-    let version = api.catalogue.borrow().as_ref()?.served.catalogue.version();
+    let version = api.catalogue.borrow().as_ref()?.tenancy.catalogue.version();
     if api.members.is_standby() {
         return None;
     }
@@ -120,8 +120,8 @@ fn demo_accounts(api: &Api, time: u64) -> Option<Work> {
 
 /// Returns the health of the OpenID providers that this manager has used.
 pub fn issuers(api: &Api) -> Vec<Work> {
-    let served = api.known_catalogue();
-    let by_tenant = api.issuer_health.lock().current(&served);
+    let tenancy = api.known_catalogue();
+    let by_tenant = api.issuer_health.lock().current(&tenancy);
     let of_tenant = |(tenant, health): (String, Health)| Work {
         is_of_tenant: true,
         ..work(WorkKind::Issuer, &tenant, health)

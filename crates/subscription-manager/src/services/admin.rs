@@ -239,7 +239,7 @@ impl Admin for AdminService {
             directory: topology.version,
             work: api.work.borrow().clone(),
             issuers: self.link.api()?.catalogue().map_or(0, |state| {
-                state.served.catalogue.tenants().values().filter(|tenant| tenant.issuer.is_some()).count()
+                state.tenancy.catalogue.tenants().values().filter(|tenant| tenant.issuer.is_some()).count()
                     as u32
             }),
             agreed_founder: api.members.agreed_founder().map_or(0, |founder| founder.0),

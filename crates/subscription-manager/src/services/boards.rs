@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use people::Served;
+use people::Tenancy;
 use placement::PresentityKey;
 use presence::position::Position;
 use presence_agent::api::{ApiRequest, BoardAdmission, BoardReader, Glance};
@@ -315,8 +315,8 @@ impl Board {
         let watches: Vec<_> = indexes.iter().map(|index| self.places[*index].watch.clone()).collect();
         let glances = self.views.glance(&watches).await?;
         let api = self.views.link.api()?;
-        let served = api.catalogue()?.served;
-        let version = Some(served.catalogue.version());
+        let tenancy = api.catalogue()?.tenancy;
+        let version = Some(tenancy.catalogue.version());
         let has_names = self.named_at == version;
         if indexes.len() == self.places.len() {
             self.named_at = version;
@@ -332,7 +332,7 @@ impl Board {
                     !self.views.link.ruled_domains().are_bypassed(domain, settings, glance.has_phone);
             }
             let is_unchanged = has_names && place.shows(&glance);
-            (!is_unchanged).then(|| place.status_tile(&self.views.reader, &served, glance, now))
+            (!is_unchanged).then(|| place.status_tile(&self.views.reader, &tenancy, glance, now))
         });
         Ok(tiles.collect())
     }
@@ -348,7 +348,7 @@ impl Place {
             && sent.calls == glance.calls.iter().map(present_call).collect::<Vec<_>>()
     }
 
-    fn status_tile(&self, reader: &BoardReader, served: &Served, glance: Glance, now: u64) -> Tile {
+    fn status_tile(&self, reader: &BoardReader, tenancy: &Tenancy, glance: Glance, now: u64) -> Tile {
         let mut tile = blank_tile(self.number, glance.granted);
         if matches!(glance.granted, WatcherStatus::Rejected | WatcherStatus::Undecided) {
             return tile;
@@ -356,10 +356,10 @@ impl Place {
         let main = &self.watch.main;
         tile.owner = main.to_string();
         let is_colleague = |person: &v1::Person| match reader {
-            BoardReader::User(user) => served.is_colleague(user.as_str(), person),
+            BoardReader::User(user) => tenancy.is_colleague(user.as_str(), person),
             BoardReader::Colleague(_) | BoardReader::Token => true,
         };
-        if let Some(person) = served.catalogue.present(main.as_str()).filter(is_colleague) {
+        if let Some(person) = tenancy.catalogue.present(main.as_str()).filter(is_colleague) {
             tile.number = people::number(&person);
             tile.name = person.name;
             tile.department = person.department;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use connectors::guard::GuardedClient;
 use logins::{LoginRefusal, Providers, Workers};
-use people::{Maker, Served, domain_of};
+use people::{Maker, Tenancy, domain_of};
 use placement::PresentityKey;
 use presence_agent::api::Write;
 use prost::Message as _;
@@ -43,28 +43,29 @@ pub struct LoginsService {
 
 impl Logins for LoginsService {
     async fn check_password(&self, request: Request<v1::CheckPasswordRequest>) -> Answer<Holder> {
-        let served = self.link.catalogue().newest().await?;
-        let person = proven(&served, request.into_inner()).await?;
-        self.admitted(&served, &person).await.map(Response::new)
+        let tenancy = self.link.catalogue().newest().await?;
+        let person = proven(&tenancy, request.into_inner()).await?;
+        self.admitted(&tenancy, &person).await.map(Response::new)
     }
 
     async fn set_password(&self, request: Request<v1::SetPasswordRequest>) -> Answer<Holder> {
         let write = write_of(&request);
-        let served = self.link.catalogue().newest().await?;
+        let tenancy = self.link.catalogue().newest().await?;
         let v1::SetPasswordRequest { invitation, present, password } = request.into_inner();
         let person = match present.filter(|_| invitation.is_empty()) {
             Some(present) => {
                 let address = present.account.clone();
                 // A person of another tenant may have this address as the mail address.
-                let person = Some(proven(&served, present).await?).filter(|person| person.address == address);
+                let person =
+                    Some(proven(&tenancy, present).await?).filter(|person| person.address == address);
                 person.ok_or_else(|| status(LoginRefusal::WrongPassword))?
             }
             None => {
-                logins::invited(&served, &invitation, self.link.api()?.catalogue_time()).map_err(status)?
+                logins::invited(&tenancy, &invitation, self.link.api()?.catalogue_time()).map_err(status)?
             }
         };
-        let holder = self.admitted(&served, &person).await?;
-        served.check_login(&person.address, "password").map_err(crate::refusals::refusal)?;
+        let holder = self.admitted(&tenancy, &person).await?;
+        tenancy.check_login(&person.address, "password").map_err(crate::refusals::refusal)?;
         logins::check_new_password(&password, &person).map_err(status)?;
         let password_hash =
             WORKERS.run(move || Ok(logins::hash_password(&password))).await.map_err(status)?;
@@ -75,13 +76,14 @@ impl Logins for LoginsService {
 
     async fn begin_login(&self, request: Request<v1::BeginLoginRequest>) -> Answer<v1::LoginBegun> {
         let api = self.link.api()?;
-        let served = self.link.catalogue().newest().await?;
+        let tenancy = self.link.catalogue().newest().await?;
         let v1::BeginLoginRequest { of, redirect_uri, invitation, asks_again } = request.into_inner();
         let of = match invitation.is_empty() {
             true => of,
-            false => logins::invited(&served, &invitation, api.catalogue_time()).map_err(status)?.address,
+            false => logins::invited(&tenancy, &invitation, api.catalogue_time()).map_err(status)?.address,
         };
-        let (tenant, issuer) = WORKERS.run(move || logins::tenant_for(&served, &of)).await.map_err(status)?;
+        let (tenant, issuer) =
+            WORKERS.run(move || logins::tenant_for(&tenancy, &of)).await.map_err(status)?;
         let begun = in_time(PROVIDERS.begin(self.issuers()?, &issuer, &redirect_uri)).await;
         // The configuration may be cached, so a success proves nothing.
         if let Err(refusal) = &begun {
@@ -99,11 +101,11 @@ impl Logins for LoginsService {
     async fn finish_login(&self, request: Request<v1::FinishLoginRequest>) -> Answer<Holder> {
         let write = write_of(&request);
         let api = self.link.api()?;
-        let served = self.link.catalogue().newest().await?;
+        let tenancy = self.link.catalogue().newest().await?;
         let answer = request.into_inner();
         let now = api.catalogue_time();
         let state = self.state_of(&answer.sealed, now).ok_or_else(|| status(LoginRefusal::StateUnmatched))?;
-        let issuer = served.catalogue.tenants().get(&state.tenant).and_then(|tenant| tenant.issuer.as_ref());
+        let issuer = tenancy.catalogue.tenants().get(&state.tenant).and_then(|tenant| tenant.issuer.as_ref());
         let issuer = issuer.ok_or_else(|| status(LoginRefusal::NoIssuer))?;
         let user = in_time(PROVIDERS.finish(self.issuers()?, issuer, &state, &answer)).await;
         record(api, &state.tenant, issuer, user.as_ref().err());
@@ -111,11 +113,11 @@ impl Logins for LoginsService {
 
         let LoginState { tenant, invitation, .. } = state;
         let identity = Some(user.identity.clone());
-        let invited = (!invitation.is_empty()).then(|| logins::invited(&served, &invitation, now));
+        let invited = (!invitation.is_empty()).then(|| logins::invited(&tenancy, &invitation, now));
         let invited = invited.transpose().map_err(status)?;
         let identity_oid = user.oid.clone().unwrap_or_default();
-        let person = logins::bind(&served, &tenant, &user, invited).map_err(status)?;
-        let mut holder = self.admitted(&served, &person).await?;
+        let person = logins::bind(&tenancy, &tenant, &user, invited).map_err(status)?;
+        let mut holder = self.admitted(&tenancy, &person).await?;
         if person.identity != identity || person.identity_oid != identity_oid || !invitation.is_empty() {
             let person = Person { identity, identity_oid, ..person };
             holder.version = self.store_login(person, invitation, "identity bound", write).await?;
@@ -124,9 +126,9 @@ impl Logins for LoginsService {
     }
 
     async fn test_issuer(&self, request: Request<v1::TestIssuerRequest>) -> Answer<v1::Health> {
-        let served = self.link.catalogue().newest().await?;
+        let tenancy = self.link.catalogue().newest().await?;
         let tenant = request.into_inner().tenant;
-        let issuer = served.catalogue.tenants().get(&tenant).and_then(|tenant| tenant.issuer.as_ref());
+        let issuer = tenancy.catalogue.tenants().get(&tenant).and_then(|tenant| tenant.issuer.as_ref());
         let issuer = issuer.ok_or_else(|| status(LoginRefusal::NoIssuer))?;
         let tested = in_time(PROVIDERS.test(self.issuers()?, issuer)).await;
         Ok(Response::new(record(self.link.api()?, &tenant, issuer, tested.as_ref().err())))
@@ -145,7 +147,7 @@ impl Logins for LoginsService {
         let failure = request.into_inner();
         if catalogue.is_audited {
             let tenant = self.state_of(&failure.sealed, api.catalogue_time()).map(|state| state.tenant);
-            api.failed_logins.lock().count(&catalogue.served, tenant.as_deref(), failure);
+            api.failed_logins.lock().count(&catalogue.tenancy, tenant.as_deref(), failure);
         }
         Ok(Response::new(v1::FailedLoginCounted {}))
     }
@@ -159,10 +161,10 @@ impl LoginsService {
     }
 
     /// Returns the rights of a person, unless the catalogue or billing blocks the account.
-    async fn admitted(&self, served: &Served, person: &Person) -> Result<Holder, Status> {
+    async fn admitted(&self, tenancy: &Tenancy, person: &Person) -> Result<Holder, Status> {
         let is_blocked = is_blocked(&self.link, person).await?;
-        served.check_active(people::domain_of(&person.address)).map_err(crate::refusals::refusal)?;
-        served.holder_of(person).filter(|_| !is_blocked).ok_or_else(|| status(LoginRefusal::Blocked))
+        tenancy.check_active(people::domain_of(&person.address)).map_err(crate::refusals::refusal)?;
+        tenancy.holder_of(person).filter(|_| !is_blocked).ok_or_else(|| status(LoginRefusal::Blocked))
     }
 
     fn issuers(&self) -> Result<&GuardedClient, Status> {
@@ -204,7 +206,7 @@ impl LoginsService {
 
     /// Refuses an invitation whose maker billing blocks. The catalogue does not have such a block.
     async fn check_maker(&self, invitation: &[u8]) -> Result<(), Status> {
-        let catalogue = self.link.api()?.catalogue()?.served.catalogue;
+        let catalogue = self.link.api()?.catalogue()?.tenancy.catalogue;
         if let Some(Maker::Person(address)) = catalogue.credential(invitation, 0).and_then(Maker::of)
             && let Some(maker) = catalogue.person(address)
             && is_blocked(&self.link, &maker).await?
@@ -226,14 +228,14 @@ pub(crate) async fn is_blocked(link: &ApiLink, person: &Person) -> Result<bool, 
 }
 
 /// Returns the person whose password a request has.
-async fn proven(served: &Served, request: v1::CheckPasswordRequest) -> Result<Person, Status> {
+async fn proven(tenancy: &Tenancy, request: v1::CheckPasswordRequest) -> Result<Person, Status> {
     // Where all users log in with SIP passwords, a log-in costs no hash.
-    if !served.catalogue.has_passwords() {
+    if !tenancy.catalogue.has_passwords() {
         return Err(status(LoginRefusal::WrongPassword));
     }
-    let served = served.clone();
+    let tenancy = tenancy.clone();
     let check = move || {
-        let mut candidates = logins::password_users(&served, &request.account);
+        let mut candidates = logins::password_users(&tenancy, &request.account);
         // An unknown account costs a hash too.
         if candidates.is_empty() {
             candidates.push(Person::default());

@@ -354,9 +354,11 @@ fn listed(api: &Api, domain: &str, entry: &Integration<LocatedPbx>, groups: &[Pb
         (Err(_), Some(stored)) => shown(&stored.settings()),
         (Err(_), None) => shown(&PbxSettings { domain: domain.to_owned(), ..PbxSettings::default() }),
     };
-    let served = api.known_catalogue();
+    let tenancy = api.known_catalogue();
     let problem = match &entry.runnable {
-        Ok(_) if served.is_suspended(domain) && entry.domains().all(|domain| served.is_suspended(domain)) => {
+        Ok(_)
+            if tenancy.is_suspended(domain) && entry.domains().all(|domain| tenancy.is_suspended(domain)) =>
+        {
             "the service for this customer is suspended".to_owned()
         }
         Ok(_) => String::new(),

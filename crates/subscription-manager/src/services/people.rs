@@ -51,12 +51,12 @@ impl People for PeopleService {
     }
 
     async fn find_name(&self, request: Request<v1::FindNameRequest>) -> Answer<v1::FoundName> {
-        let served = self.link.api()?.catalogue()?.served;
+        let tenancy = self.link.api()?.catalogue()?.tenancy;
         let v1::FindNameRequest { rights, name } = request.into_inner();
-        let address = served.address_of(&rights.unwrap_or_default(), &name).map_err(refusal)?;
+        let address = tenancy.address_of(&rights.unwrap_or_default(), &name).map_err(refusal)?;
         if let Ok(typed) = placement::PresentityKey::read(&format!("{}@{}", name.trim(), address.domain())) {
             // While billing does not answer, the directory decides.
-            match self.link.catalogue().refuse_moved(&served, &typed).await {
+            match self.link.catalogue().refuse_moved(&tenancy, &typed).await {
                 Err(status) if status.code() != tonic::Code::Unavailable => return Err(status),
                 _ => {}
             }
@@ -113,7 +113,7 @@ impl People for PeopleService {
     async fn find_passes(&self, request: Request<v1::FindPassesRequest>) -> Answer<v1::FoundPasses> {
         let api = self.link.api()?;
         Ok(Response::new(v1::FoundPasses {
-            passes: credentials::find(api, &api.catalogue()?.served, request.get_ref())?,
+            passes: credentials::find(api, &api.catalogue()?.tenancy, request.get_ref())?,
         }))
     }
 
@@ -167,7 +167,7 @@ impl People for PeopleService {
                     .change(write_of(&request), Vec::new(), vec![request.into_inner()])
                     .await?
             }
-            false => state.served.catalogue.version(),
+            false => state.tenancy.catalogue.version(),
         };
         Ok(Response::new(RosterChanged { version }))
     }

@@ -127,7 +127,7 @@ impl Readers for ReadersService {
                 .api()?
                 .catalogue()
                 .ok()
-                .and_then(|state| state.served.catalogue.email_of(resolved.main.as_str()))
+                .and_then(|state| state.tenancy.catalogue.email_of(resolved.main.as_str()))
                 .unwrap_or_default(),
         }))
     }
@@ -171,19 +171,19 @@ impl Readers for ReadersService {
         if ended_sessions(&ended).contains_key(&id) {
             return Err(has_ended());
         }
-        let mut served = api.catalogue()?.served;
+        let mut tenancy = api.catalogue()?.tenancy;
         let now = api.catalogue_time();
-        if request.is_stored && served.catalogue.credential(&request.id, now).is_none() {
+        if request.is_stored && tenancy.catalogue.credential(&request.id, now).is_none() {
             // The session may just have begun at another manager.
-            served = self.link.catalogue().newest().await?;
-            served.catalogue.credential(&request.id, now).ok_or_else(has_ended)?;
+            tenancy = self.link.catalogue().newest().await?;
+            tenancy.catalogue.credential(&request.id, now).ok_or_else(has_ended)?;
         }
         let (account, holder) = match (request.proof.is_empty(), request.is_stored) {
             (true, false) => return Ok(Response::new(v1::CheckSessionResponse::default())),
             (true, true) => {
-                let holder = served.holder(v1::PassKind::Session, &request.id, now).ok_or_else(has_ended)?;
+                let holder = tenancy.holder(v1::PassKind::Session, &request.id, now).ok_or_else(has_ended)?;
                 let account = PresentityKey::restored(&holder.address);
-                if let Some(person) = served.catalogue.person(&holder.address)
+                if let Some(person) = tenancy.catalogue.person(&holder.address)
                     && is_blocked(&self.link, &person).await?
                 {
                     return Err(has_ended());
@@ -192,15 +192,15 @@ impl Readers for ReadersService {
             }
             (false, _) => {
                 let account =
-                    self.account_of(&request.proof, served.catalogue.credential(&request.id, now)).await?;
-                served.check_login(account.as_str(), people::BY_SIP_PASSWORD).map_err(|_| has_ended())?;
-                let person = served.person_of_account(account.as_str());
+                    self.account_of(&request.proof, tenancy.catalogue.credential(&request.id, now)).await?;
+                tenancy.check_login(account.as_str(), people::BY_SIP_PASSWORD).map_err(|_| has_ended())?;
+                let person = tenancy.person_of_account(account.as_str());
                 let holder =
-                    person.map(|person| served.holder_of(&person).ok_or_else(has_ended)).transpose()?;
+                    person.map(|person| tenancy.holder_of(&person).ok_or_else(has_ended)).transpose()?;
                 (account, holder)
             }
         };
-        let holder = holder.map(|holder| v1::Holder { version: served.catalogue.version(), ..holder });
+        let holder = holder.map(|holder| v1::Holder { version: tenancy.catalogue.version(), ..holder });
         Ok(Response::new(v1::CheckSessionResponse { account: account.uri(), holder }))
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream;
-use people::Served;
+use people::Tenancy;
 use proto::v1::{UsageDay, UsageRequest};
 use rpc::ReplyStream;
 use rpc::v1::usage_server::Usage;
@@ -59,13 +59,13 @@ impl Usage for UsageService {
     ) -> Result<Response<ReplyStream<UsageDay>>, Status> {
         let api = self.link.api()?;
         let request = request.into_inner();
-        if Served::usage_includes_today(&request, api.catalogue_time()).map_err(refusal)?
+        if Tenancy::usage_includes_today(&request, api.catalogue_time()).map_err(refusal)?
             && timeout(COUNT_TIMEOUT, self.count()).await.is_err()
         {
             debug!("The usage is read before its count has ended");
         }
-        let served = self.link.catalogue().newest().await?;
-        let days = served.usage(&request, api.catalogue_time()).map_err(refusal)?;
+        let tenancy = self.link.catalogue().newest().await?;
+        let days = tenancy.usage(&request, api.catalogue_time()).map_err(refusal)?;
         Ok(Response::new(stream::iter(days.map(Ok)).boxed()))
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use document_kinds::DocumentKind;
-use people::{BadChangeKind, Catalogue, Served};
+use people::{BadChangeKind, Catalogue, Tenancy};
 use placement::PresentityKey;
 use presence::position::Position;
 use presence::repeat::IdempotencyKey;
@@ -143,8 +143,8 @@ pub fn check_revision(
 
 fn check_writer(api: &Api, write: &Write) -> Result<(), Status> {
     let (Some(version), Some(actor)) = (write.admitted_at, &write.actor) else { return Ok(()) };
-    let served = api.known_catalogue();
-    if served.catalogue.version() <= version || has_rights(&served, &actor.who, api.catalogue_time()) {
+    let tenancy = api.known_catalogue();
+    if tenancy.catalogue.version() <= version || has_rights(&tenancy, &actor.who, api.catalogue_time()) {
         return Ok(());
     }
     debug!(version, who = actor.who, "The rights of a writer have ended since the admission");
@@ -155,12 +155,12 @@ fn check_writer(api: &Api, write: &Write) -> Result<(), Status> {
 }
 
 /// Returns whether an actor still has any rights. Only the door has the key of a token, so any valid token with that name counts.
-fn has_rights(served: &Served, who: &str, now: u64) -> bool {
+fn has_rights(tenancy: &Tenancy, who: &str, now: u64) -> bool {
     let Some(name) = who.strip_prefix("token ") else {
-        return served.catalogue.present(who).is_some_and(|person| served.holder_of(&person).is_some());
+        return tenancy.catalogue.present(who).is_some_and(|person| tenancy.holder_of(&person).is_some());
     };
-    let mut named = served.catalogue.credentials(now).filter(|credential| credential.name == name);
-    named.any(|credential| served.holder(PassKind::Token, &credential.key, now).is_some())
+    let mut named = tenancy.catalogue.credentials(now).filter(|credential| credential.name == name);
+    named.any(|credential| tenancy.holder(PassKind::Token, &credential.key, now).is_some())
 }
 
 /// Returns whether an address belongs to a person who has not changed since a version. An erasure raises the revision of the person,

@@ -18,7 +18,7 @@ pub async fn run(link: ApiLink) {
         let Ok(state) = api.catalogue() else { continue };
         let now = api.catalogue_time();
         if round == 0 {
-            api.issuer_health.lock().follow_sessions(&state.served, now);
+            api.issuer_health.lock().follow_sessions(&state.tenancy, now);
         }
         let entries = api.failed_logins.lock().take_due(now);
         for entry in entries {

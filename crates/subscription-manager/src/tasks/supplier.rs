@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use people::{Editor, ImportOptions, ImportPlan, PeopleRoom, Served};
+use people::{Editor, ImportOptions, ImportPlan, PeopleRoom, Tenancy};
 use presence_agent::api::{Actor, Write};
 use proto::v1::{ConnectorRights, Health, ListedAccount};
 use tokio::sync::watch;
@@ -70,9 +70,9 @@ pub async fn run(link: ApiLink, auth: AuthLink, health: watch::Sender<Option<Hea
             continue;
         }
         // The account of an erased or renumbered person has its next user now.
-        let has_closed = has_closed_addresses(&state.served);
+        let has_closed = has_closed_addresses(&state.tenancy);
         let is_decided = |address: &String| {
-            state.served.catalogue.person(address).is_none_or(|person| person.waiting.is_none())
+            state.tenancy.catalogue.person(address).is_none_or(|person| person.waiting.is_none())
         };
         if std::mem::replace(&mut had_closed, has_closed) && !has_closed
             || auth.has_changes.swap(false, Ordering::Relaxed)
@@ -85,7 +85,7 @@ pub async fn run(link: ApiLink, auth: AuthLink, health: watch::Sender<Option<Hea
             continue;
         }
         let result = compare(&link, &auth, &mut last).await;
-        had_closed |= api.catalogue().is_ok_and(|after| has_closed_addresses(&after.served));
+        had_closed |= api.catalogue().is_ok_and(|after| has_closed_addresses(&after.tenancy));
         due = began + if result.is_ok() { EVERY } else { AFTER_FAILURE };
         last.problems.retain(|(since, _)| since.elapsed() < PROBLEM_TIME);
         health.send_modify(|health| match result {
@@ -111,7 +111,7 @@ async fn compare(
     let planned = runtime::in_pool(plan_list(link.clone(), auth.clone())).await;
     last.waiting.clear();
     last.not_before = began + began.elapsed() * PAUSE_FACTOR;
-    let Some((served, mut plan)) = planned? else { return Ok(None) };
+    let Some((tenancy, mut plan)) = planned? else { return Ok(None) };
     let problems = std::mem::take(&mut plan.problems);
     // An address that one account has lost may have gone to another, which the next list then enters.
     if plan.people().next().is_some() && !problems.is_empty() {
@@ -120,12 +120,12 @@ async fn compare(
     let waiting =
         plan.rows.iter().filter(|row| row.waits).take(MAX_PROBLEMS).map(|row| row.address.clone()).collect();
     let link = link.clone();
-    runtime::in_pool(async move { store(&link, served, plan).await }).await?;
+    runtime::in_pool(async move { store(&link, tenancy, plan).await }).await?;
     last.waiting = waiting;
     Ok(Some(problems))
 }
 
-async fn plan_list(link: ApiLink, auth: AuthLink) -> Result<Option<(Served, ImportPlan)>, Status> {
+async fn plan_list(link: ApiLink, auth: AuthLink) -> Result<Option<(Tenancy, ImportPlan)>, Status> {
     let Some(accounts) = auth.accounts(link.api()?.limits().people).await? else { return Ok(None) };
     plan(&link, accounts, Extent::WholeList).await.map(Some)
 }
@@ -137,9 +137,9 @@ async fn enter_named(
     accounts: Vec<ListedAccount>,
     last: &mut LastList,
 ) -> Result<(), Status> {
-    let (served, planned) = plan(link, accounts.clone(), Extent::Named).await?;
+    let (tenancy, planned) = plan(link, accounts.clone(), Extent::Named).await?;
     if planned.erasures.is_empty() && planned.renumberings.is_empty() && planned.marks.is_empty() {
-        return store(link, served, planned).await;
+        return store(link, tenancy, planned).await;
     }
     // One answer may be half of a swap, or a second account of a person. Only the list shows that.
     tracing::debug!("An answer of billing changes the holder of an address, so all accounts are compared");
@@ -147,7 +147,7 @@ async fn enter_named(
     if compare(link, auth, last).await?.is_some() {
         return Ok(());
     }
-    let (served, planned) = plan(link, accounts, Extent::NamedWithoutList).await?;
+    let (tenancy, planned) = plan(link, accounts, Extent::NamedWithoutList).await?;
     // A waiting row is stored, and is shown until its decision.
     if !planned.changes.is_empty() && !planned.problems.is_empty() {
         tracing::warn!(
@@ -158,7 +158,7 @@ async fn enter_named(
         last.problems.truncate(MAX_PROBLEMS);
         auth.has_changes.store(true, Ordering::Relaxed);
     }
-    store(link, served, planned).await
+    store(link, tenancy, planned).await
 }
 
 /// Returns the plan, and the catalogue from which it is made.
@@ -166,37 +166,38 @@ async fn plan(
     link: &ApiLink,
     mut accounts: Vec<ListedAccount>,
     extent: Extent,
-) -> Result<(Served, ImportPlan), Status> {
+) -> Result<(Tenancy, ImportPlan), Status> {
     let is_complete = extent == Extent::WholeList;
-    let served = if is_complete { link.catalogue().newest().await? } else { link.api()?.catalogue()?.served };
+    let tenancy =
+        if is_complete { link.catalogue().newest().await? } else { link.api()?.catalogue()?.tenancy };
     let has_no_account_list = extent == Extent::NamedWithoutList;
     let options = ImportOptions { is_complete, has_no_account_list, ..import_plans::options(link).await? };
     let compare = move || {
         let rights = ConnectorRights { is_operator: true, domains: Vec::new() };
-        let editor = Editor { served: &served, rights: &rights, has_accounts: false };
+        let editor = Editor { tenancy: &tenancy, rights: &rights, has_accounts: false };
         // An answer need not name all addresses.
         for account in accounts.iter_mut().filter(|_| !is_complete) {
             editor.add_known_aliases(account);
         }
         let lists = options.lists.clone();
         let mut plan = editor.supply(&accounts, options, new_id);
-        leave_out_excess(&served, &mut plan);
+        leave_out_excess(&tenancy, &mut plan);
         let changed = plan.changes.iter().filter(|_| !lists.is_empty());
         let added: BTreeSet<_> = changed.flat_map(|(person, _)| people::names(person)).collect();
         let shared = lists.iter().filter(|list| {
-            added.contains(list.as_str()) || served.catalogue.present(list.as_str()).is_some()
+            added.contains(list.as_str()) || tenancy.catalogue.present(list.as_str()).is_some()
         });
         plan.problems
             .extend(shared.map(|list| format!("{list} is an account and a list, and phones get the list")));
         drop(added);
-        (served, plan)
+        (tenancy, plan)
     };
     runtime::allocator::spawn_large(compare).await.map_err(|error| Status::internal(error.to_string()))
 }
 
 /// Leaves out the people for whom their tenant has no room, so that a full tenant stops no other tenant.
-fn leave_out_excess(served: &Served, plan: &mut ImportPlan) {
-    let mut room = PeopleRoom::new(served);
+fn leave_out_excess(tenancy: &Tenancy, plan: &mut ImportPlan) {
+    let mut room = PeopleRoom::new(tenancy);
     for changes in [&mut plan.erasures, &mut plan.marks, &mut plan.changes] {
         changes.retain(|(person, _)| {
             let Err(bad) = room.take(person) else { return true };
@@ -206,17 +207,17 @@ fn leave_out_excess(served: &Served, plan: &mut ImportPlan) {
     }
 }
 
-async fn store(link: &ApiLink, served: Served, plan: ImportPlan) -> Result<(), Status> {
+async fn store(link: &ApiLink, tenancy: Tenancy, plan: ImportPlan) -> Result<(), Status> {
     // A person who cannot move again yet would be hidden. The end of the renumbering causes the next comparison.
     if plan
         .erasures
         .iter()
         .chain(&plan.marks)
-        .any(|(person, _)| served.catalogue.is_renumbering(&person.address))
+        .any(|(person, _)| tenancy.catalogue.is_renumbering(&person.address))
     {
         return Err(Status::unavailable("an earlier change of an extension is not finished"));
     }
-    link.api()?.check_room(&served, plan.people())?;
+    link.api()?.check_room(&tenancy, plan.people())?;
     let waiting = plan.marks.iter().filter(|(person, _)| person.waiting.is_some()).count();
     if waiting > 0 {
         tracing::warn!(
@@ -226,9 +227,9 @@ async fn store(link: &ApiLink, served: Served, plan: ImportPlan) -> Result<(), S
     }
     let actor = Actor { who: "accounts".to_owned(), door: "accounts".to_owned(), ..Actor::default() };
     let write = Write { actor: Some(actor.into()), ..Write::internal() };
-    import_plans::store(link, served, plan, &write, |_, _| {}, || true).await
+    import_plans::store(link, tenancy, plan, &write, |_, _| {}, || true).await
 }
 
-fn has_closed_addresses(served: &Served) -> bool {
-    served.catalogue.leaving().next().is_some() || served.catalogue.has_renumberings()
+fn has_closed_addresses(tenancy: &Tenancy) -> bool {
+    tenancy.catalogue.leaving().next().is_some() || tenancy.catalogue.has_renumberings()
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use people::Served;
+use people::Tenancy;
 use presence_agent::api::{Actor, CatalogueState, Write};
 use proto::v1::{AuditEntry, Tenant};
 use tokio::time::sleep;
@@ -55,22 +55,22 @@ async fn remove_tenants(link: &ApiLink) {
 }
 
 fn has_removals(state: &Option<CatalogueState>) -> bool {
-    state.as_ref().is_some_and(|CatalogueState { served, .. }| {
-        !served.suspended_domains().is_empty() && served.removals().next().is_some()
+    state.as_ref().is_some_and(|CatalogueState { tenancy, .. }| {
+        !tenancy.suspended_domains().is_empty() && tenancy.removals().next().is_some()
     })
 }
 
 async fn continue_removals(link: &ApiLink) -> Result<(), Status> {
-    let served = link.catalogue().newest().await?;
-    let removals: Vec<_> = served.removals().collect();
+    let tenancy = link.catalogue().newest().await?;
+    let removals: Vec<_> = tenancy.removals().collect();
     let mut result = Ok(());
     for (tenant, domains) in removals {
-        result = result.and(step(link, &served, tenant, &domains).await);
+        result = result.and(step(link, &tenancy, tenant, &domains).await);
     }
     result
 }
 
-async fn step(link: &ApiLink, served: &Served, tenant: &Tenant, domains: &[String]) -> Result<(), Status> {
+async fn step(link: &ApiLink, tenancy: &Tenancy, tenant: &Tenant, domains: &[String]) -> Result<(), Status> {
     let api = link.api()?;
     let who = format!("removal of {}", tenant.name);
     let actor = Actor { who, door: "api".to_owned(), ..Actor::default() };
@@ -86,9 +86,9 @@ async fn step(link: &ApiLink, served: &Served, tenant: &Tenant, domains: &[Strin
     }
 
     let plan = {
-        let served = served.clone();
+        let tenancy = tenancy.clone();
         let domains = domains.to_vec();
-        runtime::allocator::spawn_large(move || served.people_to_remove(&domains))
+        runtime::allocator::spawn_large(move || tenancy.people_to_remove(&domains))
     };
     let Some(people) = plan.await.map_err(|error| Status::internal(error.to_string()))? else {
         return Ok(());
@@ -104,7 +104,7 @@ async fn step(link: &ApiLink, served: &Served, tenant: &Tenant, domains: &[Strin
     let removed =
         AuditEntry { what: "tenant removed".to_owned(), whom: tenant.name.clone(), ..write.audit_entry() };
     let audit = if stored.is_empty() { vec![removed] } else { Vec::new() };
-    link.catalogue().change(write, Served::last_removal_step(tenant, &stored), audit).await?;
+    link.catalogue().change(write, Tenancy::last_removal_step(tenant, &stored), audit).await?;
     if stored.is_empty() {
         info!(tenant = tenant.name, "A tenant is removed with its people");
     }

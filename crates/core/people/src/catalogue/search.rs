@@ -264,7 +264,7 @@ mod tests {
 
     #[test]
     fn whole_numbers_come_first_and_then_the_beginnings_of_names() {
-        let mut served = company();
+        let mut tenancy = company();
         for (id, name, department) in [
             (110, "Zita Berg", "Works"),
             (220, "Yan Bergmann", "Works"),
@@ -280,7 +280,7 @@ mod tests {
                 email: format!("desk{id}@mail.test"),
                 ..Person::default()
             };
-            served = applied(&served, Kind::SetPerson(person));
+            tenancy = applied(&tenancy, Kind::SetPerson(person));
         }
 
         for (search, expected) in [
@@ -294,8 +294,8 @@ mod tests {
             ("desk220@mail.test", &[220]),
             ("desk220@mail", &[]),
         ] {
-            let query = PeopleQuery { domains: served.domains(), search, ..PeopleQuery::default() };
-            let page = served.catalogue.page(query, &|_| true, 0..10);
+            let query = PeopleQuery { domains: tenancy.domains(), search, ..PeopleQuery::default() };
+            let page = tenancy.catalogue.page(query, &|_| true, 0..10);
 
             assert_eq!(
                 Vec::from_iter(page.people.iter().map(|found| found.person().id)),
@@ -308,10 +308,10 @@ mod tests {
 
     #[test]
     fn every_word_is_found_in_the_name_the_department_or_an_address_without_case_and_accents() {
-        let served = company();
+        let tenancy = company();
         let found = |search| {
-            let query = PeopleQuery { domains: served.domains(), search, ..PeopleQuery::default() };
-            served.catalogue.find(query).map(|found| found.address().to_owned()).collect::<Vec<_>>()
+            let query = PeopleQuery { domains: tenancy.domains(), search, ..PeopleQuery::default() };
+            tenancy.catalogue.find(query).map(|found| found.address().to_owned()).collect::<Vec<_>>()
         };
 
         assert_eq!(found("muller"), ["101@lab.test"]);
@@ -323,8 +323,8 @@ mod tests {
 
     #[test]
     fn a_department_and_a_tenant_are_lists_for_their_own_users_only() {
-        let served = company();
-        let list = |address, watcher| served.list(address, watcher, 10).map(|people| people.len());
+        let tenancy = company();
+        let list = |address, watcher| tenancy.list(address, watcher, 10).map(|people| people.len());
 
         assert_eq!(list("department.sales@lab.test", "dave@lab.test"), Some(2));
         assert_eq!(list("department.research-development@lab.test", "dave@lab.test"), Some(1));
@@ -336,17 +336,17 @@ mod tests {
 
     #[test]
     fn a_name_is_for_colleagues() {
-        let served = company();
+        let tenancy = company();
 
-        assert_eq!(served.name_for("dave@lab.test", "102@lab.test").as_deref(), Some("Bob Stone"));
-        assert_eq!(served.name_for("eve@other.test", "102@lab.test"), None);
+        assert_eq!(tenancy.name_for("dave@lab.test", "102@lab.test").as_deref(), Some("Bob Stone"));
+        assert_eq!(tenancy.name_for("eve@other.test", "102@lab.test"), None);
     }
 
     #[test]
     fn a_short_name_is_a_user_a_number_or_a_whole_name_and_a_misspelt_one_gets_a_suggestion() {
-        let served = company();
+        let tenancy = company();
         let meant =
-            |name| served.address_of(&OPERATOR, name).map(|key| key.to_string()).map_err(|bad| bad.remedy);
+            |name| tenancy.address_of(&OPERATOR, name).map(|key| key.to_string()).map_err(|bad| bad.remedy);
 
         assert_eq!(meant("102").unwrap(), "bob@lab.test");
         assert_eq!(meant("anna muller").unwrap(), "101@lab.test");

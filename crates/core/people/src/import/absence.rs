@@ -8,19 +8,19 @@ use super::rows::{Outcome, Row};
 use super::{ImportOptions, ImportPlan, RowSource};
 use crate::succession::is_name;
 use crate::vouching::HIDDEN_BY_LIST;
-use crate::{Editor, PeopleQuery, Served, covers, domain_of, is_blocked, slug};
+use crate::{Editor, PeopleQuery, Tenancy, covers, domain_of, is_blocked, slug};
 
 /// Hiding or moving more than one of so many people of a tenant needs a confirmation.
 const CONFIRMED_SHARE: usize = 5;
 
 /// Adds the people with disabled accounts to the plan, and the people who are missing from a complete list.
 pub(super) fn list(editor: Editor<'_>, rows: &[Row], options: &ImportOptions, plan: &mut ImportPlan) {
-    let served = editor.served;
+    let tenancy = editor.tenancy;
     let kept: BTreeSet<_> =
         options.kept.iter().map(|address| address.trim().trim_start_matches("sip:")).collect();
     let is_person = |address: &str| {
         let is_visible = editor.address(address).is_ok();
-        is_visible && served.catalogue.person(address).is_some_and(|person| person.address == address)
+        is_visible && tenancy.catalogue.person(address).is_some_and(|person| person.address == address)
     };
     let is_used = options.hides_missing || options.blocks_disabled;
     let unknown = kept.iter().filter(|address| is_used && address.contains('@') && !is_person(address));
@@ -36,7 +36,7 @@ pub(super) fn list(editor: Editor<'_>, rows: &[Row], options: &ImportOptions, pl
     };
     let disabled: BTreeSet<_> =
         rows.iter().filter(|row| row.outcome == Outcome::Inactive).filter_map(Row::main).collect();
-    for person in disabled.into_iter().filter_map(|address| served.catalogue.present(address)) {
+    for person in disabled.into_iter().filter_map(|address| tenancy.catalogue.present(address)) {
         if !is_blocked(&person) && covers(editor.rights, domain_of(&person.address)) {
             let is_changed = options.blocks_disabled && may_change(&person);
             plan.absent.push(AbsentPerson { is_disabled: true, is_changed, ..absent(person) });
@@ -54,24 +54,24 @@ pub(super) fn list(editor: Editor<'_>, rows: &[Row], options: &ImportOptions, pl
         }
         plan.absent.push(AbsentPerson { is_changed: options.hides_missing && is_hidable, ..absent(person) });
     }
-    plan.needs_confirmation = are_many(served, hidable.iter());
+    plan.needs_confirmation = are_many(tenancy, hidable.iter());
 }
 
 /// Returns whether the people with these addresses are more than a fifth of a tenant.
-pub(super) fn are_many<'a>(served: &Served, addresses: impl Iterator<Item = &'a String>) -> bool {
+pub(super) fn are_many<'a>(tenancy: &Tenancy, addresses: impl Iterator<Item = &'a String>) -> bool {
     let mut counts = BTreeMap::<&str, usize>::new();
-    for tenant in addresses.filter_map(|address| served.tenant_of(domain_of(address))) {
+    for tenant in addresses.filter_map(|address| tenancy.tenant_of(domain_of(address))) {
         *counts.entry(tenant).or_default() += 1;
     }
     counts.into_iter().any(|(tenant, count)| {
-        let domains = served.domains_of(tenant);
-        let all = served.catalogue.find(PeopleQuery { domains: &domains, ..PeopleQuery::default() }).count();
+        let domains = tenancy.domains_of(tenant);
+        let all = tenancy.catalogue.find(PeopleQuery { domains: &domains, ..PeopleQuery::default() }).count();
         count * CONFIRMED_SHARE > all
     })
 }
 
 fn missing(editor: Editor<'_>, rows: &[Row], source: RowSource) -> Vec<Person> {
-    let catalogue = &editor.served.catalogue;
+    let catalogue = &editor.tenancy.catalogue;
     let waiting = rows.iter().filter(|row| matches!(row.outcome, Outcome::Waits(_)));
     let mut listed: BTreeSet<_> = waiting.map(|row| row.address.as_str()).collect();
     if source == RowSource::Supply {
@@ -115,15 +115,15 @@ fn absent(Person { address, name, department, .. }: Person) -> AbsentPerson {
 }
 
 /// Returns a warning for each department whose list loses its last person.
-pub(super) fn emptied_departments(served: &Served, plan: &ImportPlan) -> Vec<String> {
-    let tenant_of = |person: &Person| served.tenant_of(domain_of(&person.address)).unwrap_or_default();
+pub(super) fn emptied_departments(tenancy: &Tenancy, plan: &ImportPlan) -> Vec<String> {
+    let tenant_of = |person: &Person| tenancy.tenant_of(domain_of(&person.address)).unwrap_or_default();
     let changes = || plan.marks.iter().chain(&plan.changes);
     // By tenant and department: how many people leave it, and where the last of them goes.
     let mut leavers = BTreeMap::<&str, BTreeMap<String, (u32, &Person)>>::new();
     for (person, _) in
         changes().filter(|(person, fields)| person.is_missing || fields.contains(&"department"))
     {
-        let Some(before) = served.catalogue.present(&person.address) else { continue };
+        let Some(before) = tenancy.catalogue.present(&person.address) else { continue };
         let entry = leavers
             .entry(tenant_of(person))
             .or_default()
@@ -138,9 +138,9 @@ pub(super) fn emptied_departments(served: &Served, plan: &ImportPlan) -> Vec<Str
     }
     let mut warnings = Vec::new();
     for (tenant, departments) in leavers.iter().filter(|(_, departments)| !departments.is_empty()) {
-        let domains = served.domains_of(tenant);
+        let domains = tenancy.domains_of(tenant);
         let query = PeopleQuery { domains: &domains, ..PeopleQuery::default() };
-        for department in served.catalogue.page(query, &|_| false, 0..0).departments {
+        for department in tenancy.catalogue.page(query, &|_| false, 0..0).departments {
             let Some((_, last)) =
                 departments.get(&department.slug).filter(|(count, _)| *count == department.people)
             else {

@@ -40,7 +40,7 @@ pub(super) fn list(
     }
     let holder_of = |address: &str| {
         editor
-            .served
+            .tenancy
             .catalogue
             .person(address)
             .filter(|holder| holder.address == address && holder.erasure == 0)
@@ -115,11 +115,11 @@ pub(super) fn replaces(record: &SupplierRecord, stored: &WaitingRow) -> bool {
 
 /// Returns the addresses whose stored rows are passed over or corrected. A decision would apply such a row over newer data.
 fn withdrawn(editor: Editor<'_>, rows: &[Row], source: RowSource) -> Vec<String> {
-    let Editor { served, rights, .. } = editor;
+    let Editor { tenancy, rights, .. } = editor;
     let passed_over =
         rows.iter().filter(|row| source == RowSource::Waiting && row.outcome == Outcome::PassedOver);
     let mut addresses: Vec<_> = passed_over.map(|row| row.address.clone()).collect();
-    if !served.catalogue.has_waiting_rows() {
+    if !tenancy.catalogue.has_waiting_rows() {
         return addresses;
     }
     // One person may have several accounts.
@@ -127,16 +127,16 @@ fn withdrawn(editor: Editor<'_>, rows: &[Row], source: RowSource) -> Vec<String>
     {
         let mut waiting = row.to_waiting();
         if row.is_removal
-            && let Some(person) = served.catalogue.with_scim_person(row.person_id)
+            && let Some(person) = tenancy.catalogue.with_scim_person(row.person_id)
         {
             waiting.record = supplier_record(&person, SCIM).cloned();
         }
         let Some(key) = waiting_key(&waiting) else { continue };
-        for holder in served.catalogue.with_waiting_row(&key) {
+        for holder in tenancy.catalogue.with_waiting_row(&key) {
             let domain = domain_of(&holder.address);
             if holder.erasure == 0
                 && covers(rights, domain)
-                && served.tenant_of(domain) == served.tenant_of(&row.domain)
+                && tenancy.tenant_of(domain) == tenancy.tenant_of(&row.domain)
             {
                 addresses.push(holder.address);
             }
@@ -158,9 +158,9 @@ fn disputed_mail_owner(editor: Editor<'_>, row: &Row) -> Option<String> {
     if !matches!(row.outcome, Outcome::Waits(_)) || !row.is_matched_by(MatchedBy::Proposal) {
         return None;
     }
-    let person = editor.served.catalogue.person(row.main()?)?;
+    let person = editor.tenancy.catalogue.person(row.main()?)?;
     let issuer =
-        editor.served.options_of(domain_of(&person.address))?.issuer.as_ref()?.url.trim_end_matches('/');
+        editor.tenancy.options_of(domain_of(&person.address))?.issuer.as_ref()?.url.trim_end_matches('/');
     let is_bound = person.identity.as_ref().is_some_and(|bound| bound.issuer.trim_end_matches('/') == issuer);
     let has_mail = !person.email.is_empty() && person.email == row.fields.email();
     (has_mail && !is_bound).then_some(person.address)

@@ -19,7 +19,7 @@ use super::{ImportOptions, ImportPlan, RowSource, limited};
 use crate::BadChangeKind::Conflict;
 use crate::account::is_blocked;
 use crate::succession::{SCIM, UNNAMED, has_id, id_key, is_name, is_other_name, supplier_record};
-use crate::{Catalogue, Editor, Served, covers, domain_of};
+use crate::{Catalogue, Editor, Tenancy, covers, domain_of};
 
 const NEEDS_LIST: &str =
     "has this address, and other rows of the list matter; decide the row with its file, or with the accounts";
@@ -46,11 +46,11 @@ pub(super) fn settle(
     rows: &mut [Row],
     options: &ImportOptions,
     plan: &mut ImportPlan,
-) -> Served {
-    let served = editor.served;
+) -> Tenancy {
+    let tenancy = editor.tenancy;
     let mut matcher = Matcher {
         editor,
-        catalogue: &served.catalogue,
+        catalogue: &tenancy.catalogue,
         options,
         domains: BTreeMap::new(),
         described: Lines::default(),
@@ -110,16 +110,16 @@ pub(super) fn settle(
 impl Matcher<'_> {
     /// Finds the person of each row, and corrects the values that do not fit the people.
     fn match_rows(&mut self, rows: &mut [Row], plan: &mut ImportPlan) {
-        let served = self.editor.served;
+        let tenancy = self.editor.tenancy;
         let shared_ids = find_shared(rows, |row| {
             let id = Some(&row.record.id).filter(|id| !id.is_empty())?;
             let scope =
-                if row.is_account { Some(row.domain.as_str()) } else { served.tenant_of(&row.domain) };
+                if row.is_account { Some(row.domain.as_str()) } else { tenancy.tenant_of(&row.domain) };
             Some((id_key(&row.record.supplier, id), (scope, row.fields.billing_tenant())))
         });
         let shared_mails = find_shared(rows, |row| {
             let mail = Some(row.fields.email()).filter(|mail| !mail.is_empty())?;
-            Some((mail, served.tenant_of(&row.domain)))
+            Some((mail, tenancy.tenant_of(&row.domain)))
         });
         let name_words = self.name_words(rows);
         let mut renamed = BTreeMap::new();
@@ -385,9 +385,9 @@ impl Matcher<'_> {
 
     fn add_domain(&mut self, domain: &str) {
         if !self.domains.contains_key(domain) {
-            let Editor { served, rights, .. } = self.editor;
+            let Editor { tenancy, rights, .. } = self.editor;
             let mut domains =
-                served.tenant_of(domain).map(|tenant| served.domains_of(tenant)).unwrap_or_default();
+                tenancy.tenant_of(domain).map(|tenant| tenancy.domains_of(tenant)).unwrap_or_default();
             domains.retain(|domain| covers(rights, domain));
             self.domains.insert(domain.to_owned(), domains);
         }

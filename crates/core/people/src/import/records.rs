@@ -48,7 +48,7 @@ pub(super) fn make(
     let marks = marks::list(editor, &mut rows, &plan.absent, options, &mut doubts);
     let mut recorder = Recorder {
         editor,
-        catalogue: &editor.served.catalogue,
+        catalogue: &editor.tenancy.catalogue,
         options,
         freed: BTreeSet::new(),
         described: BTreeSet::new(),

@@ -174,11 +174,11 @@ impl Editor<'_> {
     /// Returns the stored rows that wait for a decision, in one domain or, if `domain` is empty, in all covered domains.
     pub fn waiting_rows(&self, domain: &str) -> Vec<ImportRow> {
         let is_meant = |own: &&String| covers(self.rights, own) && (domain.is_empty() || *own == domain);
-        let domains: Vec<_> = self.served.domains().iter().filter(is_meant).cloned().collect();
+        let domains: Vec<_> = self.tenancy.domains().iter().filter(is_meant).cloned().collect();
         let query = PeopleQuery { domains: &domains, has_hidden: true, ..PeopleQuery::default() };
         let given = |text: String| Some(text).filter(|text| !text.is_empty());
         let mut rows = Vec::new();
-        for found in self.served.catalogue.find(query) {
+        for found in self.tenancy.catalogue.find(query) {
             let Person { address, billing_tenant, waiting: Some(waiting), erasure: 0, .. } = found.person()
             else {
                 continue;

@@ -16,21 +16,21 @@ use super::*;
 use crate::testing::{
     OPERATOR, account, applied, company, complete, editor, fields, stored, supplied, texts,
 };
-use crate::{Configured, Served, is_blocked};
+use crate::{Configured, Tenancy, is_blocked};
 
 #[test]
 fn a_company_follows_freepbx_and_then_two_lists_of_entra() {
     let freepbx = ["101,Anna,anna", "102,Ben Cole,", "103,Cy Dunn,cy", "104,Di Ebner,di"];
-    let served = administrator(&administrator(&import(&empty(), &freepbx), "101"), "104");
+    let tenancy = administrator(&administrator(&import(&empty(), &freepbx), "101"), "104");
     let entra = ImportOptions { supplier: "entra".into(), hides_missing: true, ..complete() };
     let january = ["101,Anna Berg,anna,a", "102,Ben Cole,ben,b", "103,Cy Dunn,cy,c", "104,Di Ebner,di,d"];
-    let served = stored(&served, plan(&served, rows(&january), &entra));
-    let former_ids = ["101", "102", "104"].map(|user| person(&served, user).id);
+    let tenancy = stored(&tenancy, plan(&tenancy, rows(&january), &entra));
+    let former_ids = ["101", "102", "104"].map(|user| person(&tenancy, user).id);
     let february = ["102,Anna Roth,roth,a", "101,Ben Cole,ben,b", "103,Cy Dunn,cy,c", "104,Eva Falk,eva,e"];
 
-    let waiting = stored(&served, plan(&served, rows(&february), &entra));
+    let waiting = stored(&tenancy, plan(&tenancy, rows(&february), &entra));
     let decided = ImportOptions { decisions: decision("104", RowChoice::Successor).decisions, ..entra };
-    let served = stored(&waiting, plan(&waiting, rows(&february), &decided));
+    let tenancy = stored(&waiting, plan(&waiting, rows(&february), &decided));
 
     assert_eq!(
         everybody(&waiting),
@@ -42,10 +42,10 @@ fn a_company_follows_freepbx_and_then_two_lists_of_entra() {
         ]
     );
     assert!(!opens_role(&waiting, "104"));
-    assert_eq!(everybody(&served)[3..], ["104 Eva Falk user"]);
-    assert_eq!(["102", "101"].map(|user| person(&served, user).id), former_ids[..2]);
-    assert_ne!(person(&served, "104").id, former_ids[2]);
-    assert_eq!(actions(&plan(&served, rows(&february), &decided)), ["same"; 4]);
+    assert_eq!(everybody(&tenancy)[3..], ["104 Eva Falk user"]);
+    assert_eq!(["102", "101"].map(|user| person(&tenancy, user).id), former_ids[..2]);
+    assert_ne!(person(&tenancy, "104").id, former_ids[2]);
+    assert_eq!(actions(&plan(&tenancy, rows(&february), &decided)), ["same"; 4]);
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn a_row_waits_if_it_contradicts_the_person() {
         ("101,101", ["same"; 3]),
     ] {
         assert_eq!(
-            people.each_ref().map(|served| actions(&preview(served, &[row])).concat()),
+            people.each_ref().map(|tenancy| actions(&preview(tenancy, &[row])).concat()),
             expected,
             "{row}"
         );
@@ -85,50 +85,50 @@ fn a_row_waits_if_it_contradicts_the_person() {
 
 #[test]
 fn an_address_book_moves_no_person_and_gives_no_number_twice() {
-    let served = import(&empty(), &["101,Anna,anna", "102,Ben,ben"]);
+    let tenancy = import(&empty(), &["101,Anna,anna", "102,Ben,ben"]);
     let mut book = rows(&["101,Cy,cy", "555,Anna Berg,anna", ",Ben Cole,ben", ",Di,di"]);
     book.iter_mut().for_each(|row| row.is_extension = false);
     book[0].other_address = "cy@lab.test".into();
 
-    let undecided = stored(&served, plan(&served, book.clone(), &ImportOptions::default()));
-    let plan = plan(&served, book, &decision("101", RowChoice::Successor));
+    let undecided = stored(&tenancy, plan(&tenancy, book.clone(), &ImportOptions::default()));
+    let plan = plan(&tenancy, book, &decision("101", RowChoice::Successor));
 
     assert_eq!(person(&undecided, "101").waiting.unwrap().name, "Cy");
     assert_eq!(actions(&plan), ["add", "change", "change", "skipped"]);
-    assert_eq!(everybody(&stored(&served, plan)), ["101 Anna Berg user", "102 Ben Cole user", "cy Cy user"]);
+    assert_eq!(everybody(&stored(&tenancy, plan)), ["101 Anna Berg user", "102 Ben Cole user", "cy Cy user"]);
 }
 
 #[test]
 fn a_mail_address_of_several_rows_or_of_another_tenant_identifies_no_person() {
-    let served = administrator(&import(&empty(), &["101,Anna,office,1"]), "101");
+    let tenancy = administrator(&import(&empty(), &["101,Anna,office,1"]), "101");
     let mut foreign = rows(&["7,Eve,office,1"]);
     foreign[0].fields.as_mut().unwrap().address = "7@other.test".into();
 
-    assert_eq!(actions(&preview(&served, &["102,Ben,office", "101,Zoe,office"])), ["add", "waits"]);
-    assert_eq!(actions(&plan(&served, foreign, &ImportOptions::default())), ["add"]);
+    assert_eq!(actions(&preview(&tenancy, &["102,Ben,office", "101,Zoe,office"])), ["add", "waits"]);
+    assert_eq!(actions(&plan(&tenancy, foreign, &ImportOptions::default())), ["add"]);
 }
 
 #[test]
 fn the_ids_of_two_suppliers_do_not_meet() {
-    let served = supplied(&empty(), &[account("101", "1"), account("102", "2")]);
+    let tenancy = supplied(&empty(), &[account("101", "1"), account("102", "2")]);
 
-    let served =
-        stored(&served, editor(&served).plan(rows(&["101,Anna,,2"]), &ImportOptions::default(), || 9));
+    let tenancy =
+        stored(&tenancy, editor(&tenancy).plan(rows(&["101,Anna,,2"]), &ImportOptions::default(), || 9));
 
-    assert_eq!([person(&served, "101").name, person(&served, "101").supplier_id], ["Anna", "1"]);
+    assert_eq!([person(&tenancy, "101").name, person(&tenancy, "101").supplier_id], ["Anna", "1"]);
 }
 
 #[test]
 fn a_chain_of_moves_waits_for_the_holder_at_its_end() {
-    let served = import(&empty(), &["101,Anna,anna", "102,Ben,ben", "103,Cy,cy"]);
+    let tenancy = import(&empty(), &["101,Anna,anna", "102,Ben,ben", "103,Cy,cy"]);
     let chain = ["101,Zoe,zoe", "102,Anna,anna", "103,Ben,ben"];
-    assert_eq!(actions(&preview(&served, &chain)), ["waits"; 3]);
-    let served = import(&served, &chain);
+    assert_eq!(actions(&preview(&tenancy, &chain)), ["waits"; 3]);
+    let tenancy = import(&tenancy, &chain);
 
-    let served = stored(&served, plan(&served, rows(&chain), &decision("103", RowChoice::Successor)));
+    let tenancy = stored(&tenancy, plan(&tenancy, rows(&chain), &decision("103", RowChoice::Successor)));
 
-    assert_eq!(everybody(&served), ["101 Zoe user", "102 Anna user", "103 Ben user"]);
-    assert!(editor(&served).waiting_rows("").is_empty());
+    assert_eq!(everybody(&tenancy), ["101 Zoe user", "102 Anna user", "103 Ben user"]);
+    assert!(editor(&tenancy).waiting_rows("").is_empty());
 }
 
 #[test]
@@ -141,14 +141,14 @@ fn another_name_for_an_address_gets_a_warning() {
 
 #[test]
 fn an_address_book_doubles_no_person_of_a_pbx_without_mail_addresses() {
-    let served = administrator(&import(&empty(), &["101,Anna", "102,Ben", "103,Cy"]), "101");
+    let tenancy = administrator(&import(&empty(), &["101,Anna", "102,Ben", "103,Cy"]), "101");
     let mut book = rows(&["+4312345101,Anna,anna", "+4312345102,Ben,ben", "cy,Cy,cy"]);
     book.iter_mut().for_each(|row| row.is_extension = false);
 
     for (choice, action) in
         [(RowChoice::None, "waits"), (RowChoice::SamePerson, "change"), (RowChoice::Successor, "add")]
     {
-        let plan = plan(&served, book.clone(), &decision("cy", choice));
+        let plan = plan(&tenancy, book.clone(), &decision("cy", choice));
 
         assert_eq!(actions(&plan), ["waits", "change", action]);
         assert!(plan.erasures.is_empty() && plan.marks.is_empty());
@@ -157,40 +157,40 @@ fn an_address_book_doubles_no_person_of_a_pbx_without_mail_addresses() {
 
 #[test]
 fn the_extension_of_a_person_from_an_address_book_waits_and_then_moves_the_person() {
-    let served = import(&empty(), &["ben,Ben,ben"]);
-    assert_eq!(actions(&preview(&served, &["102,Ben"])), ["waits"]);
+    let tenancy = import(&empty(), &["ben,Ben,ben"]);
+    assert_eq!(actions(&preview(&tenancy, &["102,Ben"])), ["waits"]);
 
-    let plan = plan(&served, rows(&["102,Ben"]), &decision("102", RowChoice::SamePerson));
+    let plan = plan(&tenancy, rows(&["102,Ben"]), &decision("102", RowChoice::SamePerson));
 
-    assert_eq!(everybody(&stored(&served, plan)), ["102 Ben user"]);
+    assert_eq!(everybody(&stored(&tenancy, plan)), ["102 Ben user"]);
 }
 
 #[test]
 fn another_name_does_not_get_the_account_that_a_person_has_in_another_system() {
     let entra = ImportOptions { supplier: "entra".into(), ..ImportOptions::default() };
-    let served = stored(&empty(), plan(&empty(), rows(&["103,Cy,cy,c"]), &entra));
+    let tenancy = stored(&empty(), plan(&empty(), rows(&["103,Cy,cy,c"]), &entra));
 
-    assert_eq!(actions(&preview(&served, &["103,Nina"])), ["waits"]);
+    assert_eq!(actions(&preview(&tenancy, &["103,Nina"])), ["waits"]);
 }
 
 #[test]
 fn the_mail_address_of_a_leaver_gives_a_newcomer_no_role() {
-    let served = administrator(&import(&empty(), &["101,Anna,anna,1"]), "101");
+    let tenancy = administrator(&import(&empty(), &["101,Anna,anna,1"]), "101");
     let mut with_leaver = rows(&["101,Anna,anna,2", ",Anna,old,1"]);
     with_leaver[1].set_standing(RowStanding::Disabled);
 
-    let replaced = plan(&served, rows(&["101,Nina,anna"]), &decision("101", RowChoice::Successor));
+    let replaced = plan(&tenancy, rows(&["101,Nina,anna"]), &decision("101", RowChoice::Successor));
 
-    assert_eq!(everybody(&stored(&served, replaced)), ["101 Nina user"]);
-    assert_eq!(actions(&preview(&served, &["205,Anna Kovacs,anna,2"])), ["add"]);
-    assert_eq!(actions(&plan(&served, with_leaver, &ImportOptions::default())), ["waits", "skipped"]);
+    assert_eq!(everybody(&stored(&tenancy, replaced)), ["101 Nina user"]);
+    assert_eq!(actions(&preview(&tenancy, &["205,Anna Kovacs,anna,2"])), ["add"]);
+    assert_eq!(actions(&plan(&tenancy, with_leaver, &ImportOptions::default())), ["waits", "skipped"]);
 }
 
 #[test]
 fn two_rows_with_the_id_of_a_stored_person_add_no_person() {
-    let served = import(&empty(), &["101,Anna,anna,1"]);
+    let tenancy = import(&empty(), &["101,Anna,anna,1"]);
 
-    let plan = plan(&served, rows(&["201,Anna,anna,1", "301,Anna,anna,1"]), &complete());
+    let plan = plan(&tenancy, rows(&["201,Anna,anna,1", "301,Anna,anna,1"]), &complete());
 
     assert_eq!((actions(&plan), plan.absent.len()), (vec!["waits"; 2], 0));
 }
@@ -206,9 +206,9 @@ fn another_name_does_not_get_the_mail_address_of_a_blocked_leaver() {
 #[test]
 fn another_id_erases_no_person_whose_id_is_still_listed() {
     for (before, after, action, erasures) in [("2", "1", "add", 1), ("1", "2", "waits", 0)] {
-        let served = supplied(&empty(), &[account("101", "1"), account("102", before)]);
+        let tenancy = supplied(&empty(), &[account("101", "1"), account("102", before)]);
 
-        let plan = editor(&served).supply(&[account("101", "1"), account("102", after)], complete(), || 9);
+        let plan = editor(&tenancy).supply(&[account("101", "1"), account("102", after)], complete(), || 9);
 
         assert_eq!((actions(&plan), plan.erasures.len()), (vec!["same", action], erasures));
     }
@@ -216,12 +216,12 @@ fn another_id_erases_no_person_whose_id_is_still_listed() {
 
 #[test]
 fn a_second_extension_with_a_name_and_a_name_of_several_people_do_not_wait() {
-    let served = import(&import(&empty(), &["101,Anna"]), &["102,Anna"]);
+    let tenancy = import(&import(&empty(), &["101,Anna"]), &["102,Anna"]);
     let entry = ImportRow { is_extension: false, ..rows(&["106,Anna,anna"]).remove(0) };
 
-    let plan = plan(&served, vec![entry], &ImportOptions::default());
+    let plan = plan(&tenancy, vec![entry], &ImportOptions::default());
 
-    assert_eq!((served.catalogue.len(), actions(&plan)), (2, vec!["add"]));
+    assert_eq!((tenancy.catalogue.len(), actions(&plan)), (2, vec!["add"]));
 }
 
 #[test]
@@ -259,15 +259,15 @@ fn a_mover_is_not_erased_for_the_successor() {
     let before = administrator(&import(&empty(), &["101,Anna,anna,1"]), "101");
 
     for list in [["105,Anna", "101,Nina"], ["105,Anna Lang,lang,1", "101,Nina,nina,9"]] {
-        let served = import(&before, &list);
+        let tenancy = import(&before, &list);
         let decided = |choice| {
             let mut options = decision("101", Successor);
             options.decisions.extend(decision("105", choice).decisions);
-            stored(&served, plan(&served, rows(&list), &options))
+            stored(&tenancy, plan(&tenancy, rows(&list), &options))
         };
         let without_file = ImportOptions { source: RowSource::Waiting, ..decision("101", Successor) };
 
-        assert_eq!(actions(&plan(&served, editor(&served).waiting_rows(""), &without_file)), ["waits"]);
+        assert_eq!(actions(&plan(&tenancy, editor(&tenancy).waiting_rows(""), &without_file)), ["waits"]);
         assert_eq!(everybody(&decided(RowChoice::None)), everybody(&before));
         assert_eq!(everybody(&decided(PassOver)), everybody(&before));
         assert_eq!(everybody(&decided(SamePerson))[0], "101 Nina user");
@@ -292,14 +292,14 @@ fn a_swap_by_names_is_applied_as_a_whole() {
 #[test]
 fn another_id_erases_the_holder_whatever_the_names_and_mail_addresses() {
     let options = ImportOptions { source: RowSource::Supply, ..complete() };
-    let supply = |served: &Served, lines: &[&str]| editor(served).plan(rows(lines), &options, || 9);
-    let served = stored(&empty(), supply(&empty(), &["101,Anna,anna,1"]));
+    let supply = |tenancy: &Tenancy, lines: &[&str]| editor(tenancy).plan(rows(lines), &options, || 9);
+    let tenancy = stored(&empty(), supply(&empty(), &["101,Anna,anna,1"]));
 
-    assert_eq!(supply(&served, &["101,Anna,anna,E1"]).erasures.len(), 1);
-    assert_eq!(supply(&served, &["101,Nina,nina,9", "105,Anna,anna"]).erasures.len(), 1);
+    assert_eq!(supply(&tenancy, &["101,Anna,anna,E1"]).erasures.len(), 1);
+    assert_eq!(supply(&tenancy, &["101,Nina,nina,9", "105,Anna,anna"]).erasures.len(), 1);
     let mut with_foreign = rows(&["101,Nina,anna,9", "7,Anna,anna,1"]);
     with_foreign[1].fields.as_mut().unwrap().address = "7@other.test".into();
-    assert_eq!(editor(&served).plan(with_foreign, &options, || 9).erasures.len(), 1);
+    assert_eq!(editor(&tenancy).plan(with_foreign, &options, || 9).erasures.len(), 1);
 }
 
 #[test]
@@ -315,10 +315,10 @@ fn another_form_of_a_name_doubles_no_person() {
 #[test]
 fn a_move_in_the_export_of_a_pbx_doubles_no_person() {
     let pbx = ImportOptions { supplier: "voicemail".into(), ..ImportOptions::default() };
-    let served = import(&empty(), &["102,Ben", "103,Cy"]);
+    let tenancy = import(&empty(), &["102,Ben", "103,Cy"]);
 
-    assert_eq!(actions(&plan(&served, rows(&["102,Ben", "150,Cy"]), &pbx)), ["same", "waits"]);
-    assert_eq!(actions(&plan(&served, rows(&["150,Cy"]), &pbx)), ["add"]);
+    assert_eq!(actions(&plan(&tenancy, rows(&["102,Ben", "150,Cy"]), &pbx)), ["same", "waits"]);
+    assert_eq!(actions(&plan(&tenancy, rows(&["150,Cy"]), &pbx)), ["add"]);
 }
 
 #[test]
@@ -332,10 +332,10 @@ fn the_first_warning_is_about_the_move_of_the_administrator_who_imports() {
 
 #[test]
 fn the_name_for_a_registered_phone_doubles_no_person() {
-    let served = import(&empty(), &["130", "paul,Paul,paul"]);
+    let tenancy = import(&empty(), &["130", "paul,Paul,paul"]);
 
     for (choice, action) in [(RowChoice::None, "waits"), (RowChoice::Successor, "change")] {
-        assert_eq!(actions(&plan(&served, rows(&["130,Paul"]), &decision("130", choice))), [action]);
+        assert_eq!(actions(&plan(&tenancy, rows(&["130,Paul"]), &decision("130", choice))), [action]);
     }
 }
 
@@ -355,10 +355,10 @@ fn a_swap_of_accounts_without_ids_waits_as_a_whole_and_takes_the_role_along() {
 
 #[test]
 fn an_address_book_does_not_rename_a_leaver_whose_mail_address_is_used_again() {
-    let served = import(&empty(), &["105,Eva Fuchs,fuchs"]);
+    let tenancy = import(&empty(), &["105,Eva Fuchs,fuchs"]);
 
     for (line, action) in [("140,Emil Fuchs,fuchs", "waits"), ("105,Eva Roth,fuchs", "change")] {
-        assert_eq!(actions(&plan(&served, address_book(&[line]), &complete())), [action]);
+        assert_eq!(actions(&plan(&tenancy, address_book(&[line]), &complete())), [action]);
     }
 }
 
@@ -370,7 +370,7 @@ proptest! {
     fn no_series_of_lists_doubles_a_person_or_passes_a_record_on(
         months in prop::collection::vec((Just(Vec::from_iter(0..8)).prop_shuffle(), 1..7_usize, any::<[bool; 3]>()), 1..6),
     ) {
-        let mut served = empty();
+        let mut tenancy = empty();
         let mut mails = BTreeMap::new();
         for (employees, desks, [has_ids, hides_missing, decides]) in months {
             let seats = || (100..).zip(&employees[..desks]);
@@ -380,28 +380,31 @@ proptest! {
             let decisions = seats().filter(|_| decides).flat_map(|(desk, _)| decision(&format!("{desk}"), RowChoice::Successor).decisions);
             let options = ImportOptions { hides_missing, decisions: decisions.collect(), ..complete() };
 
-            let first = plan(&served, rows(&lines), &options);
+            let first = plan(&tenancy, rows(&lines), &options);
             prop_assert_eq!(first.refused, 0);
-            served = stored(&served, first);
+            tenancy = stored(&tenancy, first);
 
-            for person in served.catalogue.people() {
-                prop_assert_eq!(served.catalogue.with_mail(&person.email).count(), 1);
+            for person in tenancy.catalogue.people() {
+                prop_assert_eq!(tenancy.catalogue.with_mail(&person.email).count(), 1);
                 prop_assert_eq!(&*mails.entry(person.id).or_insert_with(|| person.email.clone()), &person.email);
             }
             for (desk, employee) in seats() {
-                let holder = person(&served, &format!("{desk}"));
+                let holder = person(&tenancy, &format!("{desk}"));
                 let is_seated = holder.email == format!("e{employee}@mail.test") && !holder.is_missing;
                 prop_assert_eq!(holder.waiting.is_none(), is_seated);
                 prop_assert!(is_seated || !decides);
             }
-            let again = plan(&served, rows(&lines), &options);
+            let again = plan(&tenancy, rows(&lines), &options);
             prop_assert_eq!((again.people().count(), again.renumberings.len()), (0, 0));
         }
     }
 }
 
-fn empty() -> Served {
-    Served::new(Configured { domains: vec!["lab.test".into(), "other.test".into()], ..Configured::default() })
+fn empty() -> Tenancy {
+    Tenancy::new(Configured {
+        domains: vec!["lab.test".into(), "other.test".into()],
+        ..Configured::default()
+    })
 }
 
 /// Each line has an extension, a name, the user of a mail address and an id.
@@ -429,26 +432,26 @@ fn numbered(fields: impl IntoIterator<Item = PersonFields>) -> Vec<ImportRow> {
     (2..).zip(fields).map(row).collect()
 }
 
-fn plan(served: &Served, rows: Vec<ImportRow>, options: &ImportOptions) -> ImportPlan {
-    let mut ids = served.catalogue.version() * 100 + 1..;
+fn plan(tenancy: &Tenancy, rows: Vec<ImportRow>, options: &ImportOptions) -> ImportPlan {
+    let mut ids = tenancy.catalogue.version() * 100 + 1..;
     let options = ImportOptions { domain: "lab.test".into(), ..options.clone() };
-    Editor { served, rights: &OPERATOR, has_accounts: true }.plan(rows, &options, || ids.next().unwrap())
+    Editor { tenancy, rights: &OPERATOR, has_accounts: true }.plan(rows, &options, || ids.next().unwrap())
 }
 
-fn of_fields(served: &Served, fields: impl IntoIterator<Item = PersonFields>) -> ImportPlan {
-    plan(served, numbered(fields), &ImportOptions::default())
+fn of_fields(tenancy: &Tenancy, fields: impl IntoIterator<Item = PersonFields>) -> ImportPlan {
+    plan(tenancy, numbered(fields), &ImportOptions::default())
 }
 
-fn preview(served: &Served, lines: &[&str]) -> ImportPlan {
-    plan(served, rows(lines), &ImportOptions::default())
+fn preview(tenancy: &Tenancy, lines: &[&str]) -> ImportPlan {
+    plan(tenancy, rows(lines), &ImportOptions::default())
 }
 
-fn import(served: &Served, lines: &[&str]) -> Served {
-    stored(served, preview(served, lines))
+fn import(tenancy: &Tenancy, lines: &[&str]) -> Tenancy {
+    stored(tenancy, preview(tenancy, lines))
 }
 
 /// Stores a user of SCIM with a work number.
-fn send_user(served: &Served, line: &str, person: u64, is_blocked: Option<bool>) -> Served {
+fn send_user(tenancy: &Tenancy, line: &str, person: u64, is_blocked: Option<bool>) -> Tenancy {
     let mut row = ImportRow { person, is_extension: false, ..rows(&[line]).remove(0) };
     let fields = row.fields.as_mut().unwrap();
     fields.is_blocked = is_blocked;
@@ -456,7 +459,7 @@ fn send_user(served: &Served, line: &str, person: u64, is_blocked: Option<bool>)
     row.other_address = format!("{user_name}@lab.test");
     row.record = Some(SupplierRecord { user_name, ..SupplierRecord::default() });
     let options = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
-    stored(served, plan(served, vec![row], &options))
+    stored(tenancy, plan(tenancy, vec![row], &options))
 }
 
 fn decision(address: &str, choice: RowChoice) -> ImportOptions {
@@ -468,26 +471,27 @@ fn actions(plan: &ImportPlan) -> Vec<&str> {
     plan.rows.iter().map(|row| if row.waits { "waits" } else { row.action.as_str() }).collect()
 }
 
-fn person(served: &Served, user: &str) -> Person {
-    served.catalogue.person(&format!("{user}@lab.test")).unwrap()
+fn person(tenancy: &Tenancy, user: &str) -> Person {
+    tenancy.catalogue.person(&format!("{user}@lab.test")).unwrap()
 }
 
-fn administrator(served: &Served, user: &str) -> Served {
-    applied(served, Kind::SetPerson(Person { role: Role::Administrator.into(), ..person(served, user) }))
+fn administrator(tenancy: &Tenancy, user: &str) -> Tenancy {
+    applied(tenancy, Kind::SetPerson(Person { role: Role::Administrator.into(), ..person(tenancy, user) }))
 }
 
 /// Returns whether the SIP password of an extension opens the pages with a role.
-fn opens_role(served: &Served, user: &str) -> bool {
-    served.person_of_account(&format!("{user}@lab.test")).is_some_and(|holder| {
-        holder.role() != Role::User && served.check_login(&holder.address, crate::BY_SIP_PASSWORD).is_ok()
+fn opens_role(tenancy: &Tenancy, user: &str) -> bool {
+    tenancy.person_of_account(&format!("{user}@lab.test")).is_some_and(|holder| {
+        holder.role() != Role::User && tenancy.check_login(&holder.address, crate::BY_SIP_PASSWORD).is_ok()
     })
 }
 
-fn everybody(served: &Served) -> Vec<String> {
+fn everybody(tenancy: &Tenancy) -> Vec<String> {
     let line = |person: Person| {
         format!("{} {} {}", crate::number(&person), person.name, crate::role_name(person.role()))
     };
-    let mut lines: Vec<_> = served.catalogue.people().filter(|person| !person.is_missing).map(line).collect();
+    let mut lines: Vec<_> =
+        tenancy.catalogue.people().filter(|person| !person.is_missing).map(line).collect();
     lines.sort();
     lines
 }

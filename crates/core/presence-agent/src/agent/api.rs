@@ -137,7 +137,7 @@ impl Agent {
         if kind == DocumentKind::CallRules && !key.is_domain() {
             return decision::stored_rules(&self.shard, key);
         }
-        let stored = self.shard.current_document(&self.env.served.catalogue, key, kind)?;
+        let stored = self.shard.current_document(&self.env.tenancy.catalogue, key, kind)?;
         Some((stored.document.clone(), stored.changed_at))
     }
 

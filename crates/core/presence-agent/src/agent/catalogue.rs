@@ -46,12 +46,12 @@ impl Agent {
         let hides_notes = settings.hide_notes_on_screens.unwrap_or(is_founded_at_4);
         let is_supplied = settings.people_from_accounts.unwrap_or(is_strict);
         let concerns_all =
-            self.status.has_catalogue && catalogue.version() != self.env.served.catalogue.version();
+            self.status.has_catalogue && catalogue.version() != self.env.tenancy.catalogue.version();
         let news = news.unwrap_or(CatalogueNews { concerns_all, ..CatalogueNews::default() });
         self.outbox.publish(|| FeedUpdate::Catalogue(Box::new(catalogue.clone()), news.clone()));
         self.adopt_catalogue(catalogue, &news, now);
         self.outbox.push(AgentOutput::Catalogue(Box::new(CatalogueState {
-            served: self.env.served.clone(),
+            tenancy: self.env.tenancy.clone(),
             locks_operator_entries,
             is_audited,
             audits_calls,
@@ -62,25 +62,25 @@ impl Agent {
 
     fn adopt_catalogue(&mut self, catalogue: Catalogue, news: &CatalogueNews, now: Now) {
         self.status.has_catalogue = true;
-        let has_same_records = std::ptr::eq(catalogue.tenants(), self.env.served.catalogue.tenants());
-        let before = self.env.served.clone();
+        let has_same_records = std::ptr::eq(catalogue.tenants(), self.env.tenancy.catalogue.tenants());
+        let before = self.env.tenancy.clone();
         let was_suspended = before.suspended_domains();
-        self.env.served.set_catalogue(catalogue);
-        let has_other_tenants = !has_same_records && self.env.tenants.set_added(&self.env.served);
+        self.env.tenancy.set_catalogue(catalogue);
+        let has_other_tenants = !has_same_records && self.env.tenants.set_added(&self.env.tenancy);
         if !has_same_records {
-            self.gate.set_tenants(&self.env.served);
+            self.gate.set_tenants(&self.env.tenancy);
         }
         if !self.status.booted {
             return;
         }
         self.follow_catalogue(&before.catalogue, now);
         self.jobs.handle_people(&context!(self, now), &before, &news.people);
-        self.notifier.lists_mut().handle_catalogue(&self.env.served, news);
-        let has_other_standings = !has_same_records && was_suspended != self.env.served.suspended_domains();
+        self.notifier.lists_mut().handle_catalogue(&self.env.tenancy, news);
+        let has_other_standings = !has_same_records && was_suspended != self.env.tenancy.suspended_domains();
         if has_other_standings {
             let cx = &context!(self, now);
             self.notifier.note_suspensions(cx);
-            for domain in was_suspended.difference(cx.env.served.suspended_domains()) {
+            for domain in was_suspended.difference(cx.env.tenancy.suspended_domains()) {
                 self.jobs.handle_resumed(domain);
             }
         }
@@ -154,7 +154,7 @@ impl Agent {
 
     /// Returns whether the catalogue of this manager is older than the group has recorded.
     pub(super) fn lacks_catalogue(&self) -> bool {
-        self.shard.is_ahead_of(&self.env.served.catalogue)
+        self.shard.is_ahead_of(&self.env.tenancy.catalogue)
     }
 
     pub(super) fn tick_catalogue(&mut self, leads: bool, now: Now) {
@@ -173,7 +173,7 @@ impl Agent {
     /// Applies the documents and the rights of a catalogue that has replaced `before`.
     pub(super) fn follow_catalogue(&mut self, before: &Catalogue, now: Now) {
         let cx = &mut context!(self, now);
-        let catalogue = &cx.env.served.catalogue;
+        let catalogue = &cx.env.tenancy.catalogue;
         if catalogue.rights() == before.rights() {
             return;
         }
@@ -195,7 +195,7 @@ impl Agent {
 
 /// Returns the clocks without the lease while the catalogue is too old, so that no feature sends anything by outdated rights.
 pub(super) fn leased(shard: &Shard, env: &Environment, now: Now) -> Now {
-    if shard.is_ahead_of(&env.served.catalogue) { Now { lease: Instant(0), ..now } } else { now }
+    if shard.is_ahead_of(&env.tenancy.catalogue) { Now { lease: Instant(0), ..now } } else { now }
 }
 
 #[cfg(test)]

@@ -30,8 +30,8 @@ impl PersonEdit<'_> {
     pub fn plan(&self, editor: Editor<'_>, write: &Write) -> Result<Option<ChangeRoster>, BadChange> {
         let address = editor.address(&self.fields.address)?;
         if !broken(Mutant::ConditionAtDoor) {
-            check_condition(write, &editor.served.catalogue, &address)?;
-            self.check_existence(&editor.served.catalogue, &address)?;
+            check_condition(write, &editor.tenancy.catalogue, &address)?;
+            self.check_existence(&editor.tenancy.catalogue, &address)?;
         }
         let Some(mut change) = editor.change(self.fields, self.new_id)? else { return Ok(None) };
         change.0.login_needs_account |= self.needs_account;

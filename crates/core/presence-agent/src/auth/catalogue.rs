@@ -13,7 +13,7 @@ use crate::environment::Environment;
 
 /// Returns the answer if billing is not asked.
 pub(crate) fn answer(env: &Environment, question: &AuthorisationRequest) -> Option<Authorisation> {
-    let catalogue = &env.served.catalogue;
+    let catalogue = &env.tenancy.catalogue;
     let subject = &question.subject;
     // The client tries again after the erasure or renumbering. Watchers stay, and see the address go offline.
     if catalogue.is_closed(&subject.account)
@@ -32,7 +32,7 @@ pub(crate) fn answer(env: &Environment, question: &AuthorisationRequest) -> Opti
 
 /// Returns whether a person has lost the account in the directory, or was known by vouches and is hidden. [`answer`] may still allow the person.
 pub(crate) fn is_removed(env: &Environment, user: &PresentityKey) -> bool {
-    let Some(person) = env.served.catalogue.person(user.as_str()) else { return false };
+    let Some(person) = env.tenancy.catalogue.person(user.as_str()) else { return false };
     let has_left_pbx = person.is_missing && person.vouching.is_some();
     has_left_pbx || env.config.has_accounts && people::has_lost_account(&person)
 }

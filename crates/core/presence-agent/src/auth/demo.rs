@@ -2,7 +2,7 @@
 //!
 //! The rule is not limited to the domain of the PBX, because users watch across domains, and an administrator has all domains of a tenant.
 
-use people::Served;
+use people::Tenancy;
 use placement::PresentityKey;
 use sip::digest::{Algorithm, ha1};
 
@@ -19,8 +19,8 @@ pub fn password(user: &str) -> String {
 }
 
 /// Returns whether an account of the directory has the public password of its user.
-pub fn is_in_directory(served: &Served) -> bool {
-    addresses(served).any(|address| has_public_password(served, &address))
+pub fn is_in_directory(tenancy: &Tenancy) -> bool {
+    addresses(tenancy).any(|address| has_public_password(tenancy, &address))
 }
 
 /// Returns the denial of a demo account in a cluster with a PBX.
@@ -48,7 +48,7 @@ pub(crate) fn denial(env: &Environment, question: &AuthorisationRequest) -> Opti
 
 /// Returns the demo accounts of all served domains.
 pub(crate) fn accounts(env: &Environment) -> Vec<PresentityKey> {
-    let demo = addresses(&env.served).filter(|address| is_demo_account(env, address));
+    let demo = addresses(&env.tenancy).filter(|address| is_demo_account(env, address));
     demo.map(|address| PresentityKey::restored(&address)).collect()
 }
 
@@ -56,21 +56,21 @@ pub(crate) fn accounts(env: &Environment) -> Vec<PresentityKey> {
 fn is_demo_account(env: &Environment, address: &str) -> bool {
     let Some((user, _)) = address.split_once('@') else { return false };
     if env.config.has_accounts {
-        USERS.contains(&user) && has_public_password(&env.served, address)
+        USERS.contains(&user) && has_public_password(&env.tenancy, address)
     } else {
         ADAPTER_USERS.contains(&user) && env.config.settings.demo_accounts
     }
 }
 
-fn has_public_password(served: &Served, address: &str) -> bool {
+fn has_public_password(tenancy: &Tenancy, address: &str) -> bool {
     let Some((user, domain)) = address.split_once('@') else { return false };
-    let account = served.catalogue.present(address).and_then(|person| person.account);
+    let account = tenancy.catalogue.present(address).and_then(|person| person.account);
     account.is_some_and(|account| {
         let [md5, ..] = people::ha1s(&account, user);
         !account.is_blocked && md5 == ha1(Algorithm::Md5, user, domain, &password(user))
     })
 }
 
-fn addresses(served: &Served) -> impl Iterator<Item = String> {
-    served.domains().iter().flat_map(|domain| USERS.map(|user| format!("{user}@{domain}")))
+fn addresses(tenancy: &Tenancy) -> impl Iterator<Item = String> {
+    tenancy.domains().iter().flat_map(|domain| USERS.map(|user| format!("{user}@{domain}")))
 }

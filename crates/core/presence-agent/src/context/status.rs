@@ -72,7 +72,7 @@ impl Context<'_> {
 
     /// Returns whether the catalogue of this manager is older than the group has recorded.
     pub fn lacks_catalogue(&self) -> bool {
-        self.shard.is_ahead_of(&self.env.served.catalogue)
+        self.shard.is_ahead_of(&self.env.tenancy.catalogue)
     }
 
     fn unavailable_reason(&self) -> Option<&'static str> {

@@ -53,7 +53,7 @@ const LOOK: usize = 32;
 impl Erasure {
     pub fn tick(&mut self, cx: &mut Context<'_>, leads: bool, progress: &GroupProgress) {
         // `Erase` changes frozen documents without a new position or an effect, so it waits until they count nowhere.
-        let is_moving = cx.shard.has_frozen() && cx.env.served.catalogue.documents().unmoved_slots() > 0;
+        let is_moving = cx.shard.has_frozen() && cx.env.tenancy.catalogue.documents().unmoved_slots() > 0;
         if !leads || is_moving {
             self.pass = None;
         } else if self.proposed == 0 && !self.finish(cx, progress) {
@@ -134,7 +134,7 @@ impl Erasure {
 
     /// Takes the oldest work that this group has not done.
     fn begin(&mut self, cx: &Context<'_>) -> Option<Sweep> {
-        let catalogue = &cx.env.served.catalogue;
+        let catalogue = &cx.env.tenancy.catalogue;
         let erased = cx.shard.erased();
         let batch = Batch::after(catalogue, erased)?;
         // A manager that does not know of a renumbering would apply the changed rules to the former user of the address.

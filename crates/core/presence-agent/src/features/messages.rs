@@ -229,7 +229,7 @@ impl Mailboxes {
             }
             return;
         };
-        if cx.env.served.is_user_suspended(user.as_str()) {
+        if cx.env.tenancy.is_user_suspended(user.as_str()) {
             return;
         }
         let has_expired = |time: Timestamp| {

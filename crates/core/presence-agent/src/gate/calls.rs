@@ -75,9 +75,9 @@ impl Gate<'_> {
         {
             return false;
         }
-        let served = &self.env.served;
+        let tenancy = &self.env.tenancy;
         let rules = stored_call_rules::parsed(presentity, state).unwrap_or_default();
-        let rules = served.target_limits(presentity.domain()).iter().fold(rules, CallRules::within);
+        let rules = tenancy.target_limits(presentity.domain()).iter().fold(rules, CallRules::within);
         let now = self.shard.calendar_time(self.now);
         let call = Call { caller: "", aliases: &[], visited: &[], status: shown.status_for_calls, now };
         matches!(rules.decide(&call, None), Decision::Forward(_))
@@ -90,7 +90,7 @@ impl Gate<'_> {
         presentity: &PresentityKey,
     ) -> Detail {
         let Reader::User(watcher) = reader else { return Detail::Everything };
-        let is_barred = self.env.served.catalogue.is_barred(watcher, self.env.config.has_accounts);
+        let is_barred = self.env.tenancy.catalogue.is_barred(watcher, self.env.config.has_accounts);
         match rules::sight(self.permit(watcher, addresses, presentity.as_str()).as_ref()) {
             _ if is_barred => Detail::Nothing,
             Sight::Everything => Detail::Everything,
@@ -101,21 +101,21 @@ impl Gate<'_> {
     }
 
     fn shows_other_party(&self, reader: Reader<'_>, presentity: &PresentityKey) -> bool {
-        let served = &self.env.served;
-        if !served.options_of(presentity.domain()).is_some_and(|tenant| tenant.shows_other_parties) {
+        let tenancy = &self.env.tenancy;
+        if !tenancy.options_of(presentity.domain()).is_some_and(|tenant| tenant.shows_other_parties) {
             return false;
         }
         let Reader::User(watcher) = reader else { return true };
         let is_token = watcher.split('@').next() == Some(COLLEAGUE);
         let is_reception =
-            served.catalogue.present(watcher).is_some_and(|person| person.role() == Role::Reception);
+            tenancy.catalogue.present(watcher).is_some_and(|person| person.role() == Role::Reception);
         watcher == presentity.as_str()
             || (is_token || is_reception) && self.has_same_tenant(reader, presentity)
     }
 
     fn has_same_tenant(&self, reader: Reader<'_>, presentity: &PresentityKey) -> bool {
         let Reader::User(watcher) = reader else { return true };
-        self.env.served.tenant_of(domain_of(watcher)) == self.env.served.tenant_of(presentity.domain())
+        self.env.tenancy.tenant_of(domain_of(watcher)) == self.env.tenancy.tenant_of(presentity.domain())
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use call_rules::{CallRules, TargetLimits};
 use document_kinds::DocumentKind;
 use limits::Cache;
-use people::Served;
+use people::Tenancy;
 use placement::PresentityKey;
 use presence::call::LiveCall;
 use presence::compositor::{Composed, Contribution, SourceOrigin, View, dialogs};
@@ -69,11 +69,11 @@ impl Documents {
     }
 
     /// Adopts the options of the tenants, and drops all documents if the options have changed.
-    pub fn set_tenants(&mut self, served: &Served) {
-        let limits = served
+    pub fn set_tenants(&mut self, tenancy: &Tenancy) {
+        let limits = tenancy
             .domains()
             .iter()
-            .filter_map(|domain| Some((domain.clone(), served.target_limits(domain)?)));
+            .filter_map(|domain| Some((domain.clone(), tenancy.target_limits(domain)?)));
         let limits = limits.collect();
         if self.options.target_limits != limits {
             self.options.target_limits = limits;

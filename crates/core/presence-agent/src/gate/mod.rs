@@ -87,8 +87,8 @@ impl Caches {
         self.documents.forget_old(now)
     }
 
-    pub fn set_tenants(&mut self, served: &people::Served) {
-        self.documents.set_tenants(served);
+    pub fn set_tenants(&mut self, tenancy: &people::Tenancy) {
+        self.documents.set_tenants(tenancy);
     }
 
     /// Returns the stored documents that could not be parsed since the last call.
@@ -102,7 +102,7 @@ impl Gate<'_> {
     /// passes through this service to another one.
     pub fn may_reach(&self, watcher: &str, domain: &str) -> bool {
         let own = domain_of(watcher);
-        if self.env.served.is_suspended(own) || self.env.served.is_suspended(domain) {
+        if self.env.tenancy.is_suspended(own) || self.env.tenancy.is_suspended(domain) {
             return false;
         }
         match (self.env.config.peer_of(own), self.env.config.peer_of(domain)) {
@@ -213,7 +213,7 @@ impl Gate<'_> {
         let state = self.shard.presentity_of(presentity);
         let permit = self.permit_in(watcher, addresses, presentity, state);
         // The subscriptions of such a watcher end by commands, which a change of the presentity can overtake.
-        let is_barred = self.env.served.catalogue.is_barred(watcher, self.env.config.has_accounts);
+        let is_barred = self.env.tenancy.catalogue.is_barred(watcher, self.env.config.has_accounts);
         let sight = match self.may_ask(watcher, presentity, package) {
             _ if is_barred && watcher != presentity => Sight::Nothing,
             _ if self.shares_mailbox(watcher, addresses, presentity, package) => Sight::Everything,
@@ -289,7 +289,7 @@ impl Gate<'_> {
         let waits = granted == Some(WatcherStatus::Pending)
             && permit.as_ref().is_none_or(|permit| permit.is_default && permit.handling > Handling::Confirm);
         let is_suspended =
-            self.env.served.is_user_suspended(watcher) || self.env.served.is_user_suspended(presentity);
+            self.env.tenancy.is_user_suspended(watcher) || self.env.tenancy.is_user_suspended(presentity);
         let (decided_by, handling) = match &permit {
             // An unrelated tenant must not learn of the suspension.
             _ if is_suspended && self.env.tenants.may_watch(domain_of(watcher), domain_of(presentity)) => {
@@ -386,7 +386,7 @@ impl Gate<'_> {
         presentity: &str,
         state: Option<&Presentity>,
     ) -> Option<Permit> {
-        let catalogue = &self.env.served.catalogue;
+        let catalogue = &self.env.tenancy.catalogue;
         // The state and the rules may still be those of the other user of an address.
         let is_renumbering = catalogue.is_renumbering(watcher) || catalogue.is_renumbering(presentity);
         if is_renumbering && !broken(Mutant::RenumberingUnguarded) {

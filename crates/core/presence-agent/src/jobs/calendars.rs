@@ -208,7 +208,7 @@ impl User {
             true => self.version.clone(),
             false => CalendarVersion { bytes: self.version.bytes, ..CalendarVersion::default() },
         };
-        let email = cx.env.served.catalogue.email_of(user.as_str());
+        let email = cx.env.tenancy.catalogue.email_of(user.as_str());
         let account = addresses.map(PresentityKey::to_string).chain(email).collect();
         CalendarOrder {
             user,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use document_kinds::DocumentKind;
-use people::{Catalogue, Served};
+use people::{Catalogue, Tenancy};
 use placement::PresentityKey;
 use presence::document_summary::summarize;
 use presence::package;
@@ -107,11 +107,11 @@ impl Job for Reports {
 impl Reports {
     /// Adds a connector, and repeats the reports of unfinished erasures and renumberings, which a former leader may not have delivered.
     pub fn set_connector(&mut self, cx: &Context<'_>, name: String, domains: Vec<String>) {
-        let served = &cx.env.served;
+        let tenancy = &cx.env.tenancy;
         let mut connector = Connector { domains, ..Connector::default() };
-        for (user, _) in unfinished(&served.catalogue) {
-            let person = served.catalogue.person(user.as_str());
-            if let Some(email) = person.and_then(|person| served.reportable(user.as_str(), person.email)) {
+        for (user, _) in unfinished(&tenancy.catalogue) {
+            let person = tenancy.catalogue.person(user.as_str());
+            if let Some(email) = person.and_then(|person| tenancy.reportable(user.as_str(), person.email)) {
                 connector.handle_former_email(cx, Some(&email), &[user]);
             }
         }
@@ -136,19 +136,19 @@ impl Reports {
     }
 
     /// Makes the reports due that changed mail addresses need.
-    pub fn handle_people(&mut self, cx: &Context<'_>, before: &Served, users: &BTreeSet<PresentityKey>) {
+    pub fn handle_people(&mut self, cx: &Context<'_>, before: &Tenancy, users: &BTreeSet<PresentityKey>) {
         if self.connectors.is_empty() {
             return;
         }
-        let served = &cx.env.served;
+        let tenancy = &cx.env.tenancy;
         let mut by_former_email = BTreeMap::<Option<String>, Vec<&PresentityKey>>::new();
         let mut users: BTreeSet<_> = users.iter().collect();
         // A snapshot, and a feed that begins again, do not name the changed users.
-        let begun = unfinished(&served.catalogue).filter(|(_, since)| *since > before.catalogue.version());
+        let begun = unfinished(&tenancy.catalogue).filter(|(_, since)| *since > before.catalogue.version());
         users.extend(begun.map(|(user, _)| user));
         for user in users {
             let former = before.reported_email(user.as_str());
-            if former != served.reported_email(user.as_str()) {
+            if former != tenancy.reported_email(user.as_str()) {
                 by_former_email.entry(former).or_default().push(user);
             }
         }
@@ -173,7 +173,7 @@ impl Reports {
             while connector.can_send()
                 && let Some(key) = connector.changes.pop_first().or_else(|| connector.repeats.pop_first())
             {
-                if cx.env.served.is_user_suspended(key.as_str()) {
+                if cx.env.tenancy.is_user_suspended(key.as_str()) {
                     connector.former_emails.remove(&key);
                     continue;
                 }
@@ -183,7 +183,7 @@ impl Reports {
                     continue;
                 }
                 // The name and the mail address are those of the next user already. The `Erase` makes the report due again.
-                if cx.env.served.catalogue.awaits_packing(key.as_str(), cx.shard.erased())
+                if cx.env.tenancy.catalogue.awaits_packing(key.as_str(), cx.shard.erased())
                     && presentity.is_some_and(has_status)
                 {
                     continue;
@@ -224,11 +224,11 @@ impl Connector {
         if !users.iter().any(|user| self.reports(user)) {
             return;
         }
-        let served = &cx.env.served;
+        let tenancy = &cx.env.tenancy;
         let next_users: Vec<_> = former
             .into_iter()
-            .flat_map(|email| served.catalogue.with_mail(email))
-            .filter(|person| served.reported_email(&person.address).is_some())
+            .flat_map(|email| tenancy.catalogue.with_mail(email))
+            .filter(|person| tenancy.reported_email(&person.address).is_some())
             .map(|person| PresentityKey::restored(&person.address))
             .filter(|user| self.reports(user))
             .collect();
@@ -276,8 +276,8 @@ fn report(
     // Another source may outweigh the newest one.
     let origin = newest.filter(|(_, source)| summarize(&source.document).status == Some(shown.status));
     ConnectorReport {
-        name: cx.env.served.catalogue.name_of(key.as_str()),
-        email: cx.env.served.reported_email(key.as_str()),
+        name: cx.env.tenancy.catalogue.name_of(key.as_str()),
+        email: cx.env.tenancy.reported_email(key.as_str()),
         former_emails,
         calls: cx.gate.calls_for_connector(&key, &shown),
         presentity: key,
@@ -302,7 +302,7 @@ fn unfinished(catalogue: &Catalogue) -> impl Iterator<Item = (&PresentityKey, u6
 fn may_be_shown(cx: &Context<'_>, user: &PresentityKey) -> bool {
     let is_known = cx.shard.presentity(user).is_some_and(|state| is_marked(state) || has_status(state));
     let was_erased = cx.shard.document(user, DocumentKind::HistoryDeleted).is_some();
-    cx.env.holds(user) && (is_known || was_erased || cx.env.served.catalogue.is_renumbering(user.as_str()))
+    cx.env.holds(user) && (is_known || was_erased || cx.env.tenancy.catalogue.is_renumbering(user.as_str()))
 }
 
 fn has_status(presentity: &Presentity) -> bool {

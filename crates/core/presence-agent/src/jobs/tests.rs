@@ -602,7 +602,7 @@ impl Leader {
                 }
                 AgentOutput::Job(JobOutput::ReadCalendar(order)) => self.reads.push(*order),
                 AgentOutput::Job(JobOutput::Report { report, .. }) => self.reports.push(report),
-                AgentOutput::Catalogue(state) => self.catalogue = state.served.catalogue,
+                AgentOutput::Catalogue(state) => self.catalogue = state.tenancy.catalogue,
                 _ => {}
             }
         }

@@ -36,7 +36,7 @@ impl Notifier {
         marked.retain(|id| cx.shard.subscription(*id).is_some());
         let accounts = news.people.iter().map(PresentityKey::as_str);
         for account in accounts.filter(|account| cx.shard.subscriptions_of(account).next().is_some()) {
-            let records = before.person(account).zip(cx.env.served.catalogue.person(account));
+            let records = before.person(account).zip(cx.env.tenancy.catalogue.person(account));
             if records.is_some_and(|(old, new)| people::has_lost_sip_password(&old, &new)) {
                 marked.extend(cx.shard.subscriptions_of(account));
             }
@@ -212,7 +212,8 @@ impl Notifier {
 }
 
 fn is_suspended(cx: &Context<'_>, dialog: &Dialog) -> bool {
-    cx.env.served.is_user_suspended(dialog.watcher()) || cx.env.served.is_user_suspended(dialog.presentity())
+    cx.env.tenancy.is_user_suspended(dialog.watcher())
+        || cx.env.tenancy.is_user_suspended(dialog.presentity())
 }
 
 #[cfg(test)]

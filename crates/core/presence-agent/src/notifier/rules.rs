@@ -105,5 +105,5 @@ impl Notifier {
 /// Returns whether the group has recorded rules that this manager lacks. The old rules might reject a watcher whom the new rules allow.
 /// All subscriptions are compared when the new rules arrive.
 fn lacks_rules(cx: &Context<'_>) -> bool {
-    cx.shard.recorded_rights().rules_version > cx.env.served.catalogue.version()
+    cx.shard.recorded_rights().rules_version > cx.env.tenancy.catalogue.version()
 }

@@ -50,8 +50,8 @@ pub(super) fn document(
     if let Some(selector) = dialog.selector() {
         return cx.gate.narrow(presentity, selector, &shown).map_or(shown, hashed);
     }
-    if !cx.env.served.catalogue.is_empty() {
-        shown = named(dialog, shown, || cx.env.served.name_for(dialog.watcher(), presentity));
+    if !cx.env.tenancy.catalogue.is_empty() {
+        shown = named(dialog, shown, || cx.env.tenancy.name_for(dialog.watcher(), presentity));
     }
     in_form_of(dialog, address.as_ref().map_or(presentity, PresentityKey::as_str), shown)
 }

@@ -164,7 +164,7 @@ impl<'a> View<'a> {
     fn granted(&self, cx: &mut Context<'_>) -> WatcherStatus {
         let BoardAdmission { main, billing, addresses } = self.watch;
         match &self.watcher {
-            _ if !self.is_in_scope || cx.env.served.is_user_suspended(main.as_str()) => {
+            _ if !self.is_in_scope || cx.env.tenancy.is_user_suspended(main.as_str()) => {
                 WatcherStatus::Rejected
             }
             Some(watcher) => cx.gate.decide(watcher, addresses, main.as_str(), package::presence(), *billing),

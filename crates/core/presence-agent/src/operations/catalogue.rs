@@ -32,7 +32,7 @@ pub(crate) fn change_catalogue(
         cx.outbox.note_full(bound);
         return cx.outbox.reply(ticket, ApiReply::Short(bound));
     }
-    cx.env.served.guard_limits(&mut changes);
+    cx.env.tenancy.guard_limits(&mut changes);
     let deadline = write.deadline.filter(|_| !broken(Mutant::CatalogueDeadlineRenewed));
     let command = v1::ChangeRoster {
         changes,

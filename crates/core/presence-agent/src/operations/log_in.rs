@@ -49,11 +49,11 @@ pub(crate) fn handle_log_in(
         checked => senders.count_attempt(cx, account, &request.source, checked),
     };
     if checked.is_ok()
-        && let Err(suspended) = cx.env.served.check_active(people::domain_of(account))
+        && let Err(suspended) = cx.env.tenancy.check_active(people::domain_of(account))
     {
         return cx.outbox.reply(ticket, ApiReply::Denied(suspended.to_string()));
     }
-    if checked.is_ok() && cx.env.served.has_role_of_former_holder(account, &authorisation.person_id) {
+    if checked.is_ok() && cx.env.tenancy.has_role_of_former_holder(account, &authorisation.person_id) {
         let reason = "another person may have this extension, so its phone password is not accepted here";
         return cx.outbox.reply(ticket, ApiReply::Denied(reason.to_owned()));
     }

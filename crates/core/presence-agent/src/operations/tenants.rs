@@ -34,7 +34,7 @@ pub(crate) fn usage(cx: &Context<'_>, slots: &[Slot]) -> ApiReply {
             break;
         }
     }
-    let served = domains.into_iter().filter(|(domain, _)| cx.env.served.tenant_of(domain).is_some());
+    let served = domains.into_iter().filter(|(domain, _)| cx.env.tenancy.tenant_of(domain).is_some());
     ApiReply::Usage(
         counted,
         served.map(|(domain, usage)| DomainUsage { domain: domain.to_owned(), ..usage }).collect(),
@@ -43,7 +43,7 @@ pub(crate) fn usage(cx: &Context<'_>, slots: &[Slot]) -> ApiReply {
 
 pub(crate) fn stored_in(cx: &Context<'_>, domain: &str) -> Vec<PresentityKey> {
     let users = cx.shard.presentities().filter(|(key, _)| key.domain() == domain && !key.is_domain());
-    if cx.env.served.is_being_removed(domain) {
+    if cx.env.tenancy.is_being_removed(domain) {
         let with_state = users.filter(|(_, state)| is_lasting(state) || has_status(state));
         let live = cx.shard.subscriptions().filter(|(_, subscription)| subscription.is_live());
         let watchers = live
@@ -55,7 +55,7 @@ pub(crate) fn stored_in(cx: &Context<'_>, domain: &str) -> Vec<PresentityKey> {
     }
     let own_key = PresentityKey::of_domain(domain);
     let has_documents = DocumentKind::all().any(|kind| {
-        kind.is_public() && cx.shard.current_document(&cx.env.served.catalogue, &own_key, kind).is_some()
+        kind.is_public() && cx.shard.current_document(&cx.env.tenancy.catalogue, &own_key, kind).is_some()
     });
     let lasting = users.filter(|(_, state)| is_lasting(state)).map(|(key, _)| key.clone());
     has_documents.then_some(own_key).into_iter().chain(lasting).take(MAX_NAMED).collect()

@@ -46,12 +46,12 @@ pub(crate) fn set_source(
     if change.presentity.renamed().is_some() {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Moving));
     }
-    if cx.env.served.catalogue.is_closed(change.presentity.as_str()) {
+    if cx.env.tenancy.catalogue.is_closed(change.presentity.as_str()) {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Erasure));
     }
     // A removal passes, so that no lamp is stuck when the tenant is resumed.
     if change.state.is_some()
-        && let Err(suspended) = cx.env.served.check_active(change.presentity.domain())
+        && let Err(suspended) = cx.env.tenancy.check_active(change.presentity.domain())
     {
         return cx.outbox.reply(ticket, ApiReply::Denied(suspended.to_string()));
     }
@@ -211,15 +211,15 @@ pub(crate) fn set_document(
     if kind.is_public() && may_be_alias(cx, billing, &key) {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Billing));
     }
-    let catalogue = &cx.env.served.catalogue;
+    let catalogue = &cx.env.tenancy.catalogue;
     if catalogue.is_closed(key.as_str()) || names_renumbered(catalogue, key.domain(), kind, &document) {
         return cx.outbox.reply(ticket, ApiReply::Unavailable(Cause::Erasure));
     }
-    if !deletes && cx.env.served.is_being_removed(key.domain()) {
+    if !deletes && cx.env.tenancy.is_being_removed(key.domain()) {
         return cx.outbox.reply(ticket, ApiReply::Denied("the tenant is being removed".to_owned()));
     }
     let limits =
-        (kind == DocumentKind::CallRules).then(|| cx.env.served.target_limits(key.domain())).flatten();
+        (kind == DocumentKind::CallRules).then(|| cx.env.tenancy.target_limits(key.domain())).flatten();
     let check = |limits| {
         let stored = cx.shard.document(&key, kind).and_then(|stored| CallRules::parse(&stored.document).ok());
         Some(CallRules::parse(&document).ok()?.check_new_targets(&limits, &stored.unwrap_or_default()))
@@ -280,7 +280,7 @@ pub(crate) fn knows_aliases(cx: &Context<'_>) -> bool {
 /// Returns the version of the catalogue for a command. This agent refuses the people who are being erased in its own version, which
 /// may be older than the version of the door.
 fn admitted_at(cx: &Context<'_>, write: &Write) -> u64 {
-    let own = cx.env.served.catalogue.version();
+    let own = cx.env.tenancy.catalogue.version();
     write.admitted_at.map_or(own, |earlier| earlier.min(own))
 }
 

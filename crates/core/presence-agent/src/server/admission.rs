@@ -266,8 +266,8 @@ impl Server<'_> {
 }
 
 fn check_active(cx: &Context<'_>, account: &str, intent: &Intent) -> Result<(), Refusal> {
-    let served = &cx.env.served;
-    if served.is_user_suspended(account) || served.is_user_suspended(intent.presentity().as_str()) {
+    let tenancy = &cx.env.tenancy;
+    if tenancy.is_user_suspended(account) || tenancy.is_user_suspended(intent.presentity().as_str()) {
         return Err(Refusal::Suspended);
     }
     Ok(())

@@ -64,7 +64,7 @@ impl Server<'_> {
             return self.responder.forward(cx, client, main);
         }
         // The reports about a suspended tenant are stored, so that its lamps are right when it is resumed.
-        if cx.env.served.is_being_removed(main.domain()) {
+        if cx.env.tenancy.is_being_removed(main.domain()) {
             return self.responder.refuse_stateless(cx, client, &Refusal::UnknownPresentity);
         }
         let account = main.to_string();

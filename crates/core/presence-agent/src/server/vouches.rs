@@ -104,7 +104,7 @@ impl Server<'_> {
         if self.senders.authenticator.flow_at_pbx(&client.request).is_none() {
             return self.responder.refuse_stateless(cx, client, refusal);
         }
-        let may_have_password = !cx.config.has_accounts || cx.env.served.catalogue.has_sip_passwords();
+        let may_have_password = !cx.config.has_accounts || cx.env.tenancy.catalogue.has_sip_passwords();
         let needs_vouch = match refusal {
             Refusal::Challenge(_) => !may_have_password,
             Refusal::WrongCredentials | Refusal::TooMuch { .. } => true,

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use people::{Configured, Served};
+use people::{Configured, Tenancy};
 use proto::v1;
 
 #[derive(Clone, Debug, Default)]
@@ -57,7 +57,7 @@ impl Tenants {
     }
 
     /// Replaces the tenants of the catalogue. Returns whether they differ.
-    pub(crate) fn set_added(&mut self, served: &Served) -> bool {
+    pub(crate) fn set_added(&mut self, tenancy: &Tenancy) -> bool {
         let added = |v1::Tenant { name, domains, watched_by, .. }| Tenant {
             name,
             domains,
@@ -66,7 +66,7 @@ impl Tenants {
         let tenants: Vec<_> = self.tenants[..self.configured]
             .iter()
             .cloned()
-            .chain(served.added_tenants().map(added))
+            .chain(tenancy.added_tenants().map(added))
             .collect();
         let differ = tenants != self.tenants;
         *self = Tenants { configured: self.configured, ..Tenants::new(tenants) };

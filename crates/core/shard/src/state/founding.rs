@@ -22,7 +22,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use people::Served;
+use people::Tenancy;
 use placement::NodeId;
 use presence::position::Position;
 use presence::time::Timestamp;
@@ -75,7 +75,11 @@ impl Founding {
                 // The version at a person's last change is the ETag, and clients may have ETags of the lost changes.
                 part.version = part.version.max(self.index);
                 let taken_at = self.at.saturating_sub(self.since_backup);
-                Served::mark_incomplete_usage(part, taken_at.as_millis() as u64, self.at.as_millis() as u64)?;
+                Tenancy::mark_incomplete_usage(
+                    part,
+                    taken_at.as_millis() as u64,
+                    self.at.as_millis() as u64,
+                )?;
             }
             Kind::Catalogue(_) => {}
             Kind::Slot(slot) => {

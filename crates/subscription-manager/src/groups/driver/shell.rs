@@ -118,9 +118,9 @@ impl Shell for ManagerShell {
                 self.boards.handle_changes_in(|slot| slots.group_of(slot) != self.group.id());
             }
             AgentOutput::Catalogue(state) => {
-                self.integrations.set_suspended(state.served.suspended_domains());
-                self.integrations.set_catalogue(state.served.catalogue.documents());
-                self.integrations.set_served_domains(state.served.domains());
+                self.integrations.set_suspended(state.tenancy.suspended_domains());
+                self.integrations.set_catalogue(state.tenancy.catalogue.documents());
+                self.integrations.set_served_domains(state.tenancy.domains());
                 self.catalogues.send_replace(Some(*state));
             }
             AgentOutput::Invalidated(invalidated) => self.boards.handle_invalidated(&invalidated),

@@ -5,7 +5,7 @@ use std::io;
 
 use futures_util::StreamExt;
 use history::{ChangeKind, Query, Recorder, SourceChange, Who};
-use people::Served;
+use people::Tenancy;
 use placement::PresentityKey;
 use prost::Message as _;
 use proto::v1::{AuditEntries, AuditEntry, AuditLine, AuditPiece, AuditRequest};
@@ -40,7 +40,7 @@ pub async fn read(service: &PeopleService, request: AuditRequest) -> Result<Repl
     let now = api.catalogue_time();
     let first = AuditPiece { lines: Vec::new(), is_partial: !state.is_audited, warning };
     let pieces = reader.stream_with(place, first, move |recorder, send| {
-        newest_first(recorder, &state.served, &request, now, |lines| {
+        newest_first(recorder, &state.tenancy, &request, now, |lines| {
             send(AuditPiece { lines, ..AuditPiece::default() })
         })
     });
@@ -49,7 +49,7 @@ pub async fn read(service: &PeopleService, request: AuditRequest) -> Result<Repl
 
 fn newest_first(
     recorder: &Recorder,
-    served: &Served,
+    tenancy: &Tenancy,
     request: &AuditRequest,
     now: u64,
     mut send: impl FnMut(Vec<AuditLine>) -> io::Result<()>,
@@ -61,13 +61,13 @@ fn newest_first(
     let rights = request.rights.clone().unwrap_or_default();
     let search = people::Words::of(&request.search);
     let since: BTreeMap<_, _> =
-        rights.domains.iter().map(|domain| (domain, served.owned_since(domain))).collect();
+        rights.domains.iter().map(|domain| (domain, tenancy.owned_since(domain))).collect();
     let shown = |at: u64, entry: AuditEntry| {
         // A date in the future does not show which tenant had the domain.
         let is_own = |since: &u64| *since == 0 || *since <= at && past.contains(at);
         let is_covered = people::covers_all(&rights) || since.get(&entry.domain).is_some_and(is_own);
         let name = |address: &str| {
-            served
+            tenancy
                 .catalogue
                 .present(address)
                 .filter(|person| person.address == address && person.since <= at)

@@ -1,6 +1,6 @@
 //! Lists, adds and removes tokens, invitations and sessions.
 
-use people::{BadChangeKind, Served};
+use people::{BadChangeKind, Tenancy};
 use presence_agent::api::{ChangeRoster, Write};
 use proto::v1::roster_change::Kind;
 use proto::v1::{self, AuditEntry, Pass, PassKind};
@@ -17,24 +17,24 @@ const ADDED: [&str; 3] = ["token made", "person invited", "logged in"];
 pub fn identify(api: &Api, request: &v1::IdentifyRequest) -> Result<v1::Holder, Status> {
     let state = api.catalogue()?;
     // An invitation has no holder during a suspension, and is valid again afterwards.
-    if let Some(credential) = state.served.catalogue.credential(&request.key, api.catalogue_time()) {
-        let of_scope = state.served.domains_of(&credential.scope).pop();
+    if let Some(credential) = state.tenancy.catalogue.credential(&request.key, api.catalogue_time()) {
+        let of_scope = state.tenancy.domains_of(&credential.scope).pop();
         let domain = of_scope.as_deref().unwrap_or(people::domain_of(&credential.address));
-        state.served.check_active(domain).map_err(refusal)?;
+        state.tenancy.check_active(domain).map_err(refusal)?;
     }
-    let holder = state.served.holder(request.kind(), &request.key, api.catalogue_time());
+    let holder = state.tenancy.holder(request.kind(), &request.key, api.catalogue_time());
     let holder = holder.ok_or_else(|| Status::unauthenticated("it is unknown, was revoked, or has ended"))?;
     let hides_notes = holder.hides_notes && state.hides_notes;
-    Ok(v1::Holder { version: state.served.catalogue.version(), hides_notes, ..holder })
+    Ok(v1::Holder { version: state.tenancy.catalogue.version(), hides_notes, ..holder })
 }
 
-pub fn find(api: &Api, served: &Served, request: &v1::FindPassesRequest) -> Result<Vec<Pass>, Status> {
+pub fn find(api: &Api, tenancy: &Tenancy, request: &v1::FindPassesRequest) -> Result<Vec<Pass>, Status> {
     let rights = request.rights.clone().unwrap_or_default();
     let address =
-        (!request.address.is_empty()).then(|| api.editor(served, &rights).address(&request.address));
+        (!request.address.is_empty()).then(|| api.editor(tenancy, &rights).address(&request.address));
     let address =
         address.transpose().map_err(refusal)?.map(|address| address.to_string()).unwrap_or_default();
-    let mut credentials = served.credentials(&rights, request.kind(), &address, api.catalogue_time());
+    let mut credentials = tenancy.credentials(&rights, request.kind(), &address, api.catalogue_time());
     let is_locked = api.locks_entries_for(&rights);
     for credential in &mut credentials {
         // Below level 4 only the name of the maker was stored.
@@ -55,30 +55,30 @@ pub async fn add(
     if typed.kind() == PassKind::Invitation
         || typed.kind() == PassKind::Token && typed.role() == v1::Role::User
     {
-        let served = link.catalogue().newest().await?;
+        let tenancy = link.catalogue().newest().await?;
         let named = if typed.kind() == PassKind::Token { &mut typed.scope } else { &mut typed.address };
-        if let Ok(address) = api.editor(&served, &rights).address(named) {
-            link.catalogue().refuse_moved(&served, &address).await?;
+        if let Ok(address) = api.editor(&tenancy, &rights).address(named) {
+            link.catalogue().refuse_moved(&tenancy, &address).await?;
             // Only billing may know an alias.
-            if served.catalogue.person(address.as_str()).is_none() {
+            if tenancy.catalogue.person(address.as_str()).is_none() {
                 *named = link.resolve(address).await?.main.uri();
             }
         }
     }
-    let plan = |served: &Served| {
+    let plan = |tenancy: &Tenancy| {
         let now = api.catalogue_time();
         // The request was repeated.
-        if served.catalogue.credential(&typed.key, now).is_some() {
+        if tenancy.catalogue.credential(&typed.key, now).is_some() {
             return Ok(None);
         }
-        let credential = api.editor(served, &rights).new_credential(typed.clone(), now).map_err(refusal)?;
+        let credential = api.editor(tenancy, &rights).new_credential(typed.clone(), now).map_err(refusal)?;
         if credential.kind() == PassKind::Token
             && !rights.is_operator
-            && served.credentials(&rights, PassKind::Token, "", now).len() >= api.limits().tokens
+            && tenancy.credentials(&rights, PassKind::Token, "", now).len() >= api.limits().tokens
         {
             return Err(full("tokens", api.limits().tokens));
         }
-        let entry = entry(&write.audit_entry(), served, &credential, ADDED);
+        let entry = entry(&write.audit_entry(), tenancy, &credential, ADDED);
         let is_audited = credential.kind() != PassKind::Session || api.catalogue()?.is_audited;
         Ok(Some(ChangeRoster::one(write, Kind::AddPass(credential), is_audited.then_some(entry))))
     };
@@ -102,17 +102,17 @@ pub async fn add_invitations(
             "send only invitations, and at most {MAX_INVITATIONS}"
         )));
     }
-    let plan = |served: &Served| {
+    let plan = |tenancy: &Tenancy| {
         let now = api.catalogue_time();
-        let editor = api.editor(served, &rights);
+        let editor = api.editor(tenancy, &rights);
         let mut changes = Vec::new();
         let mut audit = Vec::new();
         // The invitations of a repeated request are stored already.
-        for new in typed.iter().filter(|new| served.catalogue.credential(&new.key, now).is_none()) {
+        for new in typed.iter().filter(|new| tenancy.catalogue.credential(&new.key, now).is_none()) {
             if let Ok(invitation) = editor.new_credential(new.clone(), now)
                 && invitation.person == new.person
             {
-                audit.push(entry(&write.audit_entry(), served, &invitation, ADDED));
+                audit.push(entry(&write.audit_entry(), tenancy, &invitation, ADDED));
                 changes.push(people::change(Kind::AddPass(invitation)));
             }
         }
@@ -131,8 +131,8 @@ pub async fn remove(
 ) -> Result<v1::PassRemoved, Status> {
     let among = request.among.unwrap_or_default();
     let id = request.id.trim();
-    let served = link.catalogue().newest().await?;
-    let mut credentials = find(link.api()?, &served, &among)?;
+    let tenancy = link.catalogue().newest().await?;
+    let mut credentials = find(link.api()?, &tenancy, &among)?;
     let is_token = among.kind() == PassKind::Token;
     credentials
         .retain(|credential| people::credential_id(credential) == id || is_token && credential.name == id);
@@ -154,7 +154,7 @@ pub async fn remove(
     };
     let entry = entry(
         &write.audit_entry(),
-        &served,
+        &tenancy,
         &credential,
         ["token revoked", "invitation revoked", "session ended"],
     );
@@ -172,11 +172,11 @@ pub async fn remove(
 
 fn entry(
     actor: &AuditEntry,
-    served: &Served,
+    tenancy: &Tenancy,
     credential: &Pass,
     [token, invitation, session]: [&str; 3],
 ) -> AuditEntry {
-    let domain = served
+    let domain = tenancy
         .domains_of(&credential.scope)
         .into_iter()
         .next()

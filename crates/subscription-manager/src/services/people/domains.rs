@@ -20,12 +20,12 @@ pub fn follow(api: &Api) -> BoxStream<'static, Result<AddedDomains, Status>> {
     let mut sent: Option<AddedDomains> = None;
     let mut next = move || {
         // The entries are derived before the catalogue is published, so they are read after it.
-        let served = catalogue.borrow().as_ref()?.served.clone();
+        let tenancy = catalogue.borrow().as_ref()?.tenancy.clone();
         let added = AddedDomains {
-            version: served.catalogue.version(),
-            domains: served.domains()[served.configured().domains.len()..].to_vec(),
+            version: tenancy.catalogue.version(),
+            domains: tenancy.domains()[tenancy.configured().domains.len()..].to_vec(),
             pbxs: integrations.upstreams(),
-            suspended: served.suspended_domains().iter().cloned().collect(),
+            suspended: tenancy.suspended_domains().iter().cloned().collect(),
             is_held: integrations.egress.hold().is_some(),
         };
         if sent.as_ref().is_some_and(|sent| {

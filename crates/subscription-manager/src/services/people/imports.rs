@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use people::{BadChangeKind, Editor, ImportOptions, ImportPlan, RowAction, RowSource, Served, domain_of};
+use people::{BadChangeKind, Editor, ImportOptions, ImportPlan, RowAction, RowSource, Tenancy, domain_of};
 use placement::PresentityKey;
 use presence_agent::api::{ApiReply, Write};
 use presence_agent::shard::CommandRefusal;
@@ -49,7 +49,7 @@ pub async fn import(
     } else {
         None
     };
-    let served = link.catalogue().newest().await?;
+    let tenancy = link.catalogue().newest().await?;
     // Every planned record names its revision in this catalogue. If that was read before the deadline, the import replaces no later write.
     if time_left(&write, api).is_some_and(|left| left.is_zero()) {
         return Err(failure(ApiReply::Refused(CommandRefusal::Late)));
@@ -57,16 +57,16 @@ pub async fn import(
     let options = options(link, &write, &mut request).await?;
     let mut warnings = Vec::new();
     let rows = match source {
-        ImportSource::Rows => of_file(api, api.editor(&served, &rights), request.rows, &mut warnings),
-        ImportSource::Scim => of_scim(api.editor(&served, &rights), request.rows, &options.domain)?,
-        ImportSource::Accounts => of_accounts(api, &served, &rights).await?,
-        ImportSource::Pbx => of_pbx(api, &served, &rights, &request.domain, &mut warnings).await?,
+        ImportSource::Rows => of_file(api, api.editor(&tenancy, &rights), request.rows, &mut warnings),
+        ImportSource::Scim => of_scim(api.editor(&tenancy, &rights), request.rows, &options.domain)?,
+        ImportSource::Accounts => of_accounts(api, &tenancy, &rights).await?,
+        ImportSource::Pbx => of_pbx(api, &tenancy, &rights, &request.domain, &mut warnings).await?,
         ImportSource::Waiting => Vec::new(),
     };
     let has_accounts = api.has_accounts;
-    let planned = served.clone();
+    let planned = tenancy.clone();
     let plan = move || {
-        let editor = Editor { served: &planned, rights: &rights, has_accounts };
+        let editor = Editor { tenancy: &planned, rights: &rights, has_accounts };
         let rows = if source == ImportSource::Waiting { editor.waiting_rows(&options.domain) } else { rows };
         (editor.plan(rows, &options, new_id), options.lists)
     };
@@ -86,12 +86,12 @@ pub async fn import(
             .rows
             .iter()
             .filter(|row| !row.waits)
-            .find_map(|row| served.catalogue.with_scim_person(row.person))
+            .find_map(|row| tenancy.catalogue.with_scim_person(row.person))
     {
         return Err(exists(format!("the user {} has this id, mail address or number", person.address)));
     }
     ask_billing(link, source, &mut plan).await?;
-    match api.check_room(&served, plan.people()) {
+    match api.check_room(&tenancy, plan.people()) {
         // The choices that make room are made in the preview.
         Err(full) if request.is_preview => warnings.push(format!(
             "the import will be refused: {}; hide missing people, or pass rows over",
@@ -99,8 +99,8 @@ pub async fn import(
         )),
         room => room?,
     }
-    plan.changes.iter().try_for_each(|(person, _)| refuse_lists(&served, &lists, person))?;
-    if served.locks_out(&plan, &write.audit_entry().who) {
+    plan.changes.iter().try_for_each(|(person, _)| refuse_lists(&tenancy, &lists, person))?;
+    if tenancy.locks_out(&plan, &write.audit_entry().who) {
         warnings.insert(0, people::OWN_LOCK_OUT.to_owned());
     }
     warnings.append(&mut plan.warnings);
@@ -116,13 +116,13 @@ pub async fn import(
         needs_confirmation: plan.needs_confirmation || plan.moves_many,
         warnings,
         stored: 0,
-        version: served.catalogue.version(),
+        version: tenancy.catalogue.version(),
     };
     match turn {
         _ if !stores => Ok(stream::iter([Ok(first)]).boxed()),
-        Some(turn) => Ok(store_in_task(link.clone(), served, plan, write, first, (turn, lock))),
+        Some(turn) => Ok(store_in_task(link.clone(), tenancy, plan, write, first, (turn, lock))),
         None => {
-            import_plans::store(link, served, plan, &write, |_, _| {}, || true).await?;
+            import_plans::store(link, tenancy, plan, &write, |_, _| {}, || true).await?;
             let version = api.known_catalogue().catalogue.version();
             let piece = ImportPiece { stored: rows_to_store(&first) as u32, version, ..first };
             Ok(stream::iter([Ok(piece)]).boxed())
@@ -137,12 +137,12 @@ async fn lock_tenant(
     request: &v1::ImportRequest,
     rights: &ConnectorRights,
 ) -> OwnedMutexGuard<()> {
-    let served = api.known_catalogue();
+    let tenancy = api.known_catalogue();
     let first_row = request.rows.first().and_then(|row| row.fields.as_ref());
     let tenant = first_row
-        .and_then(|fields| served.tenant_of(domain_of(&fields.address)))
-        .or_else(|| served.tenant_of(&request.domain))
-        .or_else(|| served.tenant_of(rights.domains.first()?));
+        .and_then(|fields| tenancy.tenant_of(domain_of(&fields.address)))
+        .or_else(|| tenancy.tenant_of(&request.domain))
+        .or_else(|| tenancy.tenant_of(rights.domains.first()?));
     let place = placement::hash(tenant.unwrap_or_default().as_bytes()) as usize % service.import_locks.len();
     service.import_locks[place].clone().lock_owned().await
 }
@@ -199,7 +199,7 @@ fn refuse_large_changes(plan: &ImportPlan, hides_missing: bool) -> Result<(), St
 /// Returns the first piece, followed by the progress.
 fn store_in_task(
     link: ApiLink,
-    served: Served,
+    tenancy: Tenancy,
     plan: ImportPlan,
     write: Write,
     first: ImportPiece,
@@ -224,7 +224,7 @@ fn store_in_task(
             !sender.is_closed()
                 && checked_at.replace(Instant::now()).is_none_or(|at| at.elapsed() < MAX_PAUSE)
         };
-        let result = import_plans::store(&link, served, plan, &write, progress, is_awaited).await;
+        let result = import_plans::store(&link, tenancy, plan, &write, progress, is_awaited).await;
         let last = match result.and_then(|()| link.api()) {
             Ok(api) => Ok(piece(all, api.known_catalogue().catalogue.version())),
             Err(status) => Err(refused(
@@ -319,7 +319,7 @@ fn remove_vouched_passwords(
         let Ok(address) = editor.address(&fields.address) else { continue };
         if is_vouched(entries, address.domain())
             && !editor
-                .served
+                .tenancy
                 .catalogue
                 .person(address.as_str())
                 .is_some_and(|person| has_sip_password(&person))
@@ -343,30 +343,30 @@ fn has_sip_password(person: &v1::Person) -> bool {
 
 /// Checks the person that the row of SCIM names, and that its user name is unique in the tenant (RFC 7644 section 3.3).
 fn of_scim(editor: Editor<'_>, rows: Vec<ImportRow>, domain: &str) -> Result<Vec<ImportRow>, Status> {
-    let served = editor.served;
+    let tenancy = editor.tenancy;
     let [row] = &rows[..] else { return Err(Status::invalid_argument("a request of SCIM has one row")) };
     let address = row.fields.as_ref().and_then(|fields| editor.address(&fields.address).ok());
-    let mut tenant = served.tenant_of(address.as_ref().map_or(domain, PresentityKey::domain));
+    let mut tenant = tenancy.tenant_of(address.as_ref().map_or(domain, PresentityKey::domain));
     if row.person != 0 {
         let is_visible = |person: &v1::Person| {
             person.erasure == 0 && people::covers(editor.rights, domain_of(&person.address))
         };
-        let person = served.catalogue.with_scim_person(row.person).filter(is_visible);
+        let person = tenancy.catalogue.with_scim_person(row.person).filter(is_visible);
         let person = person.ok_or_else(|| {
             refusal(BadChangeKind::Missing.because("no user has this id", "create the user"))
         })?;
         if row.revision != 0 && row.revision != person.revision {
             return Err(Status::aborted("the user has been changed meanwhile; retry"));
         }
-        tenant = served.tenant_of(domain_of(&person.address));
+        tenant = tenancy.tenant_of(domain_of(&person.address));
     }
     let is_other = |person: v1::Person| {
         person.id != row.person
             && person.erasure == 0
-            && served.tenant_of(domain_of(&person.address)) == tenant
+            && tenancy.tenant_of(domain_of(&person.address)) == tenant
     };
     if let Some(record) = &row.record
-        && served.catalogue.with_user_name(&record.user_name).any(is_other)
+        && tenancy.catalogue.with_user_name(&record.user_name).any(is_other)
     {
         return Err(exists(format!("another user has the userName {:?}", record.user_name)));
     }
@@ -385,7 +385,11 @@ fn remove_account(row: &mut ImportRow) -> bool {
     texts.into_iter().flatten().any(|text| !text.is_empty()) || flags.contains(&Some(true))
 }
 
-async fn of_accounts(api: &Api, served: &Served, rights: &ConnectorRights) -> Result<Vec<ImportRow>, Status> {
+async fn of_accounts(
+    api: &Api,
+    tenancy: &Tenancy,
+    rights: &ConnectorRights,
+) -> Result<Vec<ImportRow>, Status> {
     let no_list = |why: &str| refusal(BadChangeKind::Conflict.because(why, "import a file instead"));
     let auth =
         api.auth.as_ref().ok_or_else(|| no_list("this cluster has neither billing nor an accounts file"))?;
@@ -394,12 +398,12 @@ async fn of_accounts(api: &Api, served: &Served, rights: &ConnectorRights) -> Re
             "billing does not list its accounts (`AccountList`), or the auth-adapter is of an older release",
         )
     })?;
-    Ok(api.editor(served, rights).account_rows(&accounts))
+    Ok(api.editor(tenancy, rights).account_rows(&accounts))
 }
 
 async fn of_pbx(
     api: &Api,
-    served: &Served,
+    tenancy: &Tenancy,
     rights: &ConnectorRights,
     domain: &str,
     warnings: &mut Vec<String>,
@@ -437,7 +441,7 @@ async fn of_pbx(
     // The caller id of an alias does not rename its user.
     let fields = listed.names.into_iter().map(|(extension, name)| {
         let address = format!("{extension}@{domain}");
-        let is_named = served
+        let is_named = tenancy
             .catalogue
             .present(&address)
             .is_some_and(|owner| owner.address != address && !owner.name.is_empty());

@@ -1,6 +1,6 @@
 //! Finds, changes and erases single people.
 
-use people::{BadChangeKind, Maker, PeopleQuery, Served};
+use people::{BadChangeKind, Maker, PeopleQuery, Tenancy};
 use placement::PresentityKey;
 use presence::status::Status as PresenceStatus;
 use presence_agent::api::{
@@ -23,21 +23,21 @@ const PAGE: usize = 100;
 const MAX_PAGE: usize = 20_000;
 
 pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::FoundPeople, Status> {
-    let served = link.api()?.catalogue()?.served;
+    let tenancy = link.api()?.catalogue()?.tenancy;
     let rights = request.rights.unwrap_or_default();
     let views = ReaderViews::of(link, request.reader.clone()).await?;
     let own = match &views.reader {
         BoardReader::User(user) => Some((
-            served.catalogue.person(user.as_str()).unwrap_or_default(),
-            served.tenant_of(user.domain()),
+            tenancy.catalogue.person(user.as_str()).unwrap_or_default(),
+            tenancy.tenant_of(user.domain()),
         )),
         _ => None,
     };
     let is_open = |domain: &&String| match &own {
-        Some((_, tenant)) if rights.domains.is_empty() => served.tenant_of(domain) == *tenant,
+        Some((_, tenant)) if rights.domains.is_empty() => tenancy.tenant_of(domain) == *tenant,
         _ => people::covers(&rights, domain),
     };
-    let domains: Vec<_> = served.domains().iter().filter(is_open).cloned().collect();
+    let domains: Vec<_> = tenancy.domains().iter().filter(is_open).cloned().collect();
     let query = PeopleQuery {
         domains: &domains,
         addresses: &request.addresses,
@@ -47,7 +47,7 @@ pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::
         has_hidden: request.reader.is_none(),
     };
     let addresses =
-        || served.catalogue.find(query).map(|found| PresentityKey::restored(found.address())).collect();
+        || tenancy.catalogue.find(query).map(|found| PresentityKey::restored(found.address())).collect();
     let selected = match &*request.status {
         "" => None,
         status => Some(with_status(&views, addresses(), status).await?),
@@ -55,7 +55,7 @@ pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::
     let selects = |address: &str| selected.as_ref().is_none_or(|selected| selected.contains(address));
     let first = request.offset as usize;
     let limit = if request.limit == 0 { PAGE } else { MAX_PAGE.min(request.limit as usize) };
-    let page = served.catalogue.page(query, &selects, first..first.saturating_add(limit));
+    let page = tenancy.catalogue.page(query, &selects, first..first.saturating_add(limit));
     let people = page.people.iter().map(|found| match found.person() {
         person if request.reader.is_none() => people::shown(person),
         Person { address, addresses, name, department, .. } => {
@@ -108,24 +108,25 @@ async fn with_status(
 pub async fn details(link: &ApiLink, request: v1::GetPersonRequest) -> Result<v1::PersonDetails, Status> {
     let api = link.api()?;
     let rights = request.rights.unwrap_or_default();
-    let served = api.catalogue()?.served;
-    let address = api.editor(&served, &rights).address(&request.address).map_err(refusal)?;
-    link.catalogue().refuse_moved(&served, &address).await?;
-    let (main, group) = match served.catalogue.person(address.as_str()) {
+    let tenancy = api.catalogue()?.tenancy;
+    let address = api.editor(&tenancy, &rights).address(&request.address).map_err(refusal)?;
+    link.catalogue().refuse_moved(&tenancy, &address).await?;
+    let (main, group) = match tenancy.catalogue.person(address.as_str()) {
         // The address of a person without an account may be an alias of another account by now.
         Some(person) if person.address == address.as_str() => (address.clone(), api.demux.group_of(&address)),
         _ => link.kept(address.clone()).await?,
     };
-    api.editor(&served, &rights).address(main.as_str()).map_err(refusal)?;
+    api.editor(&tenancy, &rights).address(main.as_str()).map_err(refusal)?;
     // During a renumbering the address may still have the phones and messages of its former user.
-    let (phones, messages) = if served.catalogue.is_renumbering(main.as_str()) {
+    let (phones, messages) = if tenancy.catalogue.is_renumbering(main.as_str()) {
         (Vec::new(), Vec::new())
     } else {
         call!(link, group, ApiRequest::Belongings(main.clone()), Belongings(phones, messages))
     };
     let pbx = api.integrations.entries().pbx(main.domain());
-    let person = served.catalogue.person(main.as_str()).or_else(|| served.catalogue.person(address.as_str()));
-    let options = served.options_of(main.domain()).cloned().unwrap_or_default();
+    let person =
+        tenancy.catalogue.person(main.as_str()).or_else(|| tenancy.catalogue.person(address.as_str()));
+    let options = tenancy.options_of(main.domain()).cloned().unwrap_or_default();
     let settings = pbx.as_ref().map(|pbx| &pbx.settings);
     let has_phone = !phones.is_empty();
     Ok(v1::PersonDetails {
@@ -141,7 +142,7 @@ pub async fn details(link: &ApiLink, request: v1::GetPersonRequest) -> Result<v1
         can_call: pbx.as_ref().is_some_and(|pbx| pbx.settings.starts_calls()),
         can_pick_up: pbx.is_some_and(|pbx| pbx.settings.picks_up()),
         has_accounts: api.has_accounts,
-        tenant: served.tenant_of(main.domain()).unwrap_or_default().to_owned(),
+        tenant: tenancy.tenant_of(main.domain()).unwrap_or_default().to_owned(),
     })
 }
 
@@ -182,12 +183,12 @@ pub async fn set(
         new_id: new_id(),
         needs_account: resolved.is_account && !api.has_accounts,
     };
-    let plan = |served: &Served| {
-        let planned = edit.plan(api.editor(served, &rights), write).map_err(refusal)?;
+    let plan = |tenancy: &Tenancy| {
+        let planned = edit.plan(api.editor(tenancy, &rights), write).map_err(refusal)?;
         for change in planned.iter().flat_map(|planned| &planned.changes) {
             if let Some(Kind::SetPerson(person)) = &change.kind {
-                api.check_room(served, [person])?;
-                refuse_lists(served, &lists, person)?;
+                api.check_room(tenancy, [person])?;
+                refuse_lists(tenancy, &lists, person)?;
             }
         }
         Ok(planned)
@@ -284,15 +285,15 @@ pub async fn erase(
         .catalogue()
         .addresses_to_erase(&before, &before.catalogue.person(main.as_str()).unwrap_or_default())
         .await?;
-    let plan = |served: &Served| {
-        check_condition(write, &served.catalogue, &main).map_err(refusal)?;
+    let plan = |tenancy: &Tenancy| {
+        check_condition(write, &tenancy.catalogue, &main).map_err(refusal)?;
         let unlisted = || Person { id: new_id(), address: main.to_string(), ..Person::default() };
-        let mut person = served.catalogue.person(main.as_str()).unwrap_or_else(unlisted);
+        let mut person = tenancy.catalogue.person(main.as_str()).unwrap_or_else(unlisted);
         person.addresses.clone_from(&own);
         let is_free = |address: &&PresentityKey| {
             resolved.main == main
                 && !lists.contains(*address)
-                && served.catalogue.person(address.as_str()).is_none()
+                && tenancy.catalogue.person(address.as_str()).is_none()
                 && !own.contains(&address.to_string())
         };
         person.addresses.extend(resolved.addresses.iter().filter(is_free).map(ToString::to_string));

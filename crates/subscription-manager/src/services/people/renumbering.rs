@@ -1,6 +1,6 @@
 //! Gives one person another extension, or lets two people swap.
 
-use people::{BadChangeKind, Served};
+use people::{BadChangeKind, Tenancy};
 use placement::PresentityKey;
 use presence_agent::api::{Write, check_condition};
 use proto::v1;
@@ -30,9 +30,9 @@ pub async fn renumber(
         )));
     }
     let lists = link.catalogue().all_lists().await?;
-    let plan = |served: &Served| {
-        check_condition(write, &served.catalogue, &from).map_err(refusal)?;
-        let command = api.editor(served, &rights).renumber(&from, &to, request.swaps).map_err(refusal)?;
+    let plan = |tenancy: &Tenancy| {
+        check_condition(write, &tenancy.catalogue, &from).map_err(refusal)?;
+        let command = api.editor(tenancy, &rights).renumber(&from, &to, request.swaps).map_err(refusal)?;
         renumbering::request(write, &lists, command).map(Some)
     };
     link.catalogue().edit_person(write, &from, plan).await?;

@@ -1,6 +1,6 @@
 //! Finds the people whom SCIM supplies.
 
-use people::{PeopleQuery, SCIM, Served, covers, domain_of, supplier_record};
+use people::{PeopleQuery, SCIM, Tenancy, covers, domain_of, supplier_record};
 use proto::v1::{self, ConnectorRights, Person, ScimLookup};
 use tokio::sync::Semaphore;
 use tonic::Status;
@@ -12,12 +12,12 @@ static SCANS: Semaphore = Semaphore::const_new(2);
 
 pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::FoundPeople, Status> {
     // A client that did not find the user whom it has just created would create that user again.
-    let served = link.catalogue().newest().await?;
+    let tenancy = link.catalogue().newest().await?;
     let rights = request.rights.unwrap_or_default();
     let lookup = request.scim.unwrap_or_default();
     let is_scan = lookup == ScimLookup::default();
     let page = move || {
-        let users = users(&served, &rights, &lookup);
+        let users = users(&tenancy, &rights, &lookup);
         let count = users.len() as u32;
         let page = users.into_iter().skip(request.offset as usize).take(request.limit as usize);
         v1::FoundPeople { people: page.map(people::shown).collect(), count, ..Default::default() }
@@ -35,8 +35,8 @@ pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::
 }
 
 /// Returns the users in the order of their ids, so that a new name or extension moves no user to another page.
-fn users(served: &Served, rights: &ConnectorRights, lookup: &ScimLookup) -> Vec<Person> {
-    let catalogue = &served.catalogue;
+fn users(tenancy: &Tenancy, rights: &ConnectorRights, lookup: &ScimLookup) -> Vec<Person> {
+    let catalogue = &tenancy.catalogue;
     let domains = &rights.domains;
     let mut users: Vec<Person> = if lookup.id != 0 {
         catalogue.with_scim_person(lookup.id).into_iter().collect()

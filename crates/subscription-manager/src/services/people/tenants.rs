@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use people::{BadChangeKind, Served};
+use people::{BadChangeKind, Tenancy};
 use presence_agent::api::{ChangeRoster, Write};
 use proto::v1::roster_change::Kind;
 use proto::v1::{self, AuditEntry, TenantStanding};
@@ -20,7 +20,7 @@ const COUNT_TIMEOUT: Duration = Duration::from_millis(750);
 
 pub fn find(link: &ApiLink, rights: &v1::ConnectorRights) -> Result<v1::FoundTenants, Status> {
     let state = link.api()?.catalogue()?;
-    let mut tenants = state.served.shown_tenants(rights);
+    let mut tenants = state.tenancy.shown_tenants(rights);
     if !state.locks_operator_entries {
         tenants
             .iter_mut()
@@ -38,37 +38,37 @@ pub async fn set(
 ) -> Result<u64, Status> {
     let link = &service.link;
     let api = link.api()?;
-    let served = link.catalogue().newest().await?;
-    for domain in served.released_by(&served.change_tenant(request).map_err(refusal)?) {
+    let tenancy = link.catalogue().newest().await?;
+    for domain in tenancy.released_by(&tenancy.change_tenant(request).map_err(refusal)?) {
         check_empty(link, &domain).await?;
     }
     let name = request.name.trim();
     if request.standing() == TenantStanding::Removing {
-        tenants::documents_of(api, &served.domains_of(name))?;
+        tenants::documents_of(api, &tenancy.domains_of(name))?;
     }
     if request.standing() != TenantStanding::Active {
         // Without this count the hourly counts still have the day.
         let _ = timeout(COUNT_TIMEOUT, tenants::record_usage(link)).await;
     }
-    let plan = |served: &Served| {
-        let mut change = served.change_tenant(request).map_err(refusal)?;
-        check_revision(write, "the tenant", revision(served, name))?;
+    let plan = |tenancy: &Tenancy| {
+        let mut change = tenancy.change_tenant(request).map_err(refusal)?;
+        check_revision(write, "the tenant", revision(tenancy, name))?;
         // A new revision would void the step of the removal that is on its way.
-        if served.removals().any(|(tenant, _)| tenant.name == name) {
+        if tenancy.removals().any(|(tenant, _)| tenant.name == name) {
             return Ok(None);
         }
         if let Kind::SetTenant(tenant) = &mut change {
             let is_locked = api.catalogue()?.locks_operator_entries;
-            served.mark_operator_targets(tenant, request, is_locked).map_err(refusal)?;
-            served.check_own_login(tenant, &write.audit_entry().who).map_err(refusal)?;
-            if tenant.revision == 0 && served.catalogue.tenants().len() >= api.limits().tenants {
+            tenancy.mark_operator_targets(tenant, request, is_locked).map_err(refusal)?;
+            tenancy.check_own_login(tenant, &write.audit_entry().who).map_err(refusal)?;
+            if tenant.revision == 0 && tenancy.catalogue.tenants().len() >= api.limits().tenants {
                 return Err(full("tenants", api.limits().tenants));
             }
             if let Some(issuer) = tenant.issuer.as_ref().filter(|_| request.issuer.is_some()) {
                 check_issuer(service, issuer)?;
             }
         }
-        let entry = of_tenant(&write.audit_entry(), served, request, &change);
+        let entry = of_tenant(&write.audit_entry(), tenancy, request, &change);
         Ok(Some(ChangeRoster::one(write, change, Some(entry))))
     };
     let outdated = v1::Tenant { name: name.to_owned(), revision: u64::MAX, ..v1::Tenant::default() };
@@ -76,9 +76,9 @@ pub async fn set(
 }
 
 /// Returns `None` if there is no such tenant. A tenant of the settings has the revision 0 until an option is stored.
-fn revision(served: &Served, name: &str) -> Option<u64> {
-    let stored = served.catalogue.tenants().get(name).map(|tenant| tenant.revision);
-    stored.or((!served.domains_of(name).is_empty()).then_some(0))
+fn revision(tenancy: &Tenancy, name: &str) -> Option<u64> {
+    let stored = tenancy.catalogue.tenants().get(name).map(|tenant| tenant.revision);
+    stored.or((!tenancy.domains_of(name).is_empty()).then_some(0))
 }
 
 /// Refuses to release a domain for which anything is stored, because its next tenant would get that.
@@ -128,13 +128,13 @@ fn check_issuer(service: &PeopleService, issuer: &v1::Issuer) -> Result<(), Stat
 /// Returns the audit entry for the change of a tenant, without the secret of its issuer.
 fn of_tenant(
     actor: &AuditEntry,
-    served: &Served,
+    tenancy: &Tenancy,
     request: &v1::SetTenantRequest,
     change: &Kind,
 ) -> AuditEntry {
     let name = request.name.trim();
     let mut details = Vec::new();
-    let mut domains = served.domains_of(name);
+    let mut domains = tenancy.domains_of(name);
     let what = match change {
         Kind::SetTenant(tenant) => {
             for (field, typed, stored) in [
@@ -155,7 +155,7 @@ fn of_tenant(
             if let Some(shows) = request.shows_other_parties {
                 details.push(format!("other parties: {}", if shows { "shown" } else { "hidden" }));
             }
-            details.extend(people::login_changes(served, tenant));
+            details.extend(people::login_changes(tenancy, tenant));
             match request.max_people {
                 Some(0) => details.push("people: no limit".to_owned()),
                 Some(max) => details.push(format!("people: at most {max}")),
@@ -164,7 +164,7 @@ fn of_tenant(
             if request.import_columns.is_some() {
                 details.push("import columns".to_owned());
             }
-            let before = served.catalogue.tenants().get(name).map(v1::Tenant::standing).unwrap_or_default();
+            let before = tenancy.catalogue.tenants().get(name).map(v1::Tenant::standing).unwrap_or_default();
             let is_new = domains.is_empty();
             domains.extend_from_slice(&tenant.domains);
             match tenant.standing() {

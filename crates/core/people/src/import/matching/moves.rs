@@ -9,7 +9,7 @@ use crate::BadChangeKind::Conflict;
 use crate::import::rows::{Outcome, Row};
 use crate::import::{ImportPlan, RowSource};
 use crate::succession::is_other_name;
-use crate::{BadChange, Editor, Served};
+use crate::{BadChange, Editor, Tenancy};
 
 impl Matcher<'_> {
     /// Returns whether the address of a row is a new main address for its person.
@@ -63,17 +63,17 @@ impl Matcher<'_> {
     }
 
     /// Plans the moves, and settles the rows that depend on them. Returns the catalogue after the erasures and the moves.
-    pub(super) fn renumber(&mut self, rows: &mut [Row], plan: &mut ImportPlan) -> Served {
-        let mut served = self.editor.served.clone();
-        served.catalogue = self.catalogue.without(self.erased.values());
+    pub(super) fn renumber(&mut self, rows: &mut [Row], plan: &mut ImportPlan) -> Tenancy {
+        let mut tenancy = self.editor.tenancy.clone();
+        tenancy.catalogue = self.catalogue.without(self.erased.values());
         let movers = rows.iter().filter(|row| row.outcome == Outcome::Moves);
         let mut moves: BTreeMap<_, _> = movers
             .filter_map(|row| Some((row.matched.as_ref()?.address.clone(), row.address.clone())))
             .collect();
-        let renumbering = Editor { served: &served, ..self.editor }.plan_renumbering(&moves);
+        let renumbering = Editor { tenancy: &tenancy, ..self.editor }.plan_renumbering(&moves);
         moves.retain(|from, _| !renumbering.refused.contains_key(from));
         plan.renumberings = renumbering.commands;
-        let after = renumbering.served;
+        let after = renumbering.tenancy;
         plan.renumbered =
             moves.values().filter_map(|to| Some((to.clone(), after.catalogue.person(to)?))).collect();
 

@@ -24,7 +24,7 @@ impl<'a> Matcher<'a> {
         if self.options.source == RowSource::Scim || !self.can_propose() || self.catalogue.is_empty() {
             return;
         }
-        let served = self.editor.served;
+        let tenancy = self.editor.tenancy;
         let displaced = self.displaced(rows);
         if displaced.is_empty() && !self.options.is_complete && !rows.iter().any(|row| row.has_other_name) {
             return;
@@ -47,7 +47,7 @@ impl<'a> Matcher<'a> {
             if is_at_own_address {
                 continue;
             }
-            let tenant = served.tenant_of(&row.domain);
+            let tenant = tenancy.tenant_of(&row.domain);
             let mut people = self.holders(displaced.get(&tenant).and_then(|by_name| by_name.get(&name)));
             // At a free address the row of a partial list may be a second extension, which `settle_namesakes` checks.
             let takes_desk = row.has_other_name && self.options.source != RowSource::Waiting;
@@ -87,12 +87,12 @@ impl<'a> Matcher<'a> {
         {
             return warnings;
         }
-        let served = self.editor.served;
+        let tenancy = self.editor.tenancy;
         let mut by_tenant = BTreeMap::new();
         let has_no_number = |row: &Row| matches!(row.outcome, Outcome::Skipped(_)) && row.address.is_empty();
         for row in rows.iter_mut().filter(|row| row.outcome == Outcome::Adds || has_no_number(row)) {
             let by_name =
-                by_tenant.entry(served.tenant_of(&row.domain)).or_insert_with(|| self.without_rows(row));
+                by_tenant.entry(tenancy.tenant_of(&row.domain)).or_insert_with(|| self.without_rows(row));
             // Extensions often share a mail address, and the entries of an address book do not.
             let mut similar = if row.is_extension { Vec::new() } else { self.with_mail(row) };
             if !by_name.is_empty()
@@ -129,7 +129,7 @@ impl<'a> Matcher<'a> {
             let Some(holder) = self.holder(&row.address) else { continue };
             let name = name_key(&holder.name);
             if is_name(&name) && name != name_key(row.fields.name()) && !self.erases_by_id(row, &holder) {
-                let by_name = by_tenant.entry(self.editor.served.tenant_of(&row.domain)).or_default();
+                let by_name = by_tenant.entry(self.editor.tenancy.tenant_of(&row.domain)).or_default();
                 by_name.entry(name).or_default().push(holder.address);
             }
         }

@@ -216,7 +216,7 @@ impl Matcher<'_> {
 
     pub(super) fn has_role_or_login(&self, person: &Person) -> bool {
         // Single sign-on finds a person by the mail address.
-        let tenant = self.editor.served.options_of(domain_of(&person.address));
+        let tenant = self.editor.tenancy.options_of(domain_of(&person.address));
         self.has_own_access(person)
             || !person.email.is_empty() && tenant.is_some_and(|tenant| tenant.issuer.is_some())
     }

@@ -4,37 +4,37 @@ use super::*;
 
 #[test]
 fn disabled_accounts_are_not_added_and_are_blocked_on_request() {
-    let served = import(&empty(), &["101,Anna,anna", "102,Room,room", "103,Cy,cy"]);
+    let tenancy = import(&empty(), &["101,Anna,anna", "102,Room,room", "103,Cy,cy"]);
     let mut disabled = rows(&["101,Anna,anna", "102,Room,room", "103,Former,former", "104,Di,di"]);
     disabled.iter_mut().for_each(|row| row.set_standing(RowStanding::Disabled));
     let blocking =
         ImportOptions { blocks_disabled: true, kept: vec!["102".into()], ..ImportOptions::default() };
 
-    let listed = plan(&served, disabled.clone(), &ImportOptions::default());
-    let served = stored(&served, plan(&served, disabled, &blocking));
+    let listed = plan(&tenancy, disabled.clone(), &ImportOptions::default());
+    let tenancy = stored(&tenancy, plan(&tenancy, disabled, &blocking));
 
-    assert_eq!((listed.absent.len(), listed.people().count(), served.catalogue.len()), (2, 0, 3));
-    assert_eq!(["101", "102", "103"].map(|user| is_blocked(&person(&served, user))), [true, false, false]);
+    assert_eq!((listed.absent.len(), listed.people().count(), tenancy.catalogue.len()), (2, 0, 3));
+    assert_eq!(["101", "102", "103"].map(|user| is_blocked(&person(&tenancy, user))), [true, false, false]);
 }
 
 #[test]
 fn a_complete_list_hides_on_request_and_needs_a_confirmation_above_a_fifth() {
     let all = ["101,Anna,anna", "102,Ben", "103,Cy", "104,Di", "105,Eva"];
-    let served = administrator(&import(&empty(), &all), "101");
+    let tenancy = administrator(&import(&empty(), &all), "101");
     let hiding =
         ImportOptions { is_complete: true, hides_missing: true, ..decision("105", RowChoice::PassOver) };
 
-    let shown = plan(&served, rows(&all[2..]), &complete());
-    let one = plan(&served, rows(&all[1..]), &hiding);
+    let shown = plan(&tenancy, rows(&all[2..]), &complete());
+    let one = plan(&tenancy, rows(&all[1..]), &hiding);
 
     assert_eq!((shown.absent.len(), shown.people().count(), shown.needs_confirmation), (2, 0, true));
     assert_eq!((one.absent.len(), one.needs_confirmation), (1, false));
-    let hidden = stored(&served, one);
+    let hidden = stored(&tenancy, one);
     assert!(preview(&hidden, &all).rows[0].waits);
     let decided = plan(&hidden, rows(&all), &decision("101", RowChoice::SamePerson));
     assert!(decided.warnings.concat().contains("shown again as administrator"));
-    assert_eq!(everybody(&hidden), everybody(&served)[1..]);
-    assert_eq!(everybody(&stored(&hidden, decided)), everybody(&served));
+    assert_eq!(everybody(&hidden), everybody(&tenancy)[1..]);
+    assert_eq!(everybody(&stored(&hidden, decided)), everybody(&tenancy));
 }
 
 #[test]
@@ -49,19 +49,19 @@ fn a_department_that_loses_its_last_person_gets_a_warning() {
 
 #[test]
 fn another_name_for_a_hidden_person_waits() {
-    let served =
+    let tenancy =
         applied(&company(), Kind::SetPerson(Person { is_missing: true, ..person(&company(), "101") }));
 
-    assert_eq!(actions(&preview(&served, &["101,Nina"])), ["waits"]);
+    assert_eq!(actions(&preview(&tenancy, &["101,Nina"])), ["waits"]);
 }
 
 #[test]
 fn a_change_by_hand_neither_shows_a_hidden_leaver_nor_removes_the_role() {
     let leaver = Person { is_missing: true, role: Role::Reception.into(), ..person(&company(), "101") };
-    let served = applied(&company(), Kind::SetPerson(leaver));
+    let tenancy = applied(&company(), Kind::SetPerson(leaver));
     let typed = PersonFields { department: Some("Old".into()), ..fields("101@lab.test") };
 
-    let (_, leaver) = Editor { has_accounts: true, ..editor(&served) }.edit(&typed, 9).unwrap();
+    let (_, leaver) = Editor { has_accounts: true, ..editor(&tenancy) }.edit(&typed, 9).unwrap();
 
     assert!(leaver.is_missing && leaver.role() == Role::Reception);
 }
@@ -70,20 +70,20 @@ fn a_change_by_hand_neither_shows_a_hidden_leaver_nor_removes_the_role() {
 fn the_export_of_a_pbx_brings_no_leaver_of_another_system_back() {
     let entra = ImportOptions { supplier: "entra".into(), hides_missing: true, ..complete() };
     let all = ["101,Anna,anna,a", "102,Ben,ben,b"];
-    let served = stored(&empty(), plan(&empty(), rows(&all), &entra));
-    let served = stored(&served, plan(&served, rows(&all[1..]), &entra));
+    let tenancy = stored(&empty(), plan(&empty(), rows(&all), &entra));
+    let tenancy = stored(&tenancy, plan(&tenancy, rows(&all[1..]), &entra));
 
-    assert_eq!(actions(&preview(&served, &["101,Anna"])), ["waits"]);
+    assert_eq!(actions(&preview(&tenancy, &["101,Anna"])), ["waits"]);
     assert_eq!(
-        actions(&plan(&served, rows(&["101,Anna"]), &decision("101", RowChoice::SamePerson))),
+        actions(&plan(&tenancy, rows(&["101,Anna"]), &decision("101", RowChoice::SamePerson))),
         ["change"]
     );
-    assert_eq!(actions(&plan(&served, rows(&all), &entra)), ["change", "same"]);
+    assert_eq!(actions(&plan(&tenancy, rows(&all), &entra)), ["change", "same"]);
 }
 
 #[test]
 fn an_import_neither_erases_nor_hides_its_administrator() {
-    let served = administrator(&import(&empty(), &["101,Anna,anna"]), "101");
+    let tenancy = administrator(&import(&empty(), &["101,Anna,anna"]), "101");
     let own = ImportOptions {
         actor: "101@lab.test".into(),
         is_complete: true,
@@ -91,7 +91,7 @@ fn an_import_neither_erases_nor_hides_its_administrator() {
         ..decision("101", RowChoice::Successor)
     };
 
-    let plan = plan(&served, rows(&["101,Zoe,zoe"]), &own);
+    let plan = plan(&tenancy, rows(&["101,Zoe,zoe"]), &own);
 
     assert_eq!((actions(&plan), plan.people().count()), (vec!["refused"], 0));
 }
@@ -102,10 +102,10 @@ fn a_registration_does_not_show_a_person_whom_a_list_has_hidden() {
     let hiding = ImportOptions { hides_missing: true, ..complete() };
 
     for is_missing in [false, true] {
-        let served =
+        let tenancy =
             applied(&empty(), Kind::SetPerson(Person { is_missing, ..phone.new_person("101@lab.test", 7) }));
 
-        let leaver = person(&stored(&served, plan(&served, rows(&["102,Ben"]), &hiding)), "101");
+        let leaver = person(&stored(&tenancy, plan(&tenancy, rows(&["102,Ben"]), &hiding)), "101");
 
         assert!(leaver.is_missing && phone.changed(&leaver, true).is_none());
     }
@@ -113,12 +113,12 @@ fn a_registration_does_not_show_a_person_whom_a_list_has_hidden() {
 
 #[test]
 fn a_hidden_administrator_returns_only_by_an_id() {
-    let served = administrator(&import(&empty(), &["101,Anna,anna,1"]), "101");
-    let served = applied(&served, Kind::SetPerson(Person { is_missing: true, ..person(&served, "101") }));
+    let tenancy = administrator(&import(&empty(), &["101,Anna,anna,1"]), "101");
+    let tenancy = applied(&tenancy, Kind::SetPerson(Person { is_missing: true, ..person(&tenancy, "101") }));
     let scim = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
 
-    assert_eq!(actions(&plan(&served, rows(&["300,Anna,anna,x"]), &scim)), ["waits"]);
-    assert_eq!(actions(&preview(&served, &["101,Anna,anna,1"])), ["change"]);
+    assert_eq!(actions(&plan(&tenancy, rows(&["300,Anna,anna,x"]), &scim)), ["waits"]);
+    assert_eq!(actions(&preview(&tenancy, &["101,Anna,anna,1"])), ["change"]);
 }
 
 #[test]
@@ -141,9 +141,9 @@ fn a_registration_shows_no_person_for_whose_address_a_row_waits() {
 
 #[test]
 fn a_nameless_extension_whose_number_is_listed_is_not_missing() {
-    let served = import(&empty(), &["101,Anna,anna", "102,Ben,ben", "150", "151,Cy", "152"]);
+    let tenancy = import(&empty(), &["101,Anna,anna", "102,Ben,ben", "150", "151,Cy", "152"]);
 
-    let plan = plan(&served, address_book(&["150,Anna,anna", "151,Ben,ben"]), &complete());
+    let plan = plan(&tenancy, address_book(&["150,Anna,anna", "151,Ben,ben"]), &complete());
 
     let missing: BTreeSet<_> = plan.absent.iter().map(|absent| absent.address.as_str()).collect();
     assert_eq!(missing, BTreeSet::from(["151@lab.test", "152@lab.test"]));

@@ -43,13 +43,13 @@ fn one_import_makes_a_person_of_an_alias() {
 #[test]
 fn one_import_swaps_two_aliases() {
     let with = |address, number| PersonFields { addresses: texts(&[number]), ..fields(address) };
-    let served = stored(&company(), of_fields(&company(), [with("zoe@lab.test", "119")]));
+    let tenancy = stored(&company(), of_fields(&company(), [with("zoe@lab.test", "119")]));
 
-    let served =
-        stored(&served, of_fields(&served, [with("zoe@lab.test", "102"), with("bob@lab.test", "119")]));
+    let tenancy =
+        stored(&tenancy, of_fields(&tenancy, [with("zoe@lab.test", "102"), with("bob@lab.test", "119")]));
 
     assert_eq!(
-        ["102", "119"].map(|number| person(&served, number).address),
+        ["102", "119"].map(|number| person(&tenancy, number).address),
         ["zoe@lab.test", "bob@lab.test"]
     );
 }

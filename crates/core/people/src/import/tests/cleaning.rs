@@ -4,9 +4,9 @@ use super::*;
 
 #[test]
 fn a_number_that_lost_its_zeros_adds_and_moves_no_person() {
-    let served = import(&empty(), &["001,Anna,anna", "002,Ben", "003,Cy"]);
+    let tenancy = import(&empty(), &["001,Anna,anna", "002,Ben", "003,Cy"]);
 
-    let plan = preview(&served, &["1,Anna,anna", "2,Ben", "3,Zoe"]);
+    let plan = preview(&tenancy, &["1,Anna,anna", "2,Ben", "3,Zoe"]);
 
     assert_eq!(actions(&plan), ["same", "same", "add"]);
     assert_eq!(plan.warnings.iter().filter(|warning| warning.contains("leading zeros")).count(), 3);
@@ -14,11 +14,11 @@ fn a_number_that_lost_its_zeros_adds_and_moves_no_person() {
 
 #[test]
 fn the_mail_address_of_a_voicemail_box_gives_no_role_to_another_name() {
-    let served = administrator(&import(&empty(), &["101,Anna,anna"]), "101");
+    let tenancy = administrator(&import(&empty(), &["101,Anna,anna"]), "101");
     let pbx = ImportOptions { supplier: "voicemail".into(), ..ImportOptions::default() };
 
     let plans =
-        ["101,Nina,anna", "300,Hotline,anna", "300,Anna,anna"].map(|row| plan(&served, rows(&[row]), &pbx));
+        ["101,Nina,anna", "300,Hotline,anna", "300,Anna,anna"].map(|row| plan(&tenancy, rows(&[row]), &pbx));
 
     assert_eq!(plans.each_ref().map(|plan| actions(plan).concat()), ["waits", "add", "change"]);
     assert_eq!(plans[1].changes[0].0.email, "");
@@ -26,10 +26,10 @@ fn the_mail_address_of_a_voicemail_box_gives_no_role_to_another_name() {
 
 #[test]
 fn a_file_moves_no_person_from_an_extension_to_another_kind_of_address() {
-    let served = import(&empty(), &["101,Anna,anna"]);
+    let tenancy = import(&empty(), &["101,Anna,anna"]);
 
     for row in ["Vienna,Anna,anna", "0,Anna,anna"] {
-        let plan = preview(&served, &[row]);
+        let plan = preview(&tenancy, &[row]);
 
         assert!(plan.renumberings.is_empty() && plan.warnings.concat().contains("no extension"), "{row}");
     }
@@ -37,29 +37,29 @@ fn a_file_moves_no_person_from_an_extension_to_another_kind_of_address() {
 
 #[test]
 fn a_person_is_found_although_a_fax_has_the_same_mail_address() {
-    let served = import(&empty(), &["101,Anna,anna", "300,Fax,anna"]);
+    let tenancy = import(&empty(), &["101,Anna,anna", "300,Fax,anna"]);
 
-    assert_eq!(preview(&served, &[",Anna,anna"]).rows[0].address, "101@lab.test");
+    assert_eq!(preview(&tenancy, &[",Anna,anna"]).rows[0].address, "101@lab.test");
 }
 
 #[test]
 fn a_placeholder_for_an_id_erases_and_moves_no_person() {
     for id in ["#NV", "#N/A", "0", "TBD", "NULL", "extern", "1.23457E+11"] {
-        let served = supplied(&empty(), &[account("101", "1"), account("102", id)]);
+        let tenancy = supplied(&empty(), &[account("101", "1"), account("102", id)]);
 
-        let plan = editor(&served).supply(&[account("101", id), account("202", id)], complete(), || 9);
+        let plan = editor(&tenancy).supply(&[account("101", id), account("202", id)], complete(), || 9);
 
         assert!(plan.erasures.is_empty() && plan.renumberings.is_empty(), "{id}");
-        assert_eq!(person(&served, "102").supplier_id, "");
+        assert_eq!(person(&tenancy, "102").supplier_id, "");
     }
 }
 
 #[test]
 fn a_column_of_ids_that_is_sorted_alone_passes_no_record_on() {
     let entra = ImportOptions { supplier: "entra".into(), ..ImportOptions::default() };
-    let served = stored(&empty(), plan(&empty(), rows(&["101,Anna,anna,1", "102,Ben,,2"]), &entra));
+    let tenancy = stored(&empty(), plan(&empty(), rows(&["101,Anna,anna,1", "102,Ben,,2"]), &entra));
 
-    let plan = plan(&served, rows(&["101,Anna,anna,3", "102,Ben,,1", "103,Cy,cy,2"]), &entra);
+    let plan = plan(&tenancy, rows(&["101,Anna,anna,3", "102,Ben,,1", "103,Cy,cy,2"]), &entra);
 
     assert_eq!(actions(&plan), ["same", "same", "add"]);
     assert!(plan.warnings[0].contains("the id is left out"));
@@ -67,45 +67,45 @@ fn a_column_of_ids_that_is_sorted_alone_passes_no_record_on() {
 
 #[test]
 fn another_mail_domain_alone_needs_no_decision() {
-    let served = import(&empty(), &["101,Anna,anna"]);
+    let tenancy = import(&empty(), &["101,Anna,anna"]);
     let row = PersonFields {
         name: Some("Anna".into()),
         email: Some("anna@new.test".into()),
         ..fields("101@lab.test")
     };
 
-    assert_eq!(actions(&of_fields(&served, [row])), ["change"]);
+    assert_eq!(actions(&of_fields(&tenancy, [row])), ["change"]);
 }
 
 #[test]
 fn the_voicemail_address_of_a_softphone_moves_no_person() {
-    let served = import(&empty(), &["101,Anna,anna"]);
+    let tenancy = import(&empty(), &["101,Anna,anna"]);
     let pbx = ImportOptions { supplier: "voicemail".into(), ..ImportOptions::default() };
 
-    assert_eq!(actions(&plan(&served, rows(&["901,Anna,anna", "101,Anna"]), &pbx)), ["add", "same"]);
+    assert_eq!(actions(&plan(&tenancy, rows(&["901,Anna,anna", "101,Anna"]), &pbx)), ["add", "same"]);
 }
 
 #[test]
 fn a_direct_number_finds_a_person_with_a_short_name() {
-    let served = import(&empty(), &["105,Eva", "110,K. Lang", "111,Ida"]);
+    let tenancy = import(&empty(), &["105,Eva", "110,K. Lang", "111,Ida"]);
     let mut book = rows(&["+431234105,Eva Fuchs", "+431234110,Karl Lang", "+431999111,Max Roth"]);
     book.iter_mut().for_each(|row| row.is_extension = false);
 
-    assert_eq!(actions(&plan(&served, book, &ImportOptions::default())), ["change", "change", "add"]);
+    assert_eq!(actions(&plan(&tenancy, book, &ImportOptions::default())), ["change", "change", "add"]);
 }
 
 #[test]
 fn a_successor_with_a_direct_number_waits_if_colleagues_show_the_trunk_number() {
-    let served = import(&empty(), &["101,Anna,anna", "102,Ben", "103,Cy,cy", "104,Di,di"]);
+    let tenancy = import(&empty(), &["101,Anna,anna", "102,Ben", "103,Cy,cy", "104,Di,di"]);
     let mut book =
         rows(&["+431234101,Anna,anna", "+431234102,Ben", "+431234103,Cy,cy", "+431234104,Nora,nora"]);
     book.iter_mut().for_each(|row| row.is_extension = false);
 
     assert_eq!(
-        plan(&served, book.clone(), &decision("104@lab.test", RowChoice::Successor)).erasures.len(),
+        plan(&tenancy, book.clone(), &decision("104@lab.test", RowChoice::Successor)).erasures.len(),
         1
     );
-    assert_eq!(actions(&plan(&served, book, &ImportOptions::default())), ["same", "same", "same", "waits"]);
+    assert_eq!(actions(&plan(&tenancy, book, &ImportOptions::default())), ["same", "same", "same", "waits"]);
 }
 
 #[test]
@@ -113,20 +113,20 @@ fn a_voicemail_address_with_the_name_of_a_colleague_is_left_out() {
     let pbx = ImportOptions { supplier: "voicemail".into(), ..ImportOptions::default() };
     let list = rows(&["103,Clara Diaz,eva.fuchs", "105,Eva Fuchs", "106,Eva Roth,eva"]);
 
-    let served = stored(&empty(), plan(&empty(), list, &pbx));
+    let tenancy = stored(&empty(), plan(&empty(), list, &pbx));
 
-    assert_eq!(["103", "106"].map(|user| person(&served, user).email), ["", "eva@mail.test"]);
-    assert_eq!(actions(&plan(&served, rows(&["106,Eva Roth,office"]), &pbx)), ["same"]);
+    assert_eq!(["103", "106"].map(|user| person(&tenancy, user).email), ["", "eva@mail.test"]);
+    assert_eq!(actions(&plan(&tenancy, rows(&["106,Eva Roth,office"]), &pbx)), ["same"]);
 }
 
 #[test]
 fn a_newcomer_gets_the_extension_in_a_direct_number() {
-    let served = import(&empty(), &["101,Anna", "102,Ben", "103,Cy"]);
+    let tenancy = import(&empty(), &["101,Anna", "102,Ben", "103,Cy"]);
     let mut book =
         rows(&["+431234130,Paul", "+4312340,Di", "+431234101,Anna", "+431234102,Ben", "+431234103,Cy"]);
     book.iter_mut().for_each(|row| row.is_extension = false);
 
-    let plan = plan(&served, book, &ImportOptions::default());
+    let plan = plan(&tenancy, book, &ImportOptions::default());
 
     assert_eq!([&plan.rows[0].address, &plan.rows[1].address], ["130@lab.test", "+4312340@lab.test"]);
 }

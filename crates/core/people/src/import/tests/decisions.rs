@@ -4,8 +4,8 @@ use super::*;
 
 #[test]
 fn a_stored_waiting_row_is_decided_without_its_file() {
-    let served = administrator(&import(&empty(), &["101,Anna,anna"]), "101");
-    let served = import(&served, &["101,Zoe,zoe"]);
+    let tenancy = administrator(&import(&empty(), &["101,Anna,anna"]), "101");
+    let tenancy = import(&tenancy, &["101,Zoe,zoe"]);
 
     for (choice, expected, is_open) in [
         (RowChoice::None, "101 Anna administrator", false),
@@ -15,10 +15,10 @@ fn a_stored_waiting_row_is_decided_without_its_file() {
     ] {
         let options = ImportOptions { source: RowSource::Waiting, ..decision("101", choice) };
 
-        let served = stored(&served, plan(&served, editor(&served).waiting_rows(""), &options));
+        let tenancy = stored(&tenancy, plan(&tenancy, editor(&tenancy).waiting_rows(""), &options));
 
-        assert_eq!(everybody(&served), [expected]);
-        assert_eq!(opens_role(&served, "101"), is_open);
+        assert_eq!(everybody(&tenancy), [expected]);
+        assert_eq!(opens_role(&tenancy, "101"), is_open);
     }
 }
 
@@ -34,121 +34,123 @@ fn choices_without_an_effect_get_warnings() {
 
 #[test]
 fn a_corrected_row_withdraws_its_waiting_row() {
-    let served = import(&import(&empty(), &["101,Anna,anna"]), &["101,Nina,nina"]);
-    assert!(person(&served, "101").waiting.is_some());
+    let tenancy = import(&import(&empty(), &["101,Anna,anna"]), &["101,Nina,nina"]);
+    assert!(person(&tenancy, "101").waiting.is_some());
 
-    assert_eq!(person(&import(&served, &["110,Nina,nina"]), "101").waiting, None);
+    assert_eq!(person(&import(&tenancy, &["110,Nina,nina"]), "101").waiting, None);
 }
 
 #[test]
 fn a_swap_in_an_address_book_takes_the_role_from_the_sip_password() {
-    let served = administrator(&import(&empty(), &["101,Anna,anna", "102,Ben,ben"]), "101");
+    let tenancy = administrator(&import(&empty(), &["101,Anna,anna", "102,Ben,ben"]), "101");
     let mut book = rows(&["102,Anna,anna", "101,Ben,ben"]);
     book.iter_mut().for_each(|row| row.is_extension = false);
 
-    let after = stored(&served, plan(&served, book, &ImportOptions::default()));
+    let after = stored(&tenancy, plan(&tenancy, book, &ImportOptions::default()));
 
-    assert_eq!(everybody(&after), everybody(&served));
+    assert_eq!(everybody(&after), everybody(&tenancy));
     assert!(!opens_role(&after, "101"));
 }
 
 #[test]
 fn a_row_with_only_the_id_of_an_administrator_is_decided_once() {
-    let served = administrator(&import(&empty(), &["101,Anna,anna,temp"]), "101");
+    let tenancy = administrator(&import(&empty(), &["101,Anna,anna,temp"]), "101");
     let row = ["205,Zoe,zoe,temp"];
 
     for (choice, expected) in [
         (RowChoice::SamePerson, "205 Zoe administrator"),
         (RowChoice::Successor, "101 Anna administrator, 205 Zoe user"),
     ] {
-        let served = stored(&served, plan(&served, rows(&row), &decision("205", choice)));
+        let tenancy = stored(&tenancy, plan(&tenancy, rows(&row), &decision("205", choice)));
 
-        assert_eq!(everybody(&served).join(", "), expected);
-        assert_eq!(actions(&preview(&served, &row)), ["same"]);
+        assert_eq!(everybody(&tenancy).join(", "), expected);
+        assert_eq!(actions(&preview(&tenancy, &row)), ["same"]);
     }
 }
 
 #[test]
 fn an_answer_about_one_person_erases_no_other_person() {
-    let served = import(&empty(), &["101,Anna,anna,1", "102,Ben"]);
+    let tenancy = import(&empty(), &["101,Anna,anna,1", "102,Ben"]);
 
-    let plan = plan(&served, rows(&["102,Nina,nina,1"]), &decision("102", RowChoice::Successor));
+    let plan = plan(&tenancy, rows(&["102,Nina,nina,1"]), &decision("102", RowChoice::Successor));
 
     assert!(plan.rows[0].waits && plan.rows[0].spares_holder && plan.erasures.is_empty());
 }
 
 #[test]
 fn a_move_that_a_complete_list_proposes_is_decided_with_any_list() {
-    let served = import(&empty(), &["101,Anna"]);
-    assert_eq!(actions(&plan(&served, rows(&["105,Anna"]), &complete())), ["waits"]);
+    let tenancy = import(&empty(), &["101,Anna"]);
+    assert_eq!(actions(&plan(&tenancy, rows(&["105,Anna"]), &complete())), ["waits"]);
 
-    let plan = plan(&served, rows(&["105,Anna"]), &decision("105", RowChoice::SamePerson));
+    let plan = plan(&tenancy, rows(&["105,Anna"]), &decision("105", RowChoice::SamePerson));
 
-    assert_eq!(everybody(&stored(&served, plan)), ["105 Anna user"]);
+    assert_eq!(everybody(&stored(&tenancy, plan)), ["105 Anna user"]);
 }
 
 #[test]
 fn passing_over_an_account_opens_no_role_for_its_password() {
     let supply = ImportOptions { source: RowSource::Supply, ..complete() };
-    let served = administrator(&company(), "101");
-    let served = stored(&served, editor(&served).plan(rows(&["101,Nina"]), &supply, || 9));
+    let tenancy = administrator(&company(), "101");
+    let tenancy = stored(&tenancy, editor(&tenancy).plan(rows(&["101,Nina"]), &supply, || 9));
     let options = ImportOptions { source: RowSource::Waiting, ..decision("101", RowChoice::PassOver) };
 
-    let served = stored(&served, editor(&served).plan(editor(&served).waiting_rows(""), &options, || 9));
+    let tenancy = stored(&tenancy, editor(&tenancy).plan(editor(&tenancy).waiting_rows(""), &options, || 9));
 
-    assert!(!opens_role(&served, "101"));
+    assert!(!opens_role(&tenancy, "101"));
 }
 
 #[test]
 fn only_a_role_or_a_new_password_by_hand_or_a_move_opens_the_sip_password_after_its_row_is_gone() {
-    let served = import(&administrator(&import(&empty(), &["101,Anna,anna"]), "101"), &["101,Nina,nina"]);
-    let served = import(&served, &["101,Anna,anna", "110,Nina,nina"]);
+    let tenancy = import(&administrator(&import(&empty(), &["101,Anna,anna"]), "101"), &["101,Nina,nina"]);
+    let tenancy = import(&tenancy, &["101,Anna,anna", "110,Nina,nina"]);
 
     for (typed, opens) in [
         (PersonFields { department: Some("Sales".into()), ..fields("101@lab.test") }, false),
         (PersonFields { role: Some("administrator".into()), ..fields("101@lab.test") }, true),
         (PersonFields { sip_password: Some("new".into()), ..fields("101@lab.test") }, true),
     ] {
-        let (anna, _) = Editor { has_accounts: true, ..editor(&served) }.change(&typed, 9).unwrap().unwrap();
+        let (anna, _) = Editor { has_accounts: true, ..editor(&tenancy) }.change(&typed, 9).unwrap().unwrap();
 
-        assert_eq!(opens_role(&applied(&served, Kind::SetPerson(anna)), "101"), opens);
-        assert!(!opens_role(&stored(&served, of_fields(&served, [typed])), "101"));
+        assert_eq!(opens_role(&applied(&tenancy, Kind::SetPerson(anna)), "101"), opens);
+        assert!(!opens_role(&stored(&tenancy, of_fields(&tenancy, [typed])), "101"));
     }
-    assert!(opens_role(&import(&served, &["105,Anna,anna"]), "105"));
-    assert_eq!(served.check_login("101@lab.test", "password"), Ok(()));
+    assert!(opens_role(&import(&tenancy, &["105,Anna,anna"]), "105"));
+    assert_eq!(tenancy.check_login("101@lab.test", "password"), Ok(()));
 }
 
 #[test]
 fn the_row_of_another_supplier_does_not_replace_a_waiting_row() {
-    let served = import(&import(&empty(), &["101,Anna,anna"]), &["101,Anna Lang,lang"]);
+    let tenancy = import(&import(&empty(), &["101,Anna,anna"]), &["101,Anna Lang,lang"]);
     let scim = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
 
-    let plan = plan(&served, rows(&["101,Nina,nina"]), &scim);
+    let plan = plan(&tenancy, rows(&["101,Nina,nina"]), &scim);
 
     assert!(plan.rows[0].waits && plan.rows[0].detail.ends_with("decide that row first"));
-    assert_eq!(person(&stored(&served, plan), "101").waiting.unwrap().name, "Anna Lang");
+    assert_eq!(person(&stored(&tenancy, plan), "101").waiting.unwrap().name, "Anna Lang");
 }
 
 #[test]
 fn a_move_by_a_file_gives_no_role_to_a_password_of_billing() {
-    let served = administrator(&import(&empty(), &["101,Anna,anna", "102,Ben,ben"]), "101");
+    let tenancy = administrator(&import(&empty(), &["101,Anna,anna", "102,Ben,ben"]), "101");
 
-    let swap = editor(&served).plan(rows(&["102,Anna,anna", "101,Ben,ben"]), &ImportOptions::default(), || 9);
+    let swap =
+        editor(&tenancy).plan(rows(&["102,Anna,anna", "101,Ben,ben"]), &ImportOptions::default(), || 9);
 
-    let served = stored(&served, swap);
-    assert!(person(&served, "102").name == "Anna" && !opens_role(&served, "102"));
+    let tenancy = stored(&tenancy, swap);
+    assert!(person(&tenancy, "102").name == "Anna" && !opens_role(&tenancy, "102"));
 }
 
 #[test]
 fn a_decided_row_does_not_wait_again_after_another_list() {
     let staff = ["102,Bob Cole,bob,2"];
-    let served = administrator(&import(&empty(), &staff), "102");
-    let served = stored(&served, plan(&served, rows(&["102,Bob"]), &decision("102", RowChoice::SamePerson)));
+    let tenancy = administrator(&import(&empty(), &staff), "102");
+    let tenancy =
+        stored(&tenancy, plan(&tenancy, rows(&["102,Bob"]), &decision("102", RowChoice::SamePerson)));
 
-    let served = import(&served, &staff);
+    let tenancy = import(&tenancy, &staff);
 
-    assert_eq!(actions(&preview(&served, &["102,Bob"])), ["change"]);
-    assert_eq!(actions(&preview(&served, &["102,Rob"])), ["waits"]);
+    assert_eq!(actions(&preview(&tenancy, &["102,Bob"])), ["change"]);
+    assert_eq!(actions(&preview(&tenancy, &["102,Rob"])), ["waits"]);
 }
 
 #[test]
@@ -179,17 +181,17 @@ fn a_disputed_mail_address_closes_the_log_in_where_single_sign_on_would_bind_it(
     let without = administrator(&import(&empty(), &["103,Clara,diaz"]), "103");
     let with_issuer = applied(&without, Kind::SetTenant(tenant));
 
-    let results = [without, with_issuer].map(|served| import(&served, &["140,Carl,diaz"]));
+    let results = [without, with_issuer].map(|tenancy| import(&tenancy, &["140,Carl,diaz"]));
 
-    assert_eq!(results.map(|served| person(&served, "103").is_sip_login_closed), [false, true]);
+    assert_eq!(results.map(|tenancy| person(&tenancy, "103").is_sip_login_closed), [false, true]);
 }
 
 #[test]
 fn the_preview_warns_that_a_user_loses_the_log_in_while_a_successor_waits() {
-    let served = import(&empty(), &["101,Anna,anna"]);
+    let tenancy = import(&empty(), &["101,Anna,anna"]);
 
     for (line, is_warned) in [("101,Zoe,zoe", true), ("101,Anna,berg", false)] {
-        let warnings = preview(&served, &[line]).warnings;
+        let warnings = preview(&tenancy, &[line]).warnings;
 
         assert_eq!(warnings.iter().any(|warning| warning.contains("does not open the pages")), is_warned);
     }

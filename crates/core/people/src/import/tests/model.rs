@@ -45,25 +45,25 @@ proptest! {
         for desk in 0..DESKS - 2 {
             company.apply(desk, Event::IsSucceeded { reuses_mail: false });
         }
-        let mut served = company.import(empty(), 4);
+        let mut tenancy = company.import(empty(), 4);
         for desk in ["100", "101"] {
-            served = administrator(&served, desk);
+            tenancy = administrator(&tenancy, desk);
         }
         for (events, columns) in months {
             for (desk, event) in events {
                 // No rule can follow a person whose name and desk change in a list without a known id.
                 let employee = company.desks[desk].as_ref();
-                let is_known = served.catalogue.people().any(|person| employee.is_some_and(|own| own.id == person.supplier_id));
+                let is_known = tenancy.catalogue.people().any(|person| employee.is_some_and(|own| own.id == person.supplier_id));
                 if columns == 4 && is_known || !matches!(event, Event::Marries { .. }) {
                     company.apply(desk, event);
                 }
             }
 
-            served = company.import(served, columns);
+            tenancy = company.import(tenancy, columns);
 
             for (desk, employee) in company.seats() {
-                prop_assert_eq!(&person(&served, &desk.to_string()).name, &employee.name);
-                prop_assert_eq!(served.catalogue.people().filter(|person| employee_of(&person.name) == employee.id).count(), 1);
+                prop_assert_eq!(&person(&tenancy, &desk.to_string()).name, &employee.name);
+                prop_assert_eq!(tenancy.catalogue.people().filter(|person| employee_of(&person.name) == employee.id).count(), 1);
             }
         }
     }
@@ -92,22 +92,22 @@ impl Company {
     }
 
     /// Imports the first columns of the list again and again, with one more answer each time, until no row waits.
-    fn import(&self, mut served: Served, columns: usize) -> Served {
+    fn import(&self, mut tenancy: Tenancy, columns: usize) -> Tenancy {
         let line = |(desk, own): (usize, &Employee)| {
             [desk.to_string().as_str(), &own.name, &own.mail, &own.id][..columns].join(",")
         };
         let lines: Vec<_> = self.seats().map(line).collect();
         let lines: Vec<_> = lines.iter().map(String::as_str).collect();
-        self.check_without_answers(&served, &lines);
+        self.check_without_answers(&tenancy, &lines);
         let mut options = ImportOptions { hides_missing: self.hides_missing, ..complete() };
         for _ in 0..4 * DESKS {
-            let plan = plan(&served, rows(&lines), &options);
+            let plan = plan(&tenancy, rows(&lines), &options);
             let waiting: Vec<_> = plan.rows.iter().filter(|row| row.waits).cloned().collect();
-            let after = stored(&served, plan);
-            self.check(&served, &after);
-            served = after;
+            let after = stored(&tenancy, plan);
+            self.check(&tenancy, &after);
+            tenancy = after;
             if waiting.is_empty() {
-                return served;
+                return tenancy;
             }
             let is_open = |row: &&PlannedRow| {
                 !row.holder.is_empty() && options.decisions.iter().all(|decision| decision.line != row.line)
@@ -124,17 +124,17 @@ impl Company {
             }
             // These rows ask for the erasure of their holders by hand.
             let holders: Vec<_> =
-                waiting.iter().filter_map(|row| served.catalogue.person(&row.address)).collect();
+                waiting.iter().filter_map(|row| tenancy.catalogue.person(&row.address)).collect();
             for leaver in holders.into_iter().filter(|holder| !self.employs(holder)) {
-                served = applied(&served, Kind::SetPerson(Person { erasure: 1, ..leaver }));
-                served = applied(&served, Kind::FinishErasures(u64::MAX));
+                tenancy = applied(&tenancy, Kind::SetPerson(Person { erasure: 1, ..leaver }));
+                tenancy = applied(&tenancy, Kind::FinishErasures(u64::MAX));
             }
         }
-        panic!("no answers settle {lines:?} with {:?}", everybody(&served));
+        panic!("no answers settle {lines:?} with {:?}", everybody(&tenancy));
     }
 
     /// Checks the ways in which waiting rows end without an answer: they are passed over, replaced or withdrawn.
-    fn check_without_answers(&self, before: &Served, lines: &[&str]) {
+    fn check_without_answers(&self, before: &Tenancy, lines: &[&str]) {
         let first = preview(before, lines);
         let waiting = first.rows.iter().filter(|row| row.waits);
         let decisions =
@@ -142,35 +142,37 @@ impl Company {
         let mut passing = ImportOptions { decisions, ..ImportOptions::default() };
         self.check_passwords(&stored(before, plan(before, rows(lines), &passing)));
 
-        let served = stored(before, first);
-        let waiting = editor(&served).waiting_rows("");
+        let tenancy = stored(before, first);
+        let waiting = editor(&tenancy).waiting_rows("");
         passing.source = RowSource::Waiting;
-        self.check_passwords(&stored(&served, plan(&served, waiting, &passing)));
+        self.check_passwords(&stored(&tenancy, plan(&tenancy, waiting, &passing)));
 
-        for holder in
-            served.catalogue.people().filter(|holder| holder.waiting.is_some() && holder.role() != Role::User)
+        for holder in tenancy
+            .catalogue
+            .people()
+            .filter(|holder| holder.waiting.is_some() && holder.role() != Role::User)
         {
             let desk = crate::number(&holder);
-            let replaced = import(&served, &[&format!("{desk},Visitor,visitor")]);
+            let replaced = import(&tenancy, &[&format!("{desk},Visitor,visitor")]);
             self.check_passwords(&replaced);
             self.check_passwords(&import(&replaced, &["900,Visitor,visitor"]));
             // An outdated list has the former holder, who may be hidden by now.
             self.check_passwords(&import(
-                &served,
+                &tenancy,
                 &[&format!("{desk},{},,{}", holder.name, holder.supplier_id)],
             ));
         }
     }
 
     /// Each employee has the SIP password of the own desk.
-    fn check_passwords(&self, served: &Served) {
-        for (desk, employee) in self.seats().filter(|(desk, _)| opens_role(served, &desk.to_string())) {
-            let holder = person(served, &desk.to_string());
+    fn check_passwords(&self, tenancy: &Tenancy) {
+        for (desk, employee) in self.seats().filter(|(desk, _)| opens_role(tenancy, &desk.to_string())) {
+            let holder = person(tenancy, &desk.to_string());
             assert_eq!(employee_of(&holder.name), employee.id, "a stranger's SIP password opens a role");
         }
     }
 
-    fn check(&self, before: &Served, after: &Served) {
+    fn check(&self, before: &Tenancy, after: &Tenancy) {
         self.check_passwords(after);
         for former in before.catalogue.people() {
             let record = after.catalogue.people().find(|person| person.id == former.id);

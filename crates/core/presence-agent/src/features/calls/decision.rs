@@ -260,7 +260,7 @@ fn permitted_rules(cx: &mut Context<'_>, called: &PresentityKey) -> CallRules {
         cx.outbox.push(AgentOutput::Unreadable(called.clone(), DocumentKind::CallRules));
         CallRules::default()
     });
-    cx.env.served.target_limits(called.domain()).iter().fold(rules, CallRules::within)
+    cx.env.tenancy.target_limits(called.domain()).iter().fold(rules, CallRules::within)
 }
 
 /// `watcher`: the main address and the aliases of the caller, if the caller may watch the called user. The reason of a refusal has
@@ -274,7 +274,7 @@ fn decide(
     watcher: Option<(&str, &[PresentityKey])>,
 ) -> Decision {
     let user = called.as_str();
-    if cx.env.served.is_user_suspended(user) {
+    if cx.env.tenancy.is_user_suspended(user) {
         return Decision::Ring { if_busy: None, if_unanswered: None };
     }
     let presence = package::presence();
@@ -296,7 +296,7 @@ fn decide(
 fn has_rules(cx: &Context<'_>, user: &PresentityKey) -> bool {
     let owners = [user, &PresentityKey::of_domain(user.domain())];
     owners.into_iter().any(|owner| {
-        cx.shard.current_document(&cx.env.served.catalogue, owner, DocumentKind::Rules).is_some()
+        cx.shard.current_document(&cx.env.tenancy.catalogue, owner, DocumentKind::Rules).is_some()
     })
 }
 

@@ -74,7 +74,7 @@ fn set_forward(
     }
     let pressed = merged.pressed(&key, status, &own)?;
     // A forward that was stored before its target was forbidden has no effect, and does not block the keys.
-    if let Some(limits) = cx.env.served.target_limits(user.domain()).filter(|_| key.is_active) {
+    if let Some(limits) = cx.env.tenancy.target_limits(user.domain()).filter(|_| key.is_active) {
         stored.clone().within(&limits).pressed(&key, status, &own)?.check_targets(&limits)?;
     }
     let mut set = set_rules(user, state, &pressed, idempotency_key);

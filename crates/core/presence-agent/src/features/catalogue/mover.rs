@@ -35,7 +35,7 @@ const UPLOAD_TIMEOUT: u64 = 60_000;
 impl DocumentMover {
     /// Returns the offer of this group's leader, if an offer is due.
     pub fn offer(&mut self, cx: &Context<'_>) -> Option<Arc<FrozenDocuments>> {
-        let catalogue = cx.env.served.catalogue.documents();
+        let catalogue = cx.env.tenancy.catalogue.documents();
         if catalogue.unmoved_slots() == 0 || cx.now.monotonic < self.next_offer {
             return None;
         }

@@ -50,7 +50,7 @@ impl VersionRecorder {
         if self.is_proposed {
             return;
         }
-        let rights = cx.env.served.catalogue.rights();
+        let rights = cx.env.tenancy.catalogue.rights();
         let removes_frozen = self.may_remove_frozen(cx);
         let command = if self.lags != cx.shard.is_lagging(node) {
             debug!(group = %cx.config.group, lags = self.lags, "Reporting whether this manager lacks the recorded catalogue");
@@ -73,7 +73,7 @@ impl VersionRecorder {
     }
 
     fn measure_lag(&mut self, cx: &Context<'_>) {
-        let catalogue = &cx.env.served.catalogue;
+        let catalogue = &cx.env.tenancy.catalogue;
         self.awaited.take_if(|(version, _)| *version <= catalogue.version());
         if cx.shard.is_ahead_of(catalogue) {
             self.awaited.get_or_insert((cx.shard.recorded_rights().version, cx.now.monotonic));
@@ -82,7 +82,7 @@ impl VersionRecorder {
     }
 
     fn may_remove_frozen(&mut self, cx: &Context<'_>) -> bool {
-        let catalogue = &cx.env.served.catalogue;
+        let catalogue = &cx.env.tenancy.catalogue;
         if !cx.shard.has_frozen() || catalogue.documents().unmoved_slots() > 0 {
             return false;
         }

@@ -173,7 +173,7 @@ impl Batch {
         if !env.config.has_accounts || !self.new_addresses.contains_key(copied) {
             return None;
         }
-        let owner = env.served.catalogue.person(alias.as_str()).map(|person| person.address);
+        let owner = env.tenancy.catalogue.person(alias.as_str()).map(|person| person.address);
         let owner = owner.filter(|owner| owner != alias.as_str()).unwrap_or_default();
         (owner != copied).then(|| owner.into())
     }

@@ -84,18 +84,18 @@ impl VouchedPeople {
         let mut people = Vec::new();
         let mut bytes = 0;
         let env = cx.env;
-        let mut room = PeopleRoom::new(&env.served);
+        let mut room = PeopleRoom::new(&env.tenancy);
         for _ in 0..USERS_PER_TICK {
             let Some(user) = self.registered.pop_first().or_else(|| self.due.pop_first()) else { break };
             if !cx.env.holds(&user)
                 || self.changing.contains_key(&user)
-                || env.served.is_suspended(user.domain())
+                || env.tenancy.is_suspended(user.domain())
             {
                 continue;
             }
             let Some(person) = self.plan(cx, &user, &is_list) else { continue };
             let is_full =
-                person.revision == 0 && env.served.catalogue.len() + people.len() >= cx.config.max_people;
+                person.revision == 0 && env.tenancy.catalogue.len() + people.len() >= cx.config.max_people;
             if is_full || room.take(&person).is_err() {
                 cx.outbox.note_full(if is_full { Bound::People } else { Bound::PeopleOfTenant });
                 continue;
@@ -122,7 +122,7 @@ impl VouchedPeople {
             let incomplete = self.listed.values().map(|listed| listed.complete_at).filter(|at| now < *at);
             self.next_walk = incomplete.max().unwrap_or(now + WALK_EVERY);
             self.due
-                .extend(cx.env.served.catalogue.vouched_people().filter(|user| cx.env.holds(user)).cloned());
+                .extend(cx.env.tenancy.catalogue.vouched_people().filter(|user| cx.env.holds(user)).cloned());
             if self.walk.is_none() && cx.shard.binding_count() > 0 {
                 self.walk = Slot::new(0);
             }
@@ -145,7 +145,7 @@ impl VouchedPeople {
         user: &PresentityKey,
         is_list: &impl Fn(&str) -> bool,
     ) -> Option<Person> {
-        let catalogue = &cx.env.served.catalogue;
+        let catalogue = &cx.env.tenancy.catalogue;
         let evidence = self.evidence(cx, user);
         if let Some(person) = catalogue.person(user.as_str()) {
             // Only while a person is hidden are bindings stored under an alias.
@@ -194,7 +194,7 @@ impl VouchedPeople {
             self.call = Some(cx.outbox.call(home, RoutedCall::Api(Box::new(request))));
             return;
         }
-        cx.env.served.guard_limits(&mut changes);
+        cx.env.tenancy.guard_limits(&mut changes);
         let command = v1::ChangeRoster {
             changes,
             repeat_key: new_idempotency_key(cx),
@@ -207,7 +207,7 @@ impl VouchedPeople {
 
 /// Returns an entry if the person is added, hidden or shown again.
 fn audit_entry(cx: &Context<'_>, person: &Person) -> Option<AuditEntry> {
-    let fields = match cx.env.served.catalogue.person(&person.address) {
+    let fields = match cx.env.tenancy.catalogue.person(&person.address) {
         None => Vec::new(),
         Some(before) if before.is_missing != person.is_missing => vec!["registration"],
         Some(_) => return None,

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use body::Fresh;
 use groups::Groups;
-use people::{CatalogueNews, Served};
+use people::{CatalogueNews, Tenancy};
 use placement::PresentityKey;
 use presence::format::resource_lists::MAX_ENTRIES;
 use presence::position::Position;
@@ -140,7 +140,7 @@ impl Lists {
     /// Returns whether this is the address of a list: a list for everybody, a list that the watcher made for itself, or that of a
     /// department or a tenant.
     pub fn is_list(&self, env: &Environment, address: &str, watcher: &str) -> bool {
-        self.stored.has(address, watcher) || env.served.list(address, watcher, 1).is_some()
+        self.stored.has(address, watcher) || env.tenancy.list(address, watcher, 1).is_some()
     }
 
     /// Refuses the list of a department or a tenant with too many people.
@@ -151,7 +151,7 @@ impl Lists {
         watcher: &str,
     ) -> Result<(), Refusal> {
         let people = env
-            .served
+            .tenancy
             .list(address.as_str(), watcher, usize::MAX)
             .filter(|_| !self.stored.has(address.as_str(), watcher));
         match (people.map_or(0, |people| people.len()), env.config.limits.list_entries.min(MAX_ENTRIES)) {
@@ -165,17 +165,17 @@ impl Lists {
     }
 
     /// Notes the lists whose entries or names may differ in a new catalogue.
-    pub fn handle_catalogue(&mut self, served: &Served, news: &CatalogueNews) {
+    pub fn handle_catalogue(&mut self, tenancy: &Tenancy, news: &CatalogueNews) {
         if news.concerns_all && news.people.is_empty() {
             return self.outdated.extend(self.lists.keys());
         }
         let tenants: BTreeSet<_> =
-            news.people.iter().filter_map(|key| served.tenant_of(key.domain())).collect();
+            news.people.iter().filter_map(|key| tenancy.tenant_of(key.domain())).collect();
         for prefix in people::LIST_PREFIXES.into_iter().filter(|_| !tenants.is_empty()) {
             let from = self.index.range((PresentityKey::restored(prefix), SubscriptionId(0), 0)..);
             let of_catalogue = from.take_while(|(key, ..)| key.as_str().starts_with(prefix));
             let concerned = of_catalogue.filter(|(key, ..)| {
-                served.tenant_of(key.domain()).is_some_and(|tenant| tenants.contains(tenant))
+                tenancy.tenant_of(key.domain()).is_some_and(|tenant| tenants.contains(tenant))
             });
             self.outdated.extend(concerned.map(|(_, id, _)| *id));
         }

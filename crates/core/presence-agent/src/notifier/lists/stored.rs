@@ -93,13 +93,13 @@ impl StoredLists {
         let own = self.0.get(&watcher).and_then(|stored| resource_lists::parse_own(&stored.own).ok());
         let mut own: BTreeMap<_, _> =
             own.into_iter().flatten().map(|list| (list.address, list.entries)).collect();
-        let served = &cx.env.served;
+        let tenancy = &cx.env.tenancy;
         // A list at the watcher's own address is not meant by an entry with that address.
         let mut open = |key: &PresentityKey, is_inner: bool| {
             let entry = |key: PresentityKey| ResourceEntry { uri: key.uri(), name: String::new() };
             let of_catalogue = || {
                 Some(
-                    served
+                    tenancy
                         .list(key.as_str(), watcher.as_str(), MAX_ENTRIES)?
                         .into_iter()
                         .map(entry)
@@ -134,7 +134,7 @@ impl StoredLists {
             }
         }
         for entry in entries.iter_mut().filter(|entry| entry.name.is_empty()) {
-            entry.name = served.name_for(watcher.as_str(), entry.key.as_str()).unwrap_or_default().into();
+            entry.name = tenancy.name_for(watcher.as_str(), entry.key.as_str()).unwrap_or_default().into();
         }
         (entries, sources)
     }

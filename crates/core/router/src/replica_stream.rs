@@ -19,7 +19,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const ROUTED: u64 = 1 << 63;
 
 #[derive(Debug)]
-pub(crate) struct ServedStream {
+pub(crate) struct ReplicaStream {
     pub group: GroupId,
     pub backlog: Backlog,
     id: StreamId,
@@ -30,9 +30,9 @@ pub(crate) struct ServedStream {
     unread_for: Duration,
 }
 
-impl ServedStream {
-    pub fn new(id: StreamId, group: GroupId, now: Instant) -> ServedStream {
-        ServedStream {
+impl ReplicaStream {
+    pub fn new(id: StreamId, group: GroupId, now: Instant) -> ReplicaStream {
+        ReplicaStream {
             group,
             backlog: Backlog::default(),
             id,

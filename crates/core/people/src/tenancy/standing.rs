@@ -1,7 +1,7 @@
 //! Suspends, resumes and removes tenants.
 //!
 //! A removal has no progress of its own. Each step follows from the catalogue and from what the groups still store, so any manager
-//! continues it: first [`Served::people_to_remove`], then [`Served::last_removal_step`] until the tenant is gone.
+//! continues it: first [`Tenancy::people_to_remove`], then [`Tenancy::last_removal_step`] until the tenant is gone.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use placement::PresentityKey;
 use proto::v1::roster_change::Kind;
 use proto::v1::{ConnectorRights, Person, RosterChange, SetTenantRequest, Tenant, TenantStanding};
 
-use super::Served;
+use super::Tenancy;
 use crate::BadChangeKind::{Conflict, Forbidden, Invalid};
 use crate::{BadChange, PersonChange, change, domain_of, names};
 
 /// The bytes of the addresses without a person that one command erases.
 const MAX_ADDRESS_BYTES: usize = 8 * 1_024;
 
-impl Served {
+impl Tenancy {
     /// Returns whether the tenant of a domain is suspended or being removed.
     #[inline]
     pub fn is_suspended(&self, domain: &str) -> bool {
@@ -162,7 +162,7 @@ pub(super) fn being_removed(name: &str) -> BadChange {
 mod tests {
     use super::*;
     use crate::PeopleRoom;
-    use crate::served::tests::{about, person, request, with};
+    use crate::tenancy::tests::{about, person, request, with};
     use crate::testing::{applied, company, rights};
 
     #[test]
@@ -181,33 +181,35 @@ mod tests {
 
     #[test]
     fn a_removal_erases_the_own_people_and_takes_only_the_aliases_of_others() {
-        let served = with(&company(), &request("acme", &["acme.test"])).unwrap();
+        let tenancy = with(&company(), &request("acme", &["acme.test"])).unwrap();
         let guest = Person { addresses: vec!["7@acme.test".into()], ..person("guest@lab.test") };
         let hidden = Person { is_missing: true, ..person("anna@acme.test") };
-        let served = applied(&applied(&served, Kind::SetPerson(guest)), Kind::SetPerson(hidden));
-        let mut served = with(&served, &standing("acme", TenantStanding::Removing)).unwrap();
-        let domains = served.domains_of("acme");
+        let tenancy = applied(&applied(&tenancy, Kind::SetPerson(guest)), Kind::SetPerson(hidden));
+        let mut tenancy = with(&tenancy, &standing("acme", TenantStanding::Removing)).unwrap();
+        let domains = tenancy.domains_of("acme");
 
-        for (person, _) in served.people_to_remove(&domains).unwrap() {
-            served = applied(&served, Kind::SetPerson(person));
+        for (person, _) in tenancy.people_to_remove(&domains).unwrap() {
+            tenancy = applied(&tenancy, Kind::SetPerson(person));
         }
 
-        assert!(served.catalogue.is_leaving("anna@acme.test") && served.people_to_remove(&domains).is_none());
-        assert!(served.catalogue.present("guest@lab.test").unwrap().addresses.is_empty());
-        assert!(PeopleRoom::new(&served).take(&person("new@acme.test")).is_err());
-        assert_eq!(with(&served, &standing("acme", TenantStanding::Active)).unwrap_err().kind, Conflict);
+        assert!(
+            tenancy.catalogue.is_leaving("anna@acme.test") && tenancy.people_to_remove(&domains).is_none()
+        );
+        assert!(tenancy.catalogue.present("guest@lab.test").unwrap().addresses.is_empty());
+        assert!(PeopleRoom::new(&tenancy).take(&person("new@acme.test")).is_err());
+        assert_eq!(with(&tenancy, &standing("acme", TenantStanding::Active)).unwrap_err().kind, Conflict);
     }
 
     #[test]
     fn the_last_step_of_a_removal_does_not_reach_the_next_tenant_with_that_name() {
         let added = with(&company(), &request("acme", &["acme.test"])).unwrap();
-        let mut served = with(&added, &standing("acme", TenantStanding::Removing)).unwrap();
-        let step = Served::last_removal_step(served.removals().next().unwrap().0, &BTreeSet::new());
-        let mut catalogue = served.catalogue.clone();
+        let mut tenancy = with(&added, &standing("acme", TenantStanding::Removing)).unwrap();
+        let step = Tenancy::last_removal_step(tenancy.removals().next().unwrap().0, &BTreeSet::new());
+        let mut catalogue = tenancy.catalogue.clone();
         catalogue.apply(step.clone(), 0).unwrap();
-        served.set_catalogue(catalogue);
+        tenancy.set_catalogue(catalogue);
 
-        let mut next = with(&served, &request("acme", &["acme.test"])).unwrap();
+        let mut next = with(&tenancy, &request("acme", &["acme.test"])).unwrap();
 
         assert!(!next.is_suspended("acme.test"));
         assert!(next.catalogue.apply(step, 0).is_err());

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proto::v1::roster_change::Kind;
 use proto::v1::{PeopleLimit, Person, RosterChange, SetTenantRequest, Tenant, TenantStanding};
 
-use super::Served;
+use super::Tenancy;
 use crate::BadChangeKind::{Conflict, Forbidden};
 use crate::catalogue::counts::is_counted;
 use crate::{BadChange, change, domain_of};
@@ -13,16 +13,16 @@ use crate::{BadChange, change, domain_of};
 /// A tenant with a limit may have as many hidden people, and at least this number. Otherwise one tenant could fill the whole directory.
 const MIN_ROOM_FOR_HIDDEN: usize = 1_000;
 
-/// Compares planned records with the limits of their tenants. The log decides in the end; see [`Served::guard_limits`].
+/// Compares planned records with the limits of their tenants. The log decides in the end; see [`Tenancy::guard_limits`].
 pub struct PeopleRoom<'a> {
-    served: &'a Served,
+    tenancy: &'a Tenancy,
     /// The people of each tenant with a limit, after the records so far.
     counts: BTreeMap<&'a str, usize>,
 }
 
 impl<'a> PeopleRoom<'a> {
-    pub fn new(served: &'a Served) -> PeopleRoom<'a> {
-        PeopleRoom { served, counts: BTreeMap::new() }
+    pub fn new(tenancy: &'a Tenancy) -> PeopleRoom<'a> {
+        PeopleRoom { tenancy, counts: BTreeMap::new() }
     }
 
     /// Counts one record, unless its tenant has no room for the record.
@@ -32,20 +32,20 @@ impl<'a> PeopleRoom<'a> {
 
     /// Counts all records or none. A leaver among them makes room for a newcomer.
     pub fn take_all<'p>(&mut self, people: impl IntoIterator<Item = &'p Person>) -> Result<(), BadChange> {
-        let served = self.served;
+        let tenancy = self.tenancy;
         let mut growths = BTreeMap::<&'a str, (&'a Tenant, isize)>::new();
         for person in people {
-            if let Some(tenant) = served.limited_tenant(person) {
+            if let Some(tenant) = tenancy.limited_tenant(person) {
                 if person.revision == 0 {
-                    served.check_hidden(tenant)?;
+                    tenancy.check_hidden(tenant)?;
                 }
                 let (_, growth) = growths.entry(&tenant.name).or_insert((tenant, 0));
-                *growth += served.growth(person);
+                *growth += tenancy.growth(person);
             }
         }
         let mut counts = Vec::new();
         for (name, (tenant, growth)) in growths {
-            let stored = || served.catalogue.people_in(&served.own_domains(name));
+            let stored = || tenancy.catalogue.people_in(&tenancy.own_domains(name));
             let count = self.counts.get(name).copied().unwrap_or_else(stored).saturating_add_signed(growth);
             if growth > 0 && max_people(tenant).is_some_and(|max| count > max as usize) {
                 return Err(no_room(tenant, count));
@@ -57,7 +57,7 @@ impl<'a> PeopleRoom<'a> {
     }
 }
 
-impl Served {
+impl Tenancy {
     /// Adds to a command the limit of each tenant whose people it stores. Otherwise two managers could both take the last place.
     pub fn guard_limits(&self, changes: &mut Vec<RosterChange>) {
         let mut limits = BTreeMap::new();
@@ -165,15 +165,15 @@ fn no_room(tenant: &Tenant, count: usize) -> BadChange {
 mod tests {
     use super::*;
     use crate::CatalogueRefusal;
-    use crate::served::tests::{about, person, with};
+    use crate::tenancy::tests::{about, person, with};
     use crate::testing::{applied, company, rights, texts};
 
     #[test]
     fn a_full_tenant_takes_a_newcomer_only_for_a_leaver_and_stops_no_other_tenant() {
-        let served = limited(3);
+        let tenancy = limited(3);
         let newcomer = person("new@lab.test");
-        let leaver = Person { is_missing: true, ..served.catalogue.person("bob@lab.test").unwrap() };
-        let mut room = PeopleRoom::new(&served);
+        let leaver = Person { is_missing: true, ..tenancy.catalogue.person("bob@lab.test").unwrap() };
+        let mut room = PeopleRoom::new(&tenancy);
 
         assert_eq!(room.take(&newcomer).unwrap_err().fault, "lab would have 4 people, and its limit is 3");
         assert_eq!(room.take(&person("new@other.test")), Ok(()));
@@ -183,37 +183,37 @@ mod tests {
 
     #[test]
     fn a_tenant_with_a_limit_cannot_fill_the_directory_with_hidden_people() {
-        let mut served = limited(10);
+        let mut tenancy = limited(10);
         for number in 0..=MIN_ROOM_FOR_HIDDEN {
             let hidden = Person { is_missing: true, ..person(&format!("leaver-{number}@lab.test")) };
-            served = applied(&served, Kind::SetPerson(hidden));
+            tenancy = applied(&tenancy, Kind::SetPerson(hidden));
         }
 
-        let refusal = PeopleRoom::new(&served).take(&person("new@lab.test")).unwrap_err();
+        let refusal = PeopleRoom::new(&tenancy).take(&person("new@lab.test")).unwrap_err();
 
         assert_eq!(refusal.fault, "lab has 1001 hidden people");
     }
 
     #[test]
     fn the_log_gives_the_last_place_to_one_of_two_commands() {
-        let served = limited(4);
-        let mut catalogue = served.catalogue.clone();
+        let tenancy = limited(4);
+        let mut catalogue = tenancy.catalogue.clone();
 
         let refusals = ["one@lab.test", "two@lab.test"]
-            .map(|address| catalogue.apply(guarded(&served, person(address)), 0).err());
+            .map(|address| catalogue.apply(guarded(&tenancy, person(address)), 0).err());
 
         assert_eq!(refusals, [None, Some(CatalogueRefusal::TenantFull(4))]);
     }
 
     #[test]
     fn a_tenant_above_its_limit_changes_a_person_but_shows_no_hidden_person_again() {
-        let served = limited(1);
-        let hidden = Person { is_missing: true, ..served.catalogue.person("bob@lab.test").unwrap() };
-        let served = applied(&served, Kind::SetPerson(hidden));
+        let tenancy = limited(1);
+        let hidden = Person { is_missing: true, ..tenancy.catalogue.person("bob@lab.test").unwrap() };
+        let tenancy = applied(&tenancy, Kind::SetPerson(hidden));
 
         let stored = ["carol@lab.test", "bob@lab.test"].map(|address| {
-            let shown = Person { is_missing: false, ..served.catalogue.person(address).unwrap() };
-            served.catalogue.clone().apply(guarded(&served, shown), 0).is_ok()
+            let shown = Person { is_missing: false, ..tenancy.catalogue.person(address).unwrap() };
+            tenancy.catalogue.clone().apply(guarded(&tenancy, shown), 0).is_ok()
         });
 
         assert_eq!(stored, [true, false]);
@@ -221,15 +221,15 @@ mod tests {
 
     #[test]
     fn an_administrator_forbids_more_than_the_operator_and_never_less() {
-        let set = |served: &Served, request: SetTenantRequest, is_locked| {
-            let Ok(Kind::SetTenant(mut tenant)) = served.change_tenant(&request) else {
+        let set = |tenancy: &Tenancy, request: SetTenantRequest, is_locked| {
+            let Ok(Kind::SetTenant(mut tenant)) = tenancy.change_tenant(&request) else {
                 panic!("{request:?}")
             };
-            let marked = served.mark_operator_targets(&mut tenant, &request, is_locked);
-            marked.map(|()| applied(served, Kind::SetTenant(tenant)))
+            let marked = tenancy.mark_operator_targets(&mut tenant, &request, is_locked);
+            marked.map(|()| applied(tenancy, Kind::SetTenant(tenant)))
         };
         let of_operator = SetTenantRequest { forbidden_targets: texts(&["00*"]), ..about("lab") };
-        let served = set(&company(), of_operator, true).unwrap();
+        let tenancy = set(&company(), of_operator, true).unwrap();
         let own = |forbidden: &[&str], allowed: &[&str]| SetTenantRequest {
             rights: Some(rights("lab.test")),
             forbidden_targets: texts(forbidden),
@@ -237,7 +237,7 @@ mod tests {
             ..about("lab")
         };
 
-        let stricter = set(&served, own(&["00*", "0900*"], &[]), true).unwrap();
+        let stricter = set(&tenancy, own(&["00*", "0900*"], &[]), true).unwrap();
         let saved_again = SetTenantRequest { forbidden_targets: texts(&["00*", "0900*"]), ..about("lab") };
         let stricter = set(&stricter, saved_again, true).unwrap();
 
@@ -247,13 +247,13 @@ mod tests {
         assert!(set(&stricter, own(&[], &[]), false).is_ok());
     }
 
-    fn limited(max: u32) -> Served {
+    fn limited(max: u32) -> Tenancy {
         with(&company(), &SetTenantRequest { max_people: Some(max), ..about("lab") }).unwrap()
     }
 
-    fn guarded(served: &Served, person: Person) -> Vec<RosterChange> {
+    fn guarded(tenancy: &Tenancy, person: Person) -> Vec<RosterChange> {
         let mut changes = vec![change(Kind::SetPerson(person))];
-        served.guard_limits(&mut changes);
+        tenancy.guard_limits(&mut changes);
         changes
     }
 }

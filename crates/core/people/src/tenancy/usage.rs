@@ -12,7 +12,7 @@ use prost::Message as _;
 use proto::v1::roster_change::Kind;
 use proto::v1::{RosterChange, RosterPart, TenantUsage, UsageDay, UsageRequest};
 
-use super::Served;
+use super::Tenancy;
 use crate::BadChangeKind::{Invalid, Missing};
 use crate::{BadChange, change};
 
@@ -30,7 +30,7 @@ const TENANTS_PER_COMMAND: usize = 200;
 /// A day is final so long after its end. A count of that day is stored by then, or has missed its deadline.
 const FINAL_AFTER: u64 = 60_000;
 
-impl Served {
+impl Tenancy {
     /// Returns the changes that record a count, each for a command of its own. There are none if no figure of the day rises.
     pub fn record_usage(&self, counted: &[DomainUsage], now: u64) -> Vec<RosterChange> {
         let mut tenants = BTreeMap::new();
@@ -166,45 +166,47 @@ mod tests {
 
     use super::*;
     use crate::Catalogue;
-    use crate::served::tests::{about, request, with};
+    use crate::tenancy::tests::{about, request, with};
     use crate::testing::{applied, company};
 
     const DAY: u64 = 86_400_000;
 
     #[test]
     fn a_day_has_the_highest_sums_of_all_groups_and_is_final_after_its_end() {
-        let served = counted(&company(), &[(2, 10), (3, 10)], 1);
-        let served = counted(&served, &[(1, 30)], DAY - 1);
-        let served = counted(&served, &[(1, 1)], DAY);
+        let tenancy = counted(&company(), &[(2, 10), (3, 10)], 1);
+        let tenancy = counted(&tenancy, &[(1, 30)], DAY - 1);
+        let tenancy = counted(&tenancy, &[(1, 1)], DAY);
 
-        let days = read(&served, "lab", DAY + FINAL_AFTER);
+        let days = read(&tenancy, "lab", DAY + FINAL_AFTER);
 
         assert_eq!(days, ["1970-01-01 3 5 30 final", "1970-01-02 3 1 1"]);
-        assert!(served.record_usage(&[], DAY).is_empty(), "a lower count costs no command");
+        assert!(tenancy.record_usage(&[], DAY).is_empty(), "a lower count costs no command");
     }
 
     #[test]
     fn a_day_is_suspended_only_if_no_count_found_the_tenant_served() {
         let suspension =
             SetTenantRequest { standing: Some(TenantStanding::Suspended.into()), ..about("lab") };
-        let served = with(&counted(&company(), &[(1, 1)], 1), &suspension).unwrap();
+        let tenancy = with(&counted(&company(), &[(1, 1)], 1), &suspension).unwrap();
 
-        let served = counted(&counted(&served, &[(2, 2)], 2), &[(2, 2)], DAY);
+        let tenancy = counted(&counted(&tenancy, &[(2, 2)], 2), &[(2, 2)], DAY);
 
-        assert_eq!(read(&served, "lab", DAY), ["1970-01-01 3 1 1", "1970-01-02 3 0 0 suspended"]);
+        assert_eq!(read(&tenancy, "lab", DAY), ["1970-01-01 3 1 1", "1970-01-02 3 0 0 suspended"]);
     }
 
     #[test]
     fn the_usage_outlasts_its_tenant_and_a_snapshot() {
-        let served = counted(&with(&company(), &request("acme", &["acme.test"])).unwrap(), &[], 1);
-        let mut served = applied(&served, Kind::RemoveTenant("acme".into()));
+        let tenancy = counted(&with(&company(), &request("acme", &["acme.test"])).unwrap(), &[], 1);
+        let mut tenancy = applied(&tenancy, Kind::RemoveTenant("acme".into()));
 
         let mut restored = Catalogue::default();
-        served.catalogue.clone().into_parts().for_each(|part| restored.restore(part).unwrap());
-        served.set_catalogue(restored);
+        tenancy.catalogue.clone().into_parts().for_each(|part| restored.restore(part).unwrap());
+        tenancy.set_catalogue(restored);
 
-        assert_eq!(read(&served, "acme", 1), ["1970-01-01 0 0 0"]);
-        assert!(served.usage(&UsageRequest { tenant: "acne".into(), ..UsageRequest::default() }, 1).is_err());
+        assert_eq!(read(&tenancy, "acme", 1), ["1970-01-01 0 0 0"]);
+        assert!(
+            tenancy.usage(&UsageRequest { tenant: "acne".into(), ..UsageRequest::default() }, 1).is_err()
+        );
     }
 
     #[test]
@@ -213,27 +215,27 @@ mod tests {
         for (restored_at, expected) in
             [(noon + 1, "1970-01-02 3 2 2 final"), (noon + DAY, "1970-01-02 3 2 2 incomplete")]
         {
-            let mut served = counted(&counted(&company(), &[(1, 1)], 1), &[(1, 1)], noon);
+            let mut tenancy = counted(&counted(&company(), &[(1, 1)], 1), &[(1, 1)], noon);
 
             let mut restored = Catalogue::default();
-            for mut part in served.catalogue.clone().into_parts() {
-                Served::mark_incomplete_usage(&mut part, noon, restored_at).unwrap();
+            for mut part in tenancy.catalogue.clone().into_parts() {
+                Tenancy::mark_incomplete_usage(&mut part, noon, restored_at).unwrap();
                 restored.restore(part).unwrap();
             }
-            served.set_catalogue(restored);
-            let served = counted(&served, &[(2, 2)], noon);
+            tenancy.set_catalogue(restored);
+            let tenancy = counted(&tenancy, &[(2, 2)], noon);
 
-            assert_eq!(read(&served, "lab", 9 * DAY), ["1970-01-01 3 1 1 final", expected]);
+            assert_eq!(read(&tenancy, "lab", 9 * DAY), ["1970-01-01 3 1 1 final", expected]);
         }
     }
 
     #[test]
     fn a_clock_that_is_years_ahead_displaces_one_day() {
         let days = Catalogue::MAX_USAGE_DAYS as u64;
-        let served =
-            (0..days).chain([20_000]).fold(company(), |served, day| counted(&served, &[], day * DAY));
+        let tenancy =
+            (0..days).chain([20_000]).fold(company(), |tenancy, day| counted(&tenancy, &[], day * DAY));
 
-        assert_eq!(read(&served, "lab", days * DAY).len(), Catalogue::MAX_USAGE_DAYS - 1);
+        assert_eq!(read(&tenancy, "lab", days * DAY).len(), Catalogue::MAX_USAGE_DAYS - 1);
     }
 
     #[test]
@@ -257,17 +259,17 @@ mod tests {
     }
 
     /// `groups`: the phones and the subscriptions of `lab.test` in each group.
-    fn counted(served: &Served, groups: &[(u32, u32)], now: u64) -> Served {
+    fn counted(tenancy: &Tenancy, groups: &[(u32, u32)], now: u64) -> Tenancy {
         let parts = groups.iter().map(|&(phones, subscriptions)| DomainUsage {
             domain: "lab.test".into(),
             phones,
             subscriptions,
         });
-        let changes = served.record_usage(&parts.collect::<Vec<_>>(), now);
-        changes.into_iter().fold(served.clone(), |served, change| applied(&served, change.kind.unwrap()))
+        let changes = tenancy.record_usage(&parts.collect::<Vec<_>>(), now);
+        changes.into_iter().fold(tenancy.clone(), |tenancy, change| applied(&tenancy, change.kind.unwrap()))
     }
 
-    fn read(served: &Served, tenant: &str, now: u64) -> Vec<String> {
+    fn read(tenancy: &Tenancy, tenant: &str, now: u64) -> Vec<String> {
         let request =
             UsageRequest { tenant: tenant.into(), from: "1970-01".into(), ..UsageRequest::default() };
         let line = |UsageDay { day, tenants, is_final, is_incomplete }| {
@@ -279,6 +281,6 @@ mod tests {
                 if is_final { " final" } else { "" }
             )
         };
-        served.usage(&request, now).unwrap().map(line).collect()
+        tenancy.usage(&request, now).unwrap().map(line).collect()
     }
 }

@@ -21,7 +21,7 @@ use crate::{BadChange, Catalogue, Layered, covers, covers_all, domain_of};
 
 /// Clones share their data.
 #[derive(Clone, Debug, Default)]
-pub struct Served {
+pub struct Tenancy {
     configured: Arc<Configured>,
     pub catalogue: Catalogue,
     domains: Arc<[String]>,
@@ -53,11 +53,11 @@ const MAX_ISSUER_TEXT: usize = 1_024;
 /// The bytes of all kept meanings of columns.
 const MAX_IMPORT_COLUMNS: usize = 16 * 1_024;
 
-impl Served {
-    pub fn new(configured: Configured) -> Served {
-        let mut served = Served { configured: Arc::new(configured), ..Served::default() };
-        served.index();
-        served
+impl Tenancy {
+    pub fn new(configured: Configured) -> Tenancy {
+        let mut tenancy = Tenancy { configured: Arc::new(configured), ..Tenancy::default() };
+        tenancy.index();
+        tenancy
     }
 
     pub fn set_catalogue(&mut self, catalogue: Catalogue) {
@@ -494,28 +494,28 @@ mod tests {
 
     #[test]
     fn a_tenant_adds_its_domains_and_the_settings_win() {
-        let served = with(&company(), &request("acme", &["Acme.Example., acme.test"])).unwrap();
+        let tenancy = with(&company(), &request("acme", &["Acme.Example., acme.test"])).unwrap();
 
-        assert_eq!(**served.domains(), ["lab.test", "other.test", "acme.example", "acme.test"]);
-        assert_eq!(served.domains_of("acme"), ["acme.example", "acme.test"]);
+        assert_eq!(**tenancy.domains(), ["lab.test", "other.test", "acme.example", "acme.test"]);
+        assert_eq!(tenancy.domains_of("acme"), ["acme.example", "acme.test"]);
         assert_eq!(
-            (served.tenant_of("acme.test"), served.tenant_of("other.test")),
+            (tenancy.tenant_of("acme.test"), tenancy.tenant_of("other.test")),
             (Some("acme"), Some("other.test"))
         );
-        assert_eq!(with(&served, &request("lab", &["new.test"])).unwrap_err().kind, Conflict);
+        assert_eq!(with(&tenancy, &request("lab", &["new.test"])).unwrap_err().kind, Conflict);
         assert_eq!(
-            with(&served, &request("beta", &["lab.test"])).unwrap_err().fault,
+            with(&tenancy, &request("beta", &["lab.test"])).unwrap_err().fault,
             "lab.test belongs to the tenant lab"
         );
         assert_eq!(
-            with(&served, &request("beta", &["acme.test"])).unwrap_err().fault,
+            with(&tenancy, &request("beta", &["acme.test"])).unwrap_err().fault,
             "acme.test belongs to the tenant acme"
         );
     }
 
     #[test]
     fn an_administrator_sets_the_options_of_the_own_tenant_and_no_domains() {
-        let (served, own) = (company(), Some(rights("lab.test")));
+        let (tenancy, own) = (company(), Some(rights("lab.test")));
         let limit = |name: &str| v1::SetTenantRequest {
             rights: own.clone(),
             name: name.into(),
@@ -523,10 +523,10 @@ mod tests {
             ..Default::default()
         };
 
-        assert!(with(&served, &limit("lab")).unwrap().target_limits("lab.test").is_some());
-        assert_eq!(with(&served, &limit("other.test")).unwrap_err().kind, Forbidden);
+        assert!(with(&tenancy, &limit("lab")).unwrap().target_limits("lab.test").is_some());
+        assert_eq!(with(&tenancy, &limit("other.test")).unwrap_err().kind, Forbidden);
         let more = v1::SetTenantRequest { domains: texts(&["bank.example"]), ..limit("lab") };
-        assert_eq!(with(&served, &more).unwrap_err().kind, Forbidden);
+        assert_eq!(with(&tenancy, &more).unwrap_err().kind, Forbidden);
     }
 
     #[test]
@@ -562,7 +562,7 @@ mod tests {
         Person { id: 9, address: address.into(), ..Person::default() }
     }
 
-    pub(super) fn with(served: &Served, request: &v1::SetTenantRequest) -> Result<Served, BadChange> {
-        Ok(applied(served, served.change_tenant(request)?))
+    pub(super) fn with(tenancy: &Tenancy, request: &v1::SetTenantRequest) -> Result<Tenancy, BadChange> {
+        Ok(applied(tenancy, tenancy.change_tenant(request)?))
     }
 }
