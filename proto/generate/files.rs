@@ -14,7 +14,7 @@ const FILES: &[&str] = &[
     "pbxs",
     "pbx_links",
     "usage",
-    "roster",
+    "catalogue_records",
     "catalogue",
     "people",
     "admin",

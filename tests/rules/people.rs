@@ -1,12 +1,12 @@
-//! The directory of people as phones meet it: accounts, names, the lists of departments, tenants and erasures.
+//! The catalogue as phones meet it: accounts, names, the lists of departments, tenants and erasures.
 
+use catalogue::Editor;
 use document_kinds::DocumentKind;
-use people::Editor;
 use placement::PresentityKey;
 use presence_agent::AgentConfig;
-use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, ChangeRoster, Write};
+use presence_agent::api::{ApiReply, ApiRequest, ApiTicket, ChangeCatalogue, Write};
 use presence_agent::driver::Input;
-use proto::v1::roster_change::Kind;
+use proto::v1::catalogue_change::Kind;
 use proto::v1::{Addresses, ConnectorRights, Person, PersonFields, Tenant};
 use sip::{Message, Name};
 
@@ -235,7 +235,7 @@ fn set(server: &mut Server, fields: PersonFields) -> Vec<Message> {
 
 /// Returns the NOTIFYs of the next second.
 pub fn change(server: &mut Server, kind: Kind) -> Vec<Message> {
-    let request = ApiRequest::ChangeRoster(ChangeRoster::one(&Write::internal(), kind, None));
+    let request = ApiRequest::ChangeCatalogue(ChangeCatalogue::one(&Write::internal(), kind, None));
     let sent = server.handle(Input::Api(ApiTicket(1), request));
     assert!(matches!(server.reply.take(), Some(ApiReply::CatalogueAt(_))));
     let mut notifies = server.accept(sent);

@@ -1,10 +1,10 @@
 //! The suspension and the usage of a tenant, as phones meet them.
 
 use call_rules::Decision;
-use people::DomainUsage;
+use catalogue::DomainUsage;
 use placement::{PresentityKey, Slot};
 use presence_agent::api::{ApiReply, ApiRequest};
-use proto::v1::roster_change::Kind;
+use proto::v1::catalogue_change::Kind;
 use proto::v1::{Tenant, TenantStanding};
 use sip::{Message, Name};
 

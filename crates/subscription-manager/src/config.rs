@@ -51,7 +51,7 @@ pub struct PeerServer {
 pub enum Auth {
     /// No authentication; everything is allowed.
     Open,
-    /// By the accounts in the directory of people.
+    /// By the accounts in the catalogue.
     Directory,
     /// By the auth-adapters at these URLs. A URL may resolve to several.
     Adapters(Vec<String>),
@@ -93,7 +93,7 @@ pub struct LinkLimits {
     pub passed_requests: usize,
     /// Connectors that come through the API, for each domain and for all domains. Above: the API answers FAILED_PRECONDITION.
     pub connectors: usize,
-    /// People and tenants in the directory, and the tokens of one tenant, with the same consequence.
+    /// People and tenants in the catalogue, and the tokens of one tenant, with the same consequence.
     pub people: usize,
     pub tenants: usize,
     pub tokens: usize,

@@ -1,6 +1,6 @@
 //! The gRPC statuses of refused changes of the catalogue.
 
-use people::{BadChange, BadChangeKind};
+use catalogue::{BadChange, BadChangeKind};
 use rpc::RefusalCause;
 use tonic::{Code, Status};
 

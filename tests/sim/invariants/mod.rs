@@ -3,13 +3,13 @@
 mod accounts;
 mod answers;
 mod catalogue;
-mod directory;
 mod effects;
 mod final_state;
 mod history;
 mod lamps;
 mod notifies;
 mod owners;
+mod people;
 mod presence;
 mod publications;
 mod replicas;
@@ -25,12 +25,12 @@ use std::fmt;
 
 use answers::Answers;
 use catalogue::CatalogueVersions;
-use directory::People;
 use effects::Effects;
 pub use history::History;
 use lamps::Lamps;
 use notifies::Notifies;
 use owners::Owners;
+use people::People;
 use placement::Split;
 use publications::Publications;
 use replicas::Replicas;

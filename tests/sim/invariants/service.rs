@@ -97,7 +97,7 @@ impl World {
                 && self.network.connects_managers(one, other)
         };
         // A manager that lacks the recorded catalogue may own nothing, and gets the catalogue only when its group has a leader.
-        let home = &self.groups[self.topology.group_of(&people::catalogue_key())];
+        let home = &self.groups[self.topology.group_of(&catalogue::catalogue_key())];
         let has_catalogue_leader = home.log.established(&self.network).is_some();
         let may_own = |leader: usize, node: usize| {
             (node == leader || is_reachable(leader, node))

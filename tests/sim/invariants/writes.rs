@@ -211,7 +211,7 @@ impl World {
     pub fn observe_stored(&mut self, group: usize) {
         let mut changes = Vec::new();
         let moved = self.invariants.versions.moved.map(|(origin, _)| Register::DomainRules(origin));
-        let has_catalogue = group == self.topology.group_of(&people::catalogue_key());
+        let has_catalogue = group == self.topology.group_of(&catalogue::catalogue_key());
         let committed = &self.groups[group].committed;
         let is_frozen = committed.shard().level() >= Level::FOURTH;
         for (&register, contents) in &mut self.invariants.writes.registers {

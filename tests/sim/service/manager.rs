@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use people::Tenancy;
+use catalogue::Tenancy;
 use placement::Topology;
 use presence_agent::LinkId;
 use presence_agent::driver::Input;

@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use call_rules::Decision;
+use catalogue::{BadChange, CatalogueRefusal, Editor};
 use document_kinds::DocumentKind;
-use people::{BadChange, CatalogueRefusal, Editor};
 use placement::Slot;
 use presence_agent::api::{
-    ApiReply, ApiRequest, ApiTicket, Cause, ChangeRoster, PersonEdit, SetDocument, SetSource, SourceState,
+    ApiReply, ApiRequest, ApiTicket, Cause, ChangeCatalogue, PersonEdit, SetDocument, SetSource, SourceState,
     Write,
 };
 use presence_agent::driver::Input;
 use presence_agent::exchange::{CallFailure, CallNumber, CallResult, RoutedAnswer, RoutedCall};
 use presence_agent::shard::CommandRefusal;
-use proto::v1::roster_change::Kind;
+use proto::v1::catalogue_change::Kind;
 use proto::v1::{ConnectorRights, Person, PersonFields};
 
 use super::api::{Attempt, Outcome};
@@ -172,7 +172,7 @@ impl World {
     }
 
     fn set_in_catalogue(&mut self, attempt: Attempt, change: SetDocument) {
-        let group = self.topology.group_of(&people::catalogue_key());
+        let group = self.topology.group_of(&catalogue::catalogue_key());
         self.ask(group, attempt, ApiRequest::SetInCatalogue(change), |world, attempt, reply| {
             if let (ApiReply::Done(_), Some(marker)) = (&reply, attempt.marker) {
                 world.check_recorded(attempt.node, marker);
@@ -202,10 +202,13 @@ impl World {
 
     /// Plans a change on the newest catalogue, and again if another change comes between.
     fn edit_catalogue(&mut self, attempt: Attempt, plans_left: usize) {
-        let group = self.topology.group_of(&people::catalogue_key());
+        let group = self.topology.group_of(&catalogue::catalogue_key());
         self.catch_up(group, attempt, move |world, attempt| match world.plan(&attempt) {
-            Ok(Some(change)) => {
-                world.ask(group, attempt, ApiRequest::ChangeRoster(change), move |world, attempt, reply| {
+            Ok(Some(change)) => world.ask(
+                group,
+                attempt,
+                ApiRequest::ChangeCatalogue(change),
+                move |world, attempt, reply| {
                     let is_overtaken = matches!(
                         reply,
                         ApiReply::Refused(CommandRefusal::Catalogue(CatalogueRefusal::Changed))
@@ -216,8 +219,8 @@ impl World {
                     } else {
                         world.conclude(&attempt, reply, Answer::Stored);
                     }
-                })
-            }
+                },
+            ),
             Ok(None) => world.finish(&attempt, Outcome::Done(Answer::Stored)),
             Err(refusal) => {
                 world.seen.count(Seen::PlanRefused);
@@ -227,11 +230,11 @@ impl World {
         });
     }
 
-    fn plan(&mut self, attempt: &Attempt) -> Result<Option<ChangeRoster>, BadChange> {
+    fn plan(&mut self, attempt: &Attempt) -> Result<Option<ChangeCatalogue>, BadChange> {
         let tenancy = &self.managers[attempt.node].catalogue;
         let Operation::SetPerson { fields, is_new } = &attempt.operation else {
             let erasure = |person| {
-                ChangeRoster::one(&attempt.write, Kind::SetPerson(Person { erasure: 1, ..person }), None)
+                ChangeCatalogue::one(&attempt.write, Kind::SetPerson(Person { erasure: 1, ..person }), None)
             };
             return Ok(tenancy.catalogue.present(attempt.address.as_str()).map(erasure));
         };
@@ -298,7 +301,7 @@ impl World {
 
     fn group_for(&self, attempt: &Attempt) -> usize {
         match attempt.operation {
-            _ if self.has_moved(attempt) => self.topology.group_of(&people::catalogue_key()),
+            _ if self.has_moved(attempt) => self.topology.group_of(&catalogue::catalogue_key()),
             Operation::SetDocument { copy_in: Some(group), .. } => group,
             _ => group_number(
                 self.managers[attempt.node].router.routes().slots.group_of(Slot::of(&attempt.address)),

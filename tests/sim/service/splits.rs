@@ -35,7 +35,8 @@ impl World {
     pub fn split(&mut self) -> bool {
         let Some(split) = &self.topology.splitting else {
             let parent = group_id(self.rng.index(self.groups.len()));
-            self.topology.splitting = self.topology.slots.halve(parent, Slot::of(&people::catalogue_key()));
+            self.topology.splitting =
+                self.topology.slots.halve(parent, Slot::of(&catalogue::catalogue_key()));
             return false;
         };
         let child = group_number(split.child);

@@ -80,7 +80,7 @@ impl World {
             }
         }
         // The simulation has no system group. The group of the catalogue has the same members.
-        let of_catalogue = group_id(self.topology.group_of(&people::catalogue_key())).0;
+        let of_catalogue = group_id(self.topology.group_of(&catalogue::catalogue_key())).0;
         if let Some(report) = groups.iter().find(|report| report.group == of_catalogue).cloned() {
             groups.insert(0, GroupReport { group: 0, ..report });
         }

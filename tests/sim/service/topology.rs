@@ -66,7 +66,7 @@ impl TopologyState {
             changes: VecDeque::new(),
             leaves_at: None,
         };
-        let of_catalogue = topology.group_of(&people::catalogue_key());
+        let of_catalogue = topology.group_of(&catalogue::catalogue_key());
         for group in (0..shape.groups).filter(|group| shape.is_placed && *group != of_catalogue) {
             let first = rng.index(shape.founders());
             let voters = (first..first + COPIES).map(|node| node_id(node % shape.founders())).collect();

@@ -4,15 +4,15 @@
 
 use std::collections::BTreeSet;
 
+use catalogue::{DomainUsage, Tenancy};
 use document_kinds::DocumentKind;
-use people::{DomainUsage, Tenancy};
 use placement::PresentityKey;
 use presence::position::Position;
 use presence::time::Timestamp;
-use presence_agent::api::{ApiRequest, ApiTicket, ChangeRoster, SetDocument, Write};
+use presence_agent::api::{ApiRequest, ApiTicket, ChangeCatalogue, SetDocument, Write};
 use presence_agent::driver::Input;
-use proto::v1::roster_change::Kind;
-use proto::v1::{Addresses, ConnectorRights, Person, RosterChange, SetTenantRequest, TenantStanding};
+use proto::v1::catalogue_change::Kind;
+use proto::v1::{Addresses, CatalogueChange, ConnectorRights, Person, SetTenantRequest, TenantStanding};
 
 use crate::invariants::{Check, Rule};
 use crate::names::STARTED_AT;
@@ -66,7 +66,10 @@ impl World {
                     commands.push(Tenancy::last_removal_step(tenant, &self.stored_of_customer()))
                 }
                 Some(people) => commands.push(
-                    people.into_iter().map(|(person, _)| people::change(Kind::SetPerson(person))).collect(),
+                    people
+                        .into_iter()
+                        .map(|(person, _)| catalogue::change(Kind::SetPerson(person)))
+                        .collect(),
                 ),
                 None => {}
             }
@@ -75,10 +78,10 @@ impl World {
         } else if self.now < WRITES_UNTIL {
             commands = self.use_service(&tenancy);
         }
-        let place = Place { node, group: self.topology.group_of(&people::catalogue_key()) };
+        let place = Place { node, group: self.topology.group_of(&catalogue::catalogue_key()) };
         for changes in commands {
-            let change = ChangeRoster { changes, audit: Vec::new(), write: self.write_of_customer() };
-            self.send(place, 1, Input::Api(ApiTicket(u64::MAX), ApiRequest::ChangeRoster(change)));
+            let change = ChangeCatalogue { changes, audit: Vec::new(), write: self.write_of_customer() };
+            self.send(place, 1, Input::Api(ApiTicket(u64::MAX), ApiRequest::ChangeCatalogue(change)));
         }
     }
 
@@ -105,7 +108,7 @@ impl World {
         }
     }
 
-    fn use_service(&mut self, tenancy: &Tenancy) -> Vec<Vec<RosterChange>> {
+    fn use_service(&mut self, tenancy: &Tenancy) -> Vec<Vec<CatalogueChange>> {
         if tenancy.tenant_of(DOMAIN).is_none() || self.rng.percent(15) {
             let standing = self.pick(&[TenantStanding::Active, TenantStanding::Suspended]);
             return Vec::from_iter(set_standing(tenancy, standing));
@@ -122,7 +125,7 @@ impl World {
         let counted =
             DomainUsage { domain: DOMAIN.to_owned(), phones: self.rng.index(100) as u32, subscriptions: 0 };
         let mut changes = tenancy.record_usage(&[counted], STARTED_AT + self.now);
-        changes.push(people::change(Kind::SetPerson(Person {
+        changes.push(catalogue::change(Kind::SetPerson(Person {
             id: 1,
             address: key.to_string(),
             ..Person::default()
@@ -172,7 +175,7 @@ impl Customer {
 }
 
 /// Also adds the tenant, unless it is to be removed.
-fn set_standing(tenancy: &Tenancy, standing: TenantStanding) -> Option<Vec<RosterChange>> {
+fn set_standing(tenancy: &Tenancy, standing: TenantStanding) -> Option<Vec<CatalogueChange>> {
     let request = SetTenantRequest {
         rights: Some(ConnectorRights { is_operator: true, domains: Vec::new() }),
         name: NAME.to_owned(),
@@ -182,7 +185,7 @@ fn set_standing(tenancy: &Tenancy, standing: TenantStanding) -> Option<Vec<Roste
         max_people: Some(MAX_PEOPLE),
         ..SetTenantRequest::default()
     };
-    Some(vec![people::change(tenancy.change_tenant(&request).ok()?)])
+    Some(vec![catalogue::change(tenancy.change_tenant(&request).ok()?)])
 }
 
 fn address(number: usize) -> PresentityKey {

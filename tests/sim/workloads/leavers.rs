@@ -5,10 +5,10 @@
 use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::position::Position;
-use presence_agent::api::{ApiRequest, ApiTicket, ChangeRoster, SetDocument, Write};
+use presence_agent::api::{ApiRequest, ApiTicket, ChangeCatalogue, SetDocument, Write};
 use presence_agent::driver::Input;
 use proto::v1::Person;
-use proto::v1::roster_change::Kind;
+use proto::v1::catalogue_change::Kind;
 
 use crate::coverage::Seen;
 use crate::invariants::Rule;
@@ -56,19 +56,19 @@ impl World {
             LeaverEvent::Erase(leaver) => {
                 let person =
                     Person { id: 1, address: address(leaver).to_string(), erasure: 1, ..Person::default() };
-                let change = ChangeRoster {
-                    changes: vec![people::change(Kind::SetPerson(person))],
+                let change = ChangeCatalogue {
+                    changes: vec![catalogue::change(Kind::SetPerson(person))],
                     audit: Vec::new(),
                     write: Write::internal(),
                 };
-                self.ask_any(&people::catalogue_key(), ApiRequest::ChangeRoster(change));
+                self.ask_any(&catalogue::catalogue_key(), ApiRequest::ChangeCatalogue(change));
             }
         }
     }
 
     /// Checks the erasures that the last command has ended.
     pub fn observe_leavers(&mut self) {
-        let home = self.topology.group_of(&people::catalogue_key());
+        let home = self.topology.group_of(&catalogue::catalogue_key());
         for leaver in 0..LEAVERS {
             let key = address(leaver);
             let list = list_of(leaver);

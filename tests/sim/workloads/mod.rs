@@ -1,11 +1,11 @@
 //! What phones, programs and a PBX do with the service. Each workload plans its actions and the inspection of its final state.
 
 pub mod customer;
-mod directory;
 pub mod features;
 mod jobs;
 pub mod lamps;
 pub mod leavers;
+mod people;
 pub mod phones;
 pub mod presence;
 pub mod renumbering;

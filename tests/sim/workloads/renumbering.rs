@@ -5,16 +5,16 @@
 
 use std::collections::BTreeMap;
 
+use catalogue::{Configured, Editor, Tenancy};
 use document_kinds::DocumentKind;
-use people::{Configured, Editor, Tenancy};
 use placement::PresentityKey;
 use presence::position::Position;
 use presence_agent::api::{
-    ApiReply, ApiRequest, ApiTicket, BoardAdmission, BoardReader, ChangeRoster, SetDocument, Write,
+    ApiReply, ApiRequest, ApiTicket, BoardAdmission, BoardReader, ChangeCatalogue, SetDocument, Write,
 };
 use presence_agent::driver::Input;
 use presence_agent::shard::WatcherStatus;
-use proto::v1::roster_change::Kind;
+use proto::v1::catalogue_change::Kind;
 use proto::v1::{ConnectorRights, Person};
 
 use crate::faults::Fault;
@@ -151,7 +151,7 @@ impl World {
                 write,
             };
             if key.is_domain() {
-                self.ask_any(&people::catalogue_key(), ApiRequest::SetInCatalogue(change));
+                self.ask_any(&catalogue::catalogue_key(), ApiRequest::SetInCatalogue(change));
             } else {
                 self.ask_any(&key, ApiRequest::SetDocument(change));
             }
@@ -201,9 +201,9 @@ impl World {
     }
 
     fn change_people(&mut self, changes: Vec<Kind>) {
-        let changes = changes.into_iter().map(people::change).collect();
-        let request = ChangeRoster { changes, audit: Vec::new(), write: Write::internal() };
-        self.ask_any(&people::catalogue_key(), ApiRequest::ChangeRoster(request));
+        let changes = changes.into_iter().map(catalogue::change).collect();
+        let request = ChangeCatalogue { changes, audit: Vec::new(), write: Write::internal() };
+        self.ask_any(&catalogue::catalogue_key(), ApiRequest::ChangeCatalogue(request));
     }
 
     /// Returns the colleagues of the committed catalogue, in the order of their ids.

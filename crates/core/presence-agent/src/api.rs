@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use call_rules::Decision;
+use catalogue::{DomainUsage, Tenancy};
 use document_kinds::DocumentKind;
-use people::{DomainUsage, Tenancy};
 use placement::{NodeId, PresentityKey, Slot};
 use presence::call::LiveCall;
 use presence::package::Package;
@@ -35,8 +35,8 @@ pub enum ApiRequest {
     SetDocument(SetDocument),
     /// A change of a document that has moved to the catalogue or is frozen for the move. Only for the catalogue's group.
     SetInCatalogue(SetDocument),
-    /// Only for the group of [`people::catalogue_key`].
-    ChangeRoster(ChangeRoster),
+    /// Only for the group of [`catalogue::catalogue_key`].
+    ChangeCatalogue(ChangeCatalogue),
     /// Billing's decision about a watch of a board. The address may be an alias.
     Admit(BoardReader, PresentityKey),
     /// What a reader sees of these watches.
@@ -113,7 +113,7 @@ impl ApiRequest {
             | Self::Sources(key)
             | Self::Watchers(key)
             | Self::History(key) => Some(key),
-            Self::ChangeRoster(_)
+            Self::ChangeCatalogue(_)
             | Self::SetInCatalogue(_)
             | Self::Admit(..)
             | Self::Glance(..)
@@ -133,7 +133,7 @@ impl ApiRequest {
     pub fn is_write(&self) -> bool {
         matches!(
             self,
-            Self::SetSource(_) | Self::SetDocument(_) | Self::SetInCatalogue(_) | Self::ChangeRoster(_)
+            Self::SetSource(_) | Self::SetDocument(_) | Self::SetInCatalogue(_) | Self::ChangeCatalogue(_)
         )
     }
 
@@ -141,7 +141,7 @@ impl ApiRequest {
         match self {
             Self::SetSource(SetSource { write, .. })
             | Self::SetDocument(SetDocument { write, .. })
-            | Self::ChangeRoster(ChangeRoster { write, .. })
+            | Self::ChangeCatalogue(ChangeCatalogue { write, .. })
             | Self::SetInCatalogue(SetDocument { write, .. }) => write.deadline.as_mut(),
             _ => None,
         }
@@ -236,20 +236,20 @@ impl From<v1::AuditEntry> for Actor {
 
 /// All changes take effect, or none does. An empty request only waits until the reachable groups have recorded the earlier changes.
 #[derive(Clone, Debug)]
-pub struct ChangeRoster {
-    pub changes: Vec<v1::RosterChange>,
+pub struct ChangeCatalogue {
+    pub changes: Vec<v1::CatalogueChange>,
     pub audit: Vec<v1::AuditEntry>,
     pub write: Write,
 }
 
-impl ChangeRoster {
+impl ChangeCatalogue {
     pub fn one(
         write: &Write,
-        change: v1::roster_change::Kind,
+        change: v1::catalogue_change::Kind,
         audit: Option<v1::AuditEntry>,
-    ) -> ChangeRoster {
-        ChangeRoster {
-            changes: vec![people::change(change)],
+    ) -> ChangeCatalogue {
+        ChangeCatalogue {
+            changes: vec![catalogue::change(change)],
             audit: Vec::from_iter(audit),
             write: write.clone(),
         }

@@ -1,4 +1,4 @@
-//! Decides which questions reach billing. The accounts of the directory and the cache answer most of them, and optional questions
+//! Decides which questions reach billing. The accounts of the catalogue and the cache answer most of them, and optional questions
 //! are not asked while billing is silent.
 
 use std::time::Duration;

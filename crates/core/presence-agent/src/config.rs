@@ -28,9 +28,9 @@ pub struct AgentConfig {
     pub secret: Secret,
     /// Disables authentication and authorisation, for load tests on closed networks.
     pub open: bool,
-    /// The directory has the accounts of phones, so billing is not asked.
+    /// The catalogue has the accounts of phones, so billing is not asked.
     pub has_accounts: bool,
-    /// The most people in the directory. Above: a first registration enters no person.
+    /// The most people in the catalogue. Above: a first registration enters no person.
     pub max_people: usize,
     /// The groups of the presentities when the agent starts.
     pub initial_slots: SlotTable,

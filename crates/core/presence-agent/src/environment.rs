@@ -1,7 +1,7 @@
 //! What an agent knows from outside its own log, and what changes while it runs: the catalogue, the topology and the cluster's level.
 //! `Shard::apply` reads none of it.
 
-use people::Tenancy;
+use catalogue::Tenancy;
 use placement::{PresentityKey, Slot, SlotTable};
 
 use crate::config::AgentConfig;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use people::{Catalogue, CatalogueNews};
+use catalogue::{Catalogue, CatalogueNews};
 use placement::{GroupId, PresentityKey, Slot};
 use presence::compositor::Composed;
 use proto::v1;

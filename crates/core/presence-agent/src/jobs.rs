@@ -21,9 +21,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use calendars::Calendars;
+use catalogue::Tenancy;
 use document_kinds::DocumentKind;
 use pbx::PbxSources;
-use people::Tenancy;
 use placement::{PresentityKey, Slot};
 use proto::v1::command::Kind;
 use quiet_hours::QuietHours;

@@ -43,7 +43,7 @@ pub struct AgentSettings {
     pub separate_tenants: Option<bool>,
     /// Whether the audit log has the changes of documents and statuses, besides those of the catalogue. `None`: as above.
     pub audit: Option<bool>,
-    /// Whether the directory gets its people from the accounts file or billing. `None`: as above.
+    /// Whether the catalogue gets its people from the accounts file or billing. `None`: as above.
     pub people_from_accounts: Option<bool>,
     /// Whether the quota of an account counts its subscriptions in all groups with which the cluster was founded. `None`: as above.
     pub quotas_across_groups: Option<bool>,

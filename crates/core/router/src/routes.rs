@@ -181,7 +181,7 @@ impl GroupRoutes {
     }
 
     fn catalogue_group(&self) -> GroupId {
-        self.slots.group_of(Slot::of(&people::catalogue_key()))
+        self.slots.group_of(Slot::of(&catalogue::catalogue_key()))
     }
 
     fn catalogue_agent(&self) -> Option<AgentState> {

@@ -29,7 +29,7 @@ pub enum Capability {
     CallRulesOnKeys,
     /// A program can remove the publications of a phone or a PBX.
     RemovablePublications,
-    /// The directory of people, erasures and the audit log.
+    /// The catalogue, erasures and the audit log.
     People,
     /// A subscription can be refreshed until an `Expire` has ended it, which the leader delays after an outage.
     LateRefreshes,

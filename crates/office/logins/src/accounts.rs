@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use people::{Tenancy, domain_of};
+use catalogue::{Tenancy, domain_of};
 use placement::PresentityKey;
 use proto::v1::{Issuer, PassKind, Person};
 
@@ -152,8 +152,8 @@ fn only<T>(all: impl IntoIterator<Item = T>) -> Option<T> {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use people::{Catalogue, Configured};
-    use proto::v1::roster_change::Kind;
+    use catalogue::{Catalogue, Configured};
+    use proto::v1::catalogue_change::Kind;
     use proto::v1::{Identity, LoginPolicy, Pass, Tenant};
 
     use super::*;
@@ -289,7 +289,7 @@ pub(crate) mod tests {
 
     pub fn applied(mut tenancy: Tenancy, change: Kind) -> Tenancy {
         let mut catalogue = tenancy.catalogue.clone();
-        catalogue.apply(vec![people::change(change)], 2).unwrap();
+        catalogue.apply(vec![catalogue::change(change)], 2).unwrap();
         tenancy.set_catalogue(catalogue);
         tenancy
     }
@@ -335,7 +335,7 @@ pub(crate) mod tests {
             ..Pass::default()
         });
         let mut catalogue = Catalogue::default();
-        catalogue.apply(people.chain([tenant, invitation]).map(people::change).collect(), 1).unwrap();
+        catalogue.apply(people.chain([tenant, invitation]).map(catalogue::change).collect(), 1).unwrap();
         let mut tenancy = Tenancy::new(Configured {
             domains: vec!["a.test".into(), "b.test".into()],
             ..Configured::default()

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use people::{Tenancy, domain_of};
+use catalogue::{Tenancy, domain_of};
 use proto::v1::{AuditEntry, FailedLogin};
 
 use crate::accounts::person_for;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use people::{BY_SINGLE_SIGN_ON, Tenancy, domain_of};
+use catalogue::{BY_SINGLE_SIGN_ON, Tenancy, domain_of};
 use proto::v1::{Health, Issuer, PassKind, TenantStanding};
 
 use crate::LoginRefusal;
@@ -65,7 +65,7 @@ impl IssuerHealth {
 
 #[cfg(test)]
 mod tests {
-    use proto::v1::roster_change::Kind;
+    use proto::v1::catalogue_change::Kind;
     use proto::v1::{Pass, Tenant};
 
     use super::*;

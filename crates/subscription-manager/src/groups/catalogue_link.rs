@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use people::{BadChangeKind, CatalogueRefusal, Editor, PersonChange, Tenancy};
+use catalogue::{BadChangeKind, CatalogueRefusal, Editor, PersonChange, Tenancy};
 use placement::{GroupId, PresentityKey};
 use presence::format::resource_lists::MAX_ENTRIES;
-use presence_agent::api::{ApiReply, ApiRequest, CatalogueState, Cause, ChangeRoster, Write};
+use presence_agent::api::{ApiReply, ApiRequest, CatalogueState, Cause, ChangeCatalogue, Write};
 use presence_agent::shard::CommandRefusal;
 use prost::Message as _;
-use proto::v1::roster_change::Kind;
-use proto::v1::{self, AuditEntry, ConnectorRights, Person, RosterChange};
+use proto::v1::catalogue_change::Kind;
+use proto::v1::{self, AuditEntry, CatalogueChange, ConnectorRights, Person};
 use ring::rand::{SecureRandom, SystemRandom};
 use tonic::{Code, Status};
 use tracing::debug;
@@ -37,13 +37,13 @@ pub struct CatalogueLink<'a> {
 
 /// Returns the slot that every manager needs.
 pub fn catalogue_slot() -> placement::Slot {
-    placement::Slot::of(&people::catalogue_key())
+    placement::Slot::of(&catalogue::catalogue_key())
 }
 
 impl Api {
     /// Returns the group that stores the catalogue.
     pub fn home(&self) -> GroupId {
-        self.demux.group_of(&people::catalogue_key())
+        self.demux.group_of(&catalogue::catalogue_key())
     }
 
     /// Returns the served domains: those of the settings, and those of the catalogue.
@@ -109,7 +109,7 @@ impl Api {
         if added > 0 && tenancy.catalogue.len() + added > self.limits().people {
             return Err(full("people", self.limits().people));
         }
-        people::PeopleRoom::new(tenancy).take_all(people).map_err(|bad| {
+        catalogue::PeopleRoom::new(tenancy).take_all(people).map_err(|bad| {
             metrics::counter!(crate::metrics::FULL, "bound" => "people_of_tenant").increment(1);
             refusal(bad)
         })
@@ -143,10 +143,10 @@ impl CatalogueLink<'_> {
     pub(crate) async fn change(
         self,
         write: Write,
-        changes: Vec<RosterChange>,
+        changes: Vec<CatalogueChange>,
         audit: Vec<AuditEntry>,
     ) -> Result<u64, Status> {
-        let request = ApiRequest::ChangeRoster(ChangeRoster { changes, audit, write });
+        let request = ApiRequest::ChangeCatalogue(ChangeCatalogue { changes, audit, write });
         match self.link.call(self.link.api()?.home(), request).await? {
             ApiReply::CatalogueAt(version) => {
                 // The change is stored, so the answer must not say that nothing was changed.
@@ -163,11 +163,11 @@ impl CatalogueLink<'_> {
     /// Makes the change that `plan` derives from the newest catalogue, again if another change came between. Returns the version.
     pub(crate) async fn edit(
         self,
-        plan: impl Fn(&Tenancy) -> Result<Option<ChangeRoster>, Status>,
+        plan: impl Fn(&Tenancy) -> Result<Option<ChangeCatalogue>, Status>,
     ) -> Result<u64, Status> {
         for _ in 0..ATTEMPTS {
             let tenancy = self.newest().await?;
-            let Some(ChangeRoster { changes, audit, write }) = plan(&tenancy)? else {
+            let Some(ChangeCatalogue { changes, audit, write }) = plan(&tenancy)? else {
                 // This may be the repeat of a write that is stored, and that some groups have not recorded yet.
                 return self.recorded_version().await;
             };
@@ -184,7 +184,7 @@ impl CatalogueLink<'_> {
         self,
         write: &Write,
         address: &PresentityKey,
-        plan: impl Fn(&Tenancy) -> Result<Option<ChangeRoster>, Status>,
+        plan: impl Fn(&Tenancy) -> Result<Option<ChangeCatalogue>, Status>,
     ) -> Result<u64, Status> {
         let outdated = Person { address: address.to_string(), revision: u64::MAX, ..Person::default() };
         self.edit_or_repeat(write, Kind::SetPerson(outdated), plan).await
@@ -196,7 +196,7 @@ impl CatalogueLink<'_> {
         self,
         write: &Write,
         outdated: Kind,
-        plan: impl Fn(&Tenancy) -> Result<Option<ChangeRoster>, Status>,
+        plan: impl Fn(&Tenancy) -> Result<Option<ChangeCatalogue>, Status>,
     ) -> Result<u64, Status> {
         let conflict = match self.edit(plan).await {
             Err(status)
@@ -209,7 +209,7 @@ impl CatalogueLink<'_> {
         };
         // Only the log knows the idempotency keys, and it checks the key before the revision. So the command never changes anything, and
         // succeeds only as a repeat.
-        let changes = vec![people::change(outdated)];
+        let changes = vec![catalogue::change(outdated)];
         self.change(write.clone(), changes, Vec::new()).await.map_err(|_| conflict)?;
         debug!("A write with a false condition is the repeat of a stored write");
         self.recorded_version().await
@@ -302,8 +302,8 @@ impl CatalogueLink<'_> {
         };
         for batch in batches.map_err(|error| Status::internal(error.to_string()))? {
             let unreadable = |error: prost::DecodeError| Status::internal(error.to_string());
-            let v1::ChangeRoster { changes, audit, .. } =
-                v1::ChangeRoster::decode(&*batch).map_err(unreadable)?;
+            let v1::ChangeCatalogue { changes, audit, .. } =
+                v1::ChangeCatalogue::decode(&*batch).map_err(unreadable)?;
             let audit = v1::AuditEntries::decode(audit).map_err(unreadable)?.entries;
             stored += changes.len();
             if !may_continue() {
@@ -343,13 +343,13 @@ fn batches(mut people: Vec<PersonChange>, actor: &AuditEntry) -> Vec<Vec<u8>> {
         let mut entries = Vec::new();
         let mut bytes = 0;
         while let Some(change) = people.next_if(|_| bytes < BATCH_BYTES) {
-            let entry = people::audit_entry(actor, &change);
+            let entry = catalogue::audit_entry(actor, &change);
             bytes += change.0.encoded_len() + entry.encoded_len() + 8;
-            changes.push(people::change(Kind::SetPerson(change.0)));
+            changes.push(catalogue::change(Kind::SetPerson(change.0)));
             entries.push(entry);
         }
         let audit = v1::AuditEntries { entries }.encode_to_vec().into();
-        batches.push(v1::ChangeRoster { changes, audit, ..Default::default() }.encode_to_vec());
+        batches.push(v1::ChangeCatalogue { changes, audit, ..Default::default() }.encode_to_vec());
     }
     batches
 }
@@ -360,7 +360,8 @@ pub fn refuse_lists(
     lists: &BTreeSet<PresentityKey>,
     person: &Person,
 ) -> Result<(), Status> {
-    match people::names(person).find(|name| lists.contains(*name) && tenancy.catalogue.person(name).is_none())
+    match catalogue::names(person)
+        .find(|name| lists.contains(*name) && tenancy.catalogue.person(name).is_none())
     {
         Some(list) => Err(refusal(BadChangeKind::Conflict.because(
             format!("{list} is the address of a list"),

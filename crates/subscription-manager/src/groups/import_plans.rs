@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use people::{ImportOptions, ImportPlan, Tenancy};
+use catalogue::{ImportOptions, ImportPlan, Tenancy};
 use presence_agent::api::{CatalogueState, Write};
 use tokio::time::timeout;
 use tonic::Status;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use catalogue::Catalogue;
 use cluster::LostGroup;
 use document_kinds::DocumentKind;
-use people::Catalogue;
 use placement::PresentityKey;
 use presence_agent::shard::Shard;
 use proto::v1::{PassKind, TenantStanding};

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use people::BadChangeKind;
+use catalogue::BadChangeKind;
 use placement::PresentityKey;
-use presence_agent::api::{ApiReply, CatalogueState, Cause, ChangeRoster, Write};
+use presence_agent::api::{ApiReply, CatalogueState, Cause, ChangeCatalogue, Write};
 use proto::v1::Renumber;
-use proto::v1::roster_change::Kind;
+use proto::v1::catalogue_change::Kind;
 use tonic::Status;
 
 use crate::groups::api_link::{Api, ApiLink, failure};
@@ -46,7 +46,7 @@ pub async fn store(link: &ApiLink, write: &Write, commands: Vec<Renumber>) -> Re
         let part = Write { deadline: None, ..write.part(&format!("renumbering {number}")) };
         requests.push(request(&part, &lists, command)?);
     }
-    for ChangeRoster { changes, audit, write } in requests {
+    for ChangeCatalogue { changes, audit, write } in requests {
         link.catalogue().change(write, changes, audit).await?;
     }
     link.api()?.ends_renumbering(&last.to, MAX_WAIT).await;
@@ -58,15 +58,19 @@ pub fn request(
     write: &Write,
     lists: &BTreeSet<PresentityKey>,
     command: Renumber,
-) -> Result<ChangeRoster, Status> {
+) -> Result<ChangeCatalogue, Status> {
     if let Some(change) = command.changes.iter().find(|change| lists.contains(change.to.as_str())) {
         return Err(refusal(BadChangeKind::Conflict.because(
             format!("{} is the address of a list", change.to),
             "choose another extension, or remove the list first",
         )));
     }
-    let audit = people::renumbering_entries(&write.audit_entry(), &command);
-    Ok(ChangeRoster { changes: vec![people::change(Kind::Renumber(command))], audit, write: write.clone() })
+    let audit = catalogue::renumbering_entries(&write.audit_entry(), &command);
+    Ok(ChangeCatalogue {
+        changes: vec![catalogue::change(Kind::Renumber(command))],
+        audit,
+        write: write.clone(),
+    })
 }
 
 fn is_renumbering(state: Option<&CatalogueState>, main: &str) -> bool {

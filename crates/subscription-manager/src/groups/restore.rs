@@ -87,7 +87,7 @@ impl GroupConverter {
             ..AuditEntry::default()
         };
         SourceChange {
-            presentity: people::audit_key().as_str().into(),
+            presentity: catalogue::audit_key().as_str().into(),
             at: crate::wall_clock::now(),
             group,
             position,

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use catalogue::{BadChangeKind, DomainUsage};
 use connectors::StoredConnector;
 use document_kinds::DocumentKind;
 use metrics::counter;
 use pbx::StoredPbx;
-use people::{BadChangeKind, DomainUsage};
 use placement::{GroupId, PresentityKey, Slot};
 use presence_agent::api::{ApiRequest, Write};
 use tonic::Status;

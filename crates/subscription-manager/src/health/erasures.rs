@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use people::Catalogue;
+use catalogue::Catalogue;
 use proto::v1::TenantStanding;
 
 /// The oldest unfinished step, and when this manager first saw it.
@@ -51,7 +51,7 @@ fn oldest_step(catalogue: &Catalogue) -> Option<Step> {
 
 #[cfg(test)]
 mod tests {
-    use proto::v1::roster_change::Kind;
+    use proto::v1::catalogue_change::Kind;
     use proto::v1::{AddressChange, Person, Renumber};
 
     use super::*;
@@ -69,7 +69,7 @@ mod tests {
 
         while catalogue.has_renumberings() {
             assert!(catalogue.may_have_renumbered_since(catalogue.version()));
-            let finish = people::change(Kind::FinishErasures(catalogue.version()));
+            let finish = catalogue::change(Kind::FinishErasures(catalogue.version()));
             catalogue.apply(vec![finish], 0).unwrap();
         }
 
@@ -85,7 +85,7 @@ mod tests {
 
         let at_first = health.update(&catalogue, began);
         let later = health.update(&catalogue, began + MAX_STEP_TIME);
-        catalogue.apply(vec![people::change(Kind::FinishErasures(2))], 0).unwrap();
+        catalogue.apply(vec![catalogue::change(Kind::FinishErasures(2))], 0).unwrap();
         let in_next_stage = health.update(&catalogue, began + MAX_STEP_TIME);
 
         assert!(later.unwrap().starts_with("the change of an extension"));
@@ -98,7 +98,7 @@ mod tests {
         let changes =
             vec![AddressChange { from: "101@lab.test".into(), to: "205@lab.test".into(), revision: 1 }];
         for change in [Kind::SetPerson(person), Kind::Renumber(Renumber { changes })] {
-            catalogue.apply(vec![people::change(change)], 0).unwrap();
+            catalogue.apply(vec![catalogue::change(change)], 0).unwrap();
         }
         catalogue
     }

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use catalogue::{CatalogueDocuments, Layered};
 use connectors::{Connector, Connectors, StoredConnector};
 use document_kinds::DocumentKind;
 use metrics::gauge;
 use parking_lot::Mutex;
 use pbx::metrics::PBXS;
 use pbx::{CheckedPbx, Pbxs, Resolved, StoredPbx};
-use people::{CatalogueDocuments, Layered};
 use placement::PresentityKey;
 use proto::v1::UpstreamPbx;
 use sip::PbxKind;

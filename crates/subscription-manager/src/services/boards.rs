@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
+use catalogue::Tenancy;
 use futures_util::future::try_join_all;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use people::Tenancy;
 use placement::PresentityKey;
 use presence::position::Position;
 use presence_agent::api::{ApiRequest, BoardAdmission, BoardReader, Glance};
@@ -360,7 +360,7 @@ impl Place {
             BoardReader::Colleague(_) | BoardReader::Token => true,
         };
         if let Some(person) = tenancy.catalogue.present(main.as_str()).filter(is_colleague) {
-            tile.number = people::number(&person);
+            tile.number = catalogue::number(&person);
             tile.name = person.name;
             tile.department = person.department;
         }

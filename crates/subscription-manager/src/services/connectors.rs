@@ -202,7 +202,7 @@ fn opens(rights: &ConnectorRights, stored: &StoredConnector) -> bool {
     let is_own = |domain: &String| rights.domains.contains(&connectors::normalized(domain));
     let is_covered =
         |settings: ConnectorSettings| !settings.domains.is_empty() && settings.domains.iter().all(is_own);
-    people::covers_all(rights) || stored.settings().is_ok_and(is_covered)
+    catalogue::covers_all(rights) || stored.settings().is_ok_and(is_covered)
 }
 
 fn listed(
@@ -211,7 +211,7 @@ fn listed(
     delivered: &BTreeMap<String, Delivered>,
 ) -> Vec<Connector> {
     let hold = integrations.egress.hold().map_or("", placement::ClusterHold::reason);
-    let in_file = integrations.connector_settings.iter().filter(|_| people::covers_all(rights));
+    let in_file = integrations.connector_settings.iter().filter(|_| catalogue::covers_all(rights));
     let in_file =
         in_file.map(|(settings, _)| shown(settings, true, hold.to_owned(), delivered.get(&settings.name)));
     let entries = integrations.entries();

@@ -1,10 +1,10 @@
 //! The gRPC service of the permanent history: exports, deletion, and changes for other managers.
 
 use bytes::Bytes;
+use catalogue::Tenancy;
 use document_kinds::DocumentKind;
 use futures_util::future::join_all;
 use history::{Query, Who};
-use people::Tenancy;
 use placement::GroupId;
 use presence_agent::api::ApiRequest;
 use proto::v1::{
@@ -117,11 +117,12 @@ impl Record for HistoryService {
             if domains.is_empty() { Tenancy::default() } else { self.link.api()?.known_catalogue() };
         let who = if domains.is_empty() { Who::Everybody } else { Who::Domains(domains) };
         let query = Query::new(who, codec::span(from, to));
-        let audit = people::audit_key();
+        let audit = catalogue::audit_key();
         let pieces = reader.stream(place, query, first, move |mut changes| {
             changes.retain(|change| *change.presentity != *audit.as_str());
             // Only the export of everything has the changes of a domain's former tenant.
-            changes.retain(|change| tenancy.owned_since(people::domain_of(&change.presentity)) <= change.at);
+            changes
+                .retain(|change| tenancy.owned_since(catalogue::domain_of(&change.presentity)) <= change.at);
             codec::export_piece(changes)
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(pieces))))

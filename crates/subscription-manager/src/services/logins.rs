@@ -4,13 +4,13 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use bytes::Bytes;
+use catalogue::{Maker, Tenancy, domain_of};
 use connectors::guard::GuardedClient;
 use logins::{LoginRefusal, Providers, Workers};
-use people::{Maker, Tenancy, domain_of};
 use placement::PresentityKey;
 use presence_agent::api::Write;
 use prost::Message as _;
-use proto::v1::roster_change::Kind;
+use proto::v1::catalogue_change::Kind;
 use proto::v1::{self, AuditEntry, Holder, LoginState, Person};
 use rpc::v1::logins_server::Logins;
 use sip::Secret;
@@ -163,7 +163,7 @@ impl LoginsService {
     /// Returns the rights of a person, unless the catalogue or billing blocks the account.
     async fn admitted(&self, tenancy: &Tenancy, person: &Person) -> Result<Holder, Status> {
         let is_blocked = is_blocked(&self.link, person).await?;
-        tenancy.check_active(people::domain_of(&person.address)).map_err(crate::refusals::refusal)?;
+        tenancy.check_active(catalogue::domain_of(&person.address)).map_err(crate::refusals::refusal)?;
         tenancy.holder_of(person).filter(|_| !is_blocked).ok_or_else(|| status(LoginRefusal::Blocked))
     }
 
@@ -194,7 +194,8 @@ impl LoginsService {
         };
         let used = (!invitation.is_empty()).then_some(Kind::RemovePass(invitation));
         let changes = used.into_iter().chain([Kind::SetPerson(person)]);
-        match self.link.catalogue().change(write, changes.map(people::change).collect(), vec![entry]).await {
+        match self.link.catalogue().change(write, changes.map(catalogue::change).collect(), vec![entry]).await
+        {
             // After ABORTED the HTTP role would ask the next manager, with a code that is used up.
             Err(refusal) if refusal.code() == Code::Aborted => {
                 let reason = "the account or its invitation was changed at the same time";

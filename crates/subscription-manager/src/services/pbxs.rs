@@ -56,7 +56,7 @@ impl Pbxs for PbxsService {
             let is_own =
                 rights.domains.contains(domain) && !entries.pbxs.is_in_settings(domain) && !is_shared;
             only.as_ref().is_none_or(|only| only == domain)
-                && people::covers(&rights, domain)
+                && catalogue::covers(&rights, domain)
                 && (rights.is_operator || is_own)
         };
         // API servers search the list by domain.
@@ -322,7 +322,7 @@ fn no_pbx(domain: &str) -> Status {
 /// Returns the domain as it is stored, if the rights cover it.
 fn opened(rights: &ConnectorRights, domain: &str) -> Result<String, Status> {
     let domain = connectors::normalized(domain.trim_start_matches('@'));
-    match people::covers(rights, &domain) {
+    match catalogue::covers(rights, &domain) {
         true => Ok(domain),
         false => Err(refused(
             Code::PermissionDenied,

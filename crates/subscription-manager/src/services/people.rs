@@ -12,7 +12,7 @@ mod tenants;
 use std::sync::Arc;
 
 use connectors::guard::GuardedClient;
-use proto::v1::{self, AuditEntry, ConnectorRights, RosterChanged};
+use proto::v1::{self, AuditEntry, CatalogueVersion, ConnectorRights};
 use rpc::ReplyStream;
 use rpc::v1::people_server::People;
 use tokio::sync::{Mutex, Semaphore};
@@ -55,7 +55,7 @@ impl People for PeopleService {
         let v1::FindNameRequest { rights, name } = request.into_inner();
         let address = tenancy.address_of(&rights.unwrap_or_default(), &name).map_err(refusal)?;
         if let Ok(typed) = placement::PresentityKey::read(&format!("{}@{}", name.trim(), address.domain())) {
-            // While billing does not answer, the directory decides.
+            // While billing does not answer, the catalogue decides.
             match self.link.catalogue().refuse_moved(&tenancy, &typed).await {
                 Err(status) if status.code() != tonic::Code::Unavailable => return Err(status),
                 _ => {}
@@ -92,10 +92,10 @@ impl People for PeopleService {
         tenants::find(&self.link, request.get_ref()).map(Response::new)
     }
 
-    async fn set_tenant(&self, request: Request<v1::SetTenantRequest>) -> Answer<RosterChanged> {
+    async fn set_tenant(&self, request: Request<v1::SetTenantRequest>) -> Answer<CatalogueVersion> {
         let write = checked_write(&self.link, &request)?;
         let version = tenants::set(self, &write, request.get_ref()).await?;
-        Ok(Response::new(RosterChanged { version }))
+        Ok(Response::new(CatalogueVersion { version }))
     }
 
     async fn follow_domains(
@@ -146,11 +146,11 @@ impl People for PeopleService {
 
     async fn find_lists(&self, request: Request<ConnectorRights>) -> Answer<v1::FoundLists> {
         let lists = self.link.catalogue().all_lists().await?;
-        let covered = lists.iter().filter(|list| people::covers(request.get_ref(), list.domain()));
+        let covered = lists.iter().filter(|list| catalogue::covers(request.get_ref(), list.domain()));
         Ok(Response::new(v1::FoundLists { addresses: covered.map(ToString::to_string).collect() }))
     }
 
-    async fn reach(&self, request: Request<RosterChanged>) -> Answer<RosterChanged> {
+    async fn reach(&self, request: Request<CatalogueVersion>) -> Answer<CatalogueVersion> {
         self.link
             .catalogue()
             .reach(request.get_ref().version)
@@ -158,7 +158,7 @@ impl People for PeopleService {
             .map(|()| Response::new(request.into_inner()))
     }
 
-    async fn note(&self, request: Request<AuditEntry>) -> Answer<RosterChanged> {
+    async fn note(&self, request: Request<AuditEntry>) -> Answer<CatalogueVersion> {
         let state = self.link.api()?.catalogue()?;
         let version = match state.is_audited {
             true => {
@@ -169,7 +169,7 @@ impl People for PeopleService {
             }
             false => state.tenancy.catalogue.version(),
         };
-        Ok(Response::new(RosterChanged { version }))
+        Ok(Response::new(CatalogueVersion { version }))
     }
 
     async fn audit(&self, request: Request<v1::AuditRequest>) -> Answer<ReplyStream<v1::AuditPiece>> {

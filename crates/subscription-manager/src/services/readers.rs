@@ -96,10 +96,10 @@ impl ReadersService {
     async fn remove_outdated(&self, session: &v1::Pass) -> Result<(), Status> {
         let resolved = self.link.resolve(PresentityKey::restored(&session.address)).await?;
         if resolved.is_account && !resolved.is_denied {
-            let removal = v1::roster_change::Kind::RemovePass(session.key.clone());
+            let removal = v1::catalogue_change::Kind::RemovePass(session.key.clone());
             self.link
                 .catalogue()
-                .change(Write::internal(), vec![people::change(removal)], Vec::new())
+                .change(Write::internal(), vec![catalogue::change(removal)], Vec::new())
                 .await?;
         }
         Ok(())
@@ -193,7 +193,7 @@ impl Readers for ReadersService {
             (false, _) => {
                 let account =
                     self.account_of(&request.proof, tenancy.catalogue.credential(&request.id, now)).await?;
-                tenancy.check_login(account.as_str(), people::BY_SIP_PASSWORD).map_err(|_| has_ended())?;
+                tenancy.check_login(account.as_str(), catalogue::BY_SIP_PASSWORD).map_err(|_| has_ended())?;
                 let person = tenancy.person_of_account(account.as_str());
                 let holder =
                     person.map(|person| tenancy.holder_of(&person).ok_or_else(has_ended)).transpose()?;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use catalogue::Tenancy;
 use futures_util::StreamExt;
 use futures_util::stream;
-use people::Tenancy;
 use proto::v1::{UsageDay, UsageRequest};
 use rpc::ReplyStream;
 use rpc::v1::usage_server::Usage;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use catalogue::{BadChangeKind, Catalogue, Tenancy};
 use document_kinds::DocumentKind;
-use people::{BadChangeKind, Catalogue, Tenancy};
 use placement::PresentityKey;
 use presence::position::Position;
 use presence::repeat::IdempotencyKey;
@@ -172,7 +172,7 @@ fn is_unchanged(catalogue: &Catalogue, address: &str, version: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use proto::v1::Person;
-    use proto::v1::roster_change::Kind;
+    use proto::v1::catalogue_change::Kind;
 
     use super::*;
 
@@ -194,6 +194,6 @@ mod tests {
     fn set(catalogue: &mut Catalogue, address: &str, erasure: u64) {
         let person =
             Person { address: address.to_owned(), erasure, ..catalogue.person(address).unwrap_or_default() };
-        catalogue.apply(vec![people::change(Kind::SetPerson(person))], 0).unwrap();
+        catalogue.apply(vec![catalogue::change(Kind::SetPerson(person))], 0).unwrap();
     }
 }

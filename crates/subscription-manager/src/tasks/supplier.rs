@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use people::{Editor, ImportOptions, ImportPlan, PeopleRoom, Tenancy};
+use catalogue::{Editor, ImportOptions, ImportPlan, PeopleRoom, Tenancy};
 use presence_agent::api::{Actor, Write};
 use proto::v1::{ConnectorRights, Health, ListedAccount};
 use tokio::sync::watch;
@@ -183,7 +183,7 @@ async fn plan(
         let mut plan = editor.supply(&accounts, options, new_id);
         leave_out_excess(&tenancy, &mut plan);
         let changed = plan.changes.iter().filter(|_| !lists.is_empty());
-        let added: BTreeSet<_> = changed.flat_map(|(person, _)| people::names(person)).collect();
+        let added: BTreeSet<_> = changed.flat_map(|(person, _)| catalogue::names(person)).collect();
         let shared = lists.iter().filter(|list| {
             added.contains(list.as_str()) || tenancy.catalogue.present(list.as_str()).is_some()
         });

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use people::Tenancy;
+use catalogue::Tenancy;
 use presence_agent::api::{Actor, CatalogueState, Write};
 use proto::v1::{AuditEntry, Tenant};
 use tokio::time::sleep;

@@ -49,7 +49,7 @@ oneof! { api::ApiRequest, v1::WireApiRequest, v1::wire_api_request::Kind {
     Counts = Counts(()),
 } to_wire {
     // Every manager has a replica of the catalogue.
-    Self::ChangeRoster(_) | Self::SetInCatalogue(_) => {
+    Self::ChangeCatalogue(_) | Self::SetInCatalogue(_) => {
         return Err(WireFault::Unsendable("a change of the catalogue"));
     }
 }}
@@ -168,7 +168,7 @@ enumeration! { Bound, v1::WireBound {
     Self::PeopleOfTenant => return Err(WireFault::Unsendable("the limit of a tenant")),
 }}
 
-fields! { people::DomainUsage, v1::WireDomainUsage { domain, phones, subscriptions } }
+fields! { catalogue::DomainUsage, v1::WireDomainUsage { domain, phones, subscriptions } }
 fields! { api::UserVouches, v1::WireVouches { user, routes, is_current } }
 tuple! { (PresentityKey, VouchFlaw), v1::WireVouchFlaw { user, flaw } }
 convert!(VouchFlaw, String, |flaw| flaw.name().to_owned(), |name| {

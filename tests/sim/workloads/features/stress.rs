@@ -42,7 +42,7 @@ impl World {
 
     fn delay_catalogue(&mut self) {
         let lags_until = self.faults.end;
-        let place = Place { node: 0, group: self.topology.group_of(&people::catalogue_key()) };
+        let place = Place { node: 0, group: self.topology.group_of(&catalogue::catalogue_key()) };
         if self.is_faulty()
             && self.groups.len() > 1
             && let Some(replica) = self.replica(place)

@@ -65,7 +65,7 @@ impl World {
         }
         self.plan_phone_faults();
         if self.shape.is_placed && self.shape.has_long_fault {
-            let of_catalogue = self.topology.group_of(&people::catalogue_key());
+            let of_catalogue = self.topology.group_of(&catalogue::catalogue_key());
             let groups = people.map(|person| self.topology.group_of(&person.key()));
             if let Some(group) = groups.into_iter().find(|group| *group != of_catalogue) {
                 self.plan_lost_group(group);

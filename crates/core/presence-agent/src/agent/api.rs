@@ -55,11 +55,11 @@ impl Agent {
                     v1::DocumentPlace::Catalogue,
                 );
             }
-            ApiRequest::ChangeRoster(change) if change.changes.is_empty() && change.audit.is_empty() => {
+            ApiRequest::ChangeCatalogue(change) if change.changes.is_empty() && change.audit.is_empty() => {
                 let reply = ApiReply::CatalogueAt(cx.shard.catalogue().version());
                 return self.catalogue.replies.hold(cx, ticket, reply);
             }
-            ApiRequest::ChangeRoster(change) => return catalogue::change_catalogue(cx, ticket, change),
+            ApiRequest::ChangeCatalogue(change) => return catalogue::change_catalogue(cx, ticket, change),
             ApiRequest::Admit(reader, address) => {
                 return boards::admit(cx, ticket, reader, &address, AfterAdmission::Return);
             }

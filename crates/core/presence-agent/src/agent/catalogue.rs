@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use catalogue::{Catalogue, CatalogueNews};
 use document_kinds::DocumentKind;
-use people::{Catalogue, CatalogueNews};
 use sip::Instant;
 
 use super::driver::Input;
@@ -33,7 +33,7 @@ impl Agent {
 
     /// Passes on the catalogue of this group's state, if it is the group that has the catalogue. Without `news` anything may have changed.
     pub(super) fn share_catalogue(&mut self, news: Option<CatalogueNews>, now: Now) {
-        if !self.env.holds(&people::catalogue_key()) {
+        if !self.env.holds(&catalogue::catalogue_key()) {
             return;
         }
         let catalogue = self.shard.catalogue().clone();

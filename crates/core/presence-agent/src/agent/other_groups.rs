@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use people::CatalogueNews;
+use catalogue::CatalogueNews;
 use placement::{GroupId, PresentityKey};
 use presence::position::Position;
 
@@ -72,7 +72,7 @@ impl Agent {
             feed.push(FeedUpdate::HasAliases);
         }
         let cx = &mut context!(self, now);
-        if cx.env.holds(&people::catalogue_key()) {
+        if cx.env.holds(&catalogue::catalogue_key()) {
             feed.push(FeedUpdate::Catalogue(
                 Box::new(cx.shard.catalogue().clone()),
                 CatalogueNews::default(),

@@ -182,7 +182,7 @@ mod tests {
             );
         }
         let group = config(true).group;
-        let slots = Slot::all().filter(|slot| *slot != Slot::of(&people::catalogue_key())).collect();
+        let slots = Slot::all().filter(|slot| *slot != Slot::of(&catalogue::catalogue_key())).collect();
         let split = Split { parent: group, child: GroupId(group.0 + 1), slots };
         let mut inheritance = parent.agent.split(&split, now());
         // No NOTIFY was answered, so all subscriptions are dirty.
@@ -206,7 +206,7 @@ mod tests {
     fn a_new_group_waits_only_for_the_lists_of_groups_with_a_majority() {
         let mut config = config(true);
         config.initial_slots = SlotTable::round_robin(3);
-        config.group = config.initial_slots.group_of(Slot::of(&people::catalogue_key()));
+        config.group = config.initial_slots.group_of(Slot::of(&catalogue::catalogue_key()));
         let others =
             Vec::from_iter(config.initial_slots.groups().into_iter().filter(|group| *group != config.group));
         let mut agent = Manager::start(config, None).agent;

@@ -3,14 +3,14 @@
 //! The planned record has the revision that met the condition. `Shard::apply` refuses the record if the person has another revision by
 //! then, and the manager plans again.
 
-use people::BadChangeKind::{ConditionUnmet, Conflict, Missing};
-use people::{BadChange, Catalogue, Editor};
+use catalogue::BadChangeKind::{ConditionUnmet, Conflict, Missing};
+use catalogue::{BadChange, Catalogue, Editor};
 use placement::PresentityKey;
 use proto::UnmetCondition;
 use proto::v1::PersonFields;
-use proto::v1::roster_change::Kind;
+use proto::v1::catalogue_change::Kind;
 
-use super::{ChangeRoster, Write};
+use super::{ChangeCatalogue, Write};
 use crate::mutants::{Mutant, broken};
 
 #[derive(Clone, Copy, Debug)]
@@ -27,7 +27,7 @@ pub struct PersonEdit<'a> {
 
 impl PersonEdit<'_> {
     /// Returns the change of the editor's catalogue; `None` if the person has these fields already.
-    pub fn plan(&self, editor: Editor<'_>, write: &Write) -> Result<Option<ChangeRoster>, BadChange> {
+    pub fn plan(&self, editor: Editor<'_>, write: &Write) -> Result<Option<ChangeCatalogue>, BadChange> {
         let address = editor.address(&self.fields.address)?;
         if !broken(Mutant::ConditionAtDoor) {
             check_condition(write, &editor.tenancy.catalogue, &address)?;
@@ -35,8 +35,8 @@ impl PersonEdit<'_> {
         }
         let Some(mut change) = editor.change(self.fields, self.new_id)? else { return Ok(None) };
         change.0.login_needs_account |= self.needs_account;
-        let entry = people::audit_entry(&write.audit_entry(), &change);
-        Ok(Some(ChangeRoster::one(write, Kind::SetPerson(change.0), Some(entry))))
+        let entry = catalogue::audit_entry(&write.audit_entry(), &change);
+        Ok(Some(ChangeCatalogue::one(write, Kind::SetPerson(change.0), Some(entry))))
     }
 
     /// The editor itself refuses an alias of another person, and a person who is being erased.

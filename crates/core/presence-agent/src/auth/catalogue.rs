@@ -1,9 +1,9 @@
-//! The authorisation of requests by the directory, in place of billing or beside it.
+//! The authorisation of requests by the catalogue, in place of billing or beside it.
 //!
-//! Where the directory has the accounts, its answers are those of an accounts file: an account may watch everybody, and acts only for
+//! Where the catalogue has the accounts, its answers are those of an accounts file: an account may watch everybody, and acts only for
 //! itself unless it is a PBX. The tenants and the rules then decide.
 
-use people::Catalogue;
+use catalogue::Catalogue;
 use placement::PresentityKey;
 use proto::v1::Person;
 
@@ -30,11 +30,11 @@ pub(crate) fn answer(env: &Environment, question: &AuthorisationRequest) -> Opti
     })
 }
 
-/// Returns whether a person has lost the account in the directory, or was known by vouches and is hidden. [`answer`] may still allow the person.
+/// Returns whether a person has lost the account in the catalogue, or was known by vouches and is hidden. [`answer`] may still allow the person.
 pub(crate) fn is_removed(env: &Environment, user: &PresentityKey) -> bool {
     let Some(person) = env.tenancy.catalogue.person(user.as_str()) else { return false };
     let has_left_pbx = person.is_missing && person.vouching.is_some();
-    has_left_pbx || env.config.has_accounts && people::has_lost_account(&person)
+    has_left_pbx || env.config.has_accounts && catalogue::has_lost_account(&person)
 }
 
 /// A person without an account for phones can still be watched, and can watch on pages.
@@ -48,7 +48,7 @@ fn of_account(catalogue: &Catalogue, question: &AuthorisationRequest, person: &P
     let (Subject { presentity: requested, .. }, account) =
         (&question.subject, person.account.clone().unwrap_or_default());
     let [ha1_md5, ha1_sha256, ha1_sha512_256] = match &question.proof {
-        Proof::Digest(digest) => people::ha1s(&account, &digest.username),
+        Proof::Digest(digest) => catalogue::ha1s(&account, &digest.username),
         _ => Default::default(),
     };
     let is_own = |name: &String| {

@@ -2,7 +2,7 @@
 //!
 //! The rule is not limited to the domain of the PBX, because users watch across domains, and an administrator has all domains of a tenant.
 
-use people::Tenancy;
+use catalogue::Tenancy;
 use placement::PresentityKey;
 use sip::digest::{Algorithm, ha1};
 
@@ -18,7 +18,7 @@ pub fn password(user: &str) -> String {
     format!("{user}pw")
 }
 
-/// Returns whether an account of the directory has the public password of its user.
+/// Returns whether an account of the catalogue has the public password of its user.
 pub fn is_in_directory(tenancy: &Tenancy) -> bool {
     addresses(tenancy).any(|address| has_public_password(tenancy, &address))
 }
@@ -52,7 +52,7 @@ pub(crate) fn accounts(env: &Environment) -> Vec<PresentityKey> {
     demo.map(|address| PresentityKey::restored(&address)).collect()
 }
 
-/// The directory is judged by its passwords and not by a setting, because a backup takes them to other clusters.
+/// The catalogue is judged by its passwords and not by a setting, because a backup takes them to other clusters.
 fn is_demo_account(env: &Environment, address: &str) -> bool {
     let Some((user, _)) = address.split_once('@') else { return false };
     if env.config.has_accounts {
@@ -66,7 +66,7 @@ fn has_public_password(tenancy: &Tenancy, address: &str) -> bool {
     let Some((user, domain)) = address.split_once('@') else { return false };
     let account = tenancy.catalogue.present(address).and_then(|person| person.account);
     account.is_some_and(|account| {
-        let [md5, ..] = people::ha1s(&account, user);
+        let [md5, ..] = catalogue::ha1s(&account, user);
         !account.is_blocked && md5 == ha1(Algorithm::Md5, user, domain, &password(user))
     })
 }

@@ -1,5 +1,5 @@
 //! Erases and renumbers the people whom the catalogue marks, at the leader of each group. The log has all progress, so the next leader
-//! continues. An erasure takes these steps once, and a renumbering once for each [`people::RenumberingStage`].
+//! continues. An erasure takes these steps once, and a renumbering once for each [`catalogue::RenumberingStage`].
 //!
 //! 1. The leader copies the parcels of the people who arrive in this group.
 //! 2. The leader reads the lists and rules of all presentities, and removes or replaces the addresses of the people. It repeats that
@@ -14,8 +14,8 @@ mod batch;
 use document_kinds::DocumentKind;
 use placement::{PresentityKey, Slot};
 use proto::v1;
+use proto::v1::catalogue_change::Kind::FinishErasures;
 use proto::v1::command::Kind;
-use proto::v1::roster_change::Kind::FinishErasures;
 
 use self::arrivals::{ArrivalStep, Arrivals};
 use self::batch::Batch;
@@ -96,10 +96,10 @@ impl Erasure {
             let place = v1::DocumentPlace::Catalogue.into();
             self.store(cx, v1::SetDocument { place, repeat_key, ..set });
         } else {
-            let changes = vec![people::change(FinishErasures(upto))];
+            let changes = vec![catalogue::change(FinishErasures(upto))];
             self.propose(
                 cx,
-                Kind::ChangeRoster(v1::ChangeRoster { changes, repeat_key, ..Default::default() }),
+                Kind::ChangeCatalogue(v1::ChangeCatalogue { changes, repeat_key, ..Default::default() }),
             );
         }
         true

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use call_rules::{CallRules, TargetLimits};
+use catalogue::Tenancy;
 use document_kinds::DocumentKind;
 use limits::Cache;
-use people::Tenancy;
 use placement::PresentityKey;
 use presence::call::LiveCall;
 use presence::compositor::{Composed, Contribution, SourceOrigin, View, dialogs};

@@ -87,7 +87,7 @@ impl Caches {
         self.documents.forget_old(now)
     }
 
-    pub fn set_tenants(&mut self, tenancy: &people::Tenancy) {
+    pub fn set_tenants(&mut self, tenancy: &catalogue::Tenancy) {
         self.documents.set_tenants(tenancy);
     }
 

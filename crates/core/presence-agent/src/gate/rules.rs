@@ -8,9 +8,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use catalogue::Catalogue;
 use document_kinds::{DocumentKind, StoredDocument};
 use limits::Cache;
-use people::Catalogue;
 use placement::PresentityKey;
 use presence::policy::{self, Handling, Permissions, Ruleset};
 use presence::position::Position;

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
+use catalogue::{Catalogue, Tenancy};
 use document_kinds::DocumentKind;
-use people::{Catalogue, Tenancy};
 use placement::PresentityKey;
 use presence::document_summary::summarize;
 use presence::package;

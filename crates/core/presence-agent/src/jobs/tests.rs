@@ -10,8 +10,8 @@ use presence::status::Status;
 use presence::time::Timestamp;
 use prost::Message as _;
 use proto::v1;
+use proto::v1::catalogue_change::Kind as Change;
 use proto::v1::command::Kind;
-use proto::v1::roster_change::Kind as Change;
 use sip::Instant;
 
 use super::{CalendarOrder, CalendarResult, CalendarVersion, ConnectorReport, JobInput, JobOutput, Room};
@@ -524,7 +524,7 @@ struct Leader {
     sources_set: usize,
     reads: Vec<CalendarOrder>,
     reports: Vec<ConnectorReport>,
-    catalogue: people::Catalogue,
+    catalogue: catalogue::Catalogue,
 }
 
 impl Leader {
@@ -567,7 +567,7 @@ impl Leader {
             sources_set: 0,
             reads: Vec::new(),
             reports: Vec::new(),
-            catalogue: people::Catalogue::default(),
+            catalogue: catalogue::Catalogue::default(),
         };
         leader.wait(MOMENT);
         leader
@@ -688,9 +688,9 @@ impl Leader {
     }
 
     fn change_people(&mut self, change: Change) {
-        let changes = vec![people::change(change)];
+        let changes = vec![catalogue::change(change)];
         let repeat_key = u128::from(self.index).to_be_bytes().to_vec().into();
-        self.apply(Kind::ChangeRoster(v1::ChangeRoster { changes, repeat_key, ..Default::default() }));
+        self.apply(Kind::ChangeCatalogue(v1::ChangeCatalogue { changes, repeat_key, ..Default::default() }));
         self.wait(100 * MOMENT);
     }
 

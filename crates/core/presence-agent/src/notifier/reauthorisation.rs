@@ -1,7 +1,7 @@
 //! Reauthorisation of existing subscriptions after billing reported changed accounts (RFC 3856 section 6.6.2, RFC
 //! 6665 section 4.2.2). Each owner requests it for its own subscriptions; a changed decision goes into the log.
 
-use people::{Catalogue, CatalogueNews};
+use catalogue::{Catalogue, CatalogueNews};
 use placement::PresentityKey;
 use presence::position::Position;
 use proto::v1;
@@ -37,7 +37,7 @@ impl Notifier {
         let accounts = news.people.iter().map(PresentityKey::as_str);
         for account in accounts.filter(|account| cx.shard.subscriptions_of(account).next().is_some()) {
             let records = before.person(account).zip(cx.env.tenancy.catalogue.person(account));
-            if records.is_some_and(|(old, new)| people::has_lost_sip_password(&old, &new)) {
+            if records.is_some_and(|(old, new)| catalogue::has_lost_sip_password(&old, &new)) {
                 marked.extend(cx.shard.subscriptions_of(account));
             }
         }

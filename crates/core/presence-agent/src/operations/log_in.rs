@@ -49,7 +49,7 @@ pub(crate) fn handle_log_in(
         checked => senders.count_attempt(cx, account, &request.source, checked),
     };
     if checked.is_ok()
-        && let Err(suspended) = cx.env.tenancy.check_active(people::domain_of(account))
+        && let Err(suspended) = cx.env.tenancy.check_active(catalogue::domain_of(account))
     {
         return cx.outbox.reply(ticket, ApiReply::Denied(suspended.to_string()));
     }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use catalogue::{DomainUsage, domain_of};
 use document_kinds::DocumentKind;
-use people::{DomainUsage, domain_of};
 use placement::{PresentityKey, Slot};
 
 use crate::api::ApiReply;

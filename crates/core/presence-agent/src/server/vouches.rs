@@ -70,7 +70,7 @@ impl Server<'_> {
         }
     }
 
-    /// Returns whether only a registration, or the entry in the directory that follows it, can make a request succeed.
+    /// Returns whether only a registration, or the entry in the catalogue that follows it, can make a request succeed.
     pub(super) fn awaits_vouch(
         &self,
         cx: &Context<'_>,

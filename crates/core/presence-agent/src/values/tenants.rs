@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use people::{Configured, Tenancy};
+use catalogue::{Configured, Tenancy};
 use proto::v1;
 
 #[derive(Clone, Debug, Default)]

@@ -1,7 +1,7 @@
 //! When a command is applied, and what its proposer gets.
 
+use catalogue::CatalogueRefusal;
 use mutants::{Mutant, broken};
-use people::CatalogueRefusal;
 use presence::entity_tag::EntityTag;
 use presence::position::Position;
 use presence::publication::TagUnmatched;

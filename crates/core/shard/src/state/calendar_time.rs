@@ -3,7 +3,7 @@
 //! Each entry has the leader's calendar clock, and its first command makes that the clock of the shard. Below level 4 calendar time is
 //! log time.
 
-use people::CatalogueNews;
+use catalogue::CatalogueNews;
 use placement::Slot;
 use presence::time::Timestamp;
 

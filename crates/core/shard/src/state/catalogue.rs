@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
+use catalogue::{Catalogue, CatalogueNews, RightsVersion};
 use document_kinds::DocumentKind;
 use mutants::{Mutant, broken};
-use people::{Catalogue, CatalogueNews, RightsVersion};
 use placement::{NodeId, PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::position::Position;
@@ -16,7 +16,7 @@ use proto::v1;
 use proto::v1::catalogue_part::Kind;
 
 use super::catalogue_move::slots_of;
-use super::directory::audited;
+use super::people::audited;
 use super::{Applied, BadSnapshot, Effect, Shard};
 use crate::records::{CommandRefusal, Moment, Outcome, is_change};
 
@@ -65,7 +65,7 @@ impl Shard {
         let same = stored.filter(|stored| stored.document == set.document);
         let done = Applied::outcome(Outcome::InCatalogue(same.map_or(position, |stored| stored.changed_at)));
 
-        let slot = Slot::of(&people::catalogue_key());
+        let slot = Slot::of(&catalogue::catalogue_key());
         let request = RequestId::asked(&set.repeat_key, moment.now);
         if self.find_tombstone(slot, &request).is_some() {
             return done;

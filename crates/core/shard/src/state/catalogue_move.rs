@@ -9,9 +9,9 @@
 
 use std::collections::BTreeSet;
 
+use catalogue::{Catalogue, CatalogueNews};
 use document_kinds::{DocumentKind, StoredDocument};
 use mutants::{Mutant, broken};
-use people::{Catalogue, CatalogueNews};
 use placement::{PresentityKey, Slot};
 use presence::position::Position;
 use proto::v1;

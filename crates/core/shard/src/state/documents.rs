@@ -89,7 +89,7 @@ impl Shard {
 
         let level = self.level;
         let mut is_new = false;
-        let audited = super::directory::audited(&set.audit, moment);
+        let audited = super::people::audited(&set.audit, moment);
         let mut applied = self.change(key.clone(), slot, EntityTag::default(), moment, |presentity| {
             is_new = presentity.documents.set(set, moment)?;
             if is_new && !is_removal && kind == Some(DocumentKind::HistoryDeleted) {

@@ -22,7 +22,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use people::Tenancy;
+use catalogue::Tenancy;
 use placement::NodeId;
 use presence::position::Position;
 use presence::time::Timestamp;
@@ -71,7 +71,7 @@ impl Founding {
                 // The erasures of that catalogue must not count as done.
                 header.erased = 0;
             }
-            Kind::Roster(part) => {
+            Kind::Records(part) => {
                 // The version at a person's last change is the ETag, and clients may have ETags of the lost changes.
                 part.version = part.version.max(self.index);
                 let taken_at = self.at.saturating_sub(self.since_backup);

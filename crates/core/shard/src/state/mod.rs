@@ -5,13 +5,13 @@ mod calendar_time;
 mod catalogue;
 mod catalogue_move;
 mod checksums;
-mod directory;
 mod documents;
 mod founding;
 mod indexes;
 mod lists;
 mod name_migration;
 mod owners;
+mod people;
 mod recent_changes;
 mod slots;
 mod snapshot;
@@ -21,6 +21,7 @@ mod subscriptions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ::catalogue::{Catalogue, CatalogueNews};
 use catalogue::RecordedCatalogue;
 pub use catalogue_move::FrozenDocuments;
 use checksums::Checksums;
@@ -33,7 +34,6 @@ use indexes::{Deadline, Indexes};
 pub use lists::entry_key;
 pub use name_migration::OldName;
 pub use owners::NodeState;
-use people::{Catalogue, CatalogueNews};
 use placement::{GroupId, NodeId, PresentityKey, Slot};
 use presence::entity_tag::EntityTag;
 use presence::package;
@@ -227,7 +227,7 @@ impl Shard {
             Kind::MoveSubscriptions(moves) if self.is_outdated(moves.term) => Applied::done(),
             Kind::MoveSubscriptions(moves) => self.move_subscriptions(moves),
             Kind::Checksum(checksum) => self.compare(&checksum),
-            Kind::ChangeRoster(change) => self.change_catalogue(change, moment),
+            Kind::ChangeCatalogue(change) => self.change_catalogue(change, moment),
             Kind::Erase(erase) => self.erase(&erase, moment),
             Kind::MovePhone(phone) => Applied { effects: self.follow_phone(&phone), ..Applied::done() },
             Kind::Read(_) => Applied::done(),
@@ -428,7 +428,7 @@ impl Shard {
             self.add_tombstone(slot, call, EntityTag::default(), moment);
         }
         let may_remove_publications = ends && self.level.has(Capability::RemovablePublications);
-        let audited = directory::audited(&source.audit, moment);
+        let audited = people::audited(&source.audit, moment);
         let applied = self.change(key, slot, EntityTag::default(), moment, |presentity| {
             let changed = match source.source.strip_prefix(PHONE).filter(|_| may_remove_publications) {
                 Some(address) => presentity.remove_publications(address, &source, moment),

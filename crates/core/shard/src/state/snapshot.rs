@@ -32,7 +32,7 @@ const CHUNK: usize = 256 * 1024;
 pub struct ShardSnapshot {
     pub(super) header: v1::ShardHeader,
     pub(super) slots: Slots,
-    pub(super) catalogue: people::Catalogue,
+    pub(super) catalogue: catalogue::Catalogue,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -94,7 +94,7 @@ impl Shard {
                     shard.restore_header(header);
                 }
                 Kind::Slot(part) => shard.restore_part(part)?,
-                Kind::Roster(part) => shard.catalogue.restore(part)?,
+                Kind::Records(part) => shard.catalogue.restore(part)?,
                 Kind::Catalogue(part) => shard.restore_catalogue_part(part)?,
             }
         }
@@ -168,8 +168,8 @@ impl ShardSnapshot {
         let header = std::iter::once_with(|| encoded(Kind::Header(self.header)));
         let documents = super::catalogue::parts(&self.catalogue).map(Kind::Catalogue);
         // Listing the parts reads all people, so it waits for the thread that encodes.
-        let directory = std::iter::once(self.catalogue).flat_map(people::Catalogue::into_parts);
-        let parts = directory.map(Kind::Roster).chain(documents).map(encoded);
+        let records = std::iter::once(self.catalogue).flat_map(catalogue::Catalogue::into_parts);
+        let parts = records.map(Kind::Records).chain(documents).map(encoded);
         header.chain(parts).chain(self.slots.into_states().flat_map(move |(slot, state)| {
             let mut chunks = Vec::new();
             write_slot(slot, &state, level, &mut chunks);

@@ -161,8 +161,8 @@ text_enum! {
 impl From<v1::Pass> for StoredToken {
     fn from(credential: v1::Pass) -> StoredToken {
         StoredToken {
-            id: people::credential_id(&credential),
-            role: people::role_name(credential.role()).into(),
+            id: catalogue::credential_id(&credential),
+            role: catalogue::role_name(credential.role()).into(),
             name: credential.name,
             scope: if credential.address.is_empty() { credential.scope } else { credential.address },
             colleagues: credential.sees_colleagues,
@@ -178,7 +178,7 @@ impl From<v1::Pass> for StoredToken {
 
 impl From<v1::Pass> for PersonSession {
     fn from(credential: v1::Pass) -> PersonSession {
-        let id = people::credential_id(&credential);
+        let id = catalogue::credential_id(&credential);
         let began = date(credential.began);
         let ends = (credential.ends > 0).then(|| date(credential.ends));
         PersonSession { id, login: credential.name, client: credential.origin, began, ends }

@@ -84,7 +84,7 @@ impl TenantLogin {
     pub fn of(shown: &v1::ShownTenant) -> TenantLogin {
         let policy = shown.tenant.as_ref().and_then(|tenant| tenant.login.clone()).unwrap_or_default();
         TenantLogin {
-            required: people::required_login_name(policy.required()).into(),
+            required: catalogue::required_login_name(policy.required()).into(),
             mail_domains: policy.mail_domains,
             trusts_mail: policy.trusts_mail,
             health: shown.issuer_health.clone().map(Into::into),

@@ -1,6 +1,6 @@
 //! The people of the directory, their import and their export.
 
-use people::{PERSON_TEXTS, PersonText};
+use catalogue::{PERSON_TEXTS, PersonText};
 use proto::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -304,7 +304,7 @@ impl SetPerson {
 impl From<v1::ShownPerson> for Person {
     fn from(shown: v1::ShownPerson) -> Person {
         let person = shown.person.unwrap_or_default();
-        let number = people::number(&person);
+        let number = catalogue::number(&person);
         let state = match person.erasure {
             0 if person.is_missing => PersonState::Missing,
             0 => PersonState::Present,
@@ -313,7 +313,7 @@ impl From<v1::ShownPerson> for Person {
         let (id, role, state) = match person.id {
             // What colleagues get has no id.
             0 => Default::default(),
-            id => (format!("{id:016x}"), people::role_name(person.role()).into(), state),
+            id => (format!("{id:016x}"), catalogue::role_name(person.role()).into(), state),
         };
         let account = person.account.unwrap_or_default();
         Person {

@@ -43,7 +43,7 @@ pub async fn add_token(
 ) -> Reply<json::StoredToken> {
     service.gate.access.check::<op::AddPass>(&caller)?;
     let new = body(sent, r#"send {"name": "lobby", "role": "screen", "scope": "acme", "expires": "90d"}"#)?;
-    let role = people::role_of(new.role.as_str()).ok_or_else(|| {
+    let role = catalogue::role_of(new.role.as_str()).ok_or_else(|| {
         ApiError::bad_request(
             format!("{:?} is not a role", new.role.as_str()),
             "write user, reception, screen, pbx, scim, usage, administrator or operator",
@@ -69,7 +69,7 @@ pub async fn revoke_token(
     Segments(id): Segments<String>,
 ) -> Reply<json::StoredToken> {
     let revoked = service.credentials.revoke_token(&caller, &id).await?;
-    let warning = service.credentials.tokens_left_by(&caller, people::Maker::Token(&revoked.key)).await;
+    let warning = service.credentials.tokens_left_by(&caller, catalogue::Maker::Token(&revoked.key)).await;
     Ok(Json(json::StoredToken { warning, ..revoked.into() }))
 }
 

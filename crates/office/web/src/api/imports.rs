@@ -8,11 +8,11 @@ use axum::http::header::{self, CONTENT_TYPE};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
+use catalogue::RowAction;
 use futures_util::{StreamExt, stream};
 use http_api::json::{ImportLine, Imported, ImportedColumn, Refusal};
 use http_api::names::NDJSON;
 use http_api::query::ImportQuery;
-use people::RowAction;
 use proto::{op, v1};
 use sheets::SheetColumn;
 

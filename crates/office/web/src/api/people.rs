@@ -4,10 +4,10 @@ use axum::Json;
 use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
+use catalogue::PERSON_TEXTS;
 use futures_util::{StreamExt, stream};
 use http_api::json;
 use http_api::query::PeopleSearch;
-use people::PERSON_TEXTS;
 use placement::PresentityKey;
 use proto::{Precondition, op, v1};
 
@@ -235,7 +235,7 @@ fn next_offset(request: &v1::FindPeopleRequest, found: &v1::FoundPeople) -> Opti
 
 /// Returns the slug of a department. An empty slug would select all people.
 fn department(typed: &str) -> Result<String, ApiError> {
-    match people::slug(typed) {
+    match catalogue::slug(typed) {
         slug if slug.is_empty() && !typed.trim().is_empty() => Err(ApiError::bad_request(
             format!("{typed:?} is not a department"),
             "write a `name` or a `slug` of `departments`",

@@ -70,13 +70,13 @@ impl PeopleApi {
     async fn suspension(&self, details: &v1::PersonDetails) -> Option<String> {
         let shown = details.person.as_ref()?;
         let person = shown.person.as_ref()?;
-        if people::is_blocked(person) {
+        if catalogue::is_blocked(person) {
             return Some(format!("{} is blocked", person.address));
         }
         if person.is_missing && person.vouching.is_some() {
             return Some(format!("{} is hidden", person.address));
         }
-        if details.has_accounts && people::has_lost_account(person) && !shown.has_sip_password {
+        if details.has_accounts && catalogue::has_lost_account(person) && !shown.has_sip_password {
             return Some(format!("the account of {} was removed", person.address));
         }
         self.denial_by_billing(details).await

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use catalogue::Maker;
 use jiff::SignedDuration;
-use people::Maker;
 use placement::PresentityKey;
 use proto::op;
 use proto::v1::{self, PassKind};
@@ -134,7 +134,7 @@ impl CredentialApi {
         }
         let sessions = self.credentials(among.clone()).await?;
         let removals = sessions.iter().map(async |session| {
-            match self.remove_credential(caller, among.clone(), &people::credential_id(session)).await {
+            match self.remove_credential(caller, among.clone(), &catalogue::credential_id(session)).await {
                 // The session has ended meanwhile.
                 Err(refusal) if refusal.status() == axum::http::StatusCode::NOT_FOUND => Ok(()),
                 removed => removed.map(drop),

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use catalogue::RowAction;
 use http_api::json::Imported;
 use http_api::query::{ImportOrigin, ImportQuery};
-use people::RowAction;
 use proto::{op, v1};
 use rpc::ReceivedStream;
 use tokio::sync::watch;

@@ -148,7 +148,7 @@ impl CredentialApi {
     }
 
     async fn details_of(&self, address: &str) -> Option<v1::PersonDetails> {
-        let rights = Some(of_domain(people::domain_of(address)));
+        let rights = Some(of_domain(catalogue::domain_of(address)));
         self.managers
             .read::<op::GetPerson>(v1::GetPersonRequest { rights, address: address.to_owned() })
             .await
@@ -208,7 +208,7 @@ impl CredentialApi {
     ) -> Result<(v1::ConnectorRights, bool), ApiError> {
         let scope = if domain.is_empty() { rights.clone() } else { of_domain(domain) };
         let mut tenants = Vec::new();
-        if domain.is_empty() || people::covers(rights, domain) {
+        if domain.is_empty() || catalogue::covers(rights, domain) {
             tenants = self.managers.read::<op::FindTenants>(scope.clone()).await?.tenants;
         }
         match &tenants[..] {
@@ -244,7 +244,7 @@ impl CredentialApi {
             made.push(MadeInvitation {
                 name: person.name.clone(),
                 email: person.email.clone(),
-                extension: people::number(person),
+                extension: catalogue::number(person),
                 department: person.department.clone(),
                 address: person.address.clone(),
                 link: format!("{base_url}/invitation?code={secret}"),
@@ -256,7 +256,7 @@ impl CredentialApi {
 }
 
 fn is_active(person: &v1::Person) -> bool {
-    person.erasure == 0 && !person.is_missing && !people::is_blocked(person)
+    person.erasure == 0 && !person.is_missing && !catalogue::is_blocked(person)
 }
 
 fn checked_base_url(typed: &str) -> Result<&str, ApiError> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use people::Maker;
+use catalogue::Maker;
 use placement::PresentityKey;
 use proto::{Precondition, Right, op, v1};
 use tokio::time::{sleep, timeout_at};
@@ -171,7 +171,7 @@ impl PeopleApi {
         let is_demoted = fields
             .role
             .as_deref()
-            .and_then(people::role_of)
+            .and_then(catalogue::role_of)
             .is_some_and(|role| role != v1::Role::Administrator);
         let changes_password = fields.sip_password.is_some() || fields.ha1.is_some();
         let may_lose_rights =
@@ -281,7 +281,7 @@ impl PeopleApi {
         let details = self.managers.read::<op::GetPerson>(request).await?;
         // An operator can give a person an alias in another tenant.
         match record(&details)
-            .is_none_or(|person| people::covers(&rights, people::domain_of(&person.address)))
+            .is_none_or(|person| catalogue::covers(&rights, catalogue::domain_of(&person.address)))
         {
             true => Ok(details),
             false => Err(ApiError::new(

@@ -92,7 +92,7 @@ impl PeopleSelector<'_> {
         selected
             .named
             .iter()
-            .any(|address| stored.contains(address.as_str()) || people::is_list_name(&address.user()))
+            .any(|address| stored.contains(address.as_str()) || catalogue::is_list_name(&address.user()))
     }
 
     /// Reads the lists of a selection again. A list that is gone has no people. Fails while a list cannot be read, so that a stream
@@ -120,7 +120,7 @@ impl PeopleSelector<'_> {
             closed_lists = stored_lists(self.service, &closed).await.unwrap_or_default();
         }
         for address in &shown {
-            let is_list = people::is_list_name(&address.user()) || closed_lists.contains(address.as_str());
+            let is_list = catalogue::is_list_name(&address.user()) || closed_lists.contains(address.as_str());
             if !is_list || self.service.readers.resolve(RequestKind::Read, address).await?.is_account {
                 continue;
             }
@@ -201,11 +201,11 @@ impl PeopleSelector<'_> {
         if billing.as_ref().is_some_and(|user| user.is_account) {
             return Ok(literal.clone());
         }
-        if caller.sees_only_itself() && people::is_list_name(word) {
+        if caller.sees_only_itself() && catalogue::is_list_name(word) {
             // The board refuses the address with 403.
             return Ok(literal.clone());
         }
-        let slug = people::slug(word);
+        let slug = catalogue::slug(word);
         if caller.rights.is_some() && !slug.is_empty() {
             let request =
                 v1::FindPeopleRequest { addresses: vec![literal.to_string()], ..Default::default() };
@@ -214,7 +214,7 @@ impl PeopleSelector<'_> {
             }
             let request = v1::FindPeopleRequest { department: slug.clone(), ..Default::default() };
             if self.finds_anybody(request).await {
-                return service.addresses.presentity(&people::list_address(&slug, literal.domain()));
+                return service.addresses.presentity(&catalogue::list_address(&slug, literal.domain()));
             }
             match service.people.find_name(caller, word).await {
                 Ok(person) if person != *literal => return Ok(person),
@@ -328,7 +328,7 @@ impl PeopleSelector<'_> {
                     // The manager names the limit of lists.
                     Err(error)
                         if error.status() == StatusCode::CONFLICT
-                            && people::is_list_name(&address.user()) =>
+                            && catalogue::is_list_name(&address.user()) =>
                     {
                         return Err(self.too_many());
                     }
@@ -354,8 +354,9 @@ impl PeopleSelector<'_> {
             return addresses;
         }
         if let Some(stored) = stored_lists(self.service, &addresses).await {
-            addresses
-                .retain(|address| stored.contains(address.as_str()) || people::is_list_name(&address.user()));
+            addresses.retain(|address| {
+                stored.contains(address.as_str()) || catalogue::is_list_name(&address.user())
+            });
         }
         addresses
     }
@@ -395,7 +396,7 @@ impl SelectedPeople {
     /// Returns the places of the people whose addresses the caller must not get unless it sees them: the lists of the directory also
     /// have the people to whom billing gives another tenant than to the caller, and those in domains that its token does not cover.
     pub fn unnamed(&self) -> BTreeSet<usize> {
-        let of_directory = self.sections.iter().filter(|section| people::is_list_name(&section.title));
+        let of_directory = self.sections.iter().filter(|section| catalogue::is_list_name(&section.title));
         of_directory.flat_map(|section| section.places.iter().copied()).collect()
     }
 
@@ -447,7 +448,7 @@ pub async fn refuse_list(service: &Service, address: &PresentityKey) -> Result<(
         if service.readers.resolve(RequestKind::Read, address).await.ok()?.is_account {
             return Some(false);
         }
-        if people::is_list_name(&address.user()) {
+        if catalogue::is_list_name(&address.user()) {
             return match service.documents.stored(address, DocumentKind::List).await {
                 Ok(list) => Some(!list.document.is_empty()),
                 // The list has too many people.
@@ -488,7 +489,7 @@ fn is_address(text: &str) -> bool {
 
 /// Refuses a word whose form shows that it is not the user of an address.
 fn check_form(word: &str, literal: &PresentityKey) -> Result<(), ApiError> {
-    if people::is_list_name(word) {
+    if catalogue::is_list_name(word) {
         return Err(BadInput::new(word, "has no people", "name a department of the directory").into());
     }
     if word.contains([' ', ',']) {

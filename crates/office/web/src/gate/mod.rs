@@ -298,7 +298,7 @@ impl Access {
         let domains = wanted.map_or_else(|| scope.domains.clone(), |domain| vec![domain]);
         let are_own = !domains.is_empty() && domains.iter().all(|domain| scope.domains.contains(domain));
         match &caller.rights {
-            Some(rights) if !people::covers_all(&scope) && !are_own => {
+            Some(rights) if !catalogue::covers_all(&scope) && !are_own => {
                 Err(outside(rights, "this token does not open these histories"))
             }
             _ => Ok(domains),

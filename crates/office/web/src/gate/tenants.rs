@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::http::{HeaderMap, StatusCode};
-use people::BadChange;
+use catalogue::BadChange;
 use placement::PresentityKey;
 use proto::{Right, op};
 

@@ -24,7 +24,7 @@ use futures_util::future::join_all;
 use parking_lot::{Mutex, RwLock};
 use placement::host_port;
 use proto::OperationKind::{self, Control, Read, SlowRead, Write, WriteOnce, WriteSeries};
-use proto::v1::{ExportPiece, ExportRequest, RosterChanged};
+use proto::v1::{CatalogueVersion, ExportPiece, ExportRequest};
 use proto::{OperationInfo, Unstamped, op};
 use rpc::{EncodedReply, EncodedRequest, OperationCodec, ReceivedStream};
 use tls::InternalTls;
@@ -180,7 +180,7 @@ impl Managers {
 
     /// Waits until every serving manager has a version of the catalogue, so that the next request sees a change at any manager.
     pub async fn reach(&self, version: u64) {
-        self.each::<op::Reach>(RosterChanged { version }).await;
+        self.each::<op::Reach>(CatalogueVersion { version }).await;
     }
 
     /// Begins an export at a manager with a complete history, or at any if there is none. Also returns whether it is complete.

@@ -96,9 +96,9 @@ impl Board {
             _ if !query.has("pbx") => None,
             None => None,
             Some(Rights::Everything) => self.statuses.people.first().map(|first| first.domain().to_owned()),
-            Some(_) => {
-                Some(people::domain_of(&pages.service.addresses.example(&visitor.caller, "user")).to_owned())
-            }
+            Some(_) => Some(
+                catalogue::domain_of(&pages.service.addresses.example(&visitor.caller, "user")).to_owned(),
+            ),
         };
         let live = Live {
             pbx_domain,

@@ -139,7 +139,7 @@ async fn page(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fields
     visitor.log_exception("reception");
     let is_partial = !search.of.is_empty() || exceeds_strip(&pages, caller, &listing).await?;
     let example = pages.service.addresses.example(caller, "user");
-    let domain = people::domain_of(&example);
+    let domain = catalogue::domain_of(&example);
     let is_pbx_down = pages.pbx_outages.affect(&pages.service, domain).await;
     let at = |offset| Search { offset, ..search.clone() }.query();
     let end = search.offset.saturating_add(PAGE);
@@ -288,7 +288,7 @@ impl Search {
     fn screen(&self, listing: &Listing, domain: &str) -> String {
         let is_whole = self.words.is_empty() && self.status.is_empty();
         if self.of.is_empty() && is_whole && (1..=MAX_PEOPLE).contains(&(listing.count as usize)) {
-            return people::list_address(&people::slug(&self.department), domain);
+            return catalogue::list_address(&catalogue::slug(&self.department), domain);
         }
         self.of.clone()
     }
@@ -304,7 +304,7 @@ impl Listing {
         });
         let hidden = selection.hidden.iter().map(ToString::to_string).collect();
         let lists =
-            selection.lists.iter().filter(|list| !people::is_list_name(&list.user())).cloned().collect();
+            selection.lists.iter().filter(|list| !catalogue::is_list_name(&list.user())).cloned().collect();
         Listing { groups: groups.collect(), count, hidden, lists, ..Listing::default() }
     }
 }

@@ -219,7 +219,7 @@ async fn end_session(pages: &Pages, visitor: &Visitor) -> Result<(), ApiError> {
     };
     let removed = service
         .credentials
-        .remove_credential(caller, own, &people::credential_id(&session.credential()))
+        .remove_credential(caller, own, &catalogue::credential_id(&session.credential()))
         .await;
     service.readers.forget_session(session.id);
     match removed {

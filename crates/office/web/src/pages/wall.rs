@@ -93,7 +93,7 @@ pub fn found(groups: &[ShownGroup]) -> usize {
 impl Row {
     pub fn new(shown: Shown, search: &str, status: &str) -> Row {
         let text = [&address(&shown.who), &shown.name, &shown.number, &shown.label, &shown.note];
-        let is_found = people::Words::of(search).match_text(&text.map(String::as_str).join(" "))
+        let is_found = catalogue::Words::of(search).match_text(&text.map(String::as_str).join(" "))
             && (status.is_empty() || status == shown.status);
         Row { shown, is_found }
     }
@@ -124,7 +124,7 @@ pub fn events_path<'a>(addresses: impl IntoIterator<Item = &'a str>) -> String {
 pub async fn page(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     may_watch(&pages, &visitor)?;
     let of = addresses(&query);
-    if of.iter().any(|address| people::is_list_name(address.split('@').next().unwrap_or_default())) {
+    if of.iter().any(|address| catalogue::is_list_name(address.split('@').next().unwrap_or_default())) {
         visitor.logged_in()?;
     }
     let caller = reader(&visitor.caller, query.get("domain"), &of);
@@ -162,7 +162,7 @@ pub fn reader(caller: &Caller, domain: &str, of: &[&str]) -> Caller {
     if caller.rights == Some(Rights::Everything) && !domain.is_empty() && !has_only_addresses {
         let chosen = domain.to_ascii_lowercase();
         let mut others: BTreeSet<_> =
-            of.iter().map(|text| people::domain_of(text).to_ascii_lowercase()).collect();
+            of.iter().map(|text| catalogue::domain_of(text).to_ascii_lowercase()).collect();
         others.retain(|other| !other.is_empty() && *other != chosen);
         caller.rights = Some(Rights::Domains([chosen].into_iter().chain(others).collect()));
     }
@@ -206,7 +206,7 @@ pub fn groups(selection: &Selection, search: &str, status: &str) -> Vec<ShownGro
         // Headings of departments would take the room of people.
         if group.title == "everybody" {
             title = t("colleagues-everybody").to_string();
-            people.sort_by_cached_key(|row| people::slug(&row.shown.title()));
+            people.sort_by_cached_key(|row| catalogue::slug(&row.shown.title()));
         }
         ShownGroup { title, is_parking: group.title == PARKING, people }
     });

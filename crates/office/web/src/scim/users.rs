@@ -7,8 +7,8 @@ use std::sync::Arc;
 use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
+use catalogue::RowAction;
 use http_api::json::{Person, PersonState};
-use people::RowAction;
 use placement::PresentityKey;
 use proto::{Right, v1};
 use serde_json::Value;
@@ -155,7 +155,7 @@ impl Users {
     pub async fn remove(&self, id: &str) -> Result<(), ScimError> {
         let user = self.stored(id).await?;
         // A later user with the same mail address and name may be another person. Entra's `externalId` is reused with the mail address.
-        let role = Some(people::role_name(v1::Role::User).to_owned());
+        let role = Some(catalogue::role_name(v1::Role::User).to_owned());
         let fields =
             Some(v1::PersonFields { address: user.address, role, resets_login: true, ..Default::default() });
         self.reconcile(v1::ImportRow {
@@ -221,7 +221,7 @@ impl Users {
         let domain = if is_own { domain } else { &self.domain };
         let letters = name.chars().filter(|letter| letter.is_ascii_alphanumeric() || "._-".contains(*letter));
         let name: String = letters.take(MAX_NAME_IN_ADDRESS).collect();
-        let is_of_list = people::LIST_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+        let is_of_list = catalogue::LIST_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
         if !is_of_list && name.contains(char::is_alphanumeric) {
             let address = self.service.addresses.presentity(&format!("{name}@{domain}"))?;
             let details = self.service.people.get(&self.caller, &address).await?;
@@ -263,7 +263,8 @@ impl Users {
 
 impl StoredUser {
     fn of(person: &v1::Person) -> Option<StoredUser> {
-        let attributes = UserAttributes::restored(&people::supplier_record(person, people::SCIM)?.attributes);
+        let attributes =
+            UserAttributes::restored(&catalogue::supplier_record(person, catalogue::SCIM)?.attributes);
         Some(StoredUser {
             id: person.id,
             revision: person.revision,
@@ -294,11 +295,11 @@ impl StoredUser {
         };
         let new_number = self.new_number(after)?;
         if let Some(number) = &new_number.clone().or_else(|| self.reported_number(after)) {
-            let domain = people::domain_of(&self.address);
+            let domain = catalogue::domain_of(&self.address);
             fields.address = if number.contains('@') { number.clone() } else { format!("{number}@{domain}") };
         }
         let record = v1::SupplierRecord {
-            supplier: people::SCIM.to_owned(),
+            supplier: catalogue::SCIM.to_owned(),
             id: after.text("externalId").to_owned(),
             user_name: after.text("userName").to_owned(),
             attributes: after.encoded().into(),

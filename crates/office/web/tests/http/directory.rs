@@ -118,7 +118,7 @@ async fn an_erasure_is_answered_at_its_end_or_as_unfinished() {
     api.add_person("slow", "Slow").await;
     let erase = async |path| api.ask(Method::DELETE, path, TENANT, &Value::Null).await;
     let leaving = v1::Person { address: "slow@vedette.test".into(), erasure: 1, ..Default::default() };
-    let leaving = v1::PersonDetails { person: Some(people::shown(leaving)), ..Default::default() };
+    let leaving = v1::PersonDetails { person: Some(catalogue::shown(leaving)), ..Default::default() };
 
     let (done, bob) = erase("/v1/people/bob").await;
     manager.link.fail("People/GetPerson", Fault::Answer(vec![leaving.encode_to_vec()], Status::ok("")));

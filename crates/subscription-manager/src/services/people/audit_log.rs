@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use catalogue::Tenancy;
 use futures_util::StreamExt;
 use history::{ChangeKind, Query, Recorder, SourceChange, Who};
-use people::Tenancy;
 use placement::PresentityKey;
 use prost::Message as _;
 use proto::v1::{AuditEntries, AuditEntry, AuditLine, AuditPiece, AuditRequest};
@@ -57,15 +57,15 @@ fn newest_first(
     // Entries that wrong clocks have dated ahead come last, so that they do not hide the newest ones.
     let [past, future] = codec::span(request.from, request.to).past_and_future(now);
     let queries =
-        [past, future].map(|span| Query::new(Who::Presentity(people::audit_key().as_str().into()), span));
+        [past, future].map(|span| Query::new(Who::Presentity(catalogue::audit_key().as_str().into()), span));
     let rights = request.rights.clone().unwrap_or_default();
-    let search = people::Words::of(&request.search);
+    let search = catalogue::Words::of(&request.search);
     let since: BTreeMap<_, _> =
         rights.domains.iter().map(|domain| (domain, tenancy.owned_since(domain))).collect();
     let shown = |at: u64, entry: AuditEntry| {
         // A date in the future does not show which tenant had the domain.
         let is_own = |since: &u64| *since == 0 || *since <= at && past.contains(at);
-        let is_covered = people::covers_all(&rights) || since.get(&entry.domain).is_some_and(is_own);
+        let is_covered = catalogue::covers_all(&rights) || since.get(&entry.domain).is_some_and(is_own);
         let name = |address: &str| {
             tenancy
                 .catalogue

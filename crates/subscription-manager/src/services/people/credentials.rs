@@ -1,8 +1,8 @@
 //! Lists, adds and removes tokens, invitations and sessions.
 
-use people::{BadChangeKind, Tenancy};
-use presence_agent::api::{ChangeRoster, Write};
-use proto::v1::roster_change::Kind;
+use catalogue::{BadChangeKind, Tenancy};
+use presence_agent::api::{ChangeCatalogue, Write};
+use proto::v1::catalogue_change::Kind;
 use proto::v1::{self, AuditEntry, Pass, PassKind};
 use tonic::Status;
 
@@ -19,7 +19,7 @@ pub fn identify(api: &Api, request: &v1::IdentifyRequest) -> Result<v1::Holder, 
     // An invitation has no holder during a suspension, and is valid again afterwards.
     if let Some(credential) = state.tenancy.catalogue.credential(&request.key, api.catalogue_time()) {
         let of_scope = state.tenancy.domains_of(&credential.scope).pop();
-        let domain = of_scope.as_deref().unwrap_or(people::domain_of(&credential.address));
+        let domain = of_scope.as_deref().unwrap_or(catalogue::domain_of(&credential.address));
         state.tenancy.check_active(domain).map_err(refusal)?;
     }
     let holder = state.tenancy.holder(request.kind(), &request.key, api.catalogue_time());
@@ -80,7 +80,7 @@ pub async fn add(
         }
         let entry = entry(&write.audit_entry(), tenancy, &credential, ADDED);
         let is_audited = credential.kind() != PassKind::Session || api.catalogue()?.is_audited;
-        Ok(Some(ChangeRoster::one(write, Kind::AddPass(credential), is_audited.then_some(entry))))
+        Ok(Some(ChangeCatalogue::one(write, Kind::AddPass(credential), is_audited.then_some(entry))))
     };
     let version = link.catalogue().edit(plan).await?;
     Ok(v1::PassAdded { version, pass: api.known_catalogue().catalogue.credential(&typed.key, 0).cloned() })
@@ -113,10 +113,10 @@ pub async fn add_invitations(
                 && invitation.person == new.person
             {
                 audit.push(entry(&write.audit_entry(), tenancy, &invitation, ADDED));
-                changes.push(people::change(Kind::AddPass(invitation)));
+                changes.push(catalogue::change(Kind::AddPass(invitation)));
             }
         }
-        Ok((!changes.is_empty()).then(|| ChangeRoster { changes, audit, write: write.clone() }))
+        Ok((!changes.is_empty()).then(|| ChangeCatalogue { changes, audit, write: write.clone() }))
     };
     let version = link.catalogue().edit(plan).await?;
     let catalogue = api.known_catalogue().catalogue;
@@ -135,7 +135,7 @@ pub async fn remove(
     let mut credentials = find(link.api()?, &tenancy, &among)?;
     let is_token = among.kind() == PassKind::Token;
     credentials
-        .retain(|credential| people::credential_id(credential) == id || is_token && credential.name == id);
+        .retain(|credential| catalogue::credential_id(credential) == id || is_token && credential.name == id);
     let credential = match <[Pass; 1]>::try_from(credentials) {
         Ok([credential]) if credential.by_operator => return Err(crate::refusals::locked("token")),
         Ok([credential]) => credential,
@@ -163,7 +163,7 @@ pub async fn remove(
         .catalogue()
         .change(
             write.clone(),
-            vec![people::change(Kind::RemovePass(credential.key.clone()))],
+            vec![catalogue::change(Kind::RemovePass(credential.key.clone()))],
             is_audited.then_some(entry).into_iter().collect(),
         )
         .await?;
@@ -180,12 +180,12 @@ fn entry(
         .domains_of(&credential.scope)
         .into_iter()
         .next()
-        .unwrap_or_else(|| people::domain_of(&credential.address).to_owned());
+        .unwrap_or_else(|| catalogue::domain_of(&credential.address).to_owned());
     let (what, whom, detail) = match credential.kind() {
         PassKind::Token => (
             token,
             &credential.name,
-            format!("{} {}{}", people::role_name(credential.role()), credential.scope, credential.address),
+            format!("{} {}{}", catalogue::role_name(credential.role()), credential.scope, credential.address),
         ),
         PassKind::Invitation => (invitation, &credential.address, String::new()),
         PassKind::Session => (session, &credential.address, credential.name.clone()),

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
 
+use catalogue::{BadChangeKind, Editor, ImportOptions, ImportPlan, RowAction, RowSource, Tenancy, domain_of};
 use futures_util::{StreamExt, stream};
-use people::{BadChangeKind, Editor, ImportOptions, ImportPlan, RowAction, RowSource, Tenancy, domain_of};
 use placement::PresentityKey;
 use presence_agent::api::{ApiReply, Write};
 use presence_agent::shard::CommandRefusal;
@@ -101,7 +101,7 @@ pub async fn import(
     }
     plan.changes.iter().try_for_each(|(person, _)| refuse_lists(&tenancy, &lists, person))?;
     if tenancy.locks_out(&plan, &write.audit_entry().who) {
-        warnings.insert(0, people::OWN_LOCK_OUT.to_owned());
+        warnings.insert(0, catalogue::OWN_LOCK_OUT.to_owned());
     }
     warnings.append(&mut plan.warnings);
     warnings.extend(without_passwords(&api.integrations.entries(), &plan).filter(|_| has_accounts));
@@ -349,7 +349,7 @@ fn of_scim(editor: Editor<'_>, rows: Vec<ImportRow>, domain: &str) -> Result<Vec
     let mut tenant = tenancy.tenant_of(address.as_ref().map_or(domain, PresentityKey::domain));
     if row.person != 0 {
         let is_visible = |person: &v1::Person| {
-            person.erasure == 0 && people::covers(editor.rights, domain_of(&person.address))
+            person.erasure == 0 && catalogue::covers(editor.rights, domain_of(&person.address))
         };
         let person = tenancy.catalogue.with_scim_person(row.person).filter(is_visible);
         let person = person.ok_or_else(|| {
@@ -411,7 +411,7 @@ async fn of_pbx(
     api.integrations.egress.check()?;
     let wanted = connectors::normalized(domain.trim());
     let is_meant =
-        |domain: &String| people::covers(rights, domain) && (wanted.is_empty() || wanted == *domain);
+        |domain: &String| catalogue::covers(rights, domain) && (wanted.is_empty() || wanted == *domain);
     let entries = api.integrations.entries();
     let domains = entries.pbxs.iter().map(|(domain, _)| domain).filter(|domain| is_meant(domain));
     let pbxs = domains.filter_map(|domain| entries.pbx(domain));

@@ -1,14 +1,14 @@
 //! Finds, changes and erases single people.
 
-use people::{BadChangeKind, Maker, PeopleQuery, Tenancy};
+use catalogue::{BadChangeKind, Maker, PeopleQuery, Tenancy};
 use placement::PresentityKey;
 use presence::status::Status as PresenceStatus;
 use presence_agent::api::{
-    ApiReply, ApiRequest, BoardAdmission, BoardReader, ChangeRoster, Glance, PersonEdit, Write,
+    ApiReply, ApiRequest, BoardAdmission, BoardReader, ChangeCatalogue, Glance, PersonEdit, Write,
     check_condition,
 };
 use presence_agent::shard::WatcherStatus;
-use proto::v1::roster_change::Kind;
+use proto::v1::catalogue_change::Kind;
 use proto::v1::{self, AuditEntry, Person};
 use tonic::Status;
 
@@ -35,14 +35,14 @@ pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::
     };
     let is_open = |domain: &&String| match &own {
         Some((_, tenant)) if rights.domains.is_empty() => tenancy.tenant_of(domain) == *tenant,
-        _ => people::covers(&rights, domain),
+        _ => catalogue::covers(&rights, domain),
     };
     let domains: Vec<_> = tenancy.domains().iter().filter(is_open).cloned().collect();
     let query = PeopleQuery {
         domains: &domains,
         addresses: &request.addresses,
         search: &request.search,
-        department: &people::slug(&request.department),
+        department: &catalogue::slug(&request.department),
         billing_tenant: own.as_ref().map_or("", |(person, _)| &person.billing_tenant),
         has_hidden: request.reader.is_none(),
     };
@@ -57,9 +57,9 @@ pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::
     let limit = if request.limit == 0 { PAGE } else { MAX_PAGE.min(request.limit as usize) };
     let page = tenancy.catalogue.page(query, &selects, first..first.saturating_add(limit));
     let people = page.people.iter().map(|found| match found.person() {
-        person if request.reader.is_none() => people::shown(person),
+        person if request.reader.is_none() => catalogue::shown(person),
         Person { address, addresses, name, department, .. } => {
-            people::shown(Person { address, addresses, name, department, ..Person::default() })
+            catalogue::shown(Person { address, addresses, name, department, ..Person::default() })
         }
     });
     let warning = match selected.is_some() && link.api()?.demux.has_lost_group() {
@@ -134,9 +134,11 @@ pub async fn details(link: &ApiLink, request: v1::GetPersonRequest) -> Result<v1
         allowed_targets: options.allowed_targets,
         pbx_ignores_rules: link.ruled_domains().are_bypassed(main.domain(), settings, has_phone),
         pbx_calls_directly: link.ruled_domains().is_called_directly(main.domain(), settings, has_phone),
-        person: person.filter(|person| people::covers(&rights, people::domain_of(&person.address))).map(
-            |person| people::shown(Person { is_supplied: person.is_supplied && !api.has_accounts, ..person }),
-        ),
+        person: person
+            .filter(|person| catalogue::covers(&rights, catalogue::domain_of(&person.address)))
+            .map(|person| {
+                catalogue::shown(Person { is_supplied: person.is_supplied && !api.has_accounts, ..person })
+            }),
         phones,
         messages,
         can_call: pbx.as_ref().is_some_and(|pbx| pbx.settings.starts_calls()),
@@ -225,7 +227,7 @@ pub async fn set(
         }
         _ => String::new(),
     };
-    Ok(v1::PersonChanged { version, person: Some(people::shown(person)), warning })
+    Ok(v1::PersonChanged { version, person: Some(catalogue::shown(person)), warning })
 }
 
 /// Ends the invitation and the sessions of a person, also those that began with the SIP password, and the invitations that the
@@ -243,7 +245,9 @@ async fn end_logins(link: &ApiLink, write: Write, address: &PresentityKey) -> Re
             v1::PassKind::Session => is_own,
         }
     });
-    match open.map(|credential| people::change(Kind::RemovePass(credential.key.clone()))).collect::<Vec<_>>()
+    match open
+        .map(|credential| catalogue::change(Kind::RemovePass(credential.key.clone())))
+        .collect::<Vec<_>>()
     {
         none if none.is_empty() => Ok(catalogue.version()),
         removals => link.catalogue().change(write, removals, Vec::new()).await,
@@ -298,13 +302,13 @@ pub async fn erase(
         };
         person.addresses.extend(resolved.addresses.iter().filter(is_free).map(ToString::to_string));
         let change = (person.erasure == 0).then(|| (Person { erasure: 1, ..person }, Vec::new()));
-        let entry = |change| match people::audit_entry(&write.audit_entry(), change) {
+        let entry = |change| match catalogue::audit_entry(&write.audit_entry(), change) {
             entry if known.is_some() || resolved.is_account => entry,
             entry => AuditEntry { what: "address without a person erased".to_owned(), ..entry },
         };
-        Ok(change
-            .as_ref()
-            .map(|change| ChangeRoster::one(write, Kind::SetPerson(change.0.clone()), Some(entry(change)))))
+        Ok(change.as_ref().map(|change| {
+            ChangeCatalogue::one(write, Kind::SetPerson(change.0.clone()), Some(entry(change)))
+        }))
     };
     let version = link.catalogue().edit_person(write, &main, plan).await?;
     Ok(v1::PersonErased {

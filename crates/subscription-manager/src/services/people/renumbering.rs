@@ -1,6 +1,6 @@
 //! Gives one person another extension, or lets two people swap.
 
-use people::{BadChangeKind, Tenancy};
+use catalogue::{BadChangeKind, Tenancy};
 use placement::PresentityKey;
 use presence_agent::api::{Write, check_condition};
 use proto::v1;
@@ -40,7 +40,7 @@ pub async fn renumber(
 
     let mut warnings = Vec::new();
     let had_password = |address: &str| {
-        before.catalogue.person(address).is_some_and(|person| people::shown(person).has_sip_password)
+        before.catalogue.person(address).is_some_and(|person| catalogue::shown(person).has_sip_password)
     };
     if had_password(from.as_str()) {
         warnings.push(format!("set a new SIP password for {to}"));
@@ -63,5 +63,5 @@ pub async fn renumber(
     }
     // The door waits until the other managers have this version, in which the addresses are served again.
     let version = api.known_catalogue().catalogue.version();
-    Ok(v1::PersonChanged { version, person: Some(people::shown(person)), warning: warnings.join("; ") })
+    Ok(v1::PersonChanged { version, person: Some(catalogue::shown(person)), warning: warnings.join("; ") })
 }

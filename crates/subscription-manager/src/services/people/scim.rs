@@ -1,6 +1,6 @@
 //! Finds the people whom SCIM supplies.
 
-use people::{PeopleQuery, SCIM, Tenancy, covers, domain_of, supplier_record};
+use catalogue::{PeopleQuery, SCIM, Tenancy, covers, domain_of, supplier_record};
 use proto::v1::{self, ConnectorRights, Person, ScimLookup};
 use tokio::sync::Semaphore;
 use tonic::Status;
@@ -20,7 +20,7 @@ pub async fn find(link: &ApiLink, request: v1::FindPeopleRequest) -> Result<v1::
         let users = users(&tenancy, &rights, &lookup);
         let count = users.len() as u32;
         let page = users.into_iter().skip(request.offset as usize).take(request.limit as usize);
-        v1::FoundPeople { people: page.map(people::shown).collect(), count, ..Default::default() }
+        v1::FoundPeople { people: page.map(catalogue::shown).collect(), count, ..Default::default() }
     };
     if !is_scan {
         return Ok(page());

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use people::{BadChangeKind, Tenancy};
-use presence_agent::api::{ChangeRoster, Write};
-use proto::v1::roster_change::Kind;
+use catalogue::{BadChangeKind, Tenancy};
+use presence_agent::api::{ChangeCatalogue, Write};
+use proto::v1::catalogue_change::Kind;
 use proto::v1::{self, AuditEntry, TenantStanding};
 use tokio::time::timeout;
 use tonic::Status;
@@ -69,7 +69,7 @@ pub async fn set(
             }
         }
         let entry = of_tenant(&write.audit_entry(), tenancy, request, &change);
-        Ok(Some(ChangeRoster::one(write, change, Some(entry))))
+        Ok(Some(ChangeCatalogue::one(write, change, Some(entry))))
     };
     let outdated = v1::Tenant { name: name.to_owned(), revision: u64::MAX, ..v1::Tenant::default() };
     link.catalogue().edit_or_repeat(write, Kind::SetTenant(outdated), plan).await
@@ -155,7 +155,7 @@ fn of_tenant(
             if let Some(shows) = request.shows_other_parties {
                 details.push(format!("other parties: {}", if shows { "shown" } else { "hidden" }));
             }
-            details.extend(people::login_changes(tenancy, tenant));
+            details.extend(catalogue::login_changes(tenancy, tenant));
             match request.max_people {
                 Some(0) => details.push("people: no limit".to_owned()),
                 Some(max) => details.push(format!("people: at most {max}")),

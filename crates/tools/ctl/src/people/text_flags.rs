@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use catalogue::{PERSON_TEXTS, PersonTextKind};
 use clap::{Arg, ArgMatches, Command};
 use http_api::json::SetPerson;
-use people::{PERSON_TEXTS, PersonTextKind};
 
 /// The values that were typed, by the key of the text.
 #[derive(Debug, Default)]

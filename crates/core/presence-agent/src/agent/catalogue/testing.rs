@@ -53,7 +53,7 @@ impl TwoManagers {
 
     /// Starts the managers on logs that an older release has left at `level`. That of [`USERS`] has these commands.
     pub fn start_after(level: Level, commands: Vec<Kind>) -> TwoManagers {
-        let of_users = Slot::all().filter(|slot| *slot != Slot::of(&people::catalogue_key()));
+        let of_users = Slot::all().filter(|slot| *slot != Slot::of(&catalogue::catalogue_key()));
         let slots = SlotTable::round_robin(1).with_moved(of_users.map(|slot| (slot, USERS)));
         let agents = [(ONE, HOME), (ONE, USERS), (TWO, HOME), (TWO, USERS)].map(|(node, group)| {
             let config = AgentConfig {

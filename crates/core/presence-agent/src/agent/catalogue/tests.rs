@@ -6,12 +6,12 @@ use placement::{GroupId, NodeId, PresentityKey, Slot};
 use presence::position::Position;
 use presence::status::Status;
 use proto::v1;
-use proto::v1::roster_change::Kind::SetPerson;
+use proto::v1::catalogue_change::Kind::SetPerson;
 
 use super::testing::{HOME, ONE, TWO, TwoManagers, USERS, parse};
 use crate::agent::driver::Input;
 use crate::agent::testing::now;
-use crate::api::{ApiReply, ApiRequest, Cause, ChangeRoster, SetDocument, SetSource, SourceState, Write};
+use crate::api::{ApiReply, ApiRequest, Cause, ChangeCatalogue, SetDocument, SetSource, SourceState, Write};
 use crate::shard::{CommandRefusal, Founding, Level, MAX_PART, Shard, in_parts};
 use crate::{Agent, LinkId};
 
@@ -114,8 +114,8 @@ fn a_narrowing_write_succeeds_only_after_the_reachable_groups_have_recorded_it()
         matches!(set_eve(&mut managers, v1::Person::default()), ApiReply::CatalogueAt(_)),
         "it narrows nothing"
     );
-    let unchanged = ChangeRoster { changes: Vec::new(), audit: Vec::new(), write: Write::internal() };
-    assert_eq!(managers.ask(HOME, ApiRequest::ChangeRoster(unchanged)), ApiReply::Unknown);
+    let unchanged = ChangeCatalogue { changes: Vec::new(), audit: Vec::new(), write: Write::internal() };
+    assert_eq!(managers.ask(HOME, ApiRequest::ChangeCatalogue(unchanged)), ApiReply::Unknown);
     managers.lab.lost = Some(USERS);
     assert!(matches!(managers.ask(HOME, write()), ApiReply::Done(_)));
 
@@ -214,7 +214,7 @@ fn a_snapshot_keeps_the_catalogue_and_a_restore_forgets_the_recorded_version() {
 
     assert!(loaded.snapshot().chunks().eq(home.snapshot().chunks()));
     assert_eq!(restored.catalogue().documents().iter().count(), 3);
-    let older = people::Catalogue::default();
+    let older = catalogue::Catalogue::default();
     assert!(loaded.is_ahead_of(&older) && !restored.is_ahead_of(&older));
 }
 
@@ -290,10 +290,10 @@ fn change_rules(managers: &mut TwoManagers, blocked: &str) -> Position {
 
 fn set_eve(managers: &mut TwoManagers, person: v1::Person) -> ApiReply {
     let changes =
-        vec![people::change(SetPerson(v1::Person { id: 1, address: "eve@lab.test".into(), ..person }))];
+        vec![catalogue::change(SetPerson(v1::Person { id: 1, address: "eve@lab.test".into(), ..person }))];
     managers.ask(
         HOME,
-        ApiRequest::ChangeRoster(ChangeRoster { changes, audit: Vec::new(), write: Write::internal() }),
+        ApiRequest::ChangeCatalogue(ChangeCatalogue { changes, audit: Vec::new(), write: Write::internal() }),
     )
 }
 

@@ -5,8 +5,8 @@ use presence::package;
 use presence::position::Position;
 use presence::status::Status;
 use proto::v1;
+use proto::v1::catalogue_change::Kind::SetPerson;
 use proto::v1::command::Kind;
-use proto::v1::roster_change::Kind::SetPerson;
 
 use crate::agent::testing::{Manager, config, now};
 use crate::api::{ApiReply, ApiRequest, ApiTicket, Cause};
@@ -133,9 +133,9 @@ fn a_watcher_who_is_blocked_or_being_erased_sees_nothing_before_any_subscription
         v1::Person { account, ..person(2, "eve@lab.test") },
         v1::Person { erasure: 1, ..person(3, "zoe@lab.test") },
     ];
-    let changes = watchers.iter().map(|watcher| people::change(SetPerson(watcher.clone()))).collect();
+    let changes = watchers.iter().map(|watcher| catalogue::change(SetPerson(watcher.clone()))).collect();
 
-    manager.apply(Kind::ChangeRoster(v1::ChangeRoster { changes, ..v1::ChangeRoster::default() }));
+    manager.apply(Kind::ChangeCatalogue(v1::ChangeCatalogue { changes, ..v1::ChangeCatalogue::default() }));
 
     let sees_status = watchers.map(|watcher| {
         let reader = Reader::User(&watcher.address);

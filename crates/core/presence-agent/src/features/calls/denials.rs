@@ -48,7 +48,7 @@ impl Denials {
     pub fn ends_forwards(&self, cx: &Context<'_>, user: &PresentityKey) -> bool {
         let catalogue = &cx.env.tenancy.catalogue;
         let person = catalogue.person(user.as_str()).unwrap_or_default();
-        if person.erasure > 0 || people::is_blocked(&person) || is_removed(cx.env, user) {
+        if person.erasure > 0 || catalogue::is_blocked(&person) || is_removed(cx.env, user) {
             return true;
         }
         match self.0.get(user) {

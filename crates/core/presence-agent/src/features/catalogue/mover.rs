@@ -48,7 +48,7 @@ impl DocumentMover {
 
     /// Takes an offer, if this is the catalogue's group.
     pub fn handle_frozen(&mut self, cx: &mut Context<'_>, group: GroupId, frozen: Arc<FrozenDocuments>) {
-        if cx.env.holds(&people::catalogue_key()) {
+        if cx.env.holds(&catalogue::catalogue_key()) {
             self.offers.insert(group, frozen);
             self.propose_next(cx);
         }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use people::RightsVersion;
+use catalogue::RightsVersion;
 use proto::v1;
 use proto::v1::command::Kind;
 use sip::Instant;

@@ -4,8 +4,8 @@
 
 use bytes::Bytes;
 use call_rules::CallRules;
+use catalogue::Renumbering;
 use document_kinds::DocumentKind;
-use people::Renumbering;
 use placement::{GroupId, Slot};
 use proto::v1;
 use tracing::{debug, error, warn};

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use catalogue::{Catalogue, Renumbering, RenumberingStage};
 use document_kinds::{DocumentKind, StoredDocument, placeholder};
-use people::{Catalogue, Renumbering, RenumberingStage};
 use placement::PresentityKey;
 use proto::v1;
 
@@ -122,12 +122,12 @@ impl Batch {
             let people: Vec<_> =
                 leaving.into_iter().filter_map(|address| catalogue.person(address.as_str())).collect();
             let renumbered = renumberings.iter().flat_map(|one| [one.from.as_str(), one.to.as_str()]);
-            bytes += people.iter().flat_map(people::names).chain(renumbered).map(str::len).sum::<usize>();
+            bytes += people.iter().flat_map(catalogue::names).chain(renumbered).map(str::len).sum::<usize>();
             if batch.upto > 0 && bytes > max_bytes {
                 break;
             }
             batch.upto = since;
-            batch.erased.extend(people.iter().flat_map(people::names).map(PresentityKey::restored));
+            batch.erased.extend(people.iter().flat_map(catalogue::names).map(PresentityKey::restored));
             batch.new_addresses.extend(renumberings.iter().copied().filter_map(replacement));
             batch.renumberings.extend(renumberings.into_iter().cloned());
         }

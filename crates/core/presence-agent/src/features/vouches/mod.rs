@@ -3,8 +3,8 @@
 //! `lookups` reads them from any group. The leader of a group ends the `subscriptions` that have lost their vouch, and keeps the
 //! `directory` in step with the registrations. Both duties derive from the replicated state, so a new leader begins them anew.
 
-mod directory;
 pub(crate) mod lookups;
+mod people;
 mod subscriptions;
 
 use std::collections::BTreeSet;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use placement::PresentityKey;
 
-use self::directory::VouchedPeople;
+use self::people::VouchedPeople;
 use self::subscriptions::VouchedSubscriptions;
 use crate::context::Context;
 use crate::exchange::{CallNumber, CallResult, FeedUpdate};

@@ -16,8 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use body::Fresh;
+use catalogue::{CatalogueNews, Tenancy};
 use groups::Groups;
-use people::{CatalogueNews, Tenancy};
 use placement::PresentityKey;
 use presence::format::resource_lists::MAX_ENTRIES;
 use presence::position::Position;
@@ -171,7 +171,7 @@ impl Lists {
         }
         let tenants: BTreeSet<_> =
             news.people.iter().filter_map(|key| tenancy.tenant_of(key.domain())).collect();
-        for prefix in people::LIST_PREFIXES.into_iter().filter(|_| !tenants.is_empty()) {
+        for prefix in catalogue::LIST_PREFIXES.into_iter().filter(|_| !tenants.is_empty()) {
             let from = self.index.range((PresentityKey::restored(prefix), SubscriptionId(0), 0)..);
             let of_catalogue = from.take_while(|(key, ..)| key.as_str().starts_with(prefix));
             let concerned = of_catalogue.filter(|(key, ..)| {

@@ -102,6 +102,10 @@ fn token(key: u8, began: u64, ends: u64) -> Kind {
     let kind = v1::PassKind::Token.into();
     let token =
         v1::Pass { kind, key: vec![key].into(), began: began * DAY, ends: ends * DAY, ..Default::default() };
-    let changes = vec![people::change(v1::roster_change::Kind::AddPass(token))];
-    Kind::ChangeRoster(v1::ChangeRoster { changes, repeat_key: vec![key; 16].into(), ..Default::default() })
+    let changes = vec![::catalogue::change(v1::catalogue_change::Kind::AddPass(token))];
+    Kind::ChangeCatalogue(v1::ChangeCatalogue {
+        changes,
+        repeat_key: vec![key; 16].into(),
+        ..Default::default()
+    })
 }

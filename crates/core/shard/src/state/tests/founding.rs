@@ -97,12 +97,12 @@ fn a_person_gets_no_revision_that_the_lost_cluster_has_used() {
         let revision = shard.catalogue().person(ALICE).map_or(0, |person| person.revision);
         let person =
             v1::Person { id: 1, address: ALICE.into(), name: name.into(), revision, ..v1::Person::default() };
-        let changes = vec![people::change(v1::roster_change::Kind::SetPerson(person))];
+        let changes = vec![::catalogue::change(v1::catalogue_change::Kind::SetPerson(person))];
         shard.apply(
-            Kind::ChangeRoster(v1::ChangeRoster {
+            Kind::ChangeCatalogue(v1::ChangeCatalogue {
                 changes,
                 repeat_key: name.as_bytes().to_vec().into(),
-                ..v1::ChangeRoster::default()
+                ..v1::ChangeCatalogue::default()
             }),
             at(index),
             FOUNDED,

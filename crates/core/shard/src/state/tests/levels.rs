@@ -115,10 +115,10 @@ fn the_maker_of_a_token_is_stored_from_level_4_on() {
     for (level, stored) in [(3, &plain), (4, &token)] {
         let mut shard = Shard::default();
         shard.apply(raise(level), at(1), Timestamp(0));
-        let changes = vec![people::change(v1::roster_change::Kind::AddPass(token.clone()))];
+        let changes = vec![::catalogue::change(v1::catalogue_change::Kind::AddPass(token.clone()))];
 
         shard.apply(
-            Kind::ChangeRoster(v1::ChangeRoster { changes, ..Default::default() }),
+            Kind::ChangeCatalogue(v1::ChangeCatalogue { changes, ..Default::default() }),
             at(2),
             Timestamp(0),
         );

@@ -1,8 +1,8 @@
 //! The import of a file: parses it with the columns that its tenant has chosen, and keeps new choices for the next file.
 
 use axum::body::Bytes;
+use catalogue::{PERSON_TEXTS, RowAction};
 use http_api::query::ImportQuery;
-use people::{PERSON_TEXTS, RowAction};
 use proto::{op, v1};
 use sheets::{BadSheet, PeopleSheet, SheetColumn, SheetOptions};
 use tokio::sync::Semaphore;
@@ -66,7 +66,7 @@ impl ImportApi {
         *columns = sheet.columns;
         request.rows = sheet.rows;
         request.supplier = if sheet.supplier.is_empty() {
-            people::ImportOptions::OWN_SUPPLIER.to_owned()
+            catalogue::ImportOptions::OWN_SUPPLIER.to_owned()
         } else {
             sheet.supplier
         };

@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn a_suspended_company_is_referred_to_its_provider() {
-        let refusal = people::BadChange::suspended("a.test");
+        let refusal = catalogue::BadChange::suspended("a.test");
 
         let form = Form::refused(Fields::default(), ApiError::forbidden(&refusal.fault, &refusal.remedy));
 

@@ -74,7 +74,7 @@ impl Editor for ListsEditor {
         );
         let mut gap = found.as_ref().err().map(|error| explained(error).1).unwrap_or_default();
         let (mut stored, found) = found.unwrap_or_default();
-        stored.retain(|list| people::domain_of(list) == scope.domain);
+        stored.retain(|list| catalogue::domain_of(list) == scope.domain);
         let is_unread = !gap.is_empty();
         if stored.len().max(found.departments.len()) > MAX_LISTS {
             gap = format!("Only the first {MAX_LISTS} lists of each kind are shown.");
@@ -85,7 +85,7 @@ impl Editor for ListsEditor {
         let departments = found.departments.into_iter().filter(|department| !department.slug.is_empty());
         let derived = [everybody].into_iter().filter(|all| all.people > 0).chain(departments.take(MAX_LISTS));
         let derived =
-            derived.map(|one| (one.clone(), people::list_address(&one.slug, &scope.domain))).collect();
+            derived.map(|one| (one.clone(), catalogue::list_address(&one.slug, &scope.domain))).collect();
         answer(form, |form| ListsPage {
             frame: visit.visitor.frame(),
             form,
@@ -140,7 +140,7 @@ fn address(visit: &Visit, typed: &str) -> Result<PresentityKey, ApiError> {
         return visit.service().addresses.presentity(typed);
     }
     // The address is typed into phones, where `Sales%20Team` invites mistakes.
-    let name = if typed.contains(' ') { people::slug(typed) } else { typed.to_owned() };
+    let name = if typed.contains(' ') { catalogue::slug(typed) } else { typed.to_owned() };
     visit.service().addresses.presentity(&format!("{name}@{}", visit.domain()))
 }
 

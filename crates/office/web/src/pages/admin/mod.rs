@@ -162,7 +162,7 @@ impl Visit {
     /// Returns the domain of the query, or else the visitor's own domain.
     fn domain(&self) -> String {
         match self.query.get("domain") {
-            "" => ::people::domain_of(&self.service().addresses.example(self.caller(), "user")).to_owned(),
+            "" => catalogue::domain_of(&self.service().addresses.example(self.caller(), "user")).to_owned(),
             domain => domain.to_ascii_lowercase(),
         }
     }

@@ -104,7 +104,7 @@ impl ManagedPerson {
         ManagedPerson {
             is_waiting: record.is_some_and(|person| person.waiting.is_some()),
             is_from_scim: record
-                .is_some_and(|person| people::supplier_record(person, people::SCIM).is_some()),
+                .is_some_and(|person| catalogue::supplier_record(person, catalogue::SCIM).is_some()),
             login_needs_account: record.is_some_and(|person| person.login_needs_account),
             is_invited: false,
             person: shown.into(),

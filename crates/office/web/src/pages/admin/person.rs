@@ -2,8 +2,8 @@
 
 use askama::Template;
 use axum::http::StatusCode;
+use catalogue::PersonTextKind;
 use http_api::json;
-use people::PersonTextKind;
 use placement::PresentityKey;
 use proto::{Precondition, v1};
 
@@ -73,14 +73,16 @@ impl Editor for PersonEditor {
             managed = ManagedPerson::of(details.person.take().ok_or_else(|| missing("person", of))?);
             let person = managed.person.clone();
             if !visit.query.get("erase").is_empty() {
-                let tokens_left =
-                    service.credentials.tokens_left_by(caller, people::Maker::Person(&person.address)).await;
+                let tokens_left = service
+                    .credentials
+                    .tokens_left_by(caller, catalogue::Maker::Person(&person.address))
+                    .await;
                 return answer(form, |form| ErasePage { frame, form, person, tokens_left });
             }
             let credentials =
                 service.credentials.sessions(caller, &PresentityKey::restored(&person.address)).await?;
             let row = |credential: v1::Pass| {
-                (people::credential_id(&credential), credential.clone(), Moment::of(credential.began))
+                (catalogue::credential_id(&credential), credential.clone(), Moment::of(credential.began))
             };
             sessions = credentials.into_iter().rev().map(row).collect();
         }
@@ -179,7 +181,7 @@ pub async fn export(visit: Visit) -> Answer {
 }
 
 fn other_numbers(person: &json::Person) -> String {
-    let own_domain = format!("@{}", people::domain_of(&person.address));
+    let own_domain = format!("@{}", catalogue::domain_of(&person.address));
     // Another text without its domain could be read as a range, or as a number with separators.
     let is_plain = |user: &&str| notation::normalise_number(user).as_deref() == Some(*user);
     let aliases = person

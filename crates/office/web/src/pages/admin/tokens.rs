@@ -180,11 +180,11 @@ async fn change(visit: &Visit, fields: &Fields, path: &str) -> Result<Outcome, A
     let caller = visit.caller();
     if let Some(id) = fields.all("revoke").next() {
         let revoked = service.credentials.revoke_token(caller, id).await?;
-        let warning = service.credentials.tokens_left_by(caller, people::Maker::Token(&revoked.key)).await;
+        let warning = service.credentials.tokens_left_by(caller, catalogue::Maker::Token(&revoked.key)).await;
         return Ok(Outcome::warned(Done::Revoked, &warning, path, &[]));
     }
     let unknown = || ApiError::bad_request(format!("{:?} is no role", fields.get("role")), "choose one");
-    let role = people::role_of(fields.get("role")).ok_or_else(unknown)?;
+    let role = catalogue::role_of(fields.get("role")).ok_or_else(unknown)?;
     let scope = match fields.get("scope") {
         user if role == Role::User && !user.is_empty() => {
             service.people.find_name(caller, user).await?.to_string()
@@ -213,7 +213,7 @@ async fn change(visit: &Visit, fields: &Fields, path: &str) -> Result<Outcome, A
 
 impl Purpose {
     fn name(&self) -> &'static str {
-        people::role_name(self.role)
+        catalogue::role_name(self.role)
     }
 }
 
@@ -221,7 +221,7 @@ impl Token {
     fn of(credential: v1::Pass) -> Token {
         let purpose = PURPOSES.iter().find(|purpose| purpose.role == credential.role());
         Token {
-            id: people::credential_id(&credential),
+            id: catalogue::credential_id(&credential),
             purpose: purpose.map_or("", |purpose| purpose.title),
             name: credential.name,
             scope: if credential.address.is_empty() { credential.scope } else { credential.address },

@@ -28,7 +28,7 @@ pub(super) async fn submit(pages: Shared, visitor: Visitor, body: Bytes) -> Answ
     let list = pages.service.addresses.user_for(caller, fields.get("list"))?;
     // The steps below ask about accounts, so the right comes first.
     pages.service.documents.check_writer(caller, &list).await?;
-    if people::is_list_name(&list.user()) {
+    if catalogue::is_list_name(&list.user()) {
         let error = format!("{list} follows the directory");
         return Err(ApiError::bad_request(error, "change the people there").into());
     }

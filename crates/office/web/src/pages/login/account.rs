@@ -75,13 +75,13 @@ pub async fn end_sessions(pages: Shared, visitor: Visitor, body: Bytes) -> Answe
     let id = fields.get("id");
     let current = visitor.session.credential().key;
     let is_chosen = |credential: &v1::Pass| {
-        if id.is_empty() { credential.key != current } else { people::credential_id(credential) == id }
+        if id.is_empty() { credential.key != current } else { catalogue::credential_id(credential) == id }
     };
     let sessions = service.credentials.sessions(&visitor.caller, address).await?;
     let ends = sessions.into_iter().filter(is_chosen).map(async |credential| {
         let ended = service
             .credentials
-            .end_sessions(&visitor.caller, address, Some(&people::credential_id(&credential)))
+            .end_sessions(&visitor.caller, address, Some(&catalogue::credential_id(&credential)))
             .await;
         credential.key[..]
             .try_into()
@@ -103,12 +103,12 @@ async fn account_page(pages: &Pages, visitor: &Visitor) -> Result<AccountPage, R
     let person = details.person.unwrap_or_default();
     let record = person.person.as_ref();
     let row = |credential: v1::Pass| SessionRow {
-        id: people::credential_id(&credential),
+        id: catalogue::credential_id(&credential),
         is_current: credential.key == visitor.session.credential().key,
         began: Moment::of(credential.began),
         how: match &*credential.name {
-            people::BY_SIP_PASSWORD => t("account-by-phone"),
-            people::BY_SINGLE_SIGN_ON => t("account-by-single-sign-on"),
+            catalogue::BY_SIP_PASSWORD => t("account-by-phone"),
+            catalogue::BY_SINGLE_SIGN_ON => t("account-by-single-sign-on"),
             invitation::BY_INVITATION => t("account-by-invitation"),
             _ => t("account-by-password"),
         },

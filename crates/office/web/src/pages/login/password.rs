@@ -59,7 +59,7 @@ pub async fn check(
             if code == Code::NotFound {
                 service.gate.throttle.refund_attempt(guest.ip(), &counted_as(&address));
             }
-            Ok((user, people::BY_SIP_PASSWORD))
+            Ok((user, catalogue::BY_SIP_PASSWORD))
         }
         (Code::NotFound, Err(error)) if error.status() == StatusCode::FORBIDDEN => {
             // Both checks were counted for the source. The refund is for the source only, because this key is no account's.

@@ -119,7 +119,7 @@ pub async fn finish(pages: Shared, visitor: Visitor, headers: HeaderMap, query: 
         let holder = limited(&pages, &visitor, ask).await?;
         managers.reach(holder.version).await;
         let user = User::Person(PresentityKey::restored(&holder.address));
-        continue_session(&pages, &visitor, user, people::BY_SINGLE_SIGN_ON, local(&next)).await
+        continue_session(&pages, &visitor, user, catalogue::BY_SINGLE_SIGN_ON, local(&next)).await
     };
     match logged_in.await {
         Ok(mut response) => {

@@ -1,7 +1,7 @@
 //! The names of colleagues in place of numbers. The call rules store the number; a page shows and takes `Bob Berg (102)`.
 
 use call_rules::{ForwardTarget, TargetLimits};
-use people::Words;
+use catalogue::Words;
 use placement::PresentityKey;
 use proto::v1;
 
@@ -130,10 +130,10 @@ impl ColleagueNames {
     async fn doubt(&self, service: &Service, target: &str) -> Option<Phrase> {
         if let Some(person) = self.person(target) {
             let details = service.people.details_or_default(&PresentityKey::restored(&person.address)).await;
-            return people::is_blocked(&details.person?.person?).then(|| t("me-target-blocked"));
+            return catalogue::is_blocked(&details.person?.person?).then(|| t("me-target-blocked"));
         }
         // The warning is the same for all other domains, so it does not reveal which of them are customers.
-        if target.contains('@') && people::domain_of(&self.address(target)?) != self.domain {
+        if target.contains('@') && catalogue::domain_of(&self.address(target)?) != self.domain {
             return Some(t("me-target-foreign"));
         }
         let is_extension =
@@ -166,7 +166,7 @@ impl ColleagueNames {
 
     /// Returns the extension of a colleague if it can be dialled in the person's domain, or else the address.
     fn target(&self, person: &v1::Person) -> ForwardTarget {
-        let number = people::number(person);
+        let number = catalogue::number(person);
         if is_number(&number) && self.address(&number).is_some_and(|address| has_address(person, &address)) {
             ForwardTarget::Number(number)
         } else {

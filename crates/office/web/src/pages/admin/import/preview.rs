@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use catalogue::{ImportPlan, RowAction};
 use http_api::query::{ImportOrigin, ImportQuery};
-use people::{ImportPlan, RowAction};
 use proto::v1;
 use sha2::{Digest, Sha256};
 use sheets::{COLUMN_MEANINGS, ColumnMeaning, MAX_CHOICES, SheetColumn};
@@ -202,7 +202,7 @@ impl Preview {
         self.logs_sender_out = import
             .warnings
             .iter()
-            .any(|warning| warning.starts_with(ImportPlan::OWN_MOVE) || warning == people::OWN_LOCK_OUT);
+            .any(|warning| warning.starts_with(ImportPlan::OWN_MOVE) || warning == catalogue::OWN_LOCK_OUT);
         self.warnings = import.warnings.iter().map(|warning| sentence(warning).replace('`', "\"")).collect();
 
         let kept: BTreeSet<_> = fields.all("keep").collect();

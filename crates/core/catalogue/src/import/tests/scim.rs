@@ -1,0 +1,235 @@
+//! The rows of SCIM, which arrive one at a time.
+
+use super::*;
+
+#[test]
+fn a_user_of_scim_waits_for_the_desk_of_another_name_and_of_an_inactive_user() {
+    let options = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+    let user = |name: &str| ImportRow {
+        record: Some(SupplierRecord { user_name: name.into(), ..SupplierRecord::default() }),
+        is_extension: false,
+        other_address: "by-name@lab.test".into(),
+        ..rows(&[format!("101,{name}").as_str()]).remove(0)
+    };
+    let from_pbx = import(&empty(), &["101,Anna"]);
+    let mut leaver = user("Anna");
+    leaver.fields.as_mut().unwrap().is_blocked = Some(true);
+    let with_leaver = stored(&from_pbx, plan(&from_pbx, vec![leaver], &options));
+
+    for tenancy in [from_pbx, with_leaver] {
+        assert!(plan(&tenancy, vec![user("Nina")], &options).rows[0].waits);
+    }
+}
+
+#[test]
+fn the_log_refuses_the_second_of_two_plans_with_one_user_name() {
+    let options = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+    let record = Some(SupplierRecord { user_name: "nina".into(), ..SupplierRecord::default() });
+    let mut catalogue = empty().catalogue;
+
+    let are_stored = ["120,Nina", "121,Nina"].map(|line| {
+        let row = ImportRow { record: record.clone(), ..rows(&[line]).remove(0) };
+        let (person, _) = plan(&empty(), vec![row], &options).changes.remove(0);
+        catalogue.apply(vec![proto::v1::CatalogueChange { kind: Some(Kind::SetPerson(person)) }], 0).is_ok()
+    });
+
+    assert_eq!(are_stored, [true, false]);
+}
+
+#[test]
+fn scim_finds_a_person_in_the_second_domain_of_the_tenant() {
+    let domains = vec!["a.test".into(), "b.test".into()];
+    let tenant = proto::v1::Tenant { name: "acme".into(), domains, ..Default::default() };
+    let tenancy = crate::testing::applied(&empty(), Kind::SetTenant(tenant));
+    let carl = |address: &str| {
+        numbered([PersonFields {
+            address: address.into(),
+            email: Some("carl@a.test".into()),
+            ..PersonFields::default()
+        }])
+    };
+    let tenancy = stored(&tenancy, plan(&tenancy, carl("101@b.test"), &ImportOptions::default()));
+    let options = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+
+    let row = plan(&tenancy, carl("101@a.test"), &options).rows.remove(0);
+
+    assert_eq!([row.address, row.action], ["101@b.test", "same"]);
+}
+
+#[test]
+fn scim_adopts_a_person_and_its_removal_hides_and_blocks() {
+    let tenancy = import(&empty(), &["101,Anna,anna"]);
+    let options = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+    let record = Some(SupplierRecord { user_name: "Anna@Mail.test".into(), ..SupplierRecord::default() });
+    let created = ImportRow { record, is_extension: false, ..rows(&["anna,Anna,anna"]).remove(0) };
+
+    let tenancy = stored(&tenancy, plan(&tenancy, vec![created], &options));
+    let id = tenancy.catalogue.with_user_name("anna@mail.test").next().unwrap().id;
+    let removal = ImportRow { person: id, is_removal: true, ..rows(&["101"]).remove(0) };
+    let tenancy = stored(&tenancy, plan(&tenancy, vec![removal], &options));
+
+    assert!(person(&tenancy, "101").is_missing && is_blocked(&person(&tenancy, "101")));
+    assert_eq!((tenancy.catalogue.with_scim_person(id), tenancy.catalogue.len()), (None, 1));
+}
+
+#[test]
+fn a_file_does_not_unblock_a_user_of_scim() {
+    let mut leaver = person(&company(), "101");
+    leaver.suppliers.push(SupplierRecord { supplier: crate::SCIM.into(), ..SupplierRecord::default() });
+    leaver.account.get_or_insert_default().is_blocked = true;
+    let enabled = PersonFields { is_blocked: Some(false), ..fields("101@lab.test") };
+
+    let plan = of_fields(&applied(&company(), Kind::SetPerson(leaver)), [enabled]);
+
+    assert!(plan.changes.is_empty() && plan.warnings.concat().contains("stays blocked"));
+}
+
+#[test]
+fn a_person_whose_number_is_an_alias_keeps_the_user_name() {
+    let plan = preview(&import(&company(), &["bob,,bob"]), &["105,,bob"]);
+
+    assert!(plan.renumberings.is_empty() && plan.warnings.concat().contains("aliases by hand"));
+}
+
+#[test]
+fn scim_doubles_no_person_without_a_mail_address() {
+    let options = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+
+    for (line, action) in [("a,Anna Muller,a", "waits"), ("c,Carol Ng,c", "waits"), ("c,Carol,c", "add")] {
+        let user = ImportRow { is_extension: false, ..rows(&[line]).remove(0) };
+
+        assert_eq!(actions(&plan(&company(), vec![user], &options)), [action], "{line}");
+    }
+}
+
+#[test]
+fn scim_finds_a_person_by_the_id_of_an_export_of_entra() {
+    let entra = ImportOptions { supplier: "entra".into(), ..ImportOptions::default() };
+    let tenancy = stored(&empty(), plan(&empty(), rows(&["101,Anna Berg,anna,a"]), &entra));
+    let scim = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+
+    assert_eq!(plan(&tenancy, rows(&[",Anna Lang,lang,a"]), &scim).rows[0].matched_by, "id");
+}
+
+#[test]
+fn a_work_number_of_scim_finds_a_person_and_gives_no_role_to_a_colleague() {
+    let send = |tenancy: &Tenancy, number: &str, name: &str| {
+        send_user(tenancy, &format!("{number},{name}"), 0, None)
+    };
+
+    let tenancy = send(&import(&empty(), &["101,Anna"]), "+431234101", "Anna");
+    let tenancy = send(&administrator(&tenancy, "101"), "+431234102", "Ben");
+
+    assert_eq!(everybody(&tenancy), ["101 Anna administrator", "ben Ben user"]);
+    assert!(opens_role(&tenancy, "101"));
+    assert_eq!(["Ben", "Nina"].map(|name| opens_role(&send(&tenancy, "101", name), "101")), [false; 2]);
+}
+
+#[test]
+fn scim_gives_a_blocked_leaver_no_other_name_and_id() {
+    let options = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+
+    for (is_blocked, action) in [(true, "waits"), (false, "change")] {
+        let mut first = rows(&["103,Clara Diaz,cdiaz,a"]);
+        first[0].fields.as_mut().unwrap().is_blocked = Some(is_blocked);
+        let tenancy = stored(&empty(), plan(&empty(), first, &options));
+        let next =
+            ImportRow { person: person(&tenancy, "103").id, ..rows(&["103,Carl Diaz,cdiaz,b"]).remove(0) };
+
+        assert_eq!(actions(&plan(&tenancy, vec![next], &options)), [action]);
+    }
+}
+
+#[test]
+fn the_removal_of_a_user_of_scim_withdraws_its_waiting_move() {
+    let scim = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+    let mut tenancy = import(&empty(), &["102,Ben"]);
+    for line in ["101,Anna,anna,a", "102,Anna,anna,a"] {
+        tenancy = stored(&tenancy, plan(&tenancy, rows(&[line]), &scim));
+    }
+    let removal =
+        ImportRow { person: person(&tenancy, "101").id, is_removal: true, ..rows(&["101"]).remove(0) };
+
+    let after = stored(&tenancy, plan(&tenancy, vec![removal], &scim));
+
+    assert!(person(&tenancy, "102").waiting.is_some() && person(&after, "102").waiting.is_none());
+}
+
+#[test]
+fn a_new_account_finds_a_user_of_scim_who_has_no_number_and_no_role() {
+    let scim = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+    let supply = ImportOptions { source: RowSource::Supply, ..complete() };
+    let user = stored(&empty(), plan(&empty(), rows(&["paul,Paul,paul,p"]), &scim));
+
+    for (tenancy, action) in [(administrator(&user, "paul"), "add"), (user, "change")] {
+        assert_eq!(actions(&editor(&tenancy).plan(rows(&["130,Paul,paul,7"]), &supply, || 9)), [action]);
+    }
+}
+
+#[test]
+fn scim_shows_a_hidden_user_again_only_by_an_activation() {
+    let tenancy = send_user(&empty(), "101,Anna", 0, None);
+    let anna = Person { is_missing: true, ..person(&tenancy, "101") };
+    let tenancy = applied(&tenancy, Kind::SetPerson(anna.clone()));
+
+    let results =
+        [None, Some(true), Some(false)].map(|block| send_user(&tenancy, "101,Anna", anna.id, block));
+
+    assert_eq!(results.map(|tenancy| person(&tenancy, "101").is_missing), [true, true, false]);
+}
+
+#[test]
+fn a_new_inactive_user_of_scim_blocks_the_holder_only_with_the_same_name() {
+    let before = administrator(&import(&empty(), &["101,Anna"]), "101");
+
+    let [same, other] = ["101,Anna", "101,Zoe"].map(|line| send_user(&before, line, 0, Some(true)));
+
+    assert!(is_blocked(&person(&same, "101")) && is_blocked(&person(&other, "zoe")));
+    assert_eq!(person(&other, "101"), person(&before, "101"));
+}
+
+#[test]
+fn a_successor_whom_scim_sends_before_the_leaver_gets_the_extension_by_a_decision() {
+    let tenancy = send_user(&send_user(&empty(), "110,Karl", 0, None), "110,Rita", 0, None);
+    let [karl, rita] = ["110", "rita"].map(|user| person(&tenancy, user).id);
+    let tenancy = send_user(&send_user(&tenancy, "110,Karl", karl, Some(true)), "rita,Rita,sand", rita, None);
+    let options = ImportOptions { source: RowSource::Waiting, ..decision("110", RowChoice::Successor) };
+
+    let tenancy = stored(&tenancy, plan(&tenancy, editor(&tenancy).waiting_rows(""), &options));
+
+    assert_eq!(everybody(&tenancy), ["110 Rita user"]);
+    assert_eq!(person(&tenancy, "110").id, rita);
+}
+
+#[test]
+fn an_address_book_and_scim_reach_the_second_site_of_a_tenant() {
+    let domains = vec!["a.test".into(), "b.test".into()];
+    let tenant = proto::v1::Tenant { name: "acme".into(), domains, ..Default::default() };
+    let tenancy = applied(&empty(), Kind::SetTenant(tenant));
+    let book = |domain: &str, lines: &[&str]| {
+        let mut book = rows(lines);
+        for row in &mut book {
+            row.is_extension = false;
+            let fields = row.fields.as_mut().unwrap();
+            fields.address = fields.address.replace("lab.test", domain);
+        }
+        book
+    };
+    let site = book("b.test", &["101,Anna,anna", "102,Ben,ben", "103,Cy,cy", "104,Di,di", "105,Eva"]);
+    let tenancy = stored(&tenancy, plan(&tenancy, site, &complete()));
+    let month = ["+43316101,Anna,anna", "+43316102,Ben,ben", "+43316103,Cy,cy", "+43316104,Nora,nora"];
+    let scim = ImportOptions { source: RowSource::Scim, ..ImportOptions::default() };
+
+    let whole = plan(&tenancy, book("a.test", &month), &complete());
+    let visitor = plan(&tenancy, book("a.test", &month[..1]), &complete());
+    let of_small_site = plan(&tenancy, book("a.test", &month[1..]), &complete());
+    let extension = ImportRow { is_extension: true, ..book("a.test", &["120,Eva"]).remove(0) };
+    let namesake = plan(&tenancy, vec![extension], &ImportOptions::default());
+    let user = plan(&tenancy, book("a.test", &["105,Eva,eva"]), &scim);
+
+    assert_eq!([&whole.rows[3].holder, &whole.absent[0].name], ["Di", "Eva"]);
+    assert!(visitor.absent.is_empty());
+    assert_eq!(of_small_site.rows[2].holder, "Di");
+    assert!(namesake.warnings[0].contains("a second person beside Eva (105@b.test)"));
+    assert_eq!(user.rows[0].address, "105@b.test");
+}

@@ -1,0 +1,128 @@
+//! The catalogue: tenants with their domains, people, and the tokens, invitations and sessions that identify them.
+//!
+//! The [`Catalogue`] has the catalogue and the documents that all groups read. One group stores the whole catalogue, so one log
+//! decides who has an address.
+//!
+//! | file | what |
+//! |---|---|
+//! | `records` | the replicated records, and the changes of them |
+//! | `documents` | the rules of domains, the connectors and the PBXs, which the catalogue has beside the people |
+//! | `layered` | the rule that the settings win over the catalogue |
+//! | `records/search`, `naming` | people by name and department, and the lists that follow from them |
+//! | `words` | when a name or a number matches a search |
+//! | `tenancy` | the tenants and domains of the catalogue together with those of the settings |
+//! | `tenancy/limits`, `tenancy/standing` | the operator's limits for a tenant; its suspension and its removal |
+//! | `tenancy/usage`, `records/usage` | what each tenant has used on each day |
+//! | `person`, `account` | from what was typed to a record; the HA1s of phones |
+//! | `texts` | the table of the texts that describe a person |
+//! | `import`, `supply` | the reconciliation of rows with people, and the accounts as such rows |
+//! | `vouching` | what the registrations at a PBX that vouches would change |
+//! | `renumbering`, `records/renumbering` | the plan that gives people other main addresses, and its stages |
+//! | `audit` | what the audit log says about a change of a person |
+//! | `succession` | the ids of suppliers, and what the next holder of an address does not inherit |
+//! | `credentials` | tokens, invitations and sessions, and the rights of their users |
+//! | `login_policy` | the weakest log-in that a tenant accepts, and its mail domains |
+//! | `makers` | who made a token or an invitation, and what ends with that maker |
+
+mod account;
+mod audit;
+mod credentials;
+mod documents;
+mod import;
+mod layered;
+mod login_policy;
+mod makers;
+mod naming;
+mod person;
+mod records;
+mod renumbering;
+mod roles;
+mod succession;
+mod supply;
+mod tenancy;
+#[cfg(test)]
+mod testing;
+mod texts;
+mod vouching;
+mod words;
+
+pub use account::{ha1s, has_lost_account, has_lost_sip_password, is_blocked};
+pub use audit::{PersonChange, audit_entry};
+pub use credentials::credential_id;
+pub use documents::CatalogueDocuments;
+pub use import::{ImportOptions, ImportPlan, RowAction, RowSource, extensions_in};
+pub use layered::Layered;
+pub use login_policy::{BY_SINGLE_SIGN_ON, OWN_LOCK_OUT, login_changes, required_login_name};
+pub use makers::Maker;
+pub use person::{Editor, number, shown};
+use placement::PresentityKey;
+use proto::v1;
+pub use records::search::{LIST_PREFIXES, PeopleQuery, is_list_name, list_address, slug};
+pub use records::{
+    Catalogue, CatalogueNews, CatalogueRefusal, Renumbering, RenumberingStage, RightsVersion, names,
+};
+pub use renumbering::{RenumberingPlan, renumbering_entries};
+pub use roles::{role_name, role_of};
+pub use succession::{SCIM, supplier_record};
+pub use tenancy::{Configured, DomainUsage, PeopleRoom, Tenancy};
+pub use texts::{PERSON_TEXTS, PersonText, PersonTextKind};
+pub use vouching::PhoneEvidence;
+pub use words::Words;
+
+/// The name of a session that began with the password of the person's phones.
+pub const BY_SIP_PASSWORD: &str = "phone's password";
+
+/// Why a request about people is refused: the value with the reason, and the remedy.
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
+#[error("{fault}: {remedy}")]
+pub struct BadChange {
+    pub kind: BadChangeKind,
+    pub fault: String,
+    pub remedy: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum BadChangeKind {
+    Invalid,
+    /// The rights of the client do not cover the change.
+    Forbidden,
+    Missing,
+    /// Another record prevents the change.
+    Conflict,
+    /// The condition of the write is false.
+    ConditionUnmet,
+}
+
+impl BadChangeKind {
+    pub fn because(self, fault: impl Into<String>, remedy: impl Into<String>) -> BadChange {
+        BadChange { kind: self, fault: fault.into(), remedy: remedy.into() }
+    }
+}
+
+/// Returns the key whose group stores the catalogue. No address has the key, because the key has no `@`.
+pub fn catalogue_key() -> PresentityKey {
+    PresentityKey::restored("roster:")
+}
+
+/// Returns the key under which the history has the audit log.
+pub fn audit_key() -> PresentityKey {
+    PresentityKey::restored("audit:")
+}
+
+/// Returns whether the rights of a client cover a domain.
+pub fn covers(rights: &v1::ConnectorRights, domain: &str) -> bool {
+    covers_all(rights) || rights.domains.iter().any(|own| own == domain)
+}
+
+/// Returns whether a client is the operator, and has not limited the request to a tenant.
+pub fn covers_all(rights: &v1::ConnectorRights) -> bool {
+    rights.is_operator && rights.domains.is_empty()
+}
+
+pub fn domain_of(address: &str) -> &str {
+    address.rsplit_once('@').map_or("", |(_, domain)| domain)
+}
+
+pub fn change(kind: v1::catalogue_change::Kind) -> v1::CatalogueChange {
+    v1::CatalogueChange { kind: Some(kind) }
+}
