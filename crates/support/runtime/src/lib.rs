@@ -1,12 +1,14 @@
-//! What every shell needs from its process: threads, memory and the list of its metrics.
+//! What every shell needs from its process: threads, supervised tasks, memory, and the list of its metrics.
 
 pub mod allocator;
 mod metric_list;
+mod supervisor;
 mod threads;
 
 #[doc(hidden)]
 pub use metrics;
 
+pub use self::supervisor::{Phase, Supervisor};
 pub use self::threads::{
     end_turn, in_pool, is_in_pool, long_step, movable, run, spawn, spawn_blocking, spawn_in_pool, started,
     tick,
