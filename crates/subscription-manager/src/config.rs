@@ -30,18 +30,21 @@ pub struct ManagerConfig {
     pub record: history::HistoryLimits,
     /// Receives the spans of traced requests.
     pub traces: traces::Traces,
-    /// Other systems that get the states of presentities.
-    pub connectors: connectors::Connectors,
-    /// The PBXs of domains.
-    pub pbxs: pbx::Pbxs,
+}
+
+impl ManagerConfig {
+    /// Returns the key that encrypts what the cookies of sessions carry.
+    pub fn session_key(&self) -> Secret {
+        self.secret.derive("session")
+    }
 }
 
 /// Another presence service, and where it listens for TLS.
 #[derive(Clone, Debug)]
 pub struct PeerServer {
     pub peer: presence_agent::config::Peer,
-    pub destination: pbx::Destination,
-    pub resolver: pbx::Resolver,
+    pub destination: proxy::upstream::locate::Destination,
+    pub dns: dns::Dns,
     /// The most new requests per second of each group at each manager.
     pub per_second: u32,
 }

@@ -10,9 +10,11 @@ mod sites;
 pub(crate) mod vitals;
 pub(crate) mod work;
 
+use proto::v1::{Health, Work};
+
 /// The kinds of work in the background.
 #[derive(Clone, Copy)]
-enum WorkKind {
+pub enum WorkKind {
     Backup,
     Billing,
     Calendars,
@@ -30,6 +32,11 @@ enum WorkKind {
 }
 
 impl WorkKind {
+    /// Returns the report about one piece of work of this kind.
+    pub fn work(self, name: &str, health: Health) -> Work {
+        Work { kind: self.name().to_owned(), name: name.to_owned(), health: Some(health), ..Work::default() }
+    }
+
     /// Returns the name in `Admin.Status` and in metrics.
     fn name(self) -> &'static str {
         match self {
@@ -50,7 +57,14 @@ impl WorkKind {
         }
     }
 
-    fn is_kind_of(self, work: &proto::v1::Work) -> bool {
+    fn is_kind_of(self, work: &Work) -> bool {
         work.kind == self.name()
     }
+}
+
+/// Returns the health of work that fails at this moment.
+pub fn failing(reason: String) -> Health {
+    let mut health = Health::default();
+    health.failed(crate::wall_clock::now(), reason);
+    health
 }

@@ -3,7 +3,8 @@
 //! This crate has no rules of presence. Each group has a driver, a task that owns the group's agent. All other
 //! tasks send their inputs to the driver through one bounded queue. The crate `router` connects the groups, here and at other managers.
 //!
-//! A module imports only those before it: `wire`, `routing`, `history`, `links`, `groups`, `health`, `tasks`, `services`, `manager`.
+//! A module imports only those before it: `wire`, `routing`, `history`, `links`, `groups`, `health`, `services`, `member`, `manager`.
+//! Start with `manager`. Pages, imports, log-ins, PBXs and connectors are not here: the binary adds them through [`office::Office`].
 
 pub mod config;
 mod groups;
@@ -11,12 +12,13 @@ mod health;
 mod history;
 mod links;
 mod manager;
+mod member;
 pub mod metrics;
+pub mod office;
 mod refusals;
 mod reload;
 mod routing;
 mod services;
-mod tasks;
 #[cfg(test)]
 mod testing;
 mod wall_clock;

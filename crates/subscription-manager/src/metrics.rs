@@ -25,8 +25,6 @@ metric_list! {
         "Further failures `of` a manager, zone, site or dispatcher that the service would survive.";
     gauge WORK_FAILING = "vedette_work_failing"
         "Work in the background whose last attempt at this manager failed, by `kind` (billing, backup, catalogue, connector, pbx, calendars) and `name`; what was ordered through the API is summed under the name (tenants).";
-    counter USAGE_COUNTS = "vedette_manager_usage_counts_total"
-        "Counts of the usage of tenants, by `result`: ok, or failed if a group did not answer.";
     gauge UNMOVED_SLOTS = "vedette_manager_catalogue_unmoved_slots"
         "Slots whose rules of domains, connectors and PBXs are not in the catalogue; 0 within seconds after the cluster reaches level 4.";
     gauge WORK_LAST_SUCCESS = "vedette_work_last_success_timestamp_seconds"
@@ -117,8 +115,6 @@ metric_list! {
         "Messages of a dispatcher that are not valid SIP.";
     counter DIVERGED = "vedette_manager_replicas_diverged_total"
         "Comparisons that found two replicas with different states: report this as a bug.";
-    counter CALENDARS_FAILED = "vedette_manager_calendars_failed_total"
-        "Attempts to read the calendar of a user that failed; the log has the reasons.";
 }
 
 /// Metrics that change so often that they are not looked up by name each time.

@@ -130,7 +130,7 @@ fn check(role: Role, settings: &Settings) -> anyhow::Result<()> {
             config.inner.advertise = settings.advertise.as_ref().map(|_| (Ipv4Addr::LOCALHOST, 0).into());
             Dispatcher::check(&config).context("`dispatcher`")
         }),
-        Role::Manager => settings.manager_config().and_then(|config| {
+        Role::Manager => settings.manager_config().and_then(|(config, _)| {
             if config.node.data.is_file() {
                 bail!("`manager.data`: {} is a file: write the path of a folder", config.node.data.display());
             }

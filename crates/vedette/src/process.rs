@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use auth_adapter::{AdapterConfig, AuthAdapter};
 use dispatcher::{Dispatcher, DispatcherConfig};
+use office_services::{ManagerOffice, OfficeConfig};
 use proto::v1::ReportedRoleKind;
 use subscription_manager::{Manager, ManagerConfig};
 use tokio_util::sync::CancellationToken;
@@ -54,12 +55,18 @@ impl Process {
         Ok(dispatcher)
     }
 
-    pub async fn bind_manager(&mut self, config: ManagerConfig) -> anyhow::Result<Manager> {
+    /// Joins the core and the office.
+    pub async fn bind_manager(
+        &mut self,
+        config: ManagerConfig,
+        office: OfficeConfig,
+    ) -> anyhow::Result<(Manager, Arc<ManagerOffice>)> {
         self.report.add_role(ReportedRoleKind::Manager, config.node.name.clone());
         let mut manager = Manager::bind(config).await?;
         manager.set_reporter(self.report.reporter());
         self.roles.managers.push(manager.reloader());
-        Ok(manager)
+        let office = ManagerOffice::new(&manager, office);
+        Ok((manager, office))
     }
 
     pub async fn bind_auth(&mut self, config: AdapterConfig) -> anyhow::Result<AuthAdapter> {

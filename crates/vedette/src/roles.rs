@@ -48,7 +48,7 @@ pub async fn dispatcher(args: RoleArgs) -> anyhow::Result<()> {
 
 pub async fn manager(args: RoleArgs) -> anyhow::Result<()> {
     let (settings, mut process, shutdown) = start(&args)?;
-    let config = settings.manager_config()?;
+    let (config, office) = settings.manager_config()?;
     warn_if_exposed("manager.sip", config.sip, &settings);
     warn_if_exposed("manager.grpc", config.grpc, &settings);
     let own = &settings.manager;
@@ -56,7 +56,7 @@ pub async fn manager(args: RoleArgs) -> anyhow::Result<()> {
     let (kubernetes, data, stop) =
         (kubernetes.transpose()?, config.node.data.clone(), CancellationToken::new());
     promotion::resume(&data).await?;
-    let manager = process.bind_manager(config).await?;
+    let (manager, office) = process.bind_manager(config, office).await?;
     let ready = without_warning(manager.ready());
     let (closed, program) = (CancellationToken::new(), std::env::current_exe());
     let http = serve_http(&settings, Api::Needed, ready, &mut process, &closed).await?;
@@ -67,7 +67,7 @@ pub async fn manager(args: RoleArgs) -> anyhow::Result<()> {
     let (members, promoted) = (manager.members(), manager.promoted());
     let leaving = runtime::spawn(leave_or_stop(kubernetes, members.clone(), drained, stop.clone()));
     runtime::spawn(promotion::order_stops(promoted.clone(), stop.clone(), closed));
-    let served = manager.serve(stop).await;
+    let served = manager.serve(office, stop).await;
     if promoted.is_cancelled() {
         promotion::found_cluster(data.clone()).await?;
     }

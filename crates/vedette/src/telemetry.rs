@@ -122,6 +122,7 @@ fn describe_metrics() {
     metrics::describe();
     history::metrics::describe();
     subscription_manager::metrics::describe();
+    office_services::metrics::describe();
     tls::metrics::describe();
     traces::metrics::describe();
     web::metrics::describe();

@@ -204,12 +204,12 @@ pub async fn run(mut args: Args) -> anyhow::Result<()> {
     }
     let (mut all_ready, mut apis) = (Vec::new(), Vec::new());
     for (index, ports) in inner.managers.iter().enumerate() {
-        let manager =
-            process.bind_manager(member(&settings, index, ports, folder.path()).manager_config()?).await?;
+        let (config, office) = member(&settings, index, ports, folder.path()).manager_config()?;
+        let (manager, office) = process.bind_manager(config, office).await?;
         all_ready.push(manager.ready());
-        apis.push(manager.api());
+        apis.push((office.people(), manager.presence()));
         let stop = managers.clone();
-        tasks.spawn(manager.serve(stop));
+        tasks.spawn(manager.serve(office, stop));
     }
     let flags = args.clone();
     let domains = settings.domains.clone();

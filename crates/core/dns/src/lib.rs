@@ -117,7 +117,23 @@ impl Dns {
     }
 }
 
+impl std::fmt::Debug for Dns {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Dns")
+    }
+}
+
 impl FoundServers {
+    /// Returns the reason for a result without a server.
+    pub fn why_empty(&self, destination: &Destination) -> String {
+        let host = destination.domain();
+        if self.is_complete {
+            format!("{host} has no address in the DNS")
+        } else {
+            format!("the DNS does not answer for {host}")
+        }
+    }
+
     /// Returns the servers best first, each with the host that its certificate must name (RFC 5922 section 4).
     pub fn remote_servers(&self, destination: &Destination) -> Vec<RemoteServer> {
         let targets = self.servers.targets(0).into_iter();

@@ -3,6 +3,7 @@
 //! [`judge`] is the only such decision. `ctl status`, the check before an upgrade, a drain, the operator's pages and the metrics show or
 //! use its result, and both simulations compare it with what the service does.
 
+mod answers;
 mod conditions;
 mod findings;
 mod groups;
@@ -14,6 +15,7 @@ mod register;
 mod tests;
 mod words;
 
+pub use answers::StatusAnswer;
 pub use findings::{
     ClusterVerdict, FailureTolerance, Finding, FindingKind, FindingSeverity, PhonesServed, ServicePart,
 };

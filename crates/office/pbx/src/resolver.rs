@@ -1,6 +1,4 @@
-//! The servers of a PBX or a peer that the DNS names and that pass a guard.
-
-use std::fmt;
+//! The servers of a PBX that the DNS names and that pass a guard.
 
 use connectors::guard::Guard;
 use dns::{Dns, FoundServers, TRANSPORTS};
@@ -8,7 +6,7 @@ use proxy::upstream::locate::Destination;
 use sip::remote::RemoteServer;
 
 /// The default resolves no names.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Resolver(Dns);
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -49,12 +47,6 @@ impl Resolver {
     }
 }
 
-impl fmt::Debug for Resolver {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Resolver")
-    }
-}
-
 fn resolved(destination: &Destination, found: &FoundServers, guard: Option<&Guard>) -> Resolved {
     let host = destination.domain();
     let mut servers = found.remote_servers(destination);
@@ -63,8 +55,7 @@ fn resolved(destination: &Destination, found: &FoundServers, guard: Option<&Guar
     }
     let problem = servers.is_empty().then(|| match guard {
         Some(_) => format!("{host} has no address that is public or in `pbx_networks` of the tenant"),
-        None if found.is_complete => format!("{host} has no address in the DNS"),
-        None => format!("the DNS does not answer for {host}"),
+        None => found.why_empty(destination),
     });
     Resolved { servers, problem }
 }

@@ -16,8 +16,8 @@ pub fn presentity(text: &str, domains: &[String]) -> Result<PresentityKey, Strin
 /// Parses the address of a presentity, or a domain as `@example.com`.
 pub fn owner(text: &str, domains: &[String]) -> Result<PresentityKey, String> {
     let Some(domain) = text.strip_prefix('@') else { return presentity(text, domains) };
-    match domains.iter().find(|tenancy| tenancy.eq_ignore_ascii_case(domain)) {
-        Some(tenancy) => Ok(PresentityKey::of_domain(tenancy)),
+    match domains.iter().find(|served| served.eq_ignore_ascii_case(domain)) {
+        Some(served) => Ok(PresentityKey::of_domain(served)),
         None => Err(not_served(domain, domains)),
     }
 }

@@ -19,26 +19,27 @@ use tonic::{Code, Status};
 use crate::config::LinkLimits;
 use crate::groups::addresses;
 use crate::groups::documents;
-use crate::groups::ruled_domains::RuledDomains;
+use crate::groups::office::KnownPbxs;
+use crate::groups::ruled_domains::{PbxRelation, RuledDomains};
+use crate::history::reader::HistoryReader;
 use crate::links::billing::AuthLink;
-use crate::links::integrations::Integrations;
-use crate::links::pbx_client::PbxClient;
-use crate::links::pbxs::PbxLinksService;
+use crate::links::dispatchers::Links;
+use crate::links::egress::Egress;
 use crate::reload::ManagerLimits;
 use crate::routing::boards::Boards;
 use crate::routing::demux::Demux;
-use crate::routing::input::Input;
+use crate::routing::input::DriverInput;
 
 /// Passes a request to the agent of a group. Evaluates to the content of the expected reply; any other reply is returned as an error.
+#[macro_export]
 macro_rules! call {
     ($link:expr, $group:expr, $request:expr, $reply:ident($($field:ident),+)) => {
         match $link.call($group, $request).await? {
             presence_agent::api::ApiReply::$reply($($field),+) => ($($field),+),
-            other => return Err($crate::groups::api_link::failure(other)),
+            other => return Err($crate::office::failure(other)),
         }
     };
 }
-pub(crate) use call;
 
 /// How often a change of a document is tried while others change it too.
 pub const ATTEMPTS: usize = 5;
@@ -47,13 +48,13 @@ const SPLIT_WAIT: Duration = Duration::from_secs(3);
 
 /// Clones share their state. Before the manager is a member of a cluster, every call is answered UNAVAILABLE.
 #[derive(Clone, Default)]
-pub struct ApiLink(OnceJoined<Api>, RuledDomains);
+pub struct ApiLink(OnceJoined<Arc<MemberApi>>, RuledDomains);
 
 /// A value that exists once the manager is a member of a cluster. Clones share the value.
 pub struct OnceJoined<T>(Arc<OnceLock<T>>);
 
 /// The parts of a member that several services or tasks use.
-pub struct Api {
+pub struct MemberApi {
     pub name: String,
     pub topology: watch::Receiver<Arc<Topology>>,
     pub system: Group,
@@ -71,29 +72,31 @@ pub struct Api {
     pub limits: watch::Receiver<ManagerLimits>,
     pub demux: Demux,
     pub splits: Splits,
-    pub integrations: Integrations,
-    pub issuer_health: parking_lot::Mutex<logins::IssuerHealth>,
-    pub failed_logins: parking_lot::Mutex<logins::FailedLogins>,
-    pub pbx_client: PbxClient,
-    pub pbx_links: PbxLinksService,
+    pub dispatchers: Links,
+    pub egress: Egress,
+    /// `None` if no history is kept, or if it could not be opened.
+    pub history: Option<HistoryReader>,
+    /// Whether `history.keep_days` is not 0.
+    pub keeps_history: bool,
+    pub pbxs: watch::Sender<KnownPbxs>,
     pub work: watch::Receiver<Vec<proto::v1::Work>>,
 }
 
 impl ApiLink {
-    pub fn open(&self, api: Api) {
+    pub(crate) fn open(&self, api: Arc<MemberApi>) {
         self.0.set(api);
     }
 
-    pub(crate) fn ruled_domains(&self) -> &RuledDomains {
+    pub fn ruled_domains(&self) -> &RuledDomains {
         &self.1
     }
 
-    pub(crate) fn api(&self) -> Result<&Api, Status> {
-        self.0.get()
+    pub fn api(&self) -> Result<&MemberApi, Status> {
+        self.0.get().map(Arc::as_ref)
     }
 
     /// Passes a request to the agent of a group and waits for its reply. A request about a presentity follows it after a split.
-    pub(crate) async fn call(&self, mut group: GroupId, request: ApiRequest) -> Result<ApiReply, Status> {
+    pub async fn call(&self, mut group: GroupId, request: ApiRequest) -> Result<ApiReply, Status> {
         let Some(key) = request.presentity() else { return self.call_at(group, request).await };
         loop {
             let reply = self.call_at(group, request.clone()).await?;
@@ -113,7 +116,7 @@ impl ApiLink {
         let api = self.api()?;
         let (reply, answer) = oneshot::channel();
         let is_write = request.is_write();
-        api.send(group, Input::Api(request, reply)).await?;
+        api.send(group, DriverInput::Api(request, reply)).await?;
         // The driver may have proposed the write before it ended.
         Ok(answer.await.unwrap_or(if is_write {
             ApiReply::Unknown
@@ -123,10 +126,10 @@ impl ApiLink {
     }
 
     /// Asks the driver of a group for what its agent does not have.
-    pub(crate) async fn ask<T>(
+    pub async fn ask<T>(
         &self,
         group: GroupId,
-        input: impl FnOnce(oneshot::Sender<T>) -> Input,
+        input: impl FnOnce(oneshot::Sender<T>) -> DriverInput,
     ) -> Result<T, Status> {
         let (reply, answer) = oneshot::channel();
         self.api()?.send(group, input(reply)).await?;
@@ -134,12 +137,12 @@ impl ApiLink {
     }
 
     /// Waits until all changes committed before are applied at this manager. Returns the position in the log.
-    pub(crate) async fn catch_up(&self, group: GroupId) -> Result<Position, Status> {
+    pub async fn catch_up(&self, group: GroupId) -> Result<Position, Status> {
         done(self.call(group, ApiRequest::CatchUp).await?)
     }
 
     /// Returns a stored document and its position.
-    pub(crate) async fn document(
+    pub async fn document(
         &self,
         group: GroupId,
         key: PresentityKey,
@@ -156,7 +159,7 @@ impl ApiLink {
         Ok(call!(self, group, ApiRequest::Document(key, kind), Document(document, position)))
     }
 
-    pub(crate) async fn key(&self, presentity: &str) -> Result<(PresentityKey, GroupId), Status> {
+    pub async fn key(&self, presentity: &str) -> Result<(PresentityKey, GroupId), Status> {
         let key =
             addresses::presentity(presentity, &self.api()?.domains()?).map_err(Status::invalid_argument)?;
         let (main, group) = self.kept(key).await?;
@@ -166,7 +169,7 @@ impl ApiLink {
 
     /// Returns the key and group that hold the state of a presentity. Level 1 stored a name like `jörg`
     /// under another key, where its state stays until it is moved (`presence_agent::shard`).
-    pub(crate) async fn kept(&self, key: PresentityKey) -> Result<(PresentityKey, GroupId), Status> {
+    pub async fn kept(&self, key: PresentityKey) -> Result<(PresentityKey, GroupId), Status> {
         let demux = &self.api()?.demux;
         for typed in key.as_typed() {
             let group = demux.group_of(&typed);
@@ -181,7 +184,7 @@ impl ApiLink {
     }
 
     /// Returns the present user of an address. A domain resolves to itself.
-    pub(crate) async fn resolve(&self, address: PresentityKey) -> Result<AddressUser, Status> {
+    pub async fn resolve(&self, address: PresentityKey) -> Result<AddressUser, Status> {
         if address.is_domain() {
             return Ok(AddressUser {
                 main: address,
@@ -201,7 +204,7 @@ impl ApiLink {
     }
 
     /// Returns the present user of an address, also if the group of that user has no majority.
-    pub(crate) async fn resolve_anywhere(&self, address: PresentityKey) -> Result<AddressUser, Status> {
+    pub async fn resolve_anywhere(&self, address: PresentityKey) -> Result<AddressUser, Status> {
         // Any group can ask billing, and the user may be in a group that serves.
         let api = self.api()?;
         let own = api.demux.group_of(&address);
@@ -211,7 +214,7 @@ impl ApiLink {
 
     /// Changes a stored document. `change` makes the new one from the present one and its position, again if another change
     /// came between. Returns the position of the new one, and the new one.
-    pub(crate) async fn change_document(
+    pub async fn change_document(
         &self,
         group: GroupId,
         key: &PresentityKey,
@@ -234,10 +237,25 @@ impl ApiLink {
     }
 }
 
-impl Api {
+impl MemberApi {
     /// Returns the limits in force.
-    pub(crate) fn limits(&self) -> LinkLimits {
+    pub fn limits(&self) -> LinkLimits {
         self.limits.borrow().links
+    }
+
+    pub fn pbx_of(&self, domain: &str) -> Option<PbxRelation> {
+        self.pbxs.borrow().by_domain.get(domain).copied()
+    }
+
+    /// Returns the history on the disk, or why there is none.
+    pub fn kept_history(&self) -> Result<&HistoryReader, Status> {
+        self.history.as_ref().ok_or_else(|| match self.keeps_history {
+            true => Status::unavailable("this manager cannot open its record; its log has the reason"),
+            false => {
+                let error = "this manager keeps no record: `history.keep_days` is 0".to_owned();
+                refused(Code::Unimplemented, error, "set it to a number of days, and restart the managers")
+            }
+        })
     }
 
     /// Returns the groups, and whether these are all. During a split it waits for the new group, which may serve before it is known here.
@@ -259,7 +277,7 @@ impl Api {
             .is_ok()
     }
 
-    async fn send(&self, group: GroupId, input: Input) -> Result<(), Status> {
+    async fn send(&self, group: GroupId, input: DriverInput) -> Result<(), Status> {
         let is_taken = self.demux.send(group, input).await;
         if is_taken { Ok(()) } else { Err(failure(ApiReply::Unavailable(Cause::NotServing))) }
     }

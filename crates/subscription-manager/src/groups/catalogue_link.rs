@@ -17,7 +17,8 @@ use ring::rand::{SecureRandom, SystemRandom};
 use tonic::{Code, Status};
 use tracing::debug;
 
-use crate::groups::api_link::{Api, ApiLink, call, failure};
+use crate::call;
+use crate::groups::api_link::{ApiLink, MemberApi, failure};
 use crate::refusals::{full, refusal};
 
 /// The bytes of the people and audit entries in one command, which has at most 60 KiB.
@@ -40,7 +41,7 @@ pub fn catalogue_slot() -> placement::Slot {
     placement::Slot::of(&catalogue::catalogue_key())
 }
 
-impl Api {
+impl MemberApi {
     /// Returns the group that stores the catalogue.
     pub fn home(&self) -> GroupId {
         self.demux.group_of(&catalogue::catalogue_key())
@@ -134,13 +135,13 @@ impl ApiLink {
 
 impl CatalogueLink<'_> {
     /// Returns the catalogue with every change that was committed before.
-    pub(crate) async fn newest(self) -> Result<Tenancy, Status> {
+    pub async fn newest(self) -> Result<Tenancy, Status> {
         self.link.catch_up(self.link.api()?.home()).await?;
         Ok(self.link.api()?.catalogue()?.tenancy)
     }
 
     /// Returns the version with the changes, once this manager has it. ABORTED if a record has changed since it was read.
-    pub(crate) async fn change(
+    pub async fn change(
         self,
         write: Write,
         changes: Vec<CatalogueChange>,
@@ -161,7 +162,7 @@ impl CatalogueLink<'_> {
     }
 
     /// Makes the change that `plan` derives from the newest catalogue, again if another change came between. Returns the version.
-    pub(crate) async fn edit(
+    pub async fn edit(
         self,
         plan: impl Fn(&Tenancy) -> Result<Option<ChangeCatalogue>, Status>,
     ) -> Result<u64, Status> {
@@ -180,7 +181,7 @@ impl CatalogueLink<'_> {
     }
 
     /// Changes a person; see [`Self::edit_or_repeat`].
-    pub(crate) async fn edit_person(
+    pub async fn edit_person(
         self,
         write: &Write,
         address: &PresentityKey,
@@ -192,7 +193,7 @@ impl CatalogueLink<'_> {
 
     /// Does what [`Self::edit`] does, but accepts the repeat of a stored write, whose first attempt has made its own condition false.
     /// `outdated` is a change of the same record, with a revision that no record has.
-    pub(crate) async fn edit_or_repeat(
+    pub async fn edit_or_repeat(
         self,
         write: &Write,
         outdated: Kind,
@@ -221,25 +222,21 @@ impl CatalogueLink<'_> {
     }
 
     /// Returns the addresses of all stored lists. UNAVAILABLE if a group has not reported its lists since the start of this manager.
-    pub(crate) async fn all_lists(self) -> Result<BTreeSet<PresentityKey>, Status> {
+    pub async fn all_lists(self) -> Result<BTreeSet<PresentityKey>, Status> {
         Ok(call!(self.link, self.link.api()?.home(), ApiRequest::AllLists, Addresses(lists))
             .into_iter()
             .collect())
     }
 
     /// Returns the addresses of the lists that this manager knows, so that people can be changed while another group has no majority.
-    pub(crate) async fn stored_lists(self) -> Result<BTreeSet<PresentityKey>, Status> {
+    pub async fn stored_lists(self) -> Result<BTreeSet<PresentityKey>, Status> {
         Ok(call!(self.link, self.link.api()?.home(), ApiRequest::Lists, Addresses(lists))
             .into_iter()
             .collect())
     }
 
     /// Returns the present and former aliases of a person, without those that another person, an account or a list has by now.
-    pub(crate) async fn addresses_to_erase(
-        self,
-        tenancy: &Tenancy,
-        person: &Person,
-    ) -> Result<Vec<String>, Status> {
+    pub async fn addresses_to_erase(self, tenancy: &Tenancy, person: &Person) -> Result<Vec<String>, Status> {
         let api = self.link.api()?;
         let aliases = || person.addresses.iter().chain(&person.former_addresses);
         // An unknown list at an alias would be erased with the person.
@@ -265,7 +262,7 @@ impl CatalogueLink<'_> {
     }
 
     /// Refuses an alias of a person that billing gives to another account, because the request may mean either of the two.
-    pub(crate) async fn refuse_moved(self, tenancy: &Tenancy, address: &PresentityKey) -> Result<(), Status> {
+    pub async fn refuse_moved(self, tenancy: &Tenancy, address: &PresentityKey) -> Result<(), Status> {
         let person =
             tenancy.catalogue.present(address.as_str()).filter(|person| person.address != address.as_str());
         let Some(person) = person.filter(|_| self.link.api().is_ok_and(|api| !api.has_accounts)) else {
@@ -286,7 +283,7 @@ impl CatalogueLink<'_> {
 
     /// Stores people in as few commands as possible. `progress` gets the number of stored people and the version after each command;
     /// `may_continue` is asked before each.
-    pub(crate) async fn store_people(
+    pub async fn store_people(
         self,
         people: Vec<PersonChange>,
         write: &Write,
@@ -316,7 +313,7 @@ impl CatalogueLink<'_> {
         Ok(())
     }
 
-    pub(crate) async fn reach(self, version: u64) -> Result<(), Status> {
+    pub async fn reach(self, version: u64) -> Result<(), Status> {
         let mut catalogue = self.link.api()?.catalogue.clone();
         let has_version = |state: &Option<CatalogueState>| {
             state.as_ref().is_some_and(|state| state.tenancy.catalogue.version() >= version)

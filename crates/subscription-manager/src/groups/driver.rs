@@ -27,25 +27,21 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::shell::{Clock, ManagerShell};
-use crate::config::ManagerConfig;
+use crate::config::{Auth, ManagerConfig};
+use crate::groups::api_link::MemberApi;
+use crate::groups::office::{KnownPbxs, Office};
 use crate::history::writer::HistoryWriter;
-use crate::links::billing::AuthLink;
-use crate::links::dispatchers::Links;
-use crate::links::integrations::Integrations;
-use crate::links::jobs::JobLink;
-use crate::links::pbxs::{PbxHubs, PbxLink};
 use crate::links::spans::Tracer;
 use crate::metrics::{Gauges, Meters};
 use crate::reload::ManagerLimits;
-use crate::routing::boards::Boards;
-use crate::routing::demux::{Demux, Routes};
-use crate::routing::input::Input;
+use crate::routing::demux::Routes;
+use crate::routing::input::DriverInput;
 
 pub struct Driver {
     agent: Agent,
     shell: ManagerShell,
     events: GroupEvents,
-    inputs: mpsc::Receiver<Input>,
+    inputs: mpsc::Receiver<DriverInput>,
     topology: watch::Receiver<Arc<Topology>>,
     routes: watch::Receiver<Routes>,
     /// The connected dispatchers.
@@ -53,6 +49,7 @@ pub struct Driver {
     /// The resource that is short, if any.
     shortage: watch::Receiver<Option<Bound>>,
     limits: watch::Receiver<ManagerLimits>,
+    pbxs: watch::Receiver<KnownPbxs>,
     /// The deadlines of writes arrive in its log time.
     system: Group,
     /// As last reported to the router.
@@ -68,7 +65,7 @@ pub struct Driver {
 )]
 enum Wakeup {
     Log(Option<GroupEvent>),
-    Input(Option<Input>),
+    Input(Option<DriverInput>),
     Signal(Signal),
     Timer,
 }
@@ -84,25 +81,18 @@ enum Signal {
     AddressReturned,
     Shortage,
     Limits,
-    Integrations,
+    Pbxs,
+    Jobs,
     ShowCounts,
 }
 
 /// What all drivers of a manager share.
-#[derive(Clone)]
 pub struct Neighbours {
-    pub topology: watch::Receiver<Arc<Topology>>,
-    pub system: Group,
-    pub links: Links,
+    pub api: Arc<MemberApi>,
+    pub office: Arc<dyn Office>,
     pub shortage: watch::Receiver<Option<Bound>>,
-    pub limits: watch::Receiver<ManagerLimits>,
-    pub auth: Option<AuthLink>,
-    pub demux: Demux,
-    pub integrations: Integrations,
-    pub pbx_hubs: PbxHubs,
     pub recorder: Option<Recorder>,
     pub catalogues: watch::Sender<Option<CatalogueState>>,
-    pub boards: Boards,
 }
 
 /// The longest time that a snapshot waits for the history.
@@ -125,27 +115,14 @@ impl Driver {
     /// Returns `None` if the manager has no queue for this group, or has a driver for it.
     pub fn new(
         config: &ManagerConfig,
-        agent: presence_agent::AgentConfig,
         (group, events): (Group, GroupEvents),
-        neighbours: Neighbours,
+        neighbours: &Neighbours,
     ) -> Option<Driver> {
-        let Neighbours {
-            topology,
-            system,
-            links,
-            shortage,
-            limits,
-            auth,
-            demux,
-            integrations,
-            pbx_hubs,
-            recorder,
-            catalogues,
-            boards,
-        } = neighbours;
+        let Neighbours { api, office, shortage, recorder, catalogues } = neighbours;
+        let MemberApi { topology, demux, .. } = &**api;
         let clock = Clock::start();
         let id = group.id();
-        let mut agent = Agent::new(agent, clock.now(&group, 0));
+        let mut agent = Agent::new(agent_config(config, &group, api), clock.now(&group, 0));
         let own = demux.driver(id)?;
         let mut routes = demux.routes();
         let inputs = own.take_queue()?;
@@ -156,24 +133,23 @@ impl Driver {
             agent.await_opening(clock.now(&group, 0));
         }
         routes.mark_changed();
-        let mut reached = links.reached();
+        let mut reached = api.dispatchers.reached();
         reached.mark_changed();
         let shell = ManagerShell {
             clock,
-            jobs: JobLink::new(group.clone(), integrations.clone()),
-            pbxs: PbxLink::new(group.clone(), &known.slots, pbx_hubs, own.inputs.clone()),
-            integrations,
+            jobs: office.jobs(group.clone(), &known.slots, own.inputs.clone()),
+            office: office.clone(),
             group,
             routes: known,
             own,
             routed: Vec::new(),
-            links,
-            auth,
+            links: api.dispatchers.clone(),
+            auth: api.auth.clone(),
             demux: demux.clone(),
             replies: BTreeMap::new(),
-            catalogues,
-            boards,
-            history: HistoryWriter::new(recorder, id, demux),
+            catalogues: catalogues.clone(),
+            boards: api.boards.clone(),
+            history: HistoryWriter::new(recorder.clone(), id, demux.clone()),
             tracer: Tracer::new(config.traces.clone(), id),
             meters: Meters::registered(),
         };
@@ -184,12 +160,13 @@ impl Driver {
             shell,
             events,
             inputs,
-            topology,
+            topology: topology.clone(),
             routes,
             reached,
-            shortage,
-            limits,
-            system,
+            shortage: shortage.clone(),
+            limits: api.limits.clone(),
+            pbxs: api.pbxs.subscribe(),
+            system: api.system.clone(),
             status: None,
             last_ticket,
             gauges,
@@ -206,7 +183,7 @@ impl Driver {
         let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
         self.follow_topology();
         self.follow_routes();
-        self.follow_integrations();
+        self.follow_pbxs();
         let mut lag_check = self.allow_notifies();
         let mut woken_at = Instant::now();
         let mut worked = Duration::ZERO;
@@ -275,16 +252,14 @@ impl Driver {
         }
     }
 
-    /// Reads all entries and not only the running ones, because a cluster on hold has the data of the office too.
-    fn follow_integrations(&mut self) {
-        let has_pbx = self.shell.integrations.entries().has_pbx();
+    fn follow_pbxs(&mut self) {
+        let has_pbx = self.pbxs.borrow().has_any;
         self.agent.set_has_pbx(has_pbx, self.now());
     }
 
     /// Passes to the agent what has changed at connectors and PBXs.
     fn take_job_inputs(&mut self) {
-        let mut inputs = self.shell.jobs.inputs();
-        inputs.extend(self.shell.pbxs.inputs());
+        let inputs = self.shell.jobs.inputs();
         if inputs.is_empty() {
             return;
         }
@@ -328,7 +303,8 @@ impl Driver {
             changes(&self.shell.links.regained(), Signal::AddressReturned),
             changes(&self.shortage, Signal::Shortage),
             changes(&self.limits, Signal::Limits),
-            changes(&self.shell.integrations.changes(), Signal::Integrations),
+            changes(&self.pbxs, Signal::Pbxs),
+            self.shell.jobs.wakeups().map(|()| Signal::Jobs).boxed(),
             stream::iter([()]).chain(ticks).map(|()| Signal::ShowCounts).boxed(),
         ])
     }
@@ -357,10 +333,8 @@ impl Driver {
                 let limits = *self.limits.borrow();
                 self.agent.set_limits(&limits.agent, limits.links.people);
             }
-            Signal::Integrations => {
-                self.follow_integrations();
-                self.take_job_inputs();
-            }
+            Signal::Pbxs => self.follow_pbxs(),
+            Signal::Jobs => self.take_job_inputs(),
             Signal::ShowCounts => self.show_counts(),
         }
     }
@@ -384,7 +358,7 @@ impl Driver {
         if self.routes.has_changed().unwrap_or_default() {
             self.shell.routes = self.routes.borrow_and_update().groups.clone();
             self.follow_topology();
-            self.shell.pbxs.set_slots(&self.shell.routes.slots);
+            self.shell.jobs.set_slots(&self.shell.routes.slots);
             self.agent.set_slots(&self.shell.routes.slots, self.now());
             if self.shell.routes.is_placed {
                 self.shell.history.keep_recent();
@@ -526,7 +500,7 @@ impl Driver {
     }
 
     /// Handles a batch of inputs with one reading of the clocks, because no entry is applied between them.
-    fn take_inputs(&mut self, first: Input) {
+    fn take_inputs(&mut self, first: DriverInput) {
         // A request may rely on a change that another group has just confirmed.
         self.take_routed();
         let now = self.now();
@@ -537,34 +511,31 @@ impl Driver {
         }
     }
 
-    fn take_input(&mut self, input: Input, now: Now) {
+    fn take_input(&mut self, input: DriverInput, now: Now) {
         // Another group may have sent the input after its split.
         self.follow_routes();
         match input {
-            Input::Agent(input) => self.agent.handle(input, now),
-            Input::Api(mut request, reply) => {
+            DriverInput::Agent(input) => self.agent.handle(input, now),
+            DriverInput::Api(mut request, reply) => {
                 self.convert_deadline(&mut request);
                 self.last_ticket.0 += 1;
                 self.shell.replies.insert(self.last_ticket, reply);
                 self.agent.handle(driver::Input::Api(self.last_ticket, request), now);
             }
-            Input::Deliveries(reply) => drop(reply.send(self.shell.jobs.delivered())),
-            Input::PbxHub { run, event } => {
-                for input in self.shell.pbxs.handle_hub(run, event) {
+            DriverInput::Jobs(request) => {
+                for input in self.shell.jobs.handle(request) {
                     self.agent.handle(input, now);
                 }
             }
-            Input::CalendarsHealth(reply) => drop(reply.send(self.agent.calendars_health())),
-            Input::PbxHealth(reply) => drop(reply.send(self.shell.pbxs.health())),
-            Input::Call(domain, order, reply) => drop(reply.send(self.shell.pbxs.call(&domain, order))),
-            Input::Snapshot(reply) => drop(reply.send(self.agent.snapshot())),
-            Input::ShareHistory { stream, recorded, done } => {
+            DriverInput::CalendarsHealth(reply) => drop(reply.send(self.agent.calendars_health())),
+            DriverInput::Snapshot(reply) => drop(reply.send(self.agent.snapshot())),
+            DriverInput::ShareHistory { stream, recorded, done } => {
                 self.shell.history.keep_recent();
                 self.shell.history.report(self.agent.applied());
                 self.shell.history.add_stream(stream, recorded, self.agent.deleted_histories());
                 let _ = done.send(());
             }
-            Input::FlushHistory(reply) => {
+            DriverInput::FlushHistory(reply) => {
                 self.shell.history.report(self.agent.applied());
                 let _ = reply.send(());
             }
@@ -604,7 +575,7 @@ impl Driver {
     fn show_counts(&mut self) {
         self.shell.history.report_each_second(self.agent.applied());
         self.shell.history.follow_time(&self.shell.group);
-        self.shell.pbxs.show_gauges();
+        self.shell.jobs.show_gauges();
         let programs = self.shell.boards.programs_in(self.shell.group.id(), &self.shell.routes.slots);
         self.gauges.show(&self.agent.counts(), programs);
     }
@@ -631,5 +602,28 @@ impl Driver {
         let Driver { agent, events, .. } = self;
         runtime::allocator::spawn_large(move || drop(agent));
         events
+    }
+}
+
+fn agent_config(config: &ManagerConfig, group: &Group, api: &MemberApi) -> presence_agent::AgentConfig {
+    let topology = api.topology.borrow().clone();
+    presence_agent::AgentConfig {
+        cluster: topology.cluster,
+        level: topology.level,
+        initial_slots: api.demux.slots(),
+        node: group.node(),
+        rank: rendezvous::rank_of(&config.node.name),
+        group: group.id(),
+        incarnation: group.incarnation(),
+        domains: config.domains.clone(),
+        configured_tenants: config.tenants.clone(),
+        peers: config.peers.iter().map(|server| server.peer.clone()).collect(),
+        secret: config.secret.clone(),
+        open: matches!(config.auth, Auth::Open),
+        has_accounts: matches!(config.auth, Auth::Directory),
+        max_people: config.limits.people,
+        sent_by: config.node.sip.clone(),
+        settings: config.agent.clone(),
+        limits: config.agent_limits,
     }
 }

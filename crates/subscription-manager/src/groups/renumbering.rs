@@ -1,22 +1,14 @@
-//! Stores changes of main addresses, and keeps readers from the state of an address until its documents have moved.
+//! Keeps readers from the state of a renumbered address until its documents have moved.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use catalogue::BadChangeKind;
 use placement::PresentityKey;
-use presence_agent::api::{ApiReply, CatalogueState, Cause, ChangeCatalogue, Write};
-use proto::v1::Renumber;
-use proto::v1::catalogue_change::Kind;
+use presence_agent::api::{ApiReply, CatalogueState, Cause};
 use tonic::Status;
 
-use crate::groups::api_link::{Api, ApiLink, failure};
-use crate::refusals::refusal;
+use crate::groups::api_link::{MemberApi, failure};
 
-/// How long an answer waits for the documents, so that the client's next request usually finds them.
-pub const MAX_WAIT: Duration = Duration::from_secs(2);
-
-impl Api {
+impl MemberApi {
     /// Refuses an address whose state may still be that of its former user. Waiting would be wrong, because the door may have admitted
     /// the request for that user.
     pub fn refuse_renumbering(&self, main: &PresentityKey) -> Result<(), Status> {
@@ -32,45 +24,6 @@ impl Api {
         let ended = catalogue.wait_for(|state| !is_renumbering(state.as_ref(), main));
         tokio::time::timeout(wait, ended).await.is_ok()
     }
-}
-
-/// Stores the commands of a plan in their order.
-pub async fn store(link: &ApiLink, write: &Write, commands: Vec<Renumber>) -> Result<(), Status> {
-    let Some(last) = commands.last().and_then(|command| command.changes.last()).cloned() else {
-        return Ok(());
-    };
-    let lists = link.catalogue().all_lists().await?;
-    let mut requests = Vec::new();
-    for (number, command) in commands.into_iter().enumerate() {
-        // A series outlasts the deadline of its beginning, so each command gets a deadline of its own.
-        let part = Write { deadline: None, ..write.part(&format!("renumbering {number}")) };
-        requests.push(request(&part, &lists, command)?);
-    }
-    for ChangeCatalogue { changes, audit, write } in requests {
-        link.catalogue().change(write, changes, audit).await?;
-    }
-    link.api()?.ends_renumbering(&last.to, MAX_WAIT).await;
-    Ok(())
-}
-
-/// Returns the request for a command. Refuses the address of a stored list, which the renumbering would erase.
-pub fn request(
-    write: &Write,
-    lists: &BTreeSet<PresentityKey>,
-    command: Renumber,
-) -> Result<ChangeCatalogue, Status> {
-    if let Some(change) = command.changes.iter().find(|change| lists.contains(change.to.as_str())) {
-        return Err(refusal(BadChangeKind::Conflict.because(
-            format!("{} is the address of a list", change.to),
-            "choose another extension, or remove the list first",
-        )));
-    }
-    let audit = catalogue::renumbering_entries(&write.audit_entry(), &command);
-    Ok(ChangeCatalogue {
-        changes: vec![catalogue::change(Kind::Renumber(command))],
-        audit,
-        write: write.clone(),
-    })
 }
 
 fn is_renumbering(state: Option<&CatalogueState>, main: &str) -> bool {

@@ -7,7 +7,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use pbx::PbxSettings;
+
+/// How the PBX of a domain is placed beside the dispatchers.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum PbxRelation {
+    /// The dispatchers relay calls to it.
+    Upstream,
+    /// Phones call it directly.
+    Beside,
+}
 
 /// Clones share their state.
 #[derive(Clone, Default)]
@@ -27,14 +35,14 @@ const MAX_DOMAINS: usize = 100_000;
 
 impl RuledDomains {
     /// Returns whether a PBX handles the calls of a user without the call rules.
-    pub fn are_bypassed(&self, domain: &str, pbx: Option<&PbxSettings>, has_phone: bool) -> bool {
+    pub fn are_bypassed(&self, domain: &str, pbx: Option<PbxRelation>, has_phone: bool) -> bool {
         !self.asking.has(domain) && self.is_called_directly(domain, pbx, has_phone)
     }
 
     /// Returns whether the calls of a user pass no dispatcher. An upstream sends a call through a dispatcher only to a phone that has
     /// registered through a dispatcher.
-    pub fn is_called_directly(&self, domain: &str, pbx: Option<&PbxSettings>, has_phone: bool) -> bool {
-        let is_relayed = pbx.is_some_and(|pbx| pbx.upstream) || self.relayed.has(domain);
+    pub fn is_called_directly(&self, domain: &str, pbx: Option<PbxRelation>, has_phone: bool) -> bool {
+        let is_relayed = pbx == Some(PbxRelation::Upstream) || self.relayed.has(domain);
         if is_relayed { !has_phone } else { pbx.is_some() }
     }
 }

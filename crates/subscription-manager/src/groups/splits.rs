@@ -15,7 +15,7 @@ use tracing::{debug, info};
 
 use crate::groups::api_link::ApiLink;
 use crate::metrics::FULL;
-use crate::routing::input::Input;
+use crate::routing::input::DriverInput;
 
 /// Also the least time between two splits that no operator has asked for.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -30,7 +30,7 @@ pub(crate) async fn counts(link: &ApiLink) -> Result<Vec<(Group, AgentCounts)>, 
         // The counts are those of the agent here, also if another manager gets the requests. A group may leave meanwhile.
         let Some(driver) = demux.driver(group.id()) else { continue };
         let (reply, answer) = oneshot::channel();
-        if driver.inputs.send(Input::Api(ApiRequest::Counts, reply)).await.is_ok()
+        if driver.inputs.send(DriverInput::Api(ApiRequest::Counts, reply)).await.is_ok()
             && let Ok(ApiReply::Counts(counts)) = answer.await
         {
             all.push((group, counts));

@@ -9,7 +9,7 @@ use proto::v1::{NodeObservations, ObservedGroup, ObservedProcess};
 use tokio::sync::watch;
 use verdict::{ProcessContact, ProcessRole, ProcessSighting};
 
-use crate::groups::api_link::Api;
+use crate::groups::api_link::MemberApi;
 use crate::health::vitals::Vitals;
 use crate::links::processes::SeenProcesses;
 
@@ -21,7 +21,7 @@ pub struct Observer {
 }
 
 impl Observer {
-    pub fn observe(&self, api: &Api, vitals: &Vitals) -> NodeObservations {
+    pub fn observe(&self, api: &MemberApi, vitals: &Vitals) -> NodeObservations {
         // Dispatchers do not ping a standby. After a switchover its old entries would look like failed processes.
         if api.members.is_standby() {
             self.processes.clear();

@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use verdict::{Finding, FindingKind, FindingSeverity, ServicePart};
 
-use crate::groups::api_link::{Api, ApiLink};
+use crate::groups::api_link::{ApiLink, MemberApi};
 use crate::metrics::Tally;
 use crate::wall_clock::now;
 
@@ -179,7 +179,7 @@ impl Condition {
     }
 }
 
-fn local_conditions(api: &Api, dispatchers: &[String]) -> Conditions {
+fn local_conditions(api: &MemberApi, dispatchers: &[String]) -> Conditions {
     let topology = api.topology.borrow().clone();
     let mut all: Conditions = api
         .demux

@@ -1,6 +1,7 @@
 //! Collects the health of all work in the background at this manager, for `Admin.Status` and the metrics.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cluster::DeclaredMember;
@@ -10,15 +11,16 @@ use presence_agent::auth::demo;
 use proto::v1::{Health, Work};
 use tokio::sync::watch;
 
-use crate::groups::api_link::{Api, ApiLink};
+use crate::groups::api_link::{ApiLink, MemberApi};
 use crate::groups::documents;
-use crate::health::WorkKind;
+use crate::groups::office::Office;
 use crate::health::backups::BackupHealth;
 use crate::health::clocks::ClockHealth;
 use crate::health::erasures::ErasureHealth;
 use crate::health::sites::absent_site;
+use crate::health::{WorkKind, failing};
 use crate::metrics::{WORK_FAILING, WORK_LAST_SUCCESS};
-use crate::routing::input::Input;
+use crate::routing::input::DriverInput;
 use crate::wall_clock::now;
 
 /// This manager's part of the gauges, by kind and name: the number of failing things, and the last success.
@@ -35,7 +37,7 @@ pub async fn collect(
     declared: Vec<DeclaredMember>,
     internal_tls: tls::InternalTls,
     backups: BackupHealth,
-    supply: watch::Receiver<Option<Health>>,
+    office: Arc<dyn Office>,
     collected: watch::Sender<Vec<Work>>,
 ) {
     let mut gauges = Gauges::default();
@@ -44,17 +46,16 @@ pub async fn collect(
     let mut erasures = ErasureHealth::default();
     while let Ok(api) = link.api() {
         let time = api.clocks.wall_time();
-        let mut all = vec![work(WorkKind::Clock, "", clock.update(&api.clocks.report(), time))];
+        let mut all = vec![WorkKind::Clock.work("", clock.update(&api.clocks.report(), time))];
         if let Some(auth) = &api.auth {
             match auth.billing_health().await {
                 Ok(health) => billing = health,
                 Err(reason) => billing.failed(now(), reason),
             }
-            all.push(work(WorkKind::Billing, "", billing.clone()));
+            all.push(WorkKind::Billing.work("", billing.clone()));
         }
-        all.extend(supply.borrow().clone().map(|health| work(WorkKind::People, "", health)));
         if internal_tls.has_expired() {
-            all.push(work(WorkKind::Certificate, &api.name, failing("`tls.cert` has expired".to_owned())));
+            all.push(WorkKind::Certificate.work(&api.name, failing("`tls.cert` has expired".to_owned())));
         }
         all.extend(catalogue(api));
         // A manager without a majority cannot see whether the work goes on.
@@ -62,15 +63,13 @@ pub async fn collect(
         let stuck = erasures.update(&tenancy.catalogue, Instant::now());
         // An old version of the catalogue must not stay in memory until the next round.
         drop(tenancy);
-        all.extend(stuck.map(|reason| work(WorkKind::Erasure, "", failing(reason))));
+        all.extend(stuck.map(|reason| WorkKind::Erasure.work("", failing(reason))));
         all.extend(site(api, &declared));
         all.extend(demo_accounts(api, time));
         all.extend(api.members.rivals().iter().map(|name| rival(name)));
-        all.extend(connectors(&link, api).await);
-        all.extend(pbxs(&link, api).await);
-        all.extend(issuers(api));
+        all.extend(office.work().await);
         all.extend(backups.work());
-        if api.integrations.egress.hold().is_none() {
+        if api.egress.hold().is_none() {
             all.extend(calendars(&link, api).await);
         }
         let all = Work::merged(all);
@@ -81,7 +80,7 @@ pub async fn collect(
 }
 
 /// Returns nothing while the catalogue is complete and has a majority, and during the start of this manager.
-fn catalogue(api: &Api) -> Option<Work> {
+fn catalogue(api: &MemberApi) -> Option<Work> {
     let version = api.catalogue.borrow().as_ref()?.tenancy.catalogue.version();
     if api.members.is_standby() {
         return None;
@@ -96,94 +95,44 @@ fn catalogue(api: &Api) -> Option<Work> {
             "the catalogue has no majority: version {version} applies, and people, rules of domains, connectors and PBXs cannot be changed"
         )
     };
-    Some(work(WorkKind::Catalogue, "", failing(reason)))
+    Some(WorkKind::Catalogue.work("", failing(reason)))
 }
 
-fn site(api: &Api, declared: &[DeclaredMember]) -> Option<Work> {
+fn site(api: &MemberApi, declared: &[DeclaredMember]) -> Option<Work> {
     let topology = api.topology.borrow().clone();
     let name = absent_site(declared, &topology)?;
-    Some(work(WorkKind::Site, name, failing("no manager of this site has joined".to_owned())))
+    Some(WorkKind::Site.work(name, failing("no manager of this site has joined".to_owned())))
 }
 
 /// Returns an entry while demo accounts work. The entry does not fail, because a demo on loopback must raise no alert.
-fn demo_accounts(api: &Api, time: u64) -> Option<Work> {
-    if api.integrations.entries().has_pbx() {
+fn demo_accounts(api: &MemberApi, time: u64) -> Option<Work> {
+    if api.pbxs.borrow().has_any {
         return None;
     }
     let has_demo = api.has_demo_adapter || api.has_accounts && demo::is_in_directory(&api.known_catalogue());
     has_demo.then(|| {
         let mut health = Health::default();
         health.succeeded(time, ["accounts with public passwords are served".to_owned()]);
-        work(WorkKind::Demo, "", health)
+        WorkKind::Demo.work("", health)
     })
 }
 
-/// Returns the health of the OpenID providers that this manager has used.
-pub fn issuers(api: &Api) -> Vec<Work> {
-    let tenancy = api.known_catalogue();
-    let by_tenant = api.issuer_health.lock().current(&tenancy);
-    let of_tenant = |(tenant, health): (String, Health)| Work {
-        is_of_tenant: true,
-        ..work(WorkKind::Issuer, &tenant, health)
-    };
-    by_tenant.into_iter().map(of_tenant).collect()
-}
-
 fn rival(manager: &str) -> Work {
-    work(WorkKind::Rival, manager, failing("this manager serves a second cluster".to_owned()))
+    WorkKind::Rival.work(manager, failing("this manager serves a second cluster".to_owned()))
 }
 
-async fn connectors(link: &ApiLink, api: &Api) -> Vec<Work> {
-    let groups = join_all(api.demux.ids().into_iter().map(|group| link.ask(group, Input::Deliveries))).await;
-    let running = groups.into_iter().flatten().flatten().map(|(name, delivered)| (name, delivered.health));
-    let entries = api.integrations.entries();
-    let stored = entries.connectors.stored.iter();
-    let stopped =
-        stored.filter_map(|(name, entry)| Some((name.clone(), failing(entry.runnable.clone().err()?))));
-    let of = |(name, health): (String, Health)| Work {
-        is_of_tenant: !entries.connectors.is_in_settings(&name),
-        ..work(WorkKind::Connector, &name, health)
-    };
-    running.chain(stopped).map(of).collect()
-}
-
-async fn pbxs(link: &ApiLink, api: &Api) -> Vec<Work> {
-    let groups = join_all(api.demux.ids().into_iter().map(|group| link.ask(group, Input::PbxHealth))).await;
-    let groups: Vec<_> = groups.into_iter().flatten().collect();
-    let entries = api.integrations.entries();
-    let of_domain = entries.pbxs.iter().map(|(domain, entry)| {
-        let mut health = entry.runnable.clone().err().map(failing).unwrap_or_default();
-        let links = entry
-            .domains()
-            .flat_map(|domain| groups.iter().filter_map(move |group| group.get(domain)))
-            .flatten();
-        links.flat_map(|link| &link.health).for_each(|of_link| health.add(of_link));
-        Work { is_of_tenant: !entries.pbxs.is_in_settings(domain), ..work(WorkKind::Pbx, domain, health) }
-    });
-    of_domain.collect()
-}
-
-async fn calendars(link: &ApiLink, api: &Api) -> Vec<Work> {
+async fn calendars(link: &ApiLink, api: &MemberApi) -> Vec<Work> {
     let groups =
-        join_all(api.demux.ids().into_iter().map(|group| link.ask(group, Input::CalendarsHealth))).await;
+        join_all(api.demux.ids().into_iter().map(|group| link.ask(group, DriverInput::CalendarsHealth)))
+            .await;
     let with_urls = groups.into_iter().flatten().filter(|group| group.by_url > 0);
     let of_group = with_urls.map(|group| Work {
         is_of_tenant: true,
         count: group.by_url,
         failing: group.failing,
-        ..work(WorkKind::Calendars, "", group.health)
+        ..WorkKind::Calendars.work("", group.health)
     });
     of_group.collect()
-}
-
-fn work(kind: WorkKind, name: &str, health: Health) -> Work {
-    Work { kind: kind.name().to_owned(), name: name.to_owned(), health: Some(health), ..Work::default() }
-}
-
-fn failing(reason: String) -> Health {
-    let mut health = Health::default();
-    health.failed(now(), reason);
-    health
 }
 
 impl Gauges {

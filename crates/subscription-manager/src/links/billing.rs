@@ -39,7 +39,7 @@ use crate::metrics::{
     INVALIDATED, INVALIDATIONS_HEARD, LOGINS_REFUSED, QUESTIONS, QUESTIONS_FAILED, QUESTIONS_WAITING,
 };
 use crate::routing::demux::Demux;
-use crate::routing::input::Input;
+use crate::routing::input::DriverInput;
 
 mod adapters;
 mod request_stream;
@@ -124,7 +124,7 @@ impl AuthLink {
         question: AuthorisationRequest,
         source: String,
         priority: AuthorisationPriority,
-        driver: mpsc::Sender<Input>,
+        driver: mpsc::Sender<DriverInput>,
     ) {
         counter!(QUESTIONS).increment(1);
         let link = self.clone();
@@ -149,7 +149,8 @@ impl AuthLink {
                 }
             };
             // A driver that has ended has no pending requests.
-            let _ = driver.send(Input::Agent(driver::Input::Authorisation(ticket, authorisation))).await;
+            let _ =
+                driver.send(DriverInput::Agent(driver::Input::Authorisation(ticket, authorisation))).await;
         });
     }
 
@@ -310,7 +311,10 @@ impl AuthLink {
                 });
                 for driver in demux.drivers() {
                     // A driver that has ended needs no reports. While a queue is full, the adapter waits.
-                    let _ = driver.inputs.send(Input::Agent(driver::Input::Invalidated(named.clone()))).await;
+                    let _ = driver
+                        .inputs
+                        .send(DriverInput::Agent(driver::Input::Invalidated(named.clone())))
+                        .await;
                 }
             }
         }
@@ -535,7 +539,9 @@ mod tests {
         let mut reports = Vec::new();
         while reports.len() < 4 {
             match inputs.recv().await {
-                Some(Input::Agent(driver::Input::Invalidated(invalidated))) => reports.push(invalidated),
+                Some(DriverInput::Agent(driver::Input::Invalidated(invalidated))) => {
+                    reports.push(invalidated)
+                }
                 _ => panic!("not a report"),
             }
         }

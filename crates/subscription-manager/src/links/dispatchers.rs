@@ -4,6 +4,7 @@
 //! requests for that address then use the same connection (RFC 5923). Without a connection, another dispatcher may
 //! send the request (see [`stand_in`]); otherwise the manager connects to the dispatcher.
 
+mod awaited;
 mod reader;
 mod table;
 #[cfg(test)]
@@ -29,10 +30,10 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, info, warn};
 
+use self::awaited::AwaitedResponses;
 use self::table::{Open, Table};
 use crate::config::LinkLimits;
 use crate::links::egress::Egress;
-use crate::links::pbx_client::AwaitedResponses;
 use crate::links::processes::SeenProcesses;
 use crate::links::stand_in::{self, Needed};
 use crate::metrics::{FULL, LINK_DROPPED, Requests, STOOD_IN};

@@ -2,7 +2,7 @@
 //!
 //! | way out | during a hold |
 //! |---|---|
-//! | connectors; subscriptions, control links and calls at PBXs; PBXs as upstreams | `Integrations` lists no entry as running |
+//! | connectors; subscriptions, control links and calls at PBXs; PBXs as upstreams | the office lists no entry as running |
 //! | checks of PBXs, imports from PBXs, calendars | refused with the reason |
 //! | upstreams in the settings of dispatchers | dispatchers get the hold with the list of PBXs, and drop these upstreams |
 //! | traces | a drill samples no request |

@@ -1,7 +1,7 @@
 //! Finds the servers of other presence services in the DNS, and shows operators whether they answer.
 
+use dns::{FoundServers, TRANSPORTS};
 use metrics::gauge;
-use pbx::Resolved;
 use placement::GroupId;
 use presence_agent::driver;
 use presence_agent::jobs::{RemoteHealth, RemoteService};
@@ -12,18 +12,22 @@ use crate::config::PeerServer;
 use crate::links::egress::Egress;
 use crate::metrics::{PEER_SUBSCRIPTIONS, PEER_UP};
 use crate::routing::demux::Demux;
-use crate::routing::input::Input;
+use crate::routing::input::DriverInput;
 
 /// Passes the servers of a peer to the drivers whenever the servers or the groups change. The last servers stay while the DNS names
 /// no server.
 pub async fn keep_located(server: PeerServer, own_domain: String, demux: Demux, egress: Egress) {
-    let PeerServer { peer, destination, resolver, per_second } = server;
+    let PeerServer { peer, destination, dns, per_second } = server;
     let from = format!("sip:vedette@{own_domain}");
     let (located, mut service) =
         watch::channel(RemoteService { from, per_second, ..RemoteService::default() });
-    let store = |resolved: Resolved| match resolved.problem {
-        Some(reason) => warn!(peer = peer.name, reason, "No server of a peer is found"),
-        None => located.send_modify(|service| service.servers = resolved.servers),
+    let store = |found: &FoundServers| {
+        let servers = found.remote_servers(&destination);
+        if servers.is_empty() {
+            warn!(peer = peer.name, reason = found.why_empty(&destination), "No server of a peer is found");
+        } else {
+            located.send_modify(|service| service.servers = servers);
+        }
     };
     let pass_on = async {
         let mut routes = demux.routes();
@@ -31,7 +35,7 @@ pub async fn keep_located(server: PeerServer, own_domain: String, demux: Demux, 
             let remote = service.borrow_and_update().clone();
             for driver in demux.drivers() {
                 let input = driver::Input::Peer(peer.name.clone(), remote.clone());
-                let _ = driver.inputs.send(Input::Agent(input)).await;
+                let _ = driver.inputs.send(DriverInput::Agent(input)).await;
             }
             let changed = tokio::select! {
                 changed = service.changed() => changed,
@@ -44,7 +48,7 @@ pub async fn keep_located(server: PeerServer, own_domain: String, demux: Demux, 
     };
     let locate = async {
         egress.opened().await;
-        resolver.follow(&destination, None, store).await;
+        dns.follow(&destination, TRANSPORTS, store).await;
     };
     tokio::join!(locate, pass_on);
 }

@@ -32,7 +32,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
 use tracing::debug;
 
-use crate::routing::input::Input;
+use crate::routing::input::DriverInput;
 
 /// Shared by the links, the services and the drivers.
 #[derive(Clone)]
@@ -66,7 +66,7 @@ struct Locked {
 }
 
 enum Caller {
-    Api(oneshot::Sender<ApiReply>),
+    MemberApi(oneshot::Sender<ApiReply>),
     History(oneshot::Sender<()>),
 }
 
@@ -84,12 +84,12 @@ pub enum SipReceiver {
 }
 
 pub struct DriverHandle {
-    pub inputs: mpsc::Sender<Input>,
+    pub inputs: mpsc::Sender<DriverInput>,
     /// The router has something for the agent.
     pub woken: Notify,
     is_woken: AtomicBool,
     /// Until the driver starts.
-    unread: Mutex<Option<mpsc::Receiver<Input>>>,
+    unread: Mutex<Option<mpsc::Receiver<DriverInput>>>,
     group: OnceLock<Group>,
 }
 
@@ -142,13 +142,15 @@ impl Demux {
 
     /// Passes an input to a group. Only the two kinds that are calls reach another manager. Returns false if the input needs a driver here
     /// and the group has none.
-    pub async fn send(&self, group: GroupId, input: Input) -> bool {
+    pub async fn send(&self, group: GroupId, input: DriverInput) -> bool {
         let is_here = self.is_here(group);
         let (call, caller) = match input {
-            Input::Api(request, reply) if !is_here => {
-                (RoutedCall::Api(Box::new(request)), Caller::Api(reply))
+            DriverInput::Api(request, reply) if !is_here => {
+                (RoutedCall::Api(Box::new(request)), Caller::MemberApi(reply))
             }
-            Input::FlushHistory(reply) if !is_here => (RoutedCall::FlushHistory, Caller::History(reply)),
+            DriverInput::FlushHistory(reply) if !is_here => {
+                (RoutedCall::FlushHistory, Caller::History(reply))
+            }
             input => {
                 let Some(driver) = self.driver(group) else { return false };
                 return driver.inputs.send(input).await.is_ok();
@@ -167,11 +169,11 @@ impl Demux {
         let Some(caller) = self.0.locked.lock().callers.remove(&number) else { return };
         // The caller may have gone.
         match (caller, result) {
-            (Caller::Api(caller), Ok(RoutedAnswer::Api(reply))) => _ = caller.send(*reply),
-            (Caller::Api(caller), Err(CallFailure::Unreachable)) => {
+            (Caller::MemberApi(caller), Ok(RoutedAnswer::Api(reply))) => _ = caller.send(*reply),
+            (Caller::MemberApi(caller), Err(CallFailure::Unreachable)) => {
                 _ = caller.send(ApiReply::Unavailable(Cause::NoLeader))
             }
-            (Caller::Api(caller), Err(CallFailure::Overloaded)) => {
+            (Caller::MemberApi(caller), Err(CallFailure::Overloaded)) => {
                 _ = caller.send(ApiReply::Unavailable(Cause::Overloaded))
             }
             (Caller::History(caller), Ok(RoutedAnswer::Done)) => _ = caller.send(()),
@@ -370,7 +372,7 @@ impl DriverHandle {
     }
 
     /// Returns the queue to the driver that starts; `None` if a driver has started before.
-    pub fn take_queue(&self) -> Option<mpsc::Receiver<Input>> {
+    pub fn take_queue(&self) -> Option<mpsc::Receiver<DriverInput>> {
         self.unread.lock().take()
     }
 

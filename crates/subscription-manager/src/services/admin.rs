@@ -32,9 +32,8 @@ use crate::health::backups::BackupHealth;
 use crate::health::erasures::{MAX_STEP_TIME, backup_warning};
 use crate::health::observer::Observer;
 use crate::health::vitals::Vitals;
-use crate::routing::input::Input;
+use crate::routing::input::DriverInput;
 use crate::services::codec;
-use crate::services::history::HistoryService;
 use crate::services::verdicts::MemberChannels;
 
 /// How long a backup waits for leaders: longer than an election, and shorter than the HTTP role waits.
@@ -47,7 +46,6 @@ const MAX_BACKUP_REPEATS: usize = 5;
 pub struct AdminService {
     pub(super) link: ApiLink,
     pub(super) controls: OnceJoined<ClusterControls>,
-    pub(super) history: HistoryService,
     pub(super) started: Instant,
     pub vitals: Vitals,
     pub observer: OnceJoined<Observer>,
@@ -152,7 +150,7 @@ impl AdminService {
     async fn flush_remote_histories(&self) {
         let remote = self.link.api().map(|api| api.demux.remote_groups());
         let report = async |group| {
-            self.link.catch_up(group).await.and(self.link.ask(group, Input::FlushHistory).await)
+            self.link.catch_up(group).await.and(self.link.ask(group, DriverInput::FlushHistory).await)
         };
         join_all(remote.unwrap_or_default().into_iter().map(report)).await;
     }
@@ -162,15 +160,16 @@ impl Admin for AdminService {
     async fn backup(&self, _: Request<BackupRequest>) -> Result<Response<ReplyStream<BackupPiece>>, Status> {
         let controls = self.controls.get()?;
         let health = controls.backup_health.clone();
-        let reader = self.history.reader.get()?.clone();
+        let reader = self.link.api()?.history.clone();
         let version = self.link.api()?.known_catalogue().catalogue.version();
         let reached =
             self.reach_all().await.inspect_err(|status| health.record(Err(status.message().to_owned())))?;
         let lack = match &reader {
             Some(reader) => reader.has_gaps().then_some(HISTORY_GAPS),
             None => self
-                .history
-                .is_kept
+                .link
+                .api()?
+                .keeps_history
                 .then_some("it has no record of changes, because the manager cannot open its record"),
         };
         let service = self.clone();
@@ -243,7 +242,7 @@ impl Admin for AdminService {
                     as u32
             }),
             agreed_founder: api.members.agreed_founder().map_or(0, |founder| founder.0),
-            backs_up_record: self.history.reader.get()?.as_ref().is_some_and(|reader| !reader.has_gaps()),
+            backs_up_record: self.link.api()?.history.as_ref().is_some_and(|reader| !reader.has_gaps()),
             diverged: diverged.map(|[one, other]| Diverged { one: one.0, other: other.0 }).collect(),
         }))
     }

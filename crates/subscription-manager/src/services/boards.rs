@@ -21,8 +21,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
+use crate::call;
 use crate::groups::addresses;
-use crate::groups::api_link::{ApiLink, call};
+use crate::groups::api_link::ApiLink;
 use crate::routing::boards::{BoardLimit, BoardMarks};
 use crate::services::codec;
 use crate::services::views::{MAX_PLACES, ReaderViews, is_undecided, no_majority, state_name};
@@ -221,10 +222,10 @@ impl Board {
     /// Makes the leaders subscribe to the people at their PBX. A glance does that, but the read of a document does not, because single
     /// requests read documents too.
     async fn count_as_watcher(&self) -> Result<(), Status> {
-        let entries = self.views.link.api()?.integrations.entries();
+        let api = self.views.link.api()?;
         let watches = self.places.iter().map(|place| &place.watch);
         let at_pbx: Vec<_> =
-            watches.filter(|watch| entries.pbx(watch.main.domain()).is_some()).cloned().collect();
+            watches.filter(|watch| api.pbx_of(watch.main.domain()).is_some()).cloned().collect();
         // The next read reports a failure.
         let _ = self.views.glance(&at_pbx).await;
         Ok(())
@@ -326,10 +327,11 @@ impl Board {
             let place = &self.places[*index];
             if glance.is_forwarded {
                 let domain = place.watch.main.domain();
-                let pbx = api.integrations.entries().pbx(domain);
-                let settings = pbx.as_ref().map(|pbx| &pbx.settings);
-                glance.is_forwarded =
-                    !self.views.link.ruled_domains().are_bypassed(domain, settings, glance.has_phone);
+                glance.is_forwarded = !self.views.link.ruled_domains().are_bypassed(
+                    domain,
+                    api.pbx_of(domain),
+                    glance.has_phone,
+                );
             }
             let is_unchanged = has_names && place.shows(&glance);
             (!is_unchanged).then(|| place.status_tile(&self.views.reader, &tenancy, glance, now))

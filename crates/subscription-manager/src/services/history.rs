@@ -14,13 +14,14 @@ use proto::v1::{
 use rpc::ReplyStream;
 use rpc::v1::record_server::Record;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 
-use crate::groups::api_link::{ApiLink, OnceJoined, call, refused};
+use crate::call;
+use crate::groups::api_link::ApiLink;
 use crate::history::codec::{encode_gap, fill_piece, gap};
-use crate::history::reader::{HistoryReader, MAX_CHANGES};
+use crate::history::reader::MAX_CHANGES;
 use crate::history::writer::change;
-use crate::routing::input::Input;
+use crate::routing::input::DriverInput;
 use crate::services::codec;
 use crate::services::writes::checked_write;
 
@@ -30,23 +31,9 @@ const LATEST: usize = 32;
 #[derive(Clone)]
 pub struct HistoryService {
     pub(super) link: ApiLink,
-    /// `None` if no history is kept, or if it could not be opened.
-    pub(super) reader: OnceJoined<Option<HistoryReader>>,
-    /// Whether `history.keep_days` is not 0.
-    pub(super) is_kept: bool,
 }
 
 impl HistoryService {
-    pub(crate) fn kept_reader(&self) -> Result<&HistoryReader, Status> {
-        self.reader.get()?.as_ref().ok_or_else(|| match self.is_kept {
-            true => Status::unavailable("this manager cannot open its record; its log has the reason"),
-            false => {
-                let error = "this manager keeps no record: `history.keep_days` is 0".to_owned();
-                refused(Code::Unimplemented, error, "set it to a number of days, and restart the managers")
-            }
-        })
-    }
-
     /// Returns the latest changes of a presentity, from memory and from disk.
     pub(crate) async fn read(&self, request: HistoryRequest) -> Result<HistoryResponse, Status> {
         let after = codec::position(&request.after).map_err(Status::invalid_argument)?.unwrap_or_default();
@@ -66,9 +53,9 @@ impl HistoryService {
         changes.retain(|change| span.contains(change.at));
         let mut incomplete = false;
         let [past, future] = span.past_and_future(self.link.api()?.catalogue_time());
-        if let Some(reader) = self.reader.get()?.as_ref().filter(|_| !has_all) {
+        if let Some(reader) = self.link.api()?.history.as_ref().filter(|_| !has_all) {
             // The changes of a group at other managers arrive once a second.
-            self.link.ask(group, Input::FlushHistory).await?;
+            self.link.ask(group, DriverInput::FlushHistory).await?;
             let (_, deleted) = self.link.document(group, key.clone(), DocumentKind::HistoryDeleted).await?;
             let mut recorded = reader.latest(key.as_str(), past, limit).await?;
             recorded.extend(reader.latest(key.as_str(), future, limit).await?);
@@ -97,11 +84,11 @@ impl Record for HistoryService {
         request: Request<ExportRequest>,
     ) -> Result<Response<ReplyStream<ExportPiece>>, Status> {
         let ExportRequest { domains, from, to } = request.into_inner();
-        let reader = self.kept_reader()?;
+        let reader = self.link.api()?.kept_history()?;
         let place = reader.reserve()?;
         let is_adopted = reader.is_adopted().await;
         let (groups, is_complete) = self.link.api()?.all_groups().await;
-        let reports = groups.into_iter().map(|group| self.link.ask(group, Input::FlushHistory));
+        let reports = groups.into_iter().map(|group| self.link.ask(group, DriverInput::FlushHistory));
         let has_all_groups = join_all(reports).await.iter().all(Result::is_ok)
             && is_complete
             && !self.link.api()?.demux.has_lost_group();
@@ -163,9 +150,9 @@ impl Record for HistoryService {
 
     async fn fill(&self, request: Request<RecordGap>) -> Result<Response<ReplyStream<FillPiece>>, Status> {
         let gap = gap(request.into_inner());
-        let reader = self.kept_reader()?;
+        let reader = self.link.api()?.kept_history()?;
         let place = reader.reserve()?;
-        self.link.ask(GroupId(gap.group), Input::FlushHistory).await?;
+        self.link.ask(GroupId(gap.group), DriverInput::FlushHistory).await?;
         let known = reader.with(move |recorder| {
             recorder.sync();
             let store = recorder.store();

@@ -16,8 +16,9 @@ use rpc::v1::call_policy_server::CallPolicy;
 use rpc::v1::presence_server::Presence;
 use tonic::{Request, Response, Status};
 
+use crate::call;
 use crate::groups::addresses;
-use crate::groups::api_link::{Api, ApiLink, call, done};
+use crate::groups::api_link::{ApiLink, MemberApi, done};
 use crate::groups::documents;
 use crate::services::boards;
 use crate::services::codec;
@@ -78,7 +79,7 @@ impl Presence for PresenceService {
             true => Vec::new(),
             false => call!(self.link, group, ApiRequest::Watchers(key), Watchers(watchers)),
         };
-        let Api { topology, system, .. } = self.link.api()?;
+        let MemberApi { topology, system, .. } = self.link.api()?;
         let topology = topology.borrow().clone();
         let me = system.node();
         let watchers = watchers.into_iter().map(|watcher| codec::watcher(watcher, &topology));

@@ -24,7 +24,6 @@ use tonic::{Request, Response, Status};
 use crate::groups::addresses;
 use crate::groups::api_link::{ApiLink, failure};
 use crate::groups::catalogue_link::catalogue_slot;
-use crate::services::logins::is_blocked;
 use crate::services::views::{MAX_PLACES, ReaderViews, state_name};
 use crate::services::writes::write_of;
 use crate::services::{boards, codec};
@@ -229,6 +228,16 @@ impl Readers for ReadersService {
     }
 }
 
+/// The pages of a user need an account; reception and administrators who have never had one do not.
+pub async fn is_blocked(link: &ApiLink, person: &v1::Person) -> Result<bool, Status> {
+    let resolved = link.resolve(PresentityKey::restored(&person.address)).await?;
+    Ok(resolved.is_denied
+        && (resolved.is_account
+            || person.is_supplied
+            || person.login_needs_account
+            || person.role() == v1::Role::User))
+}
+
 fn view(granted: WatcherStatus, state: Option<v1::PresentityState>) -> v1::View {
     v1::View { subscription_state: state_name(granted), state }
 }
@@ -265,7 +274,7 @@ fn ended_sessions(stored: &[u8]) -> BTreeMap<u128, u64> {
 }
 
 /// Encrypts with the first secret. The nonce is a signature of the text, so different texts have different nonces.
-pub(crate) fn seal(secret: &Secret, mut text: Vec<u8>) -> Bytes {
+pub fn seal(secret: &Secret, mut text: Vec<u8>) -> Bytes {
     let nonce = *secret.sign(&[b"nonce", &text]).first_chunk().expect("a signature is longer than a nonce");
     let key = keys(secret).next().expect("a secret has a key");
     key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut text)
@@ -274,7 +283,7 @@ pub(crate) fn seal(secret: &Secret, mut text: Vec<u8>) -> Bytes {
 }
 
 /// Decrypts with any accepted secret.
-pub(crate) fn unseal(secret: &Secret, sealed: &[u8]) -> Option<Vec<u8>> {
+pub fn unseal(secret: &Secret, sealed: &[u8]) -> Option<Vec<u8>> {
     let (nonce, text) = sealed.split_first_chunk::<NONCE_LEN>()?;
     keys(secret).find_map(|key| {
         let nonce = Nonce::assume_unique_for_key(*nonce);

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use http_api::json::ClusterStatus;
 use metrics::gauge;
 use parking_lot::Mutex;
 use placement::NodeId;
@@ -17,9 +16,9 @@ use rpc::v1::admin_server::Admin;
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Request, Status};
-use verdict::{ClusterVerdict, FailureTolerance, FindingKind, PhonesServed};
+use verdict::{ClusterVerdict, FailureTolerance, FindingKind, Observations, PhonesServed};
 
-use crate::groups::api_link::Api;
+use crate::groups::api_link::MemberApi;
 use crate::metrics::{VERDICT_FINDINGS, VERDICT_SERVING, VERDICT_TOLERATED, VERDICT_WELL};
 use crate::services::admin::AdminService;
 
@@ -45,7 +44,7 @@ impl AdminService {
         }
     }
 
-    pub(super) async fn verdict(&self, api: &Api) -> ClusterVerdict {
+    pub(super) async fn verdict(&self, api: &MemberApi) -> ClusterVerdict {
         let topology = api.topology.borrow().clone();
         self.channels.lock().retain(|node, _| topology.members.contains_key(node));
         let mut calls = Vec::new();
@@ -57,10 +56,10 @@ impl AdminService {
                 (address, answer.map_err(|status| rpc::reason(&status)))
             });
         }
-        ClusterStatus::without_verdict(join_all(calls).await).judge()
+        verdict::judge(&Observations::of(&join_all(calls).await))
     }
 
-    async fn status_of(&self, api: &Api, node: NodeId) -> Result<NodeStatus, Status> {
+    async fn status_of(&self, api: &MemberApi, node: NodeId) -> Result<NodeStatus, Status> {
         if node == api.system.node() {
             return Ok(self.status(Request::new(StatusRequest {})).await?.into_inner());
         }

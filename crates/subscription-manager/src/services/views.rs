@@ -10,7 +10,8 @@ use presence_agent::shard::{CommandRefusal, WatcherStatus};
 use proto::v1;
 use tonic::Status;
 
-use crate::groups::api_link::{ApiLink, call, failure};
+use crate::call;
+use crate::groups::api_link::{ApiLink, failure};
 use crate::routing::boards::MAX_QUESTIONS;
 
 /// The most people of one board or request.

@@ -1,24 +1,18 @@
 //! The [`Write`] of a gRPC call, and its admission at this manager.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use bytes::Bytes;
 use catalogue::{BadChangeKind, Catalogue, Tenancy};
-use document_kinds::DocumentKind;
 use placement::PresentityKey;
-use presence::position::Position;
 use presence::repeat::IdempotencyKey;
 use presence::time::Timestamp;
-use presence_agent::api::{ApiReply, SetDocument, Write};
-use proto::UnmetCondition;
-use proto::v1::{ConnectorRights, PassKind};
+use presence_agent::api::Write;
+use proto::v1::PassKind;
 use rpc::{RefusalCause, WriteMetadata};
 use tonic::{Request, Status};
 use tracing::debug;
 
-use crate::groups::api_link::{Api, ApiLink};
-use crate::groups::documents;
+use crate::groups::api_link::{ApiLink, MemberApi};
 use crate::refusals::refusal;
 
 /// Returns the write of a call. Its deadline is in the log time of the system group, which the driver of a group converts to its own.
@@ -39,21 +33,6 @@ pub fn checked_write<T>(link: &ApiLink, request: &Request<T>) -> Result<Write, S
     let write = write_of(request);
     check_writer(link.api()?, &write)?;
     Ok(write)
-}
-
-/// Lets the administrators of the writer's tenant read the audit entry of something that has no domain.
-pub fn for_tenant(mut write: Write, rights: Option<&ConnectorRights>) -> Write {
-    if let Some(actor) = &mut write.actor
-        && let Some(domain) = rights.and_then(|rights| rights.domains.first())
-    {
-        Arc::make_mut(actor).domain.clone_from(domain);
-    }
-    write
-}
-
-/// Returns the time until the deadline; `None` if the write has no deadline.
-pub fn time_left(write: &Write, api: &Api) -> Option<Duration> {
-    Some(Duration::from_millis(write.deadline?.0.saturating_sub(api.system.now().log)))
 }
 
 /// Performs a write about `address`. `store` resolves the address and proposes the change, again if an erasure came between.
@@ -87,61 +66,7 @@ where
     store(at(newest.version())).await
 }
 
-/// Changes the document of a connector or a PBX if the condition of the write holds. Returns the new revision and document.
-///
-/// `change` makes the new document from the present document, again if another change came between. Its refusals come before the
-/// condition, which would otherwise tell a client about the entries of other tenants.
-pub async fn change_integration(
-    link: &ApiLink,
-    key: &PresentityKey,
-    kind: DocumentKind,
-    write: Write,
-    change: impl Fn(&Bytes) -> Result<Bytes, Status>,
-) -> Result<(String, Bytes), Status> {
-    let group = documents::group_of(link.api()?, key, kind);
-    let conditional = |stored: &Bytes, position: Position| -> Result<Bytes, Status> {
-        let document = change(stored)?;
-        check_revision(&write, "the entry", (!stored.is_empty()).then_some(position))?;
-        Ok(document)
-    };
-    let unmet = match link.change_document(group, key, kind, write.clone(), conditional).await {
-        Ok((position, document)) => return Ok((position.to_string(), document)),
-        Err(status) if RefusalCause::Condition.is_cause_of(&status) && write.idempotency_key.is_some() => {
-            status
-        }
-        Err(status) => return Err(status),
-    };
-    // The first attempt of this write may have made its own condition false. The log checks the idempotency key before the position. No
-    // document has this content or this position, so the command changes nothing, and succeeds only as a repeat.
-    let outdated = SetDocument {
-        key: key.clone(),
-        kind,
-        document: Bytes::from_static(b"{}"),
-        replaces: Position(u64::MAX),
-        write,
-    };
-    match documents::store(link, group, outdated).await? {
-        ApiReply::Done(_) => debug!(%key, "A write with a false condition is the repeat of a stored write"),
-        _ => return Err(unmet),
-    }
-    let (stored, position) = link.document(group, key.clone(), kind).await?;
-    let document = change(&stored)?;
-    // The client must not get the revision of a later document, which it could then replace unread.
-    Ok((if document == stored { position.to_string() } else { String::new() }, document))
-}
-
-/// Compares the condition of a write with the revision of a thing, which is `None` if the thing does not exist.
-pub fn check_revision(
-    write: &Write,
-    thing: &str,
-    revision: Option<impl std::fmt::Display>,
-) -> Result<(), Status> {
-    write.condition.check(revision).map_err(|unmet| {
-        refusal(BadChangeKind::ConditionUnmet.because(unmet.reason(thing), UnmetCondition::REMEDY))
-    })
-}
-
-fn check_writer(api: &Api, write: &Write) -> Result<(), Status> {
+fn check_writer(api: &MemberApi, write: &Write) -> Result<(), Status> {
     let (Some(version), Some(actor)) = (write.admitted_at, &write.actor) else { return Ok(()) };
     let tenancy = api.known_catalogue();
     if tenancy.catalogue.version() <= version || has_rights(&tenancy, &actor.who, api.catalogue_time()) {

@@ -283,6 +283,7 @@ mod tests {
             "auth-adapter",
             "office/web",
             "core/history",
+            "office/office-services",
             "office/pbx",
             "support/traces",
         ]

@@ -24,6 +24,7 @@ pub const OWN_MODULES: &[&str] = &[
     "dns",
     "history",
     "logins",
+    "office_services",
     "pbx",
     "presence_agent",
     "proxy",

@@ -8,6 +8,7 @@ use anyhow::{Context, bail};
 use cluster::{Declared, DeclaredMember, Keys, Levels, NodeConfig, Spread};
 use connectors::guard::ProxyRules;
 use connectors::{Connectors, NetworkAccess};
+use office_services::OfficeConfig;
 use placement::host_port;
 use presence_agent::Tenants;
 use presence_agent::config::AgentLimits;
@@ -125,7 +126,7 @@ impl Default for Manager {
 }
 
 impl Settings {
-    pub fn manager_config(&self) -> anyhow::Result<ManagerConfig> {
+    pub fn manager_config(&self) -> anyhow::Result<(ManagerConfig, OfficeConfig)> {
         let (own, mut problems) = (&self.manager, Problems::default());
         if own.name.is_empty() {
             problems.add(
@@ -198,6 +199,8 @@ impl Settings {
             room: self.limits.room,
             record: history::HistoryLimits { keep_days: self.history.keep_days, ..self.limits.record },
             traces: self.traces.of("manager", &own.name),
+        };
+        let office = OfficeConfig {
             connectors: problems.take(connectors(own), Connectors::default()),
             pbxs: self.pbxs(&mut problems),
         };
@@ -206,7 +209,7 @@ impl Settings {
             problems.take(subscription_manager::Manager::check(&config), ());
         }
         problems.end()?;
-        Ok(config)
+        Ok((config, office))
     }
 }
 
@@ -354,7 +357,7 @@ mod tests {
             ["manager.name=m", "manager.sip=127.0.0.1:1", "manager.grpc=127.0.0.1:2", "manager.data=d"];
         let more = ["manager.members=[{name=m, grpc=m:2}]", "manager.auth=open", "secret=0123456789abcdef"];
         let config =
-            |own: &[&str]| with(&[&required[..], &more, own].concat()).unwrap().manager_config().unwrap();
+            |own: &[&str]| with(&[&required[..], &more, own].concat()).unwrap().manager_config().unwrap().0;
 
         let unset = config(&[]).agent;
         let set = config(&[
@@ -381,9 +384,9 @@ mod tests {
         };
         let error = |own| format!("{:#}", config(own).expect_err("an error"));
 
-        let lamps = config("manager.lamps=[{domains=LAB.test, show=[DND, offline]}]").unwrap().agent.lamps;
+        let lamps = config("manager.lamps=[{domains=LAB.test, show=[DND, offline]}]").unwrap().0.agent.lamps;
         let mailboxes =
-            config("manager.mailboxes=[{address=600, users=[101, Bob@LAB.test]}]").unwrap().agent.mailboxes;
+            config("manager.mailboxes=[{address=600, users=[101, Bob@LAB.test]}]").unwrap().0.agent.mailboxes;
 
         assert_eq!((&*lamps[0].domains[0], lamps[0].show.len()), ("lab.test", 2));
         assert_eq!((&*mailboxes[0].address, &*mailboxes[0].users[0]), ("600@lab.test", "101@lab.test"));

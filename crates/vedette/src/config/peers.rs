@@ -31,7 +31,7 @@ impl Settings {
     pub fn peer_servers(&self) -> anyhow::Result<Vec<PeerServer>> {
         let mut names: BTreeSet<_> = self.tenants.iter().map(|tenant| &tenant.name).collect();
         let (mut domains, mut hosts): (BTreeSet<_>, _) = (self.domains.iter().collect(), BTreeSet::new());
-        let resolver = pbx::Resolver::new(self.limits.dispatcher.dns(&self.dispatcher.dns));
+        let dns = self.limits.dispatcher.dns(&self.dispatcher.dns);
         let mut servers = Vec::new();
         for Peer { name, domains: own, server, max_subscriptions, requests_per_second, .. } in &self.peers {
             if name.is_empty() || own.is_empty() || server.is_empty() {
@@ -60,7 +60,7 @@ impl Settings {
             servers.push(PeerServer {
                 peer,
                 destination,
-                resolver: resolver.clone(),
+                dns: dns.clone(),
                 per_second: *requests_per_second,
             });
         }

@@ -39,8 +39,8 @@ const PUBLIC_FIELDS: &[&str] = &[
 /// Fields that are public only in these modules. Elsewhere a phone may choose their values.
 const PUBLIC_IN_MODULE: [(&str, &str); 4] = [
     ("subscription_manager::links::dispatchers", "peer"),
-    ("subscription_manager::links::integrations", "domain"),
-    ("subscription_manager::links::pbxs", "domain"),
+    ("office_services::links::integrations", "domain"),
+    ("office_services::links::pbxs", "domain"),
     ("subscription_manager::links::peers", "peer"),
 ];
 /// This crate does not decode the commands that it replicates, so its values stay too.

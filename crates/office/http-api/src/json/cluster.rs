@@ -7,6 +7,7 @@ use presence::time::Timestamp;
 use proto::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use verdict::{Observations, StatusAnswer};
 
 /// `GET /v1/status`: every member, whether it answers or not; every configured manager while the members are unknown.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -19,6 +20,25 @@ pub struct ClusterStatus {
     /// The work in the background. Without the operator's token only billing and backups, and no reasons.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub work: Vec<super::Work>,
+}
+
+impl ClusterStatus {
+    /// Returns the status with its verdict.
+    pub fn of(answers: Vec<StatusAnswer>) -> ClusterStatus {
+        let verdict = verdict::judge(&Observations::of(&answers));
+        ClusterStatus::with_verdict(answers, verdict.into())
+    }
+
+    pub fn with_verdict(answers: Vec<StatusAnswer>, verdict: super::Verdict) -> ClusterStatus {
+        let work = super::Work::of(answers.iter().filter_map(|(_, answer)| answer.as_ref().ok()));
+        let managers = answers.into_iter().map(|(address, answer)| match answer {
+            Ok(status) => {
+                ManagerStatus { address, reachable: true, error: None, status: Some(status.into()) }
+            }
+            Err(reason) => ManagerStatus { address, reachable: false, error: Some(reason), status: None },
+        });
+        ClusterStatus { verdict: Some(verdict), managers: managers.collect(), work }
+    }
 }
 
 /// Has exactly one of `status` and `error`.
@@ -44,12 +64,6 @@ pub struct NodeStatus {
     /// It is starting or stopping, or reaches no majority.
     #[serde(default)]
     pub refuses_requests: bool,
-    /// Clients get the verdict instead.
-    #[serde(skip)]
-    pub observed: Option<v1::NodeObservations>,
-    /// The standby whose promotion this standby has agreed to, for the verdict; 0: none.
-    #[serde(skip)]
-    pub agreed_founder: u64,
     /// Sixteen hexadecimal digits.
     #[serde(default)]
     #[schema(required)]
@@ -370,7 +384,7 @@ impl From<v1::NodeStatus> for NodeStatus {
             is_withdrawn,
             work: _,
             backs_up_record: _,
-            agreed_founder,
+            agreed_founder: _,
             issuers: _,
             refuses_requests,
             observed,
@@ -378,10 +392,8 @@ impl From<v1::NodeStatus> for NodeStatus {
         NodeStatus {
             node,
             name,
-            version: observed.as_ref().map(|observed| observed.version.clone()).unwrap_or_default(),
+            version: observed.map(|observed| observed.version).unwrap_or_default(),
             refuses_requests,
-            observed,
-            agreed_founder,
             cluster: ClusterId(cluster).to_string(),
             level,
             directory,

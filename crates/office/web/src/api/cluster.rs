@@ -21,7 +21,7 @@ const BACKUP_FILE: &str = "attachment; filename=\"vedette.backup\"";
 
 pub async fn status(service: Shared, caller: Caller) -> Reply<json::ClusterStatus> {
     let (verdict, managers) = service.cluster.judged_status(&caller).await?;
-    Ok(Json(json::ClusterStatus { verdict: Some(verdict), ..json::ClusterStatus::without_verdict(managers) }))
+    Ok(Json(json::ClusterStatus::with_verdict(managers, verdict)))
 }
 
 pub async fn members(service: Shared, caller: Caller) -> Reply<json::Members> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use futures_util::future::{join_all, try_join_all};
-use http_api::json::{ClusterStatus, Verdict};
+use http_api::json::Verdict;
 use proto::{op, v1};
 use rpc::ReceivedStream;
 use tonic::Code;
@@ -45,7 +45,7 @@ impl ClusterApi {
             tokio::time::sleep(HANDOVER).await;
             managers = self.managers.status().await;
         }
-        let mut observations = ClusterStatus::without_verdict(managers.clone()).observations();
+        let mut observations = verdict::Observations::of(&managers);
         let is_operator = self.gate.access.check::<op::Vitals>(caller).is_ok();
         if !is_operator {
             // Every reader learns whether the cluster is well, but only the operator sees the processes, and names and reasons of work.

@@ -142,7 +142,7 @@ async fn the_repeat_of_a_stored_write_succeeds_although_its_condition_has_become
 
 #[tokio::test]
 async fn a_pbx_a_connector_and_a_tenant_are_changed_only_with_their_present_etags() {
-    let (_manager, api) = Api::with_setup(Setup { adjust: allow_loopback, ..Setup::default() }).await;
+    let (_manager, api) = Api::with_setup(Setup { adjust_office: allow_loopback, ..Setup::default() }).await;
     let server = nowhere().await;
     let pbx = |name| json!({"server": server, "always": [name]});
     let connector = |path| json!({"kind": "http", "url": format!("https://{server}/{path}")});

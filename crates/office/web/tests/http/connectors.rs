@@ -102,7 +102,7 @@ async fn the_connector_of_a_tenant_has_only_the_domains_of_the_tenant() {
 
 #[tokio::test]
 async fn at_the_limit_a_pbx_is_changed_but_not_added() {
-    let setup = Setup { adjust: |config| config.pbxs.limits.stored = 1, ..Setup::with_globex() };
+    let setup = Setup { adjust_office: |config| config.pbxs.limits.stored = 1, ..Setup::with_globex() };
     let (_manager, api) = Api::with_setup(setup).await;
     let sent = json!({ "server": nowhere().await });
     api.operate(Method::PUT, "/v1/pbxs/vedette.test", sent.clone()).await;
@@ -133,7 +133,7 @@ async fn a_tenant_neither_sees_nor_checks_nor_leaves_the_operators_switch() {
 
 /// Also returns the settings of a webhook on this machine, which only the operator may store.
 async fn with_webhook() -> (TestManager, Api, Value) {
-    let (manager, api) = Api::with_setup(Setup { adjust: allow_loopback, ..Setup::default() }).await;
+    let (manager, api) = Api::with_setup(Setup { adjust_office: allow_loopback, ..Setup::default() }).await;
     let url = format!("https://{}/", nowhere().await);
     (
         manager,
@@ -160,7 +160,7 @@ fn deliveries(number: u64) -> v1::ConnectorList {
     v1::ConnectorList { connectors: vec![helpdesk] }
 }
 
-pub fn allow_loopback(config: &mut subscription_manager::ManagerConfig) {
+pub fn allow_loopback(config: &mut office_services::OfficeConfig) {
     let network = NetworkAccess {
         connector_networks: vec!["127.0.0.1/32".parse().unwrap()],
         ..NetworkAccess::default()

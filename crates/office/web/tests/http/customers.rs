@@ -183,11 +183,10 @@ fn empty_call<T: Default>(token: &str) -> tonic::Request<T> {
 
 fn setup() -> Setup {
     let adjust = |config: &mut ManagerConfig| {
-        allow_loopback(config);
         config.auth = Auth::Directory;
         config.agent.lock_operator_entries = None;
     };
-    Setup { adjust, ..Setup::default() }
+    Setup { adjust, adjust_office: allow_loopback, ..Setup::default() }
 }
 
 /// No user of these tests has a status, so the connector sends nothing.

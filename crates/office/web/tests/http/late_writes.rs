@@ -40,7 +40,8 @@ enum Step {
 
 #[tokio::test]
 async fn no_write_is_stored_after_its_deadline() {
-    let (manager, api) = Api::with_setup(Setup { adjust: allow_loopback, ..Setup::with_globex() }).await;
+    let (manager, api) =
+        Api::with_setup(Setup { adjust_office: allow_loopback, ..Setup::with_globex() }).await;
     api.operate(Method::POST, "/v1/tokens", json!({"name": "own", "role": "operator"})).await;
     let mut waiting = Vec::new();
     for operation in writes() {
@@ -71,7 +72,8 @@ async fn no_write_is_stored_after_its_deadline() {
 #[tokio::test]
 async fn no_write_that_an_erasure_overtakes_leaves_anything_of_the_person() {
     const BOB: &str = "/v1/people/bob@vedette.test";
-    let (manager, api) = Api::with_setup(Setup { adjust: allow_loopback, ..Setup::with_globex() }).await;
+    let (manager, api) =
+        Api::with_setup(Setup { adjust_office: allow_loopback, ..Setup::with_globex() }).await;
     for operation in writes() {
         let name = operation.name;
         until(name, async || api.ask(Method::GET, BOB, TOKEN, &Value::Null).await.0 == 404).await;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use auth_adapter::{AccountSource, AuthAdapter};
 use cluster::{Declared, DeclaredMember, Keys, Levels, NodeConfig, RaftTimings, Spread};
+use office_services::{ManagerOffice, OfficeConfig};
 use proto::v1;
 use rpc::v1::admin_client::AdminClient;
 use rpc::v1::presence_client::PresenceClient;
@@ -52,11 +53,12 @@ pub struct Setup {
     pub level: u32,
     pub domains: &'static [&'static str],
     pub adjust: fn(&mut ManagerConfig),
+    pub adjust_office: fn(&mut OfficeConfig),
 }
 
 impl Default for Setup {
     fn default() -> Setup {
-        Setup { level: cluster::LEVEL, domains: &["vedette.test"], adjust: |_| {} }
+        Setup { level: cluster::LEVEL, domains: &["vedette.test"], adjust: |_| {}, adjust_office: |_| {} }
     }
 }
 
@@ -140,7 +142,10 @@ impl TestManager {
                 folder: folder.clone(),
             });
             tokio::spawn(pass_bytes(detour, grpc));
-            checks.push((manager.ready(), tokio::spawn(manager.serve(CancellationToken::new()))));
+            let mut office = OfficeConfig::default();
+            (setup.adjust_office)(&mut office);
+            let office = ManagerOffice::new(&manager, office);
+            checks.push((manager.ready(), tokio::spawn(manager.serve(office, CancellationToken::new()))));
         }
         for (ready, task) in checks {
             until("the manager serves", async || task.is_finished() || ready().is_ok()).await;
@@ -313,8 +318,6 @@ fn config(node: NodeConfig, auth: Auth, setup: Setup) -> ManagerConfig {
         room: RoomLimits { memory_percent: 100, free_disk_percent: 0, memory: 0 },
         record: Default::default(),
         traces: Default::default(),
-        connectors: Default::default(),
-        pbxs: Default::default(),
     };
     // The directory has only the people whom a test adds.
     config.agent.people_from_accounts = Some(false);

@@ -166,7 +166,7 @@ async fn parking_slots_get_no_warning_about_their_missing_accounts() {
 
 #[tokio::test]
 async fn an_outdated_form_neither_replaces_nor_removes_a_list_a_pbx_or_a_connector() {
-    let (_manager, api) = Api::with_setup(Setup { adjust: allow_loopback, ..Setup::default() }).await;
+    let (_manager, api) = Api::with_setup(Setup { adjust_office: allow_loopback, ..Setup::default() }).await;
     let mut browser = Browser::new(&api);
     browser.log_in_with(TOKEN).await;
     let server = nowhere().await;
@@ -218,7 +218,7 @@ async fn an_outdated_form_keeps_the_newer_limits_of_forwards() {
 
 #[tokio::test]
 async fn a_connector_on_the_page_of_a_customer_needs_no_domains() {
-    let (_manager, api) = Api::with_setup(Setup { adjust: allow_loopback, ..Setup::default() }).await;
+    let (_manager, api) = Api::with_setup(Setup { adjust_office: allow_loopback, ..Setup::default() }).await;
     let mut browser = Browser::new(&api);
     browser.log_in_with(TOKEN).await;
     let path = "/admin/connectors?kind=http&domain=vedette.test";
@@ -319,7 +319,7 @@ async fn the_name_of_a_list_becomes_an_address_without_spaces() {
 
 #[tokio::test]
 async fn a_new_webhook_gets_a_secret_and_its_failure_marks_the_customer() {
-    let (manager, api) = Api::with_setup(Setup { adjust: allow_loopback, ..Setup::default() }).await;
+    let (manager, api) = Api::with_setup(Setup { adjust_office: allow_loopback, ..Setup::default() }).await;
     let mut browser = Browser::new(&api);
     browser.log_in_with(TOKEN).await;
     let path = "/admin/connectors?kind=webhook&domain=vedette.test";

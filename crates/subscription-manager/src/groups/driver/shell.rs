@@ -21,12 +21,10 @@ use tls::LogLimit;
 use tokio::sync::{oneshot, watch};
 use tracing::{error, warn};
 
+use crate::groups::office::{GroupJobs, Office};
 use crate::history::writer::HistoryWriter;
 use crate::links::billing::{self, AuthLink};
 use crate::links::dispatchers::Links;
-use crate::links::integrations::Integrations;
-use crate::links::jobs::JobLink;
-use crate::links::pbxs::PbxLink;
 use crate::links::refusals;
 use crate::links::spans::Tracer;
 use crate::metrics::{
@@ -50,9 +48,8 @@ pub struct ManagerShell {
     pub replies: BTreeMap<ApiTicket, oneshot::Sender<ApiReply>>,
     pub boards: Boards,
     pub catalogues: watch::Sender<Option<CatalogueState>>,
-    pub integrations: Integrations,
-    pub jobs: JobLink,
-    pub pbxs: PbxLink,
+    pub office: Arc<dyn Office>,
+    pub jobs: Box<dyn GroupJobs>,
     pub history: HistoryWriter,
     pub tracer: Tracer,
     pub meters: Meters,
@@ -118,9 +115,7 @@ impl Shell for ManagerShell {
                 self.boards.handle_changes_in(|slot| slots.group_of(slot) != self.group.id());
             }
             AgentOutput::Catalogue(state) => {
-                self.integrations.set_suspended(state.tenancy.suspended_domains());
-                self.integrations.set_catalogue(state.tenancy.catalogue.documents());
-                self.integrations.set_served_domains(state.tenancy.domains());
+                self.office.set_catalogue(&state.tenancy);
                 self.catalogues.send_replace(Some(*state));
             }
             AgentOutput::Invalidated(invalidated) => self.boards.handle_invalidated(&invalidated),
@@ -129,10 +124,7 @@ impl Shell for ManagerShell {
             AgentOutput::Hidden { address, main } => {
                 warn!(%address, %main, "What is stored under an alias does not apply; set it again for the main address");
             }
-            AgentOutput::Job(output) => {
-                self.pbxs.perform(&output, agent);
-                self.jobs.perform(output, &self.own.inputs);
-            }
+            AgentOutput::Job(output) => self.jobs.perform(output, agent),
             AgentOutput::PeerHealth { peer, health, is_news } => {
                 crate::links::peers::show(self.group.id(), &peer, &health, is_news)
             }

@@ -17,7 +17,7 @@ use super::{LIMITS, Links};
 use crate::links::managers::note_dropped;
 use crate::metrics::{FULL, NOT_SIP};
 use crate::routing::demux::SipReceiver;
-use crate::routing::input::Input;
+use crate::routing::input::DriverInput;
 
 /// The sender in the Via of the last request on a connection. It rarely changes.
 #[derive(Default)]
@@ -76,9 +76,9 @@ impl Links {
             }
         };
         let input = if message.is_request() {
-            Input::Agent(driver::Input::Request { link, message, main: None })
+            DriverInput::Agent(driver::Input::Request { link, message, main: None })
         } else {
-            Input::Agent(driver::Input::Response(message))
+            DriverInput::Agent(driver::Input::Response(message))
         };
         // While the queue is full nothing is read, so the dispatcher uses the next manager.
         if let Err(TrySendError::Full(input)) = driver.inputs.try_send(input) {

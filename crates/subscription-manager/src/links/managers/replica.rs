@@ -18,7 +18,7 @@ use tracing::debug;
 use super::{ManagerLinks, QUEUE, fail_call, note_refused};
 use crate::links::dispatchers::LIMITS;
 use crate::routing::demux::StreamHandle;
-use crate::routing::input::Input;
+use crate::routing::input::DriverInput;
 use crate::wire::{self, MAX_MESSAGE_BYTES};
 
 /// For the first message of a stream, which names the group.
@@ -69,7 +69,7 @@ impl GroupsService {
 
         // The driver must send its history to the stream before a call of the stream can flush that history.
         let (done, is_done) = oneshot::channel();
-        let input = Input::ShareHistory { stream: stream.id, recorded: begin.recorded, done };
+        let input = DriverInput::ShareHistory { stream: stream.id, recorded: begin.recorded, done };
         links.demux.send(GroupId(begin.group), input).await;
         is_done.await.map_err(|_| refusal(StreamEnd::NotServed))?;
 

@@ -338,8 +338,6 @@ pub fn up(node: u64, role: &str) -> ManagerStatus {
     let status = NodeStatus {
         version: String::new(),
         refuses_requests: false,
-        observed: None,
-        agreed_founder: 0,
         copies: 0,
         holders: Vec::new(),
         steps_left: 0,

@@ -64,8 +64,8 @@ fn each_refusal_of_the_translated_pages_and_of_the_parsers_of_their_fields_has_a
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut code = String::new();
     for (folder, names) in [
-        ("roles/web/src/pages", "colleagues colleagues.rs forwarding forwarding.rs login login.rs"),
-        ("roles/web/src/pages", "approval.rs own_calendar.rs person person.rs visitor.rs wall.rs"),
+        ("office/web/src/pages", "colleagues colleagues.rs forwarding forwarding.rs login login.rs"),
+        ("office/web/src/pages", "approval.rs own_calendar.rs person person.rs visitor.rs wall.rs"),
         ("protocol/call-rules/src", "party.rs target.rs"),
         ("support/notation/src", "hours/read.rs number.rs party.rs range.rs tokens.rs"),
     ] {

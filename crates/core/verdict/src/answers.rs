@@ -1,0 +1,155 @@
+//! Turns the answers of the managers into the input of the verdict. Managers and API servers both use this conversion.
+
+use std::time::Duration;
+
+use proto::v1::{self, Health, NodeStatus, Work};
+
+use crate::observations::{
+    ClusterRestriction, FailingWork, GroupReport, ManagerReport, Observations, ObservedMember,
+    ScarceResource, WorkArea,
+};
+use crate::register::{ProcessContact, ProcessRole, ProcessSighting};
+
+/// The address at which a manager was asked, and its status or why it gave none.
+pub type StatusAnswer = (String, Result<NodeStatus, String>);
+
+impl Observations {
+    pub fn of(answers: &[StatusAnswer]) -> Observations {
+        let Some(newest) = nodes(answers).max_by_key(|node| node.directory) else {
+            return Observations::default();
+        };
+        let work = Work::merged(nodes(answers).flat_map(|node| node.work.clone()));
+        Observations {
+            members: newest.members.iter().map(|member| observed(member, answers)).collect(),
+            placed: newest.holders.iter().map(|holders| (holders.group, holders.voters.clone())).collect(),
+            opening_group: newest.splitting.map(|split| split.child),
+            failing_work: work.iter().filter(|work| work.is_failing()).map(failing).collect(),
+            is_switching_sites: newest.is_switching_sites,
+            agreed_founder: nodes(answers).map(|node| node.agreed_founder).find(|founder| *founder != 0),
+            has_time_jumped: work.iter().any(has_time_jumped),
+            has_demo_accounts: work.iter().any(|work| work.kind == "demo"),
+        }
+    }
+}
+
+fn nodes(answers: &[StatusAnswer]) -> impl Iterator<Item = &NodeStatus> {
+    answers.iter().filter_map(|(_, answer)| answer.as_ref().ok())
+}
+
+fn observed(member: &v1::Member, answers: &[StatusAnswer]) -> ObservedMember {
+    let asked = answers.iter().find(|(address, _)| *address == member.grpc);
+    ObservedMember {
+        node: member.node,
+        name: member.name.clone(),
+        site: member.site.clone(),
+        zone: member.zone.clone(),
+        is_standby: member.is_standby,
+        report: nodes(answers).find(|node| node.node == member.node).map(report),
+        error: asked.and_then(|(_, answer)| answer.as_ref().err()).cloned().unwrap_or_default(),
+    }
+}
+
+fn report(node: &NodeStatus) -> ManagerReport {
+    let common = ManagerReport {
+        is_withdrawn: node.is_withdrawn,
+        refuses_requests: node.refuses_requests,
+        diverged: node.diverged.iter().map(|pair| [pair.one, pair.other]).collect(),
+        ..ManagerReport::default()
+    };
+    let Some(observed) = &node.observed else {
+        return ManagerReport { groups: node.groups.iter().map(group_at_level_3).collect(), ..common };
+    };
+    let dispatchers = observed.dispatchers.iter().map(|process| sighting(ProcessRole::Dispatcher, process));
+    let api_servers = observed.api_servers.iter().map(|process| sighting(ProcessRole::ApiServer, process));
+    ManagerReport {
+        version: observed.version.clone(),
+        supports_higher_level: observed.supports > node.level,
+        groups: observed.groups.iter().map(|observed| group(node, observed)).collect(),
+        processes: Some(dispatchers.chain(api_servers).collect()),
+        is_new: observed.is_new,
+        recent_refusals: observed.recent_refusals,
+        is_disk_low: observed.is_disk_low,
+        shortage: if observed.lacks_disk {
+            Some(ScarceResource::Disk)
+        } else {
+            observed.lacks_memory.then_some(ScarceResource::Memory)
+        },
+        wrong_clocks: observed.wrong_clocks.clone().into_iter().collect(),
+        restriction: if observed.is_drill {
+            Some(ClusterRestriction::Drill)
+        } else {
+            observed.is_held.then_some(ClusterRestriction::Held)
+        },
+        ..common
+    }
+}
+
+fn group(node: &NodeStatus, observed: &v1::ObservedGroup) -> GroupReport {
+    GroupReport {
+        group: observed.group,
+        term: observed.term,
+        leaderless_for: observed.leaderless_ms.map(Duration::from_millis),
+        voters: observed.voters.clone(),
+        lags: observed.lags_ms.iter().map(|(node, lag)| (*node, Duration::from_millis(*lag))).collect(),
+        committed: node
+            .groups
+            .iter()
+            .find(|status| status.group == observed.group)
+            .map_or(0, |status| status.committed),
+    }
+}
+
+fn group_at_level_3(status: &v1::GroupStatus) -> GroupReport {
+    let is_standby = status.complete_until > 0;
+    let leaderless_for = if is_standby {
+        Some(Duration::from_millis(status.log_time.saturating_sub(status.complete_until)))
+    } else {
+        (status.leader == 0).then_some(Duration::MAX)
+    };
+    GroupReport {
+        group: status.group,
+        term: status.term,
+        leaderless_for,
+        voters: status.voters.clone(),
+        committed: status.committed,
+        ..GroupReport::default()
+    }
+}
+
+fn sighting(role: ProcessRole, process: &v1::ObservedProcess) -> ProcessSighting {
+    let v1::ObservedProcess {
+        name,
+        version,
+        is_leaving,
+        silent_ms,
+        connected_ms,
+        listeners,
+        absent_listeners,
+    } = process.clone();
+    ProcessSighting {
+        contact: ProcessContact { role, name, version, is_leaving, listeners, absent_listeners },
+        silent_for: Duration::from_millis(silent_ms),
+        connected_for: Duration::from_millis(connected_ms),
+    }
+}
+
+fn has_time_jumped(work: &Work) -> bool {
+    work.kind == "clock" && work.health.as_ref().is_some_and(|health| !health.passed_over.is_empty())
+}
+
+fn failing(work: &Work) -> FailingWork {
+    let Work { kind, name, .. } = work;
+    let area = match kind.as_str() {
+        "billing" => WorkArea::Billing,
+        "certificate" => WorkArea::Certificate,
+        "clock" => WorkArea::Clock,
+        "rival" => WorkArea::Rival,
+        "site" => WorkArea::AbsentSite,
+        _ if work.is_of_tenant => WorkArea::Tenant,
+        _ => WorkArea::Operator,
+    };
+    // One finding for each kind, however many tenants there are.
+    let title = if area == WorkArea::Tenant { format!("{kind} (tenants)") } else { format!("{kind} {name}") };
+    let reason = work.health.as_ref().map(|health: &Health| health.last_error.clone());
+    FailingWork { area, title: title.trim_end().to_owned(), reason: reason.unwrap_or_default() }
+}

@@ -1,0 +1,569 @@
+//! The connectors and PBXs of the settings and of the catalogue, checked and ready to run.
+//!
+//! Whether an entry can run depends on this manager's networks, certificates and DNS, so it is derived here and not in the catalogue. The
+//! drivers of all groups follow the entries.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use catalogue::{CatalogueDocuments, Layered};
+use connectors::{Connector, Connectors, StoredConnector};
+use document_kinds::DocumentKind;
+use metrics::gauge;
+use parking_lot::Mutex;
+use pbx::metrics::PBXS;
+use pbx::{CheckedPbx, Pbxs, Resolved, StoredPbx};
+use placement::PresentityKey;
+use proto::v1::UpstreamPbx;
+use sip::PbxKind;
+use subscription_manager::metrics::UNMOVED_SLOTS;
+use subscription_manager::office::{Egress, KnownPbxs, PbxRelation};
+use tokio::sync::watch;
+use tokio_util::sync::{CancellationToken, DropGuard};
+use tracing::{info, warn};
+
+/// Clones share the entries.
+#[derive(Clone)]
+pub struct Integrations {
+    pub connector_settings: Arc<Connectors>,
+    pub pbx_settings: Arc<Pbxs>,
+    pub egress: Egress,
+    /// Held during a change by an API client, so that two changes do not exceed a limit together.
+    pub turn: Arc<tokio::sync::Mutex<()>>,
+    sources: Arc<Mutex<Sources>>,
+    entries: Arc<Mutex<Arc<IntegrationEntries>>>,
+    /// What the manager knows of the entries.
+    known: watch::Sender<KnownPbxs>,
+    /// The same entries without those of suspended tenants; empty during a hold.
+    running: watch::Sender<Arc<IntegrationEntries>>,
+}
+
+#[derive(Clone, Default)]
+pub struct IntegrationEntries {
+    /// By name.
+    pub connectors: Layered<Integration<Connector>>,
+    /// By the `domain` of the entry.
+    pub pbxs: Layered<Integration<LocatedPbx>>,
+    /// The key in `pbxs` of each domain that has a PBX.
+    pbx_keys: Arc<BTreeMap<String, String>>,
+    /// The domains of suspended tenants.
+    suspended: Arc<BTreeSet<String>>,
+}
+
+#[derive(Clone)]
+pub struct Integration<T> {
+    /// Empty for an entry of the settings.
+    pub document: Bytes,
+    /// An error if the entry cannot run at this manager.
+    pub runnable: Result<T, String>,
+}
+
+#[derive(Clone)]
+pub struct LocatedPbx {
+    pub checked: Arc<CheckedPbx>,
+    /// `None` until the first lookup has ended.
+    pub resolved: Option<Arc<Resolved>>,
+    /// The domains that the PBX serves, with that of the entry.
+    pub domains: Arc<BTreeSet<String>>,
+    /// The kind that the entry states, or else the detected kind of an upstream.
+    pub kind: Option<PbxKind>,
+    _stops_lookups: Arc<DropGuard>,
+}
+
+#[derive(Default)]
+struct Sources {
+    catalogue: Arc<CatalogueDocuments>,
+    served_domains: Arc<[String]>,
+    /// The domains for which the settings of a dispatcher have an upstream, and when a dispatcher last named them.
+    own_upstreams: Option<(Vec<String>, Instant)>,
+}
+
+/// A dispatcher follows each manager in turn, for 30 s.
+const OWN_UPSTREAMS_VALID: Duration = Duration::from_secs(300);
+const NEWER_RELEASE: &str = "a newer release stored it; finish the upgrade";
+
+impl Integrations {
+    pub fn new(
+        connectors: Connectors,
+        pbxs: Pbxs,
+        egress: Egress,
+        known: watch::Sender<KnownPbxs>,
+    ) -> Integrations {
+        let integrations = Integrations {
+            connector_settings: Arc::new(connectors),
+            pbx_settings: Arc::new(pbxs),
+            turn: Arc::default(),
+            sources: Arc::default(),
+            egress,
+            known,
+            entries: Arc::default(),
+            running: watch::Sender::default(),
+        };
+        integrations.change(|entries| {
+            for (settings, connector) in integrations.connector_settings.iter() {
+                entries.connectors.in_settings.insert(settings.name.clone(), in_settings(connector.clone()));
+            }
+        });
+        integrations.derive(&Sources::default());
+        integrations
+    }
+
+    /// Returns all entries, to show and to edit. Contact only those of [`Self::changes`].
+    pub fn entries(&self) -> Arc<IntegrationEntries> {
+        self.entries.lock().clone()
+    }
+
+    /// Returns the PBXs to which dispatchers relay. Those of suspended tenants are among them, because they carry emergency calls.
+    pub fn upstreams(&self) -> Vec<UpstreamPbx> {
+        if self.egress.hold().is_some() { Vec::new() } else { self.entries().upstreams() }
+    }
+
+    /// Logs a hold, and starts the entries when it ends.
+    pub async fn start_after_hold(self) {
+        if let Some(hold) = self.egress.hold() {
+            warn!(reason = hold.reason(), remedy = hold.remedy(), "The cluster has no effect outside");
+            self.egress.clone().opened().await;
+            info!("The hold is released: connectors, PBXs, peers and calendars start");
+        }
+        // The hold may also have ended before this task began.
+        self.change(|_| {});
+    }
+
+    /// Follows the running entries.
+    pub fn changes(&self) -> watch::Receiver<Arc<IntegrationEntries>> {
+        self.running.subscribe()
+    }
+
+    pub fn set_catalogue(&self, catalogue: &Arc<CatalogueDocuments>) {
+        let mut sources = self.sources.lock();
+        if !Arc::ptr_eq(&sources.catalogue, catalogue) {
+            sources.catalogue = catalogue.clone();
+            gauge!(UNMOVED_SLOTS).set(catalogue.unmoved_slots() as f64);
+            self.derive(&sources);
+        }
+    }
+
+    pub fn set_served_domains(&self, domains: &Arc<[String]>) {
+        let mut sources = self.sources.lock();
+        if !Arc::ptr_eq(&sources.served_domains, domains) {
+            sources.served_domains = domains.clone();
+            self.derive(&sources);
+        }
+    }
+
+    pub fn set_suspended(&self, domains: &Arc<BTreeSet<String>>) {
+        if self.entries().suspended != *domains {
+            self.change(|entries| entries.suspended = domains.clone());
+        }
+    }
+
+    /// Takes the domains for which a dispatcher's settings have an upstream; `*` is `dispatcher.upstream`.
+    pub fn set_dispatcher_upstreams(&self, domains: &[String]) {
+        // API servers follow the domains too, and name none.
+        if !domains.is_empty() {
+            self.sources.lock().own_upstreams = Some((domains.to_vec(), Instant::now()));
+        }
+    }
+
+    pub fn dispatcher_upstreams(&self) -> Vec<String> {
+        let named = self.sources.lock().own_upstreams.clone();
+        named
+            .filter(|(_, at)| at.elapsed() < OWN_UPSTREAMS_VALID)
+            .map(|(domains, _)| domains)
+            .unwrap_or_default()
+    }
+
+    pub fn set_detected_kind(&self, pbx: &Arc<CheckedPbx>, kind: PbxKind) {
+        self.change_pbx(pbx, |located| located.kind = Some(kind));
+    }
+
+    /// Returns the revision of a document for its ETag; empty unless the catalogue stores exactly this document.
+    pub fn revision(&self, key: &PresentityKey, kind: DocumentKind, document: &Bytes) -> String {
+        let catalogue = self.sources.lock().catalogue.clone();
+        let stored = catalogue.get(key, kind).filter(|stored| stored.document == *document);
+        stored.map(|stored| stored.changed_at.to_string()).unwrap_or_default()
+    }
+
+    fn derive(&self, sources: &Sources) {
+        let connectors = sources.documents(DocumentKind::Connector, document_kinds::connector_name);
+        let pbxs = sources.documents(DocumentKind::Pbx, document_kinds::pbx_domain);
+        self.change(|entries| {
+            replace_stored(&mut entries.connectors, connectors, |name, document| {
+                self.check_connector(document).inspect_err(|reason| {
+                    warn!(connector = name, reason, "A connector from the API cannot run at this manager");
+                })
+            });
+            replace_stored(&mut entries.pbxs, pbxs, |domain, document| {
+                self.check_pbx(document).inspect_err(|reason| {
+                    warn!(domain, reason, "A PBX from the API cannot be used at this manager");
+                })
+            });
+            self.start_pbxs_of_settings(entries);
+            entries.assign_domains(&sources.served_domains);
+            self.known.send_replace(entries.known_pbxs());
+        });
+    }
+
+    fn start_pbxs_of_settings(&self, entries: &mut IntegrationEntries) {
+        for (domain, pbx) in self.pbx_settings.in_file() {
+            let stored = entries.pbxs.stored.get(domain).and_then(|entry| entry.runnable.as_ref().ok());
+            if stored.is_some_and(|stored| pbx.is_completed_by(&stored.checked)) {
+                entries.pbxs.in_settings.remove(domain);
+                continue;
+            }
+            if entries.pbxs.in_settings.get(domain).is_some_and(|entry| entry.runnable.is_ok()) {
+                continue;
+            }
+            let runnable = Ok(self.locate(pbx.clone()));
+            entries.pbxs.in_settings.insert(domain.clone(), Integration { document: Bytes::new(), runnable });
+        }
+    }
+
+    /// Changes what is known about a PBX, unless its entry has been replaced.
+    fn change_pbx(&self, pbx: &Arc<CheckedPbx>, change: impl FnOnce(&mut LocatedPbx)) {
+        self.change(|entries| {
+            if let Some(Integration { runnable: Ok(located), .. }) =
+                entries.pbxs.get_mut(&pbx.settings.domain)
+                && Arc::ptr_eq(&located.checked, pbx)
+            {
+                change(located);
+            }
+        });
+    }
+
+    fn change(&self, change: impl FnOnce(&mut IntegrationEntries)) {
+        let mut entries = self.entries.lock();
+        change(Arc::make_mut(&mut *entries));
+        gauge!(PBXS).set(entries.pbxs.iter().count() as f64);
+        let running = if self.egress.hold().is_some() { Arc::default() } else { entries.without_suspended() };
+        self.running.send_replace(running);
+    }
+
+    fn check_connector(&self, document: &[u8]) -> Result<Connector, String> {
+        let stored = StoredConnector::read(document).ok_or(NEWER_RELEASE)?;
+        self.connector_settings.stored(&stored).map_err(|bad| bad.to_string())
+    }
+
+    fn check_pbx(&self, document: &[u8]) -> Result<LocatedPbx, String> {
+        let stored = StoredPbx::read(document).ok_or(NEWER_RELEASE)?;
+        let checked = self.pbx_settings.check(&stored).map_err(|bad| bad.to_string())?;
+        Ok(self.locate(Arc::new(checked)))
+    }
+
+    /// Starts the lookups of a PBX, which end with the last clone of the result.
+    fn locate(&self, checked: Arc<CheckedPbx>) -> LocatedPbx {
+        let stop = CancellationToken::new();
+        runtime::spawn(stop.clone().run_until_cancelled_owned(self.clone().look_up(checked.clone())));
+        let resolved = checked.server.is_none().then(Arc::default);
+        LocatedPbx {
+            kind: checked.kind,
+            domains: Arc::default(),
+            checked,
+            resolved,
+            _stops_lookups: Arc::new(stop.drop_guard()),
+        }
+    }
+
+    async fn look_up(self, pbx: Arc<CheckedPbx>) {
+        let Some(server) = &pbx.server else { return };
+        let store = |resolved| self.change_pbx(&pbx, |located| located.resolved = Some(Arc::new(resolved)));
+        self.pbx_settings.resolver.follow(server, pbx.guard.as_ref(), store).await;
+    }
+}
+
+impl IntegrationEntries {
+    /// Returns the PBX of a domain, if it can be used.
+    pub fn pbx(&self, domain: &str) -> Option<Arc<CheckedPbx>> {
+        Some(self.located(domain)?.checked.clone())
+    }
+
+    /// Has all entries and not only the running ones, because a cluster on hold has the data of the office too.
+    fn known_pbxs(&self) -> KnownPbxs {
+        let relation = |domain: &String| {
+            let is_upstream = self.located(domain)?.checked.settings.upstream;
+            Some((domain.clone(), if is_upstream { PbxRelation::Upstream } else { PbxRelation::Beside }))
+        };
+        KnownPbxs {
+            has_any: self.pbxs.iter().next().is_some(),
+            by_domain: self.pbx_keys.keys().filter_map(relation).collect(),
+        }
+    }
+
+    /// Returns the same PBX with its addresses and domains.
+    pub fn located(&self, domain: &str) -> Option<&LocatedPbx> {
+        self.pbxs.get(self.pbx_keys.get(domain)?)?.runnable.as_ref().ok()
+    }
+
+    pub fn usable_pbxs(&self) -> impl Iterator<Item = &LocatedPbx> {
+        self.pbxs.iter().filter_map(|(_, entry)| entry.runnable.as_ref().ok())
+    }
+
+    /// Returns the PBXs to which dispatchers relay.
+    pub fn upstreams(&self) -> Vec<UpstreamPbx> {
+        let upstream = |pbx: &LocatedPbx| UpstreamPbx {
+            server: pbx.checked.settings.server.as_deref().unwrap_or_default().trim().to_owned(),
+            domains: pbx.domains.iter().cloned().collect(),
+            kind: pbx.kind.map_or("", PbxKind::name).to_owned(),
+            vouches: pbx.checked.settings.vouches,
+            proxies: pbx.checked.proxies.iter().map(ToString::to_string).collect(),
+        };
+        self.usable_pbxs().filter(|pbx| pbx.checked.settings.upstream).map(upstream).collect()
+    }
+
+    /// Returns the settings of the stored connectors, the hidden ones included.
+    pub fn stored_connectors(&self) -> impl Iterator<Item = connectors::ConnectorSettings> {
+        self.connectors
+            .stored
+            .values()
+            .filter_map(|entry| StoredConnector::read(&entry.document)?.settings().ok())
+    }
+
+    /// An entry that also serves other tenants runs on for their domains.
+    fn without_suspended(self: &Arc<Self>) -> Arc<IntegrationEntries> {
+        if self.suspended.is_empty() {
+            return self.clone();
+        }
+        let is_active = |domain: &String| !self.suspended.contains(domain);
+        let mut running =
+            IntegrationEntries { pbx_keys: self.pbx_keys.clone(), ..IntegrationEntries::default() };
+        Arc::make_mut(&mut running.pbx_keys).retain(|domain, _| is_active(domain));
+        running.connectors = self.connectors.filter_map(|entry| {
+            let domains = entry.runnable.as_ref().map(Connector::domains).unwrap_or_default();
+            (domains.is_empty() || domains.iter().any(is_active)).then(|| entry.clone())
+        });
+        running.pbxs = self.pbxs.filter_map(|entry| {
+            let mut entry = entry.clone();
+            let located = entry.runnable.as_mut().ok()?;
+            if !located.domains.iter().all(is_active) {
+                Arc::make_mut(&mut located.domains).retain(is_active);
+            }
+            (!located.domains.is_empty()).then_some(entry)
+        });
+        Arc::new(running)
+    }
+
+    fn assign_domains(&mut self, served: &[String]) {
+        let entries: Vec<_> = self
+            .pbxs
+            .iter()
+            .map(|(key, entry)| (key, entry.runnable.as_ref().ok().map(|pbx| &pbx.checked.settings)))
+            .collect();
+        let keys = pbx::assign_domains(&entries, served);
+        let mut by_key = BTreeMap::<&String, BTreeSet<String>>::new();
+        for (domain, key) in &keys {
+            by_key.entry(key).or_default().insert(domain.clone());
+        }
+        for (key, domains) in by_key {
+            if let Some(Integration { runnable: Ok(located), .. }) = self.pbxs.get_mut(key) {
+                located.domains = Arc::new(domains);
+            }
+        }
+        self.pbx_keys = Arc::new(keys);
+    }
+}
+
+impl Integration<LocatedPbx> {
+    /// Returns the domains that the PBX serves; none if it cannot be used.
+    pub fn domains(&self) -> impl Iterator<Item = &String> {
+        self.runnable.iter().flat_map(|located| located.domains.iter())
+    }
+}
+
+impl Sources {
+    /// Returns the documents of one kind, by name.
+    fn documents(
+        &self,
+        kind: DocumentKind,
+        name_of: fn(&PresentityKey) -> Option<&str>,
+    ) -> BTreeMap<&str, &Bytes> {
+        self.catalogue
+            .of_kind(kind)
+            .filter_map(|(key, stored)| Some((name_of(key)?, &stored.document)))
+            .collect()
+    }
+}
+
+fn in_settings<T>(runnable: T) -> Integration<T> {
+    Integration { document: Bytes::new(), runnable: Ok(runnable) }
+}
+
+/// Checks only new and changed documents. The other entries stay, so that their connections and subscriptions go on.
+fn replace_stored<T>(
+    entries: &mut Layered<Integration<T>>,
+    documents: BTreeMap<&str, &Bytes>,
+    check: impl Fn(&str, &[u8]) -> Result<T, String>,
+) {
+    entries.stored.retain(|name, entry| documents.get(name.as_str()) == Some(&&entry.document));
+    for (name, document) in documents {
+        let checked = || Integration { document: document.clone(), runnable: check(name, document) };
+        entries.stored.entry(name.to_owned()).or_insert_with(checked);
+    }
+}
+
+#[cfg(test)]
+pub mod tests {
+    use connectors::{Author, NetworkAccess};
+    use pbx::{PbxAuthor, PbxLimits, Resolver};
+    use placement::Slot;
+    use presence::position::Position;
+
+    use super::*;
+
+    #[test]
+    fn a_connector_of_the_settings_hides_the_stored_connector() {
+        let known = known(&["a"]);
+
+        store_connector(&known, "a", &webhook("a", "https://api.test"));
+
+        let entries = known.entries();
+        let counting: Vec<_> = entries.connectors.iter().map(|(_, entry)| &entry.document).collect();
+        assert_eq!(counting, [&Bytes::new()]);
+        assert_eq!(entries.stored_connectors().count(), 1);
+    }
+
+    #[test]
+    fn a_connector_that_cannot_run_here_has_a_reason() {
+        let known = known(&[]);
+
+        store_connector(&known, "inner", &webhook("inner", "https://10.0.0.1"));
+        store_connector(&known, "newer", b"{\"settings\": 1}");
+
+        let reason = |name: &str| known.entries().connectors.stored[name].runnable.clone().err().unwrap();
+        assert!(reason("inner").contains("10.0.0.1 is not public"), "{}", reason("inner"));
+        assert!(reason("newer").contains("newer release"));
+    }
+
+    #[tokio::test]
+    async fn a_pbx_runs_on_while_its_document_is_unchanged_and_ends_with_its_removal() {
+        let known = known(&[]);
+        let stored = StoredPbx::new("a.test", br#"{"server": "127.0.0.1"}"#, None, PbxAuthor::Operator);
+        store(&known, document_kinds::pbx_key("a.test"), DocumentKind::Pbx, &stored.unwrap().document());
+        let before = known.entries().pbx("a.test").unwrap();
+
+        store_connector(&known, "other", &webhook("other", "https://api.test"));
+        assert!(Arc::ptr_eq(&before, &known.entries().pbx("a.test").unwrap()));
+
+        store(&known, document_kinds::pbx_key("a.test"), DocumentKind::Pbx, b"");
+        assert!(known.entries().pbxs.get("a.test").is_none());
+    }
+
+    #[tokio::test]
+    async fn a_pbx_of_the_settings_hides_the_stored_pbx() {
+        let pbx = |sent: &str| StoredPbx::new("a.test", sent.as_bytes(), None, PbxAuthor::Operator).unwrap();
+        let domains = [("a.test".to_owned(), Vec::new())].into();
+        let mut pbxs = Pbxs::new(domains, PbxLimits::default(), Resolver::default(), None);
+        pbxs.add(pbx(r#"{"server": "127.0.0.1"}"#).settings()).unwrap();
+        let known = Integrations::new(Connectors::default(), pbxs, open_egress(), watch::Sender::default());
+
+        store(
+            &known,
+            document_kinds::pbx_key("a.test"),
+            DocumentKind::Pbx,
+            &pbx(r#"{"server": "127.0.0.2"}"#).document(),
+        );
+
+        assert_eq!(known.entries().pbx("a.test").unwrap().settings.server.as_deref(), Some("127.0.0.1"));
+        assert_eq!(known.entries().pbxs.added().count(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_switch_of_the_settings_is_an_upstream_and_gets_new_domains() {
+        let sent = br#"{"server": "127.0.0.1", "upstream": true, "domains": ["*"]}"#;
+        let mut pbxs = Pbxs::clone(&known(&[]).pbx_settings);
+        pbxs.add(StoredPbx::new("a.test", sent, None, PbxAuthor::Operator).unwrap().settings()).unwrap();
+        let known = Integrations::new(Connectors::default(), pbxs, open_egress(), watch::Sender::default());
+
+        known.set_detected_kind(&known.entries().pbx("a.test").unwrap(), PbxKind::FreeSwitch);
+        known.set_served_domains(&["a.test", "b.test"].map(String::from).into());
+
+        let upstreams = known.entries().upstreams();
+        assert_eq!(upstreams[0].domains, ["a.test", "b.test"]);
+        assert_eq!(upstreams[0].kind, "freeswitch");
+        assert_eq!(known.entries().pbx("b.test").unwrap().settings.domain, "a.test");
+    }
+
+    #[tokio::test]
+    async fn during_a_hold_all_entries_are_listed_and_none_runs() {
+        let settings = known(&["of-settings"]);
+        let (egress, release) = held_egress();
+        let known = Integrations::new(
+            Connectors::clone(&settings.connector_settings),
+            Pbxs::clone(&settings.pbx_settings),
+            egress,
+            watch::Sender::default(),
+        );
+        let pbx = StoredPbx::new("a.test", br#"{"server": "127.0.0.1"}"#, None, PbxAuthor::Operator).unwrap();
+        let counts =
+            |entries: &IntegrationEntries| (entries.connectors.iter().count(), entries.pbxs.iter().count());
+
+        store_connector(&known, "stored", &webhook("stored", "https://api.test"));
+        store(&known, document_kinds::pbx_key("a.test"), DocumentKind::Pbx, &pbx.document());
+
+        assert_eq!(counts(&known.entries()), (2, 1));
+        assert_eq!(counts(&known.changes().borrow()), (0, 0));
+        tokio::join!(known.clone().start_after_hold(), async { release() });
+        assert_eq!(counts(&known.changes().borrow()), (2, 1));
+    }
+
+    #[tokio::test]
+    async fn the_pbx_of_a_suspended_tenant_is_not_contacted_and_stays_the_upstream() {
+        let known = known(&["of-all-domains"]);
+        let sent = br#"{"server": "127.0.0.1", "upstream": true}"#;
+        let pbx = StoredPbx::new("a.test", sent, None, PbxAuthor::Operator).unwrap();
+        store(&known, document_kinds::pbx_key("a.test"), DocumentKind::Pbx, &pbx.document());
+        let running = known.changes();
+
+        known.set_suspended(&Arc::new(["a.test".to_owned()].into()));
+
+        assert_eq!(running.borrow().usable_pbxs().count(), 0);
+        assert_eq!(running.borrow().connectors.iter().count(), 1);
+        assert_eq!(known.upstreams().len(), 1);
+        known.set_suspended(&Arc::default());
+        assert!(running.borrow().pbx("a.test").is_some());
+    }
+
+    pub fn known(in_settings: &[&str]) -> Integrations {
+        let settings = in_settings.iter().map(|name| {
+            StoredConnector::read(&webhook(name, "https://file.test")).unwrap().settings().unwrap()
+        });
+        let domains = [("a.test".to_owned(), Vec::new())].into();
+        let pbxs = Pbxs::new(domains, PbxLimits::default(), Resolver::default(), None);
+        Integrations::new(
+            Connectors::new(settings.collect(), NetworkAccess::default()).unwrap(),
+            pbxs,
+            open_egress(),
+            watch::Sender::default(),
+        )
+    }
+
+    pub fn store_connector(known: &Integrations, name: &str, document: &[u8]) {
+        store(known, document_kinds::connector_key(name), DocumentKind::Connector, document);
+    }
+
+    fn store(known: &Integrations, key: PresentityKey, kind: DocumentKind, document: &[u8]) {
+        let mut catalogue = CatalogueDocuments::clone(&known.sources.lock().catalogue);
+        catalogue.mark_moved(Slot::all(), Position(0));
+        catalogue.set(key, kind, document, Position(1));
+        known.set_catalogue(&Arc::new(catalogue));
+    }
+
+    fn webhook(name: &str, url: &str) -> Vec<u8> {
+        let sent = format!(
+            r#"{{"kind": "webhook", "url": "{url}", "secret": "whsec_aHVudGVyMmh1bnRlcjJodW50ZXIyaHVudGVy"}}"#
+        );
+        StoredConnector::new(name, sent.as_bytes(), None, Author::Operator).ok().unwrap().document()
+    }
+
+    fn open_egress() -> Egress {
+        Egress::new(watch::channel(Arc::default()).1)
+    }
+
+    /// Also returns the function that releases the hold.
+    fn held_egress() -> (Egress, impl FnOnce()) {
+        let held = placement::Topology { is_held: true, ..Default::default() };
+        let (sender, topology) = watch::channel(Arc::new(held));
+        (Egress::new(topology), move || drop(sender.send_replace(Arc::default())))
+    }
+}

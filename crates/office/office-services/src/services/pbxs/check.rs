@@ -1,0 +1,241 @@
+//! Tries each part of a PBX, within the time of one request of the API and the limit of failed log-ins.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use metrics::counter;
+use parking_lot::Mutex;
+use pbx::CheckedPbx;
+use pbx::check::{CheckAllowance, CheckFinding, CheckVerdict, PbxAnswers, PbxResponse, lines_to_paste};
+use presence_agent::api::{ApiReply, ApiRequest};
+use proto::v1;
+use sip::PbxKind;
+use sip::remote::RemoteServer;
+use subscription_manager::metrics::FULL;
+use subscription_manager::office::refused;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout, timeout_at};
+use tonic::{Code, Status};
+
+use crate::state::{OfficeApi, OfficeLink};
+
+pub struct PbxChecker {
+    running: Semaphore,
+    started: Instant,
+    failed_logins: Mutex<CheckAllowance>,
+    /// A PBX may also count requests without a password, and a tenant may name the PBX of another customer.
+    checks_of_tenants: Mutex<CheckAllowance>,
+}
+
+const MAX_RUNNING: usize = 32;
+/// At one server in ten minutes. fail2ban bans at five by default, and the running links need some.
+const MAX_FAILED_LOGINS: usize = 2;
+const MAX_CHECKS_OF_TENANTS: usize = 10;
+const MAX_UNVOUCHED: usize = 3;
+/// Below the time for which an API server waits.
+const CHECK_TIME: Duration = Duration::from_millis(3200);
+/// Well below the deadline of a write.
+const PROPOSAL_TIME: Duration = Duration::from_millis(700);
+
+impl PbxChecker {
+    pub async fn check(&self, link: &OfficeLink, pbx: Arc<CheckedPbx>) -> Result<v1::PbxCheck, Status> {
+        let api = link.api()?;
+        api.integrations.egress.check()?;
+        let Ok(_running) = self.running.try_acquire() else {
+            counter!(FULL, "bound" => "pbx_checks").increment(1);
+            let error = format!("{MAX_RUNNING} checks of PBXs are running");
+            return Err(refused(Code::ResourceExhausted, error, "retry in a few seconds"));
+        };
+        let deadline = Instant::now() + CHECK_TIME;
+        let (mut answers, control, unvouched) = tokio::join!(
+            self.try_sip(api, &pbx, deadline),
+            self.try_control(api, &pbx, deadline),
+            unvouched_phones(link, api, &pbx, deadline),
+        );
+        answers.control = control;
+
+        let kind = answers.kind(&pbx);
+        let findings = answers.findings(&pbx, &api.domains()?);
+        let lines = kind.map(|kind| lines_to_paste(&pbx, kind, &findings)).unwrap_or_default().into_iter();
+        let findings = findings.into_iter().chain(overridden_upstream(api, &pbx)).chain(unvouched);
+        let findings = findings.map(|CheckFinding { part, verdict, text }| v1::PbxFinding {
+            part: part.to_owned(),
+            verdict: verdict.name().to_owned(),
+            text,
+        });
+        Ok(v1::PbxCheck {
+            domain: pbx.settings.domain.clone(),
+            kind: kind.map_or("", PbxKind::name).to_owned(),
+            findings: findings.collect(),
+            lines: lines
+                .map(|lines| v1::PbxLines { place: lines.place.to_owned(), text: lines.text })
+                .collect(),
+        })
+    }
+
+    async fn try_sip(&self, api: &OfficeApi, pbx: &CheckedPbx, deadline: Instant) -> PbxAnswers {
+        if pbx.server.is_none() {
+            return PbxAnswers::default();
+        }
+        let (server, response) = match in_time(deadline, self.find_server(api, pbx)).await {
+            Ok(found) => found,
+            Err(reason) => return PbxAnswers { options: Some(Err(reason)), ..PbxAnswers::default() },
+        };
+        let mut answers = PbxAnswers { options: Some(Ok(response)), ..PbxAnswers::default() };
+        if pbx.settings.vouches {
+            answers.register = Some(in_time(deadline, api.pbx_client.query_bindings(pbx, &server)).await);
+        }
+        if pbx.is_subscribed() {
+            answers.subscribe = Some(in_time(deadline, self.try_account(api, pbx, &server)).await);
+        }
+        answers
+    }
+
+    /// Returns the kind of a PBX that answers at once.
+    pub async fn propose_kind(&self, api: &OfficeApi, pbx: &CheckedPbx) -> Option<PbxKind> {
+        let (_, response) = timeout(PROPOSAL_TIME, self.find_server(api, pbx)).await.ok()?.ok()?;
+        PbxAnswers { options: Some(Ok(response)), ..PbxAnswers::default() }.kind(pbx)
+    }
+
+    async fn find_server(
+        &self,
+        api: &OfficeApi,
+        pbx: &CheckedPbx,
+    ) -> Result<(RemoteServer, PbxResponse), String> {
+        if let Some(hold) = api.integrations.egress.hold() {
+            return Err(hold.to_string());
+        }
+        let destination = pbx.server.as_ref().ok_or("`server` is missing")?;
+        let resolved = api.integrations.pbx_settings.resolver.resolve(destination, pbx.guard.as_ref()).await;
+        if resolved.servers.is_empty() {
+            return Err(resolved.problem.unwrap_or_default());
+        }
+        if pbx.guard.is_some() {
+            let hosts: BTreeSet<_> = resolved.servers.iter().map(|server| server.address.ip()).collect();
+            for host in hosts {
+                self.take(&self.checks_of_tenants, &host.to_string(), "this PBX was checked too often")?;
+            }
+        }
+        api.pbx_client.options(pbx, &resolved.servers).await
+    }
+
+    /// A log-in without an answer stays counted: the PBX may have refused it.
+    async fn try_account(
+        &self,
+        api: &OfficeApi,
+        pbx: &CheckedPbx,
+        server: &RemoteServer,
+    ) -> Result<PbxResponse, String> {
+        let name = format!("sip {}", server.address.ip());
+        if let Some(hub) = api.pbx_links.held()
+            && hub.is_budget_used_up(server.address.ip()).await
+        {
+            return Err("not tried: the last log-ins have failed, and the PBX might ban Vedette; check again in ten minutes".to_owned());
+        }
+        self.take_login(&name)?;
+        let response = api.pbx_client.subscribe(pbx, server).await?;
+        if pbx.account.is_none() || !response.refuses_login() {
+            self.failed_logins.lock().refund(&name);
+        } else if let Some(hub) = api.pbx_links.held() {
+            hub.count_failure(server.address.ip()).await;
+        }
+        Ok(response)
+    }
+
+    async fn try_control(
+        &self,
+        api: &OfficeApi,
+        pbx: &Arc<CheckedPbx>,
+        deadline: Instant,
+    ) -> Option<Result<Option<String>, String>> {
+        let name = format!("control {}", pbx.settings.control_server()?.trim().to_ascii_lowercase());
+        if let Err(reason) = self.take_login(&name) {
+            return Some(Err(reason));
+        }
+        let tried = timeout_at(deadline, pbx::try_control(pbx.clone(), &api.integrations.pbx_settings)).await;
+        if !matches!(&tried, Ok(Err(failure)) if failure.is_login_refused) {
+            self.failed_logins.lock().refund(&name);
+        }
+        Some(match tried {
+            Ok(result) => result.map_err(|failure| failure.reason),
+            Err(_) => {
+                Err("the PBX does not answer in time; check that its firewall admits the managers".to_owned())
+            }
+        })
+    }
+
+    fn take_login(&self, server: &str) -> Result<(), String> {
+        self.take(&self.failed_logins, server, "the last log-ins have failed")
+    }
+
+    fn take(&self, allowance: &Mutex<CheckAllowance>, server: &str, cause: &str) -> Result<(), String> {
+        allowance.lock().take(server, self.started.elapsed()).map_err(|wait| {
+            counter!(FULL, "bound" => "pbx_checks").increment(1);
+            format!(
+                "not tried: {cause}, and the PBX might ban Vedette; check again in {} s",
+                wait.as_secs() + 1
+            )
+        })
+    }
+}
+
+impl Default for PbxChecker {
+    fn default() -> PbxChecker {
+        PbxChecker {
+            running: Semaphore::new(MAX_RUNNING),
+            started: Instant::now(),
+            failed_logins: Mutex::new(CheckAllowance::new(MAX_FAILED_LOGINS)),
+            checks_of_tenants: Mutex::new(CheckAllowance::new(MAX_CHECKS_OF_TENANTS)),
+        }
+    }
+}
+
+/// Returns a warning if the settings of the dispatchers have an upstream for the domain of the entry.
+fn overridden_upstream(api: &OfficeApi, pbx: &CheckedPbx) -> Option<CheckFinding> {
+    let domain = &pbx.settings.domain;
+    let is_in_settings = api.known_catalogue().configured().domains.contains(domain);
+    let covers = |named: &String| named == domain || named == "*" && is_in_settings;
+    if !pbx.settings.upstream || !api.integrations.dispatcher_upstreams().iter().any(covers) {
+        return None;
+    }
+    let text = format!(
+        "--upstream or `dispatcher.upstreams` wins for {domain}; remove that setting unless it names this PBX"
+    );
+    Some(CheckFinding { part: "upstream", verdict: CheckVerdict::Warning, text })
+}
+
+/// Returns a warning for each reason for which registered phones are not vouched for, with some of their users.
+async fn unvouched_phones(
+    link: &OfficeLink,
+    api: &OfficeApi,
+    pbx: &CheckedPbx,
+    deadline: Instant,
+) -> Vec<CheckFinding> {
+    let entries = api.integrations.entries();
+    let Some(entry) = entries.pbxs.get(&pbx.settings.domain).filter(|_| pbx.settings.vouches) else {
+        return Vec::new();
+    };
+    let request = ApiRequest::Unvouched(entry.domains().cloned().collect());
+    let calls =
+        api.demux.ids().into_iter().map(|group| timeout_at(deadline, link.call(group, request.clone())));
+    let mut phones = Vec::new();
+    for reply in join_all(calls).await {
+        if let Ok(Ok(ApiReply::Unvouched(of_group))) = reply {
+            phones.extend(of_group);
+        }
+    }
+    phones.sort_by_key(|(_, flaw)| *flaw);
+    let warnings = phones.chunk_by(|one, next| one.1 == next.1).map(|alike| {
+        let users: Vec<_> = alike.iter().take(MAX_UNVOUCHED).map(|(user, _)| user.as_str()).collect();
+        let text = format!("{}: {}", users.join(", "), alike[0].1.advice());
+        CheckFinding { part: "vouches", verdict: CheckVerdict::Warning, text }
+    });
+    warnings.collect()
+}
+
+async fn in_time<T>(deadline: Instant, step: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+    let late = |_| "the PBX or the DNS does not answer in time; check `server`".to_owned();
+    timeout_at(deadline, step).await.map_err(late)?
+}

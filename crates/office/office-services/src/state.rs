@@ -1,0 +1,89 @@
+//! What the services and tasks of the office share. Each of the two types is the manager's type with the office's parts added.
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use placement::GroupId;
+use subscription_manager::office::{ApiLink, MemberApi, OnceJoined};
+use tokio::sync::oneshot;
+use tonic::Status;
+
+use crate::links::integrations::Integrations;
+use crate::links::pbx_client::PbxClient;
+use crate::links::pbxs::PbxLinksService;
+use crate::links::requests::JobRequest;
+
+/// The way to the groups. Clones share their state. Before the manager is a member of a cluster, every call is answered UNAVAILABLE.
+#[derive(Clone)]
+pub struct OfficeLink {
+    manager: ApiLink,
+    api: OnceJoined<OfficeApi>,
+}
+
+/// The parts that exist once the manager is a member.
+pub struct OfficeApi {
+    manager: Arc<MemberApi>,
+    pub integrations: Integrations,
+    pub issuer_health: Mutex<logins::IssuerHealth>,
+    pub failed_logins: Mutex<logins::FailedLogins>,
+    pub pbx_client: PbxClient,
+    pub pbx_links: PbxLinksService,
+}
+
+impl OfficeLink {
+    pub fn new(manager: ApiLink) -> OfficeLink {
+        OfficeLink { manager, api: OnceJoined::default() }
+    }
+
+    pub fn open(&self, api: OfficeApi) {
+        self.api.set(api);
+    }
+
+    pub fn api(&self) -> Result<&OfficeApi, Status> {
+        self.api.get()
+    }
+
+    /// Asks the office's part of the driver of a group.
+    pub async fn ask_jobs<T>(
+        &self,
+        group: GroupId,
+        request: impl FnOnce(oneshot::Sender<T>) -> JobRequest,
+    ) -> Result<T, Status> {
+        self.manager.ask(group, |reply| request(reply).into()).await
+    }
+}
+
+impl OfficeApi {
+    pub fn new(
+        manager: Arc<MemberApi>,
+        integrations: Integrations,
+        pbx_client: PbxClient,
+        pbx_links: PbxLinksService,
+    ) -> OfficeApi {
+        OfficeApi {
+            manager,
+            integrations,
+            issuer_health: Mutex::default(),
+            failed_logins: Mutex::default(),
+            pbx_client,
+            pbx_links,
+        }
+    }
+}
+
+impl Deref for OfficeLink {
+    type Target = ApiLink;
+
+    fn deref(&self) -> &ApiLink {
+        &self.manager
+    }
+}
+
+impl Deref for OfficeApi {
+    type Target = MemberApi;
+
+    fn deref(&self) -> &MemberApi {
+        &self.manager
+    }
+}

@@ -1,0 +1,6 @@
+//! The changes of the catalogue that several services or tasks make.
+
+pub mod conditions;
+pub mod import_plans;
+pub mod renumbering;
+pub mod tenants;
