@@ -41,7 +41,7 @@ pub fn has_lost_sip_password(before: &Person, after: &Person) -> bool {
     !stored_ha1s(before).is_empty() && stored_ha1s(before) != stored_ha1s(after)
 }
 
-pub(crate) fn stored_ha1s(person: &Person) -> &[u8] {
+pub fn stored_ha1s(person: &Person) -> &[u8] {
     person.account.as_ref().map_or(&[], |account| &account.ha1s)
 }
 

@@ -1,7 +1,7 @@
-//! The catalogue: tenants with their domains, people, and the tokens, invitations and sessions that identify them.
+//! The replicated records that all groups read: tenants with their domains, people, their tokens, invitations and sessions, and the
+//! documents of domains.
 //!
-//! The [`Catalogue`] has the catalogue and the documents that all groups read. One group stores the whole catalogue, so one log
-//! decides who has an address.
+//! One group stores the whole [`Catalogue`], so one log decides who has an address. The planning of imports is in the crate `provisioning`.
 //!
 //! | file | what |
 //! |---|---|
@@ -15,7 +15,6 @@
 //! | `tenancy/usage`, `records/usage` | what each tenant has used on each day |
 //! | `person`, `account` | from what was typed to a record; the HA1s of phones |
 //! | `texts` | the table of the texts that describe a person |
-//! | `import`, `supply` | the reconciliation of rows with people, and the accounts as such rows |
 //! | `vouching` | what the registrations at a PBX that vouches would change |
 //! | `renumbering`, `records/renumbering` | the plan that gives people other main addresses, and its stages |
 //! | `audit` | what the audit log says about a change of a person |
@@ -28,7 +27,6 @@ mod account;
 mod audit;
 mod credentials;
 mod documents;
-mod import;
 mod layered;
 mod login_policy;
 mod makers;
@@ -37,8 +35,7 @@ mod person;
 mod records;
 mod renumbering;
 mod roles;
-mod succession;
-mod supply;
+pub mod succession;
 mod tenancy;
 #[cfg(test)]
 mod testing;
@@ -46,15 +43,14 @@ mod texts;
 mod vouching;
 mod words;
 
-pub use account::{ha1s, has_lost_account, has_lost_sip_password, is_blocked};
+pub use account::{ha1s, has_lost_account, has_lost_sip_password, is_blocked, stored_ha1s};
 pub use audit::{PersonChange, audit_entry};
 pub use credentials::credential_id;
 pub use documents::CatalogueDocuments;
-pub use import::{ImportOptions, ImportPlan, RowAction, RowSource, extensions_in};
 pub use layered::Layered;
 pub use login_policy::{BY_SINGLE_SIGN_ON, OWN_LOCK_OUT, login_changes, required_login_name};
 pub use makers::Maker;
-pub use person::{Editor, number, shown};
+pub use person::{Continuity, Editor, changed, differences, number, shown};
 use placement::PresentityKey;
 use proto::v1;
 pub use records::search::{LIST_PREFIXES, PeopleQuery, is_list_name, list_address, slug};
@@ -65,9 +61,9 @@ pub use renumbering::{RenumberingPlan, renumbering_entries};
 pub use roles::{role_name, role_of};
 pub use succession::{SCIM, supplier_record};
 pub use tenancy::{Configured, DomainUsage, PeopleRoom, Tenancy};
-pub use texts::{PERSON_TEXTS, PersonText, PersonTextKind};
-pub use vouching::PhoneEvidence;
-pub use words::Words;
+pub use texts::{PERSON_TEXTS, PersonText, PersonTextKind, email, text};
+pub use vouching::{HIDDEN_BY_LIST, PhoneEvidence};
+pub use words::{Words, fold};
 
 /// The name of a session that began with the password of the person's phones.
 pub const BY_SIP_PASSWORD: &str = "phone's password";

@@ -6,7 +6,7 @@ use proto::v1::{LoginPolicy, RequiredLogin, Role, SetTenantRequest, Tenant};
 
 use crate::BadChangeKind::{Conflict, Forbidden, Invalid};
 use crate::succession::is_other_name;
-use crate::{BY_SIP_PASSWORD, BadChange, ImportPlan, Tenancy, domain_of};
+use crate::{BY_SIP_PASSWORD, BadChange, Tenancy, domain_of};
 
 /// The name of a session that began at the OpenID provider.
 pub const BY_SINGLE_SIGN_ON: &str = "single sign-on";
@@ -95,15 +95,6 @@ impl Tenancy {
             _ => return Ok(()),
         };
         Err(Conflict.because("this would lock you out", remedy))
-    }
-
-    /// Returns whether a plan closes the SIP password of its sender, who has no other log-in. `actor` is the name in the audit log.
-    pub fn locks_out(&self, plan: &ImportPlan, actor: &str) -> bool {
-        let Some(sender) = self.person_of_account(actor) else { return false };
-        let has_other_login = !sender.password_hash.is_empty() || sender.identity.is_some();
-        // A move has a warning of its own.
-        let mut own = plan.people().filter(|person| person.id == sender.id && person.address == actor);
-        !has_other_login && own.any(|person| person.is_sip_login_closed)
     }
 
     /// Returns the policy after a request. `tenant` has the stored policy and the new issuer.

@@ -27,7 +27,7 @@ pub struct Editor<'a> {
 
 /// Whether a change describes the person who has its address.
 #[derive(Clone, Copy)]
-pub(crate) enum Continuity {
+pub enum Continuity {
     SamePerson,
     NewHolder,
     /// A change by hand, which names only the address.
@@ -71,7 +71,7 @@ impl Editor<'_> {
 
     /// The same for a change that is stored after the aliases in `freed` were removed from their users. `known` is the
     /// stored record, if the caller has read it already.
-    pub(crate) fn edit_after(
+    pub fn edit_after(
         &self,
         freed: &BTreeSet<String>,
         known: Option<Person>,
@@ -208,7 +208,7 @@ impl Editor<'_> {
     }
 
     /// A number or a name alone is in the domain of the main address. All addresses are in one tenant.
-    pub(crate) fn aliases(&self, main: &PresentityKey, typed: &[String]) -> Result<Vec<String>, BadChange> {
+    pub fn aliases(&self, main: &PresentityKey, typed: &[String]) -> Result<Vec<String>, BadChange> {
         let mut addresses = Vec::new();
         for text in typed {
             let invalid = |bad: notation::BadInput| Invalid.because(bad.fault(), bad.remedy);
@@ -267,7 +267,7 @@ pub fn number(person: &Person) -> String {
 }
 
 /// Returns the record to store with the fields that change; `None` if nothing changes.
-pub(crate) fn changed((before, person): (Option<Person>, Person)) -> Option<(Person, Vec<&'static str>)> {
+pub fn changed((before, person): (Option<Person>, Person)) -> Option<(Person, Vec<&'static str>)> {
     match before {
         Some(before) if before == person => None,
         Some(before) => Some(differences(&before, &person))
@@ -278,7 +278,7 @@ pub(crate) fn changed((before, person): (Option<Person>, Person)) -> Option<(Per
 }
 
 /// Returns the names of the fields that differ, for a preview and the audit log.
-pub(crate) fn differences(before: &Person, after: &Person) -> Vec<&'static str> {
+pub fn differences(before: &Person, after: &Person) -> Vec<&'static str> {
     let unblocked =
         |person: &Person| v1::SipAccount { is_blocked: false, ..person.account.clone().unwrap_or_default() };
     let hiding = |person: &Person| {

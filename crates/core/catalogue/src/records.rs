@@ -256,18 +256,18 @@ impl Catalogue {
         self.index.get(SCIM_PEOPLE, Some(id)).find(|person| person.id == id)
     }
 
-    pub(crate) fn has_waiting_rows(&self) -> bool {
+    pub fn has_waiting_rows(&self) -> bool {
         self.index.get(WAITING_ROWS, None).next().is_some()
     }
 
     /// Returns the people of all tenants whose waiting rows have this [`waiting_key`].
-    pub(crate) fn with_waiting_row(&self, key: &str) -> impl Iterator<Item = Person> {
+    pub fn with_waiting_row(&self, key: &str) -> impl Iterator<Item = Person> {
         let people = self.index.get(WAITING_ROWS, Some(hash(key)));
         people.filter(move |person| person.waiting.as_ref().and_then(waiting_key).as_deref() == Some(key))
     }
 
     /// Returns the catalogue as it will be after the erasure of some stored people, for a plan.
-    pub(crate) fn without<'a>(&self, people: impl Iterator<Item = &'a Person>) -> Catalogue {
+    pub fn without<'a>(&self, people: impl Iterator<Item = &'a Person>) -> Catalogue {
         let mut catalogue = self.clone();
         people.for_each(|person| catalogue.remove(person));
         catalogue

@@ -8,7 +8,7 @@ use crate::words::fold;
 /// The name of SCIM among the suppliers of a person.
 pub const SCIM: &str = "scim";
 /// The supplier whose id is `supplier_id`: billing or the accounts file, and without these the column `person_id`.
-pub(crate) const UNNAMED: &str = "";
+pub const UNNAMED: &str = "";
 /// The records of one person. Above: the oldest record of a file is removed.
 const MAX_SUPPLIERS: usize = 8;
 
@@ -23,7 +23,7 @@ pub(crate) fn supplier_ids(person: &Person) -> impl Iterator<Item = (&str, &str)
 }
 
 /// Returns whether a person has this id; `None` if the id is empty or the person has no id of the supplier.
-pub(crate) fn has_id(person: &Person, supplier: &str, id: &str) -> Option<bool> {
+pub fn has_id(person: &Person, supplier: &str, id: &str) -> Option<bool> {
     let (_, own) = supplier_ids(person).find(|(name, _)| *name == supplier && !id.is_empty())?;
     // Release 0.3.0 stores placeholders too.
     if supplier != SCIM && !notation::is_id(own) {
@@ -34,7 +34,7 @@ pub(crate) fn has_id(person: &Person, supplier: &str, id: &str) -> Option<bool> 
 
 /// Returns the form in which ids are compared. A spreadsheet drops the leading zeros of an id or adds marks to it. The ids of SCIM are
 /// exact (RFC 7643 section 3.1).
-pub(crate) fn id_key(supplier: &str, id: &str) -> String {
+pub fn id_key(supplier: &str, id: &str) -> String {
     if supplier == SCIM {
         return id.to_owned();
     }
@@ -55,7 +55,7 @@ pub(crate) fn id_key(supplier: &str, id: &str) -> String {
 }
 
 /// Returns a text that is equal for the rows of one supplier about one person; `None` if only the address identifies the row.
-pub(crate) fn waiting_key(row: &WaitingRow) -> Option<String> {
+pub fn waiting_key(row: &WaitingRow) -> Option<String> {
     let record = row.record.as_ref()?;
     match [&record.id, &record.user_name].into_iter().find(|text| !text.is_empty()) {
         Some(id) => Some(format!("{}\n{id}", record.supplier)),
@@ -65,7 +65,7 @@ pub(crate) fn waiting_key(row: &WaitingRow) -> Option<String> {
 }
 
 /// Stores the record of a supplier. A row without an id leaves the stored id.
-pub(crate) fn set_record(person: &mut Person, record: &SupplierRecord) {
+pub fn set_record(person: &mut Person, record: &SupplierRecord) {
     if record.id.is_empty() && record.user_name.is_empty() {
         return;
     }
@@ -83,12 +83,12 @@ pub(crate) fn set_record(person: &mut Person, record: &SupplierRecord) {
 }
 
 /// Returns whether both texts are names, and differ in more than case and accents.
-pub(crate) fn is_other_name(before: &str, after: &str) -> bool {
+pub fn is_other_name(before: &str, after: &str) -> bool {
     before != after && is_name(before) && is_name(after) && fold(before) != fold(after)
 }
 
 /// A PBX has a number or a dash for an extension without a name.
-pub(crate) fn is_name(text: &str) -> bool {
+pub fn is_name(text: &str) -> bool {
     text.contains(char::is_alphabetic)
 }
 

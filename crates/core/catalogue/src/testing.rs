@@ -3,7 +3,7 @@
 use proto::v1::catalogue_change::Kind;
 use proto::v1::{self, Addresses, ConnectorRights, PersonFields, Tenant};
 
-use crate::{Configured, Editor, ImportOptions, ImportPlan, PersonChange, Tenancy, change};
+use super::{Configured, Editor, Tenancy, change};
 
 pub const OPERATOR: ConnectorRights = ConnectorRights { is_operator: true, domains: Vec::new() };
 
@@ -56,38 +56,4 @@ pub fn texts(texts: &[&str]) -> Option<Addresses> {
 pub fn editor(tenancy: &Tenancy) -> Editor<'_> {
     static RIGHTS: v1::ConnectorRights = OPERATOR;
     Editor { tenancy, rights: &RIGHTS, has_accounts: false }
-}
-
-pub fn account(user: &str, id: &str) -> v1::ListedAccount {
-    let holder = v1::AccountHolder { person_id: id.into(), ..Default::default() };
-    v1::ListedAccount { address: format!("sip:{user}@lab.test"), holder: Some(holder), ..Default::default() }
-}
-
-pub fn supplied(tenancy: &Tenancy, accounts: &[v1::ListedAccount]) -> Tenancy {
-    stored(tenancy, editor(tenancy).supply(accounts, complete(), || 9))
-}
-
-pub fn complete() -> ImportOptions {
-    ImportOptions { is_complete: true, ..ImportOptions::default() }
-}
-
-/// Stores a plan in the order of a manager, and finishes its jobs.
-pub fn stored(tenancy: &Tenancy, mut plan: ImportPlan) -> Tenancy {
-    let store = |tenancy: Tenancy, people: Vec<PersonChange>| {
-        people.into_iter().fold(tenancy, |tenancy, (person, _)| applied(&tenancy, Kind::SetPerson(person)))
-    };
-    let mut tenancy = store(tenancy.clone(), plan.erasures.clone());
-    tenancy = applied(&tenancy, Kind::FinishErasures(u64::MAX));
-    for renumbering in &plan.renumberings {
-        tenancy = applied(&tenancy, Kind::Renumber(renumbering.clone()));
-    }
-    plan.follow_renumberings(&tenancy.catalogue);
-    tenancy = store(tenancy, plan.marks);
-    tenancy = store(tenancy, plan.changes);
-    let aliases = tenancy.catalogue.with_addresses(plan.aliases);
-    tenancy = store(tenancy, aliases);
-    while tenancy.catalogue.has_renumberings() {
-        tenancy = applied(&tenancy, Kind::FinishErasures(u64::MAX));
-    }
-    tenancy
 }

@@ -22,7 +22,7 @@ pub struct PersonText {
     pub is_personal: bool,
     pub stored: fn(&Person) -> &str,
     pub set_typed: fn(&mut PersonFields, String),
-    pub(crate) typed: fn(&PersonFields) -> Option<&str>,
+    pub typed: fn(&PersonFields) -> Option<&str>,
     pub(crate) store: fn(&mut Person, String),
 }
 
@@ -68,7 +68,7 @@ impl PersonText {
 }
 
 /// Returns a text with composed accents and single spaces.
-pub(crate) fn text(what: &str, typed: &str) -> Result<String, BadChange> {
+pub fn text(what: &str, typed: &str) -> Result<String, BadChange> {
     // Most texts of a large import are one plain word.
     if typed.len() <= MAX_TEXT && typed.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Ok(typed.to_owned());
@@ -89,7 +89,7 @@ pub(crate) fn text(what: &str, typed: &str) -> Result<String, BadChange> {
     }
 }
 
-pub(crate) fn email(what: &str, typed: &str) -> Result<String, BadChange> {
+pub fn email(what: &str, typed: &str) -> Result<String, BadChange> {
     let text = text(what, typed)?;
     let inner = text.rsplit_once('<').and_then(|(_, rest)| rest.strip_suffix('>')).unwrap_or(&text);
     let address = inner.strip_prefix("mailto:").unwrap_or(inner).to_lowercase();

@@ -18,7 +18,7 @@ pub struct PhoneEvidence {
 }
 
 /// The `absent_since` of a leaver whom an import or SCIM has hidden. No registration is later, so only a row shows the person again.
-pub(crate) const HIDDEN_BY_LIST: u64 = u64::MAX;
+pub const HIDDEN_BY_LIST: u64 = u64::MAX;
 /// 30 days.
 const MAX_ABSENCE: u64 = 30 * 24 * 3_600 * 1_000;
 

@@ -164,7 +164,7 @@ fn transcribe(text: &str) -> String {
 }
 
 /// Removes case, accents and the differences between keyboards, so that `muller` finds `Müller`.
-pub(crate) fn fold(text: &str) -> String {
+pub fn fold(text: &str) -> String {
     if text.is_ascii() {
         return text.to_ascii_lowercase();
     }

@@ -135,7 +135,7 @@ impl Catalogue {
     }
 
     /// Returns the visible people of a domain whose names begin with the words of `name`. Costs two lookups for each department.
-    pub(crate) fn named(&self, domain: &str, name: &str) -> Vec<Found<'_>> {
+    pub fn named(&self, domain: &str, name: &str) -> Vec<Found<'_>> {
         let name = fold(name);
         let of_domain = format!("{domain}{NEXT}");
         let mut from = Arc::<str>::from(of_domain.as_str());

@@ -7,9 +7,10 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catalogue::{Editor, ImportOptions, ImportPlan, PeopleRoom, Tenancy};
+use catalogue::{Editor, PeopleRoom, Tenancy};
 use presence_agent::api::{Actor, Write};
 use proto::v1::{ConnectorRights, Health, ListedAccount};
+use provisioning::{ImportOptions, ImportPlan, Importer};
 use subscription_manager::office::{AuthLink, new_id, now};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -172,13 +173,14 @@ async fn plan(
     let options = ImportOptions { is_complete, has_no_account_list, ..import_plans::options(link).await? };
     let compare = move || {
         let rights = ConnectorRights { is_operator: true, domains: Vec::new() };
-        let editor = Editor { tenancy: &tenancy, rights: &rights, has_accounts: false };
+        let importer =
+            Importer { editor: Editor { tenancy: &tenancy, rights: &rights, has_accounts: false } };
         // An answer need not name all addresses.
         for account in accounts.iter_mut().filter(|_| !is_complete) {
-            editor.add_known_aliases(account);
+            importer.add_known_aliases(account);
         }
         let lists = options.lists.clone();
-        let mut plan = editor.supply(&accounts, options, new_id);
+        let mut plan = importer.supply(&accounts, options, new_id);
         leave_out_excess(&tenancy, &mut plan);
         let changed = plan.changes.iter().filter(|_| !lists.is_empty());
         let added: BTreeSet<_> = changed.flat_map(|(person, _)| catalogue::names(person)).collect();

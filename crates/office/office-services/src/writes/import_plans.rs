@@ -3,8 +3,9 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use catalogue::{ImportOptions, ImportPlan, Tenancy};
+use catalogue::Tenancy;
 use presence_agent::api::{CatalogueState, Write};
+use provisioning::{ImportOptions, ImportPlan, alias_changes};
 use tokio::time::timeout;
 use tonic::Status;
 
@@ -54,7 +55,7 @@ pub async fn store(
     }
     catalogue.store_people(plan.changes, write, &mut progress, &mut may_continue).await?;
     if !plan.aliases.is_empty() {
-        let changes = catalogue.newest().await?.catalogue.with_addresses(plan.aliases);
+        let changes = alias_changes(&catalogue.newest().await?.catalogue, plan.aliases);
         catalogue.store_people(changes, &write.part("aliases"), &mut |_, _| {}, &mut may_continue).await?;
     }
     Ok(())

@@ -8,12 +8,12 @@ use axum::http::header::{self, CONTENT_TYPE};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
-use catalogue::RowAction;
 use futures_util::{StreamExt, stream};
 use http_api::json::{ImportLine, Imported, ImportedColumn, Refusal};
 use http_api::names::NDJSON;
 use http_api::query::ImportQuery;
 use proto::{op, v1};
+use provisioning::RowAction;
 use sheets::SheetColumn;
 
 use super::history::{domain_of, lines};

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use catalogue::RowAction;
 use http_api::json::Imported;
 use http_api::query::{ImportOrigin, ImportQuery};
 use proto::{op, v1};
+use provisioning::RowAction;
 use rpc::ReceivedStream;
 use tokio::sync::watch;
 use tokio::time::timeout;

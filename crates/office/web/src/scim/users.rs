@@ -7,10 +7,10 @@ use std::sync::Arc;
 use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
-use catalogue::RowAction;
 use http_api::json::{Person, PersonState};
 use placement::PresentityKey;
 use proto::{Right, v1};
+use provisioning::RowAction;
 use serde_json::Value;
 use tracing::debug;
 

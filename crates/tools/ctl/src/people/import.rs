@@ -3,11 +3,11 @@
 use std::io::Write;
 use std::path::PathBuf;
 
-use catalogue::RowAction;
 use http_api::json::{ImportAbsentee, ImportLine, Imported, ImportedRow, Refusal};
 use http_api::names::{FILE, NDJSON};
 use http_api::query::{ImportOrigin, ImportQuery};
 use http_api::routes;
+use provisioning::RowAction;
 
 use crate::client::{Client, MAX_ANSWER};
 use crate::failure::Failure;

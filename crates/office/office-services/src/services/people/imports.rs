@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
 
-use catalogue::{BadChangeKind, Editor, ImportOptions, ImportPlan, RowAction, RowSource, Tenancy, domain_of};
+use catalogue::{BadChangeKind, Editor, Tenancy, domain_of};
 use futures_util::{StreamExt, stream};
 use placement::PresentityKey;
 use presence_agent::api::{ApiReply, Write};
 use presence_agent::shard::CommandRefusal;
 use proto::v1::{self, ConnectorRights, ImportPiece, ImportRow, ImportSource, PersonFields};
+use provisioning::{ImportOptions, ImportPlan, Importer, RowAction, RowSource};
 use rpc::ReplyStream;
 use subscription_manager::config::LinkLimits;
 use subscription_manager::office::{failure, new_id, refusal, refuse_lists, refused};
@@ -66,8 +67,10 @@ pub async fn import(
     let planned = tenancy.clone();
     let plan = move || {
         let editor = Editor { tenancy: &planned, rights: &rights, has_accounts };
-        let rows = if source == ImportSource::Waiting { editor.waiting_rows(&options.domain) } else { rows };
-        (editor.plan(rows, &options, new_id), options.lists)
+        let importer = Importer { editor };
+        let rows =
+            if source == ImportSource::Waiting { importer.waiting_rows(&options.domain) } else { rows };
+        (importer.plan(rows, &options, new_id), options.lists)
     };
     let (mut plan, lists) = match source {
         ImportSource::Scim => plan(),
@@ -99,7 +102,7 @@ pub async fn import(
         room => room?,
     }
     plan.changes.iter().try_for_each(|(person, _)| refuse_lists(&tenancy, &lists, person))?;
-    if tenancy.locks_out(&plan, &write.audit_entry().who) {
+    if plan.locks_out(&tenancy, &write.audit_entry().who) {
         warnings.insert(0, catalogue::OWN_LOCK_OUT.to_owned());
     }
     warnings.append(&mut plan.warnings);
@@ -397,7 +400,7 @@ async fn of_accounts(
             "billing does not list its accounts (`AccountList`), or the auth-adapter is of an older release",
         )
     })?;
-    Ok(api.editor(tenancy, rights).account_rows(&accounts))
+    Ok(Importer { editor: api.editor(tenancy, rights) }.account_rows(&accounts))
 }
 
 async fn of_pbx(

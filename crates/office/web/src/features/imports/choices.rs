@@ -77,7 +77,7 @@ pub fn check_rows(request: &v1::ImportRequest) -> Result<(), ApiError> {
         let address = row.fields.as_ref().map_or("", |fields| fields.address.trim_start_matches("sip:"));
         unknown.remove(address);
         if !row.is_extension {
-            catalogue::extensions_in(address).for_each(|extension| _ = unknown.remove(extension));
+            provisioning::extensions_in(address).for_each(|extension| _ = unknown.remove(extension));
         }
     }
     for v1::RowDecision { line, address, .. } in &request.decisions {

@@ -1,9 +1,10 @@
 //! The import of a file: parses it with the columns that its tenant has chosen, and keeps new choices for the next file.
 
 use axum::body::Bytes;
-use catalogue::{PERSON_TEXTS, RowAction};
+use catalogue::PERSON_TEXTS;
 use http_api::query::ImportQuery;
 use proto::{op, v1};
+use provisioning::RowAction;
 use sheets::{BadSheet, PeopleSheet, SheetColumn, SheetOptions};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -66,7 +67,7 @@ impl ImportApi {
         *columns = sheet.columns;
         request.rows = sheet.rows;
         request.supplier = if sheet.supplier.is_empty() {
-            catalogue::ImportOptions::OWN_SUPPLIER.to_owned()
+            provisioning::ImportOptions::OWN_SUPPLIER.to_owned()
         } else {
             sheet.supplier
         };

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use catalogue::{ImportPlan, RowAction};
 use http_api::query::{ImportOrigin, ImportQuery};
 use proto::v1;
+use provisioning::{ImportPlan, RowAction};
 use sha2::{Digest, Sha256};
 use sheets::{COLUMN_MEANINGS, ColumnMeaning, MAX_CHOICES, SheetColumn};
 

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use catalogue::BadChangeKind::Conflict;
+use catalogue::succession::is_other_name;
+use catalogue::{BadChange, Editor, Tenancy};
 use proto::v1::Person;
 
 use super::{BOTH_DECISIONS, Matcher, NEEDS_LIST, is_extension, label, waits, waits_without_question};
-use crate::BadChangeKind::Conflict;
 use crate::import::rows::{Outcome, Row};
 use crate::import::{ImportPlan, RowSource};
-use crate::succession::is_other_name;
-use crate::{BadChange, Editor, Tenancy};
 
 impl Matcher<'_> {
     /// Returns whether the address of a row is a new main address for its person.
@@ -17,7 +17,7 @@ impl Matcher<'_> {
         if !row.is_extension || row.address.is_empty() || row.address == person.address {
             return false;
         }
-        if !row.is_account && crate::names(person).any(|name| name == row.address) {
+        if !row.is_account && catalogue::names(person).any(|name| name == row.address) {
             return false;
         }
         if self.options.source != RowSource::File {

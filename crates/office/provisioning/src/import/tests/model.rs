@@ -143,7 +143,7 @@ impl Company {
         self.check_passwords(&stored(before, plan(before, rows(lines), &passing)));
 
         let tenancy = stored(before, first);
-        let waiting = editor(&tenancy).waiting_rows("");
+        let waiting = importer(&tenancy).waiting_rows("");
         passing.source = RowSource::Waiting;
         self.check_passwords(&stored(&tenancy, plan(&tenancy, waiting, &passing)));
 
@@ -152,7 +152,7 @@ impl Company {
             .people()
             .filter(|holder| holder.waiting.is_some() && holder.role() != Role::User)
         {
-            let desk = crate::number(&holder);
+            let desk = catalogue::number(&holder);
             let replaced = import(&tenancy, &[&format!("{desk},Visitor,visitor")]);
             self.check_passwords(&replaced);
             self.check_passwords(&import(&replaced, &["900,Visitor,visitor"]));

@@ -47,7 +47,7 @@ fn a_placeholder_for_an_id_erases_and_moves_no_person() {
     for id in ["#NV", "#N/A", "0", "TBD", "NULL", "extern", "1.23457E+11"] {
         let tenancy = supplied(&empty(), &[account("101", "1"), account("102", id)]);
 
-        let plan = editor(&tenancy).supply(&[account("101", id), account("202", id)], complete(), || 9);
+        let plan = importer(&tenancy).supply(&[account("101", id), account("202", id)], complete(), || 9);
 
         assert!(plan.erasures.is_empty() && plan.renumberings.is_empty(), "{id}");
         assert_eq!(person(&tenancy, "102").supplier_id, "");

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use catalogue::domain_of;
+use catalogue::succession::{UNNAMED, has_id};
 use proto::v1::{self, ImportRow, PersonFields};
 
-use crate::succession::{UNNAMED, has_id};
-use crate::{Editor, ImportOptions, ImportPlan, RowAction, RowSource, domain_of};
+use crate::{ImportOptions, ImportPlan, Importer, RowAction, RowSource};
 
-impl Editor<'_> {
+impl Importer<'_> {
     /// Compares accounts with the catalogue. A refused account does not prevent the others. If the list is complete, the people who were
     /// supplied before and are not listed are hidden.
     pub fn supply(
@@ -19,7 +20,9 @@ impl Editor<'_> {
         let mut rows = self.account_rows(accounts);
         // The end of the erasure causes the next comparison.
         rows.retain(|row| {
-            row.fields.as_ref().is_some_and(|fields| !self.tenancy.catalogue.is_leaving(&fields.address))
+            row.fields
+                .as_ref()
+                .is_some_and(|fields| !self.editor.tenancy.catalogue.is_leaving(&fields.address))
         });
         let options = ImportOptions { source: RowSource::Supply, hides_missing: true, ..options };
         let mut plan = self.plan(rows, &options, new_id);
@@ -43,7 +46,7 @@ impl Editor<'_> {
         let mut rows = Vec::<ImportRow>::new();
         for account in accounts {
             // An account in a domain that is not served has no phones here.
-            let Ok(address) = self.address(&account.address) else { continue };
+            let Ok(address) = self.editor.address(&account.address) else { continue };
             let mut fields = PersonFields { address: address.to_string(), ..self.fields_of(account) };
             let place = *places.entry(address).or_insert(rows.len());
             if place == rows.len() {
@@ -64,9 +67,10 @@ impl Editor<'_> {
     pub fn add_known_aliases(&self, account: &mut v1::ListedAccount) {
         let id = account.holder.as_ref().map_or("", |holder| holder.person_id.trim());
         let known = self
+            .editor
             .address(&account.address)
             .ok()
-            .and_then(|address| self.tenancy.catalogue.person(address.as_str()));
+            .and_then(|address| self.editor.tenancy.catalogue.person(address.as_str()));
         if let Some(person) = known.filter(|person| has_id(person, UNNAMED, id) != Some(false)) {
             account.addresses.splice(..0, person.addresses);
         }
@@ -74,8 +78,11 @@ impl Editor<'_> {
 
     /// Returns the problem of a new person who has the id of a stored person.
     fn second_account(&self, new: &v1::Person) -> Option<String> {
-        let mut people =
-            self.tenancy.catalogue.with_supplier_id(domain_of(&new.address), UNNAMED, &new.supplier_id);
+        let mut people = self.editor.tenancy.catalogue.with_supplier_id(
+            domain_of(&new.address),
+            UNNAMED,
+            &new.supplier_id,
+        );
         let known = people.find(|person| person.billing_tenant == new.billing_tenant)?;
         Some(format!(
             "{} has the person id of {}, and is a second person, because only `AccountList` shows a move; if the person has moved, set the role anew and erase the former address",
@@ -88,8 +95,12 @@ impl Editor<'_> {
         let v1::AccountHolder { name, department, email, person_id } =
             account.holder.clone().unwrap_or_default();
         let given = |text: String| Some(text).filter(|text| !text.trim().is_empty());
-        let addresses =
-            account.addresses.iter().filter(|address| self.address(address).is_ok()).cloned().collect();
+        let addresses = account
+            .addresses
+            .iter()
+            .filter(|address| self.editor.address(address).is_ok())
+            .cloned()
+            .collect();
         PersonFields {
             address: account.address.clone(),
             name: given(name),
@@ -110,8 +121,8 @@ mod tests {
     use proto::v1::{Person, Role};
 
     use super::*;
-    use crate::Tenancy;
-    use crate::testing::{account, applied, company, complete, editor, fields, stored, supplied};
+    use crate::testing::{account, applied, company, complete, editor, fields, importer, stored, supplied};
+    use catalogue::Tenancy;
 
     #[test]
     fn an_account_with_another_name_waits_while_its_person_has_a_role() {
@@ -120,7 +131,7 @@ mod tests {
         let tenancy = supplied(&tenancy, &[named("Yan Li", "")]);
 
         assert_eq!([zoe(&tenancy).name, zoe(&tenancy).waiting.unwrap().name], ["Zoe Quandt", "Yan Li"]);
-        let again = editor(&tenancy).supply(&[named("Yan Li", "")], complete(), || 9);
+        let again = importer(&tenancy).supply(&[named("Yan Li", "")], complete(), || 9);
         assert_eq!((again.people().count(), again.problems.len()), (0, 1));
         assert_eq!(zoe(&supplied(&tenancy, &[named("Zoe Quandt", "")])).waiting, None);
     }
@@ -128,7 +139,8 @@ mod tests {
     #[test]
     fn the_former_user_of_the_address_of_a_list_is_hidden_once_and_not_erased() {
         let options = ImportOptions { lists: [PresentityKey::restored("600@lab.test")].into(), ..complete() };
-        let plan = |tenancy: &Tenancy| editor(tenancy).supply(&[account("600", "b")], options.clone(), || 9);
+        let plan =
+            |tenancy: &Tenancy| importer(tenancy).supply(&[account("600", "b")], options.clone(), || 9);
         let tenancy = supplied(&company(), &[account("600", "a")]);
 
         let tenancy = stored(&tenancy, plan(&tenancy));
@@ -165,7 +177,7 @@ mod tests {
     fn an_account_that_returns_without_its_id_and_its_name_gets_no_role() {
         let hidden = supplied(&with_administrator(""), &[]);
         let role = |name| {
-            let tenancy = stored(&hidden, editor(&hidden).supply(&[named(name, "")], complete(), || 9));
+            let tenancy = stored(&hidden, importer(&hidden).supply(&[named(name, "")], complete(), || 9));
             tenancy.catalogue.present("zoe@lab.test").map(|person| person.role())
         };
         let names = ["Zoe Quandt", "Yan Li", ""];
@@ -194,7 +206,7 @@ mod tests {
         let tenancy = supplied(&company(), &[account("zoe", "001010"), account("yan", "2")]);
         let accounts = [account("zoe", "'1,010"), account("yan", "1"), account("yan", "2")];
 
-        let problems = editor(&tenancy).supply(&accounts, complete(), || 9).problems;
+        let problems = importer(&tenancy).supply(&accounts, complete(), || 9).problems;
         let tenancy = supplied(&tenancy, &accounts);
 
         assert_eq!(problems, ["yan@lab.test: it is listed with several person ids"]);
@@ -216,17 +228,17 @@ mod tests {
                 && tenancy.catalogue.present("bob@lab.test").is_some()
         );
         assert!(tenancy.catalogue.person("yan@lab.test").unwrap().is_missing);
-        assert!(editor(&tenancy).supply(&[account("zoe", "1")], complete(), || 9).changes.is_empty());
+        assert!(importer(&tenancy).supply(&[account("zoe", "1")], complete(), || 9).changes.is_empty());
     }
 
     #[test]
     fn another_id_erases_the_former_holder() {
         let tenancy = with_administrator("1");
 
-        let plan = editor(&tenancy).supply(&[account("zoe", "2")], complete(), || 9);
+        let plan = importer(&tenancy).supply(&[account("zoe", "2")], complete(), || 9);
 
         let erasing = applied(&tenancy, Kind::SetPerson(plan.erasures[0].0.clone()));
-        assert_eq!(editor(&erasing).supply(&[account("zoe", "2")], complete(), || 9).people().count(), 0);
+        assert_eq!(importer(&erasing).supply(&[account("zoe", "2")], complete(), || 9).people().count(), 0);
         let next = zoe(&stored(&tenancy, plan));
         assert_eq!((&*next.supplier_id, &*next.name, next.role()), ("2", "", Role::User));
     }
@@ -246,9 +258,9 @@ mod tests {
         let options = ImportOptions { has_no_account_list: true, ..ImportOptions::default() };
         let tenancy = with_administrator("1");
 
-        let moved = editor(&tenancy).supply(&[account("150", "1")], options.clone(), || 9);
+        let moved = importer(&tenancy).supply(&[account("150", "1")], options.clone(), || 9);
         let problems = moved.problems.concat();
-        let succeeded = editor(&stored(&tenancy, moved)).supply(&[account("zoe", "2")], options, || 10);
+        let succeeded = importer(&stored(&tenancy, moved)).supply(&[account("zoe", "2")], options, || 10);
 
         assert!(problems.starts_with("150@lab.test has the person id of zoe@lab.test"), "{problems}");
         assert!(succeeded.erasures.is_empty() && succeeded.rows[0].waits);

@@ -1,15 +1,14 @@
 //! The rule for one row of any source, as `docs/people.md` states it: [`Matcher::person_of`] finds the person, [`Matcher::doubt`] says
 //! whether the row waits, and [`Matcher::is_successor`] whether it erases the holder of its address.
 
+use catalogue::succession::{SCIM, UNNAMED, has_id, id_key, is_name, is_other_name, supplier_record};
+use catalogue::{domain_of, is_blocked};
 use proto::v1::{Person, Role, RowChoice};
 
 use super::cleaning::is_short_for;
 use super::{Matcher, has_other_id, is_extension};
-use crate::account::is_blocked;
-use crate::domain_of;
 use crate::import::RowSource;
 use crate::import::rows::{MatchedBy, Row};
-use crate::succession::{SCIM, UNNAMED, has_id, id_key, is_name, is_other_name, supplier_record};
 
 /// The people with one id or mail address who are compared with a row.
 pub(super) const MAX_CANDIDATES: usize = 8;
@@ -256,7 +255,7 @@ pub(super) fn completes_name(row: &Row, person: &Person) -> bool {
 fn has_other_extension(row: &Row, person: &Person) -> bool {
     is_extension(&row.address)
         && is_extension(&person.address)
-        && crate::names(person).all(|name| name != row.address)
+        && catalogue::names(person).all(|name| name != row.address)
 }
 
 pub(super) fn has_same_name(row: &Row, person: &Person) -> bool {

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use catalogue::succession::{SCIM, is_name, supplier_record};
+use catalogue::{PeopleQuery, domain_of, fold};
 use proto::v1::{Person, Role, RowChoice};
 
 use super::cleaning::VOICEMAIL;
@@ -9,9 +11,6 @@ use super::rule::{MAX_CANDIDATES, has_other_mail, has_same_mail};
 use super::{Matcher, has_other_id, is_extension};
 use crate::import::RowSource;
 use crate::import::rows::{Outcome, Row};
-use crate::succession::{SCIM, is_name, supplier_record};
-use crate::words::fold;
-use crate::{PeopleQuery, domain_of};
 
 const NAMESAKE: &str = "has this name or mail address, and may be this person";
 

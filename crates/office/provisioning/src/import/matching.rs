@@ -11,15 +11,14 @@ mod rule;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use catalogue::BadChangeKind::Conflict;
+use catalogue::succession::{SCIM, UNNAMED, has_id, id_key, is_name, is_other_name, supplier_record};
+use catalogue::{Catalogue, Editor, Tenancy, covers, domain_of, is_blocked};
 use proto::v1::{Person, RowChoice};
 
 use super::lines::Lines;
 use super::rows::{Match, MatchedBy, Outcome, Row};
 use super::{ImportOptions, ImportPlan, RowSource, limited};
-use crate::BadChangeKind::Conflict;
-use crate::account::is_blocked;
-use crate::succession::{SCIM, UNNAMED, has_id, id_key, is_name, is_other_name, supplier_record};
-use crate::{Catalogue, Editor, Tenancy, covers, domain_of};
 
 const NEEDS_LIST: &str =
     "has this address, and other rows of the list matter; decide the row with its file, or with the accounts";

@@ -1,12 +1,12 @@
 //! Level 3 stores the id of every file without its supplier. These functions compare such an id with the id of a later row.
 
+use catalogue::succession::{UNNAMED, has_id, is_other_name};
 use proto::v1::Person;
 
 use super::rule::{ENTRA, completes_name, has_same_name};
 use super::{Matcher, has_other_id};
 use crate::import::RowSource;
 use crate::import::rows::Row;
-use crate::succession::{UNNAMED, has_id, is_other_name};
 
 /// So many rows show the system of a list's ids.
 const MAX_COMPARED: usize = 1_000;

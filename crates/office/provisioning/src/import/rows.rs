@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use catalogue::BadChangeKind::Invalid;
+use catalogue::succession::{SCIM, UNNAMED};
+use catalogue::{BadChange, Editor, PeopleQuery, covers, domain_of, email, text};
 use proto::v1::{ImportRow, Person, PersonFields, RowChoice, RowStanding, SupplierRecord, WaitingRow};
 
-use super::{ImportOptions, RowSource, extensions_in, limited};
-use crate::BadChangeKind::Invalid;
-use crate::succession::{SCIM, UNNAMED};
-use crate::texts::{email, text};
-use crate::{BadChange, Editor, PeopleQuery, covers, domain_of};
+use super::{ImportOptions, Importer, RowSource, extensions_in, limited};
 
 /// The characters of the name of a file's supplier that count.
 const MAX_SUPPLIER: usize = 32;
@@ -170,15 +169,16 @@ impl MatchedBy {
     }
 }
 
-impl Editor<'_> {
+impl Importer<'_> {
     /// Returns the stored rows that wait for a decision, in one domain or, if `domain` is empty, in all covered domains.
     pub fn waiting_rows(&self, domain: &str) -> Vec<ImportRow> {
-        let is_meant = |own: &&String| covers(self.rights, own) && (domain.is_empty() || *own == domain);
-        let domains: Vec<_> = self.tenancy.domains().iter().filter(is_meant).cloned().collect();
+        let is_meant =
+            |own: &&String| covers(self.editor.rights, own) && (domain.is_empty() || *own == domain);
+        let domains: Vec<_> = self.editor.tenancy.domains().iter().filter(is_meant).cloned().collect();
         let query = PeopleQuery { domains: &domains, has_hidden: true, ..PeopleQuery::default() };
         let given = |text: String| Some(text).filter(|text| !text.is_empty());
         let mut rows = Vec::new();
-        for found in self.tenancy.catalogue.find(query) {
+        for found in self.editor.tenancy.catalogue.find(query) {
             let Person { address, billing_tenant, waiting: Some(waiting), erasure: 0, .. } = found.person()
             else {
                 continue;

@@ -15,7 +15,7 @@ fn a_stored_waiting_row_is_decided_without_its_file() {
     ] {
         let options = ImportOptions { source: RowSource::Waiting, ..decision("101", choice) };
 
-        let tenancy = stored(&tenancy, plan(&tenancy, editor(&tenancy).waiting_rows(""), &options));
+        let tenancy = stored(&tenancy, plan(&tenancy, importer(&tenancy).waiting_rows(""), &options));
 
         assert_eq!(everybody(&tenancy), [expected]);
         assert_eq!(opens_role(&tenancy, "101"), is_open);
@@ -91,10 +91,11 @@ fn a_move_that_a_complete_list_proposes_is_decided_with_any_list() {
 fn passing_over_an_account_opens_no_role_for_its_password() {
     let supply = ImportOptions { source: RowSource::Supply, ..complete() };
     let tenancy = administrator(&company(), "101");
-    let tenancy = stored(&tenancy, editor(&tenancy).plan(rows(&["101,Nina"]), &supply, || 9));
+    let tenancy = stored(&tenancy, importer(&tenancy).plan(rows(&["101,Nina"]), &supply, || 9));
     let options = ImportOptions { source: RowSource::Waiting, ..decision("101", RowChoice::PassOver) };
 
-    let tenancy = stored(&tenancy, editor(&tenancy).plan(editor(&tenancy).waiting_rows(""), &options, || 9));
+    let tenancy =
+        stored(&tenancy, importer(&tenancy).plan(importer(&tenancy).waiting_rows(""), &options, || 9));
 
     assert!(!opens_role(&tenancy, "101"));
 }
@@ -134,7 +135,7 @@ fn a_move_by_a_file_gives_no_role_to_a_password_of_billing() {
     let tenancy = administrator(&import(&empty(), &["101,Anna,anna", "102,Ben,ben"]), "101");
 
     let swap =
-        editor(&tenancy).plan(rows(&["102,Anna,anna", "101,Ben,ben"]), &ImportOptions::default(), || 9);
+        importer(&tenancy).plan(rows(&["102,Anna,anna", "101,Ben,ben"]), &ImportOptions::default(), || 9);
 
     let tenancy = stored(&tenancy, swap);
     assert!(person(&tenancy, "102").name == "Anna" && !opens_role(&tenancy, "102"));

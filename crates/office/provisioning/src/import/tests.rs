@@ -8,15 +8,15 @@ mod model;
 mod scim;
 mod upgrade;
 
+use catalogue::{Configured, Tenancy, is_blocked};
 use proptest::prelude::*;
 use proto::v1::catalogue_change::Kind;
 use proto::v1::{Pass, PersonFields, Role, RowChoice, RowStanding, SupplierRecord};
 
 use super::*;
 use crate::testing::{
-    OPERATOR, account, applied, company, complete, editor, fields, stored, supplied, texts,
+    OPERATOR, account, applied, company, complete, editor, fields, importer, stored, supplied, texts,
 };
-use crate::{Configured, Tenancy, is_blocked};
 
 #[test]
 fn a_company_follows_freepbx_and_then_two_lists_of_entra() {
@@ -113,7 +113,7 @@ fn the_ids_of_two_suppliers_do_not_meet() {
     let tenancy = supplied(&empty(), &[account("101", "1"), account("102", "2")]);
 
     let tenancy =
-        stored(&tenancy, editor(&tenancy).plan(rows(&["101,Anna,,2"]), &ImportOptions::default(), || 9));
+        stored(&tenancy, importer(&tenancy).plan(rows(&["101,Anna,,2"]), &ImportOptions::default(), || 9));
 
     assert_eq!([person(&tenancy, "101").name, person(&tenancy, "101").supplier_id], ["Anna", "1"]);
 }
@@ -128,7 +128,7 @@ fn a_chain_of_moves_waits_for_the_holder_at_its_end() {
     let tenancy = stored(&tenancy, plan(&tenancy, rows(&chain), &decision("103", RowChoice::Successor)));
 
     assert_eq!(everybody(&tenancy), ["101 Zoe user", "102 Anna user", "103 Ben user"]);
-    assert!(editor(&tenancy).waiting_rows("").is_empty());
+    assert!(importer(&tenancy).waiting_rows("").is_empty());
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn another_id_erases_no_person_whose_id_is_still_listed() {
     for (before, after, action, erasures) in [("2", "1", "add", 1), ("1", "2", "waits", 0)] {
         let tenancy = supplied(&empty(), &[account("101", "1"), account("102", before)]);
 
-        let plan = editor(&tenancy).supply(&[account("101", "1"), account("102", after)], complete(), || 9);
+        let plan = importer(&tenancy).supply(&[account("101", "1"), account("102", after)], complete(), || 9);
 
         assert_eq!((actions(&plan), plan.erasures.len()), (vec!["same", action], erasures));
     }
@@ -267,7 +267,7 @@ fn a_mover_is_not_erased_for_the_successor() {
         };
         let without_file = ImportOptions { source: RowSource::Waiting, ..decision("101", Successor) };
 
-        assert_eq!(actions(&plan(&tenancy, editor(&tenancy).waiting_rows(""), &without_file)), ["waits"]);
+        assert_eq!(actions(&plan(&tenancy, importer(&tenancy).waiting_rows(""), &without_file)), ["waits"]);
         assert_eq!(everybody(&decided(RowChoice::None)), everybody(&before));
         assert_eq!(everybody(&decided(PassOver)), everybody(&before));
         assert_eq!(everybody(&decided(SamePerson))[0], "101 Nina user");
@@ -283,7 +283,7 @@ fn a_swap_by_names_is_applied_as_a_whole() {
     options.decisions.extend(decision("102", RowChoice::SamePerson).decisions);
     options.source = RowSource::Waiting;
 
-    let whole = stored(&half, plan(&half, editor(&half).waiting_rows(""), &options));
+    let whole = stored(&half, plan(&half, importer(&half).waiting_rows(""), &options));
 
     assert_eq!(everybody(&half), everybody(&before));
     assert_eq!(everybody(&whole), ["101 Ben user", "102 Anna administrator"]);
@@ -292,14 +292,14 @@ fn a_swap_by_names_is_applied_as_a_whole() {
 #[test]
 fn another_id_erases_the_holder_whatever_the_names_and_mail_addresses() {
     let options = ImportOptions { source: RowSource::Supply, ..complete() };
-    let supply = |tenancy: &Tenancy, lines: &[&str]| editor(tenancy).plan(rows(lines), &options, || 9);
+    let supply = |tenancy: &Tenancy, lines: &[&str]| importer(tenancy).plan(rows(lines), &options, || 9);
     let tenancy = stored(&empty(), supply(&empty(), &["101,Anna,anna,1"]));
 
     assert_eq!(supply(&tenancy, &["101,Anna,anna,E1"]).erasures.len(), 1);
     assert_eq!(supply(&tenancy, &["101,Nina,nina,9", "105,Anna,anna"]).erasures.len(), 1);
     let mut with_foreign = rows(&["101,Nina,anna,9", "7,Anna,anna,1"]);
     with_foreign[1].fields.as_mut().unwrap().address = "7@other.test".into();
-    assert_eq!(editor(&tenancy).plan(with_foreign, &options, || 9).erasures.len(), 1);
+    assert_eq!(importer(&tenancy).plan(with_foreign, &options, || 9).erasures.len(), 1);
 }
 
 #[test]
@@ -346,8 +346,8 @@ fn a_swap_of_accounts_without_ids_waits_as_a_whole_and_takes_the_role_along() {
     let mut options = ImportOptions { source: RowSource::Waiting, ..decision("101", RowChoice::SamePerson) };
     options.decisions.extend(decision("102", RowChoice::SamePerson).decisions);
 
-    let waiting = stored(&before, editor(&before).plan(rows(&["102,Anna", "101,Ben"]), &supply, || 9));
-    let decided = editor(&waiting).plan(editor(&waiting).waiting_rows(""), &options, || 9);
+    let waiting = stored(&before, importer(&before).plan(rows(&["102,Anna", "101,Ben"]), &supply, || 9));
+    let decided = importer(&waiting).plan(importer(&waiting).waiting_rows(""), &options, || 9);
 
     assert_eq!(everybody(&waiting), everybody(&before));
     assert_eq!(everybody(&stored(&waiting, decided)), ["101 Ben user", "102 Anna administrator"]);
@@ -435,7 +435,11 @@ fn numbered(fields: impl IntoIterator<Item = PersonFields>) -> Vec<ImportRow> {
 fn plan(tenancy: &Tenancy, rows: Vec<ImportRow>, options: &ImportOptions) -> ImportPlan {
     let mut ids = tenancy.catalogue.version() * 100 + 1..;
     let options = ImportOptions { domain: "lab.test".into(), ..options.clone() };
-    Editor { tenancy, rights: &OPERATOR, has_accounts: true }.plan(rows, &options, || ids.next().unwrap())
+    Importer { editor: Editor { tenancy, rights: &OPERATOR, has_accounts: true } }.plan(
+        rows,
+        &options,
+        || ids.next().unwrap(),
+    )
 }
 
 fn of_fields(tenancy: &Tenancy, fields: impl IntoIterator<Item = PersonFields>) -> ImportPlan {
@@ -482,13 +486,14 @@ fn administrator(tenancy: &Tenancy, user: &str) -> Tenancy {
 /// Returns whether the SIP password of an extension opens the pages with a role.
 fn opens_role(tenancy: &Tenancy, user: &str) -> bool {
     tenancy.person_of_account(&format!("{user}@lab.test")).is_some_and(|holder| {
-        holder.role() != Role::User && tenancy.check_login(&holder.address, crate::BY_SIP_PASSWORD).is_ok()
+        holder.role() != Role::User
+            && tenancy.check_login(&holder.address, catalogue::BY_SIP_PASSWORD).is_ok()
     })
 }
 
 fn everybody(tenancy: &Tenancy) -> Vec<String> {
     let line = |person: Person| {
-        format!("{} {} {}", crate::number(&person), person.name, crate::role_name(person.role()))
+        format!("{} {} {}", catalogue::number(&person), person.name, catalogue::role_name(person.role()))
     };
     let mut lines: Vec<_> =
         tenancy.catalogue.people().filter(|person| !person.is_missing).map(line).collect();

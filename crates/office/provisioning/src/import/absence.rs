@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use catalogue::succession::is_name;
+use catalogue::{Editor, HIDDEN_BY_LIST, PeopleQuery, Tenancy, covers, domain_of, is_blocked, slug};
 use proto::v1::{AbsentPerson, Person};
 
 use super::rows::{Outcome, Row};
 use super::{ImportOptions, ImportPlan, RowSource};
-use crate::succession::is_name;
-use crate::vouching::HIDDEN_BY_LIST;
-use crate::{Editor, PeopleQuery, Tenancy, covers, domain_of, is_blocked, slug};
 
 /// Hiding or moving more than one of so many people of a tenant needs a confirmation.
 const CONFIRMED_SHARE: usize = 5;

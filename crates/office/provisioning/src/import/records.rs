@@ -2,6 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use catalogue::BadChangeKind::Invalid;
+use catalogue::succession::{SCIM, is_name, is_other_name, set_record, supplier_record};
+use catalogue::{
+    BadChange, Catalogue, Continuity, Editor, HIDDEN_BY_LIST, changed, is_blocked, names, stored_ha1s,
+};
 use proto::v1::{Addresses, Person, PersonFields, PlannedRow, Role, RowChoice, RowStanding};
 
 use super::lines::Lines;
@@ -9,13 +14,6 @@ use super::marks::{self, Mark};
 use super::matching::has_other_id;
 use super::rows::{MatchedBy, Outcome, Row, repeated};
 use super::{ImportOptions, ImportPlan, RowAction, RowSource, limited, why_skipped};
-use crate::BadChangeKind::Invalid;
-use crate::account::stored_ha1s;
-use crate::person::{Continuity, changed};
-use crate::records::names;
-use crate::succession::{SCIM, is_name, is_other_name, set_record, supplier_record};
-use crate::vouching::HIDDEN_BY_LIST;
-use crate::{BadChange, Catalogue, Editor, is_blocked};
 
 /// The decisions that a person keeps. Above: the oldest is removed.
 const MAX_CONFIRMED_ROWS: usize = 4;
@@ -304,7 +302,7 @@ impl Recorder<'_> {
             ));
         }
         row.fields.address = main.to_owned();
-        for field in crate::PERSON_TEXTS {
+        for field in catalogue::PERSON_TEXTS {
             if let Some(text) = (field.typed)(&fields).filter(|text| !text.is_empty()) {
                 (field.set_typed)(&mut row.fields, text.to_owned());
             }
@@ -370,7 +368,7 @@ impl Recorder<'_> {
         let lost: Vec<_> =
             before.addresses.iter().filter(|alias| !person.addresses.contains(alias)).cloned().collect();
         if before.is_missing && !person.is_missing {
-            let role = crate::role_name(person.role());
+            let role = catalogue::role_name(person.role());
             Some(format!(
                 "{address} was hidden, and is shown again as {role}; if the person has left, pass the row over or erase the person"
             ))

@@ -75,7 +75,7 @@ fn scim_adopts_a_person_and_its_removal_hides_and_blocks() {
 #[test]
 fn a_file_does_not_unblock_a_user_of_scim() {
     let mut leaver = person(&company(), "101");
-    leaver.suppliers.push(SupplierRecord { supplier: crate::SCIM.into(), ..SupplierRecord::default() });
+    leaver.suppliers.push(SupplierRecord { supplier: catalogue::SCIM.into(), ..SupplierRecord::default() });
     leaver.account.get_or_insert_default().is_blocked = true;
     let enabled = PersonFields { is_blocked: Some(false), ..fields("101@lab.test") };
 
@@ -162,7 +162,7 @@ fn a_new_account_finds_a_user_of_scim_who_has_no_number_and_no_role() {
     let user = stored(&empty(), plan(&empty(), rows(&["paul,Paul,paul,p"]), &scim));
 
     for (tenancy, action) in [(administrator(&user, "paul"), "add"), (user, "change")] {
-        assert_eq!(actions(&editor(&tenancy).plan(rows(&["130,Paul,paul,7"]), &supply, || 9)), [action]);
+        assert_eq!(actions(&importer(&tenancy).plan(rows(&["130,Paul,paul,7"]), &supply, || 9)), [action]);
     }
 }
 
@@ -195,7 +195,7 @@ fn a_successor_whom_scim_sends_before_the_leaver_gets_the_extension_by_a_decisio
     let tenancy = send_user(&send_user(&tenancy, "110,Karl", karl, Some(true)), "rita,Rita,sand", rita, None);
     let options = ImportOptions { source: RowSource::Waiting, ..decision("110", RowChoice::Successor) };
 
-    let tenancy = stored(&tenancy, plan(&tenancy, editor(&tenancy).waiting_rows(""), &options));
+    let tenancy = stored(&tenancy, plan(&tenancy, importer(&tenancy).waiting_rows(""), &options));
 
     assert_eq!(everybody(&tenancy), ["110 Rita user"]);
     assert_eq!(person(&tenancy, "110").id, rita);

@@ -3,15 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use catalogue::domain_of;
+use catalogue::succession::{is_name, is_other_name};
 use proto::v1::Person;
 
 use super::namesakes::name_key;
 use super::rule::{has_other_mail, has_same_name};
 use super::{Matcher, has_other_id, is_extension};
-use crate::domain_of;
 use crate::import::rows::{MatchedBy, Outcome, Row};
 use crate::import::{MIN_TRUNK_DIGITS, RowSource, extensions_in};
-use crate::succession::{is_name, is_other_name};
 
 /// The supplier of a PBX's export that has no ids, and no mail addresses but those to which voicemail is sent.
 pub(super) const VOICEMAIL: &str = "voicemail";

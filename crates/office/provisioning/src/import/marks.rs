@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use catalogue::succession::{SCIM, is_other_name, supplier_record, waiting_key};
+use catalogue::{Editor, HIDDEN_BY_LIST, covers, domain_of};
 use proto::v1::{AbsentPerson, Person, Role, SupplierRecord, WaitingRow};
 
 use super::matching::is_extension;
 use super::rows::{MatchedBy, Outcome, Row};
 use super::{ImportOptions, RowSource};
-use crate::succession::{SCIM, is_other_name, supplier_record, waiting_key};
-use crate::vouching::HIDDEN_BY_LIST;
-use crate::{Editor, covers, domain_of};
 
 #[derive(Default)]
 pub(super) struct Mark {
@@ -200,7 +199,7 @@ impl Mark {
             person.waiting.clone_from(&self.waiting);
         }
         if let Some(tenant) =
-            self.billing_tenant.as_ref().and_then(|typed| crate::texts::text("tenant", typed).ok())
+            self.billing_tenant.as_ref().and_then(|typed| catalogue::text("tenant", typed).ok())
         {
             person.billing_tenant = tenant;
         }

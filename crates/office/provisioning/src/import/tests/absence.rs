@@ -98,7 +98,7 @@ fn an_import_neither_erases_nor_hides_its_administrator() {
 
 #[test]
 fn a_registration_does_not_show_a_person_whom_a_list_has_hidden() {
-    let phone = crate::PhoneEvidence { now: 5, has_binding: true, vouched_at: Some(5), is_listed: None };
+    let phone = catalogue::PhoneEvidence { now: 5, has_binding: true, vouched_at: Some(5), is_listed: None };
     let hiding = ImportOptions { hides_missing: true, ..complete() };
 
     for is_missing in [false, true] {
@@ -132,7 +132,7 @@ fn a_row_without_a_number_keeps_its_namesake_from_being_missing() {
 
 #[test]
 fn a_registration_shows_no_person_for_whose_address_a_row_waits() {
-    let phone = crate::PhoneEvidence { now: 5, has_binding: true, vouched_at: Some(5), is_listed: None };
+    let phone = catalogue::PhoneEvidence { now: 5, has_binding: true, vouched_at: Some(5), is_listed: None };
     let hidden = Person { is_missing: true, ..phone.new_person("101@lab.test", 7) };
 
     assert!(phone.changed(&hidden, true).is_some());

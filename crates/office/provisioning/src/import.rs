@@ -1,6 +1,6 @@
 //! The reconciliation: what the rows of a file, of SCIM, of the accounts or of a PBX would change (decision 34).
 //!
-//! [`Editor::plan`] reads the rows (`rows`), finds the person of each row (`matching`), lists the people without an active row
+//! [`Importer::plan`] reads the rows (`rows`), finds the person of each row (`matching`), lists the people without an active row
 //! (`absence`), and makes the records (`marks`, `records`).
 
 mod absence;
@@ -14,11 +14,9 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use catalogue::{BadChange, Catalogue, Editor, PersonChange, Tenancy, differences};
 use placement::PresentityKey;
 use proto::v1::{AbsentPerson, ImportRow, Person, PlannedRow, Renumber, RowDecision};
-
-use crate::person::differences;
-use crate::{BadChange, Catalogue, Editor, PersonChange};
 
 /// The lines that the warnings of one kind name.
 const MAX_WARNINGS: usize = 10;
@@ -103,7 +101,13 @@ pub enum RowAction {
     Same,
 }
 
-impl Editor<'_> {
+/// Makes plans with the rights of one editor.
+#[derive(Clone, Copy)]
+pub struct Importer<'a> {
+    pub editor: Editor<'a>,
+}
+
+impl Importer<'_> {
     /// Checks all rows against the catalogue and against each other. `new_id` returns random numbers.
     pub fn plan(
         &self,
@@ -112,10 +116,10 @@ impl Editor<'_> {
         mut new_id: impl FnMut() -> u64,
     ) -> ImportPlan {
         let mut plan = ImportPlan::default();
-        let mut rows = rows::read(*self, rows, options, &mut plan.warnings);
-        let tenancy = matching::settle(*self, &mut rows, options, &mut plan);
+        let mut rows = rows::read(self.editor, rows, options, &mut plan.warnings);
+        let tenancy = matching::settle(self.editor, &mut rows, options, &mut plan);
         // The records are made from the catalogue as the erasures and the renumberings will leave it.
-        let editor = Editor { tenancy: &tenancy, ..*self };
+        let editor = Editor { tenancy: &tenancy, ..self.editor };
         absence::list(editor, &rows, options, &mut plan);
         records::make(editor, rows, options, &mut new_id, &mut plan);
         let erased = plan
@@ -124,7 +128,7 @@ impl Editor<'_> {
             .map(|(person, _)| format!("the former holder of {} is erased, with all data", person.address));
         plan.warnings.extend(limited(erased.collect(), "erase a former holder"));
         plan.moves_many =
-            plan.renumbered.len() > SWAP && absence::are_many(self.tenancy, plan.renumbered.keys());
+            plan.renumbered.len() > SWAP && absence::are_many(self.editor.tenancy, plan.renumbered.keys());
         if plan.moves_many {
             plan.warnings.push(format!(
                 "{} people move, more than a fifth, which needs a confirmation",
@@ -169,6 +173,15 @@ impl ImportPlan {
         self.erasures.iter().chain(&self.marks).chain(&self.changes).map(|(person, _)| person)
     }
 
+    /// Returns whether this plan closes the SIP password of its sender, who has no other log-in. `actor` is the name in the audit log.
+    pub fn locks_out(&self, tenancy: &Tenancy, actor: &str) -> bool {
+        let Some(sender) = tenancy.person_of_account(actor) else { return false };
+        let has_other_login = !sender.password_hash.is_empty() || sender.identity.is_some();
+        // A move has a warning of its own.
+        let mut own = self.people().filter(|person| person.id == sender.id && person.address == actor);
+        !has_other_login && own.any(|person| person.is_sip_login_closed)
+    }
+
     /// Skips the new people at addresses that are aliases of accounts, and refuses moves there. `owners` has the main address of each.
     pub fn skip_further(&mut self, owners: &BTreeMap<String, String>) {
         self.changes.retain(|(person, _)| !owners.contains_key(&person.address));
@@ -206,14 +219,12 @@ impl ImportPlan {
     }
 }
 
-impl Catalogue {
-    /// Returns the changes for the `aliases` of a plan.
-    pub fn with_addresses(&self, aliases: Vec<(String, Vec<String>)>) -> Vec<PersonChange> {
-        let changed = |(main, addresses): (String, _)| {
-            Some((Person { addresses, ..self.person(&main)? }, vec!["addresses"]))
-        };
-        aliases.into_iter().filter_map(changed).collect()
-    }
+/// Returns the changes for the `aliases` of a plan.
+pub fn alias_changes(catalogue: &Catalogue, aliases: Vec<(String, Vec<String>)>) -> Vec<PersonChange> {
+    let changed = |(main, addresses): (String, _)| {
+        Some((Person { addresses, ..catalogue.person(&main)? }, vec!["addresses"]))
+    };
+    aliases.into_iter().filter_map(changed).collect()
 }
 
 impl RowAction {

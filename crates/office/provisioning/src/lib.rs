@@ -1,0 +1,10 @@
+//! Plans what a source of people would change in the catalogue: a file, SCIM, the accounts of billing, or the list of a PBX.
+//!
+//! An [`Importer`] makes an [`ImportPlan`] from rows and stores nothing. The crate `office-services` stores the plan.
+
+mod import;
+mod supply;
+#[cfg(test)]
+mod testing;
+
+pub use import::{ImportOptions, ImportPlan, Importer, RowAction, RowSource, alias_changes, extensions_in};
