@@ -231,7 +231,7 @@ const USERS: &[(&str, &str)] = &[
     ("saphyr_parser::", "crates/support/settings/src/yaml.rs"),
     (
         "use csv::",
-        "crates/support/sheets/src/csv_file.rs crates/office/web/src/api/csv.rs crates/tools/ctl/src/list_file.rs",
+        "crates/support/sheets/src/csv_file.rs crates/office/api/src/rest/csv.rs crates/tools/ctl/src/list_file.rs",
     ),
     ("calamine::", "crates/support/sheets/src/workbook.rs"),
     ("use age::", "crates/tools/ctl/src/backup_encryption.rs"),
@@ -242,7 +242,7 @@ const USERS: &[(&str, &str)] = &[
     ("openraft::", "cluster/src/raft/"),
     ("rustls::", "crates/support/tls/src/ tests/authority/"),
     ("x509_parser::", "crates/support/tls/src/certificate.rs crates/support/tls/src/pbx_verifier.rs"),
-    ("multer::", "crates/office/web/src/pages/admin/upload.rs"),
+    ("multer::", "crates/office/pages/src/admin/upload.rs"),
     ("rpassword::", "crates/tools/ctl/src/secret.rs"),
     ("hyper_util::client", "crates/support/http-client/ crates/support/tls/src/stream.rs"),
     ("nix::sys::socket", "crates/dispatcher/src/transport/datagrams.rs crates/tools/load/"),

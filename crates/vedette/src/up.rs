@@ -137,7 +137,7 @@ const HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
 const START: Duration = Duration::from_secs(30);
 /// Logs refused requests, which show new users what is wrong with the settings of a phone or a program.
 const LOG: &str = "warn,openraft=off,sled=error,h2=error,subscription_manager::links::refusals=info,\
-    subscription_manager::links::billing=info,web::refusals=info,vedette::up=info,vedette::reload=info";
+    subscription_manager::links::billing=info,api::refusals=info,vedette::up=info,vedette::reload=info";
 
 pub async fn run(mut args: Args) -> anyhow::Result<()> {
     let (mut process, mut settings) = Process::start(args.config.as_deref(), LOG, || args.load())?;

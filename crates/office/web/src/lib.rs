@@ -1,72 +1,34 @@
-//! The HTTP and gRPC API for programs, the web pages for people, and the health checks of every process.
-//!
-//! This role stores no presence. Every answer comes from a manager over gRPC, so any number of instances may run, and
-//! a client may use any of them. It authenticates clients and limits their requests. SIP and the authorisation of
-//! watchers belong to the managers.
-//!
-//! A module imports only those below it in this table. `http_api` defines the routes and their JSON.
-//!
-//! | module | what |
-//! |---|---|
-//! | `pages`, `scim`, `api`, `xcap`, `grpc` | the doors, which only translate |
-//! | `follow` | follows the states of people, for streams and pages |
-//! | `reload` | the settings that change while the role runs |
-//! | `service` | the list of the parts that the doors share |
-//! | `features` | the operations, a type for each feature |
-//! | `gate` | identifies a client, reads its addresses, and decides its rights |
-//! | `managers` | the gRPC client: failover, the idempotency key and deadline of a write, and what is cached |
-//! | `config` | the settings |
-//! | `brand` | the provider's name, logo and colour |
-//! | `clients` | callers, tokens, rights, and the limits of their requests |
-//! | `refusals` | labels and logs refused requests |
-//! | `server` | the HTTP server and the health checks, which every role uses; reverse proxies and CORS |
-//! | `error`, `metrics` | the errors of all doors; the metrics |
+//! The HTTP role: joins the crates `api`, `pages` and `scim` on one port.
 
-mod api;
-mod brand;
-mod clients;
-mod config;
-mod error;
-mod features;
-mod follow;
-mod gate;
-mod grpc;
-mod managers;
-pub mod metrics;
-mod pages;
-mod refusals;
 mod reload;
-mod scim;
-pub mod server;
-mod service;
-mod xcap;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use api::clients::caller::{Access, OpenReads};
+pub use api::clients::rights::Rights;
+pub use api::clients::throttle::Rates;
+use api::clients::tokens::Tokens;
+pub use api::clients::tokens::{BadToken, Token, TokenSecret};
+pub use api::config::*;
+use api::grpc::reflection;
+use api::managers::{Managers, announcement, writes};
+pub use api::server::base_path::{BadBasePath, BasePath};
+pub use api::server::cors::{BadCorsOrigin, CorsOrigin};
+pub use api::server::health;
+use api::server::{HttpServer, cors, proxies};
+use api::service::Service;
+use api::{grpc, refusals, rest, xcap};
+pub use api::{metrics, server};
 use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
 use futures_util::future::BoxFuture;
+use pages::brand::{self, Brand};
+use pages::language::{self, Languages};
 use parking_lot::RwLock;
 use tokio_util::sync::CancellationToken;
 
-use crate::brand::Brand;
-pub use crate::brand::{BadBrand, BrandConfig};
-use crate::clients::caller::{Access, OpenReads};
-pub use crate::clients::rights::Rights;
-pub use crate::clients::throttle::Rates;
-use crate::clients::tokens::Tokens;
-pub use crate::clients::tokens::{BadToken, Token, TokenSecret};
-pub use crate::config::*;
-use crate::grpc::reflection;
-use crate::managers::{Managers, announcement, writes};
-use crate::pages::language::{self, Languages};
 pub use crate::reload::ApiReloader;
-pub use crate::server::base_path::{BadBasePath, BasePath};
-pub use crate::server::cors::{BadCorsOrigin, CorsOrigin};
-pub use crate::server::health;
-use crate::server::{HttpServer, cors, proxies};
-use crate::service::Service;
 
 /// The role, with an open port, before it serves.
 pub struct Web {
@@ -154,9 +116,9 @@ impl Web {
             .route_service(grpc::STATES_PATH, grpc::Grpc::states(service.clone()))
             .route_service(grpc::USAGE_PATH, grpc::Grpc::usage(service.clone()))
             .route_service(grpc::CALL_POLICY_PATH, grpc::Grpc::call_policy(service.clone()))
-            .layer(from_fn(api::in_time));
-        let documents = xcap::router(service.clone()).layer(from_fn(api::in_time));
-        let routes = api::router(service.clone(), config.call_state, config.calendar_bytes)
+            .layer(from_fn(rest::in_time));
+        let documents = xcap::router(service.clone()).layer(from_fn(rest::in_time));
+        let routes = rest::router(service.clone(), config.call_state, config.calendar_bytes)
             .layer(from_fn_with_state((brand.clone(), languages.clone()), pages::unknown_path::explain));
         let pages = pages::router(service.clone(), sessions)
             .layer(from_fn_with_state(brand, brand::scope))

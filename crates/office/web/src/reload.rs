@@ -1,12 +1,11 @@
 //! The settings that change while the role runs.
 
+use api::clients::throttle::Rates;
+use api::config::{ApiConfig, HttpLimits};
+use api::server::proxies::TrustedProxies;
+use api::service::Service;
 use ipnet::IpNet;
 use tokio::sync::watch;
-
-use crate::clients::throttle::Rates;
-use crate::config::{ApiConfig, HttpLimits};
-use crate::server::proxies::TrustedProxies;
-use crate::service::Service;
 
 #[derive(Clone)]
 pub struct ApiReloader(watch::Sender<Reloaded>);

@@ -281,7 +281,7 @@ mod tests {
             "dispatcher",
             "subscription-manager",
             "auth-adapter",
-            "office/web",
+            "office/api",
             "core/history",
             "office/office-services",
             "office/pbx",

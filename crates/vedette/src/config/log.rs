@@ -17,6 +17,7 @@ const SUBSCRIPTIONS: &str = "subscriptions";
 
 /// The crates of Vedette that write to the log.
 pub const OWN_MODULES: &[&str] = &[
+    "api",
     "auth_adapter",
     "cluster",
     "connectors",
@@ -25,10 +26,12 @@ pub const OWN_MODULES: &[&str] = &[
     "history",
     "logins",
     "office_services",
+    "pages",
     "pbx",
     "presence_agent",
     "proxy",
     "router",
+    "scim",
     "shard",
     "subscription_manager",
     "tls",
@@ -36,6 +39,10 @@ pub const OWN_MODULES: &[&str] = &[
     "vedette",
     "web",
 ];
+
+/// The roles whose code lies in several crates, each with one of those crates. The level of a role applies to them too.
+const CRATES_OF_ROLES: [(&str, &str); 4] =
+    [("subscription_manager", "office_services"), ("web", "api"), ("web", "pages"), ("web", "scim")];
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -94,7 +101,10 @@ impl Log {
         if !directives.iter().any(|directive| directive.contains("openraft")) {
             directives.push("openraft=off");
         }
-        directives.join(",").parse().unwrap_or_else(|_| EnvFilter::new(default))
+        // A later directive replaces an earlier one for the same module, so the level of a crate wins over that of its role.
+        let mut all: Vec<_> = directives.iter().flat_map(|directive| for_crates_of_role(directive)).collect();
+        all.extend(directives.into_iter().map(str::to_owned));
+        all.join(",").parse().unwrap_or_else(|_| EnvFilter::new(default))
     }
 
     pub fn check(&self) -> anyhow::Result<()> {
@@ -184,9 +194,26 @@ fn is_level(word: &str) -> bool {
     word.parse::<LevelFilter>().is_ok()
 }
 
+/// Returns `api=debug` and the like for `web=debug`.
+fn for_crates_of_role(directive: &str) -> impl Iterator<Item = String> {
+    CRATES_OF_ROLES
+        .iter()
+        .filter_map(move |(role, name)| Some(format!("{name}{}", directive.strip_prefix(role)?)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_level_of_a_role_applies_to_its_crates_unless_they_have_their_own() {
+        let log = Log { level: Some("warn,scim=error,web=debug".to_owned()), ..Log::default() };
+
+        let filter = log.filter("info").to_string();
+
+        assert!(filter.contains("pages=debug") && filter.contains("scim=error"), "{filter}");
+        assert!(!filter.contains("scim=debug"), "{filter}");
+    }
 
     #[test]
     fn a_mistake_in_the_level_gets_a_warning_and_leaves_the_log_on() {

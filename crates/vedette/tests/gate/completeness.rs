@@ -20,13 +20,13 @@ const METHODS: [&str; 5] = ["get", "put", "post", "delete", "patch"];
 /// document, `lib.rs`, `health.rs` and `reflection.rs` the gRPC services, `xcap.rs` the XCAP root, `scim/mod.rs` its 404, and `pages/login.rs` the
 /// callback of OpenID Connect.
 const OTHER_ROUTERS: [(&str, usize); 7] = [
-    ("api/mod.rs", 1),
-    ("server/health.rs", 4),
-    ("lib.rs", 4),
-    ("grpc/reflection.rs", 2),
-    ("xcap.rs", 1),
-    ("scim/mod.rs", 1),
-    ("pages/login.rs", 1),
+    ("api/src/rest/mod.rs", 1),
+    ("api/src/server/health.rs", 4),
+    ("web/src/lib.rs", 4),
+    ("api/src/grpc/reflection.rs", 2),
+    ("api/src/xcap.rs", 1),
+    ("scim/src/lib.rs", 1),
+    ("pages/src/login.rs", 1),
 ];
 
 #[test]
@@ -85,8 +85,10 @@ fn routes_of_api(office: &Office) -> BTreeSet<String> {
 
 /// Returns the routes that the HTTP role adds with a literal path, which are those of the pages.
 fn routes_in_sources() -> BTreeSet<String> {
-    let (mut routes, folder) = (BTreeSet::new(), Path::new(ROOT).join("crates/office/web/src"));
-    for file in files_in(&folder, "rs") {
+    let (mut routes, folder) = (BTreeSet::new(), Path::new(ROOT).join("crates/office"));
+    let sources =
+        ["api/src", "pages/src", "scim/src", "web/src"].map(|name| files_in(&folder.join(name), "rs"));
+    for file in sources.into_iter().flatten() {
         let text = std::fs::read_to_string(&file).expect("a source is UTF-8");
         let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
         let calls =

@@ -1,0 +1,180 @@
+//! Connectors, which report presence to other systems: their health, and a form for each kind.
+
+use api::error::ApiError;
+use api::features::conditions::Conditional;
+use askama::Template;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use http_api::json::{self, DefinedIn};
+use serde_json::Value;
+
+use super::form::{Done, Form, Outcome, answer};
+use super::settings::Kind::{self, Json, List, Secret, Statuses, Text};
+use super::settings::{Section, Setting, Settings, changed, setting};
+use super::{Editor, Visit, missing, taken};
+use crate::frame::Frame;
+use crate::visitor::{Answer, Fields};
+
+const PATH: &str = "/admin/connectors";
+const DOMAINS: Setting = setting("domains", "Only people of these domains", "empty for everybody", List);
+/// The name, the title and the fields of each kind.
+static KINDS: [(&str, &str, &[Setting]); 3] = [
+    (
+        "webhook",
+        "Signed webhook",
+        &[
+            setting("url", "URL", "https://helpdesk.example/presence", Text),
+            setting("secret", "Secret", "leave empty to get a new secret", Secret),
+            DOMAINS,
+        ],
+    ),
+    (
+        "graph",
+        "Microsoft Teams",
+        &[
+            setting("tenant", "Microsoft 365 organisation", "its domain, or the directory id", Text),
+            setting("client_id", "Id of the application", "", Text),
+            setting("secret", "Secret of the application", "", Secret),
+            setting("user", "User principal name", "such as {email}; {user}@{domain} by default", Text),
+            setting("statuses", "Statuses that Teams shows", "none for the usual ones", Statuses),
+            DOMAINS,
+        ],
+    ),
+    (
+        "http",
+        "Any HTTP service",
+        &[
+            setting("url", "URL", "may have {user}, {email}, {status} and others after the host", Text),
+            setting("method", "Method", "POST by default", Text),
+            setting("headers", "Headers", "a JSON object; null keeps a stored value", Json),
+            setting("json", "Body as JSON", "such as {\"state\": \"{status}\"}", Json),
+            setting("form", "Or the body as a form", "a JSON object", Json),
+            setting("statuses", "Other names for statuses", "a JSON object", Json),
+            setting("success", "Values of a successful answer", "a JSON object", Json),
+            DOMAINS,
+        ],
+    ),
+];
+
+/// `name` in the query is the connector in the form; with `kind` instead, the form adds a connector.
+pub struct ConnectorsEditor;
+
+#[derive(Template)]
+#[template(path = "admin/connectors.html")]
+struct ConnectorsPage<'a> {
+    frame: Frame,
+    form: Form,
+    connectors: Vec<json::Connector>,
+    /// The names of the connectors that only the operator may change.
+    locked: Vec<String>,
+    is_operator: bool,
+    edited: &'a str,
+    /// One section, or none if the page has no form.
+    sections: Vec<Section>,
+    revision: String,
+}
+
+impl Editor for ConnectorsEditor {
+    async fn show(visit: &Visit, form: Form) -> Answer {
+        let listed = visit.service().connectors.list(visit.caller()).await?;
+        let locked = listed.iter().filter(|connector| connector.is_locked);
+        let locked =
+            locked.map(|connector| json::Connector::from(connector.clone()).name().to_owned()).collect();
+        let opened = listed.iter().find(|connector| connector.name == visit.query.get("name"));
+        let revision = opened.map(|connector| connector.revision.clone()).unwrap_or_default();
+        let connectors: Vec<json::Connector> = listed.into_iter().map(Into::into).collect();
+        let settings = edited(visit, &connectors)?;
+        let sections = kind_of(&settings).map(|(_, title, table)| Section::of(title, table, &settings));
+        let sections = sections.filter(|_| form.secret.is_empty()).into_iter().collect();
+        let edited = visit.query.get("name");
+        answer(form, |form| ConnectorsPage {
+            frame: visit.visitor.frame(),
+            form,
+            connectors,
+            locked,
+            is_operator: visit.is_operator(),
+            edited,
+            sections,
+            revision,
+        })
+    }
+
+    async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
+        let (service, caller) = (visit.service(), visit.caller());
+        let name = fields.all("name").next().unwrap_or(visit.query.get("name"));
+        let Conditional(unchanged) = Conditional::if_revision(fields.get("revision"));
+        if fields.get("do") == "remove" {
+            service.connectors.remove(caller, name, &unchanged).await?;
+            return Ok(Outcome::done(Done::Removed, PATH, &[]));
+        }
+        let connectors = connectors(visit).await?;
+        if name != visit.query.get("name") && connectors.iter().any(|connector| connector.name() == name) {
+            return Err(taken("connector", name));
+        }
+        let settings = edited(visit, &connectors)?;
+        let (kind, _, table) =
+            kind_of(&settings).ok_or_else(|| missing("kind of connector", visit.query.get("kind")))?;
+        let had_headers = settings.contains_key("headers");
+        let mut settings = changed(settings, *table, fields)?;
+        // Settings without `headers` keep the stored ones.
+        if had_headers && table.iter().any(|setting| setting.path == "headers") {
+            settings.entry("headers").or_insert_with(|| Settings::new().into());
+        }
+        // On the pages of one customer, "everybody" means the people of that customer.
+        if let Some(tenant) = caller.tenant.as_ref().filter(|_| visit.is_operator()) {
+            settings.entry("domains").or_insert_with(|| tenant.domains.clone().into());
+        }
+        let needs_secret =
+            *kind == "webhook" && visit.query.get("name").is_empty() && !settings.contains_key("secret");
+        let secret = needs_secret.then(|| format!("whsec_{}", STANDARD.encode(rand::random::<[u8; 32]>())));
+        if let Some(secret) = &secret {
+            settings.insert("secret".to_owned(), secret.as_str().into());
+        }
+        service.connectors.set(caller, name, Value::Object(settings).to_string(), &unchanged).await?;
+        let Some(secret) = secret else { return Ok(Outcome::done(Done::Saved, PATH, &[])) };
+        let notice =
+            "Saved. The other system checks the signatures with this secret, which is not shown again.";
+        Ok(Outcome::secret(notice.to_owned(), secret))
+    }
+}
+
+async fn connectors(visit: &Visit) -> Result<Vec<json::Connector>, ApiError> {
+    Ok(visit.service().connectors.list(visit.caller()).await?.into_iter().map(Into::into).collect())
+}
+
+/// Returns the settings with which the form begins.
+fn edited(visit: &Visit, connectors: &[json::Connector]) -> Result<Settings, ApiError> {
+    let name = visit.query.get("name");
+    if name.is_empty() {
+        return Ok(Settings::from_iter([("kind".to_owned(), visit.query.get("kind").into())]));
+    }
+    let stored =
+        connectors.iter().find(|known| known.name() == name && known.state.defined_in == DefinedIn::Api);
+    Ok(stored.ok_or_else(|| missing("connector", name))?.settings.clone())
+}
+
+/// Returns the domains whose people a connector reports; nothing if it reports everybody.
+pub fn domains_of(connector: &json::Connector) -> Vec<String> {
+    let domains = connector.settings.get("domains").and_then(Value::as_array);
+    domains.into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
+fn kind_of(settings: &Settings) -> Option<&'static (&'static str, &'static str, &'static [Setting])> {
+    KINDS.iter().find(|(name, ..)| settings.get("kind").is_some_and(|kind| kind == name))
+}
+
+impl ConnectorsPage<'_> {
+    fn is_editable(&self, connector: &json::Connector) -> bool {
+        connector.state.defined_in == DefinedIn::Api
+            && !self.locked.iter().any(|name| name == connector.name())
+    }
+
+    fn audience(&self, connector: &json::Connector) -> String {
+        let domains = domains_of(connector);
+        if domains.is_empty() { "all customers".to_owned() } else { domains.join(", ") }
+    }
+
+    fn title(&self, connector: &json::Connector) -> &'static str {
+        kind_of(&connector.settings).map_or("", |(_, title, _)| title)
+    }
+}

@@ -1,0 +1,346 @@
+//! The form of a preview: what it shows, and the choices that it sends back.
+
+use std::collections::BTreeSet;
+
+use api::features::imports::Import;
+use http_api::query::{ImportOrigin, ImportQuery};
+use proto::v1;
+use provisioning::{ImportPlan, RowAction};
+use sha2::{Digest, Sha256};
+use sheets::{COLUMN_MEANINGS, ColumnMeaning, MAX_CHOICES, SheetColumn};
+
+use crate::visitor::{Fields, sentence};
+
+/// The rows that a preview shows.
+const MAX_ROWS: usize = 2_000;
+/// The missing people that a preview shows, and the people with disabled accounts.
+const MAX_ABSENT: usize = 1_000;
+const ENCODINGS: [(&str, &str); 15] = [
+    ("", "Detect automatically"),
+    ("utf-8", "Unicode (UTF-8)"),
+    ("windows-1252", "Western European (Windows)"),
+    ("macintosh", "Western European (Mac)"),
+    ("windows-1250", "Central European (Windows)"),
+    ("windows-1257", "Baltic (Windows)"),
+    ("windows-1251", "Cyrillic (Windows)"),
+    ("windows-1253", "Greek (Windows)"),
+    ("windows-1254", "Turkish (Windows)"),
+    ("windows-1255", "Hebrew (Windows)"),
+    ("windows-1256", "Arabic (Windows)"),
+    ("shift_jis", "Japanese (Shift JIS)"),
+    ("gbk", "Chinese, simplified (GBK)"),
+    ("big5", "Chinese, traditional (Big5)"),
+    ("euc-kr", "Korean (EUC-KR)"),
+];
+
+#[derive(Default)]
+pub struct Preview {
+    pub query: ImportQuery,
+    pub source: String,
+    pub domain: String,
+    /// The file in base64; empty if it is too large.
+    pub kept: String,
+    /// The SHA-256 of the file; empty for other sources.
+    pub hash: String,
+    /// See [`fingerprint`].
+    pub seen: String,
+    pub encodings: Vec<SelectOption>,
+    pub columns: Vec<PreviewColumn>,
+    /// False if the file or the source is refused.
+    pub has_plan: bool,
+    /// An import would change something, or could after a choice in this form.
+    pub has_work: bool,
+    pub summary: String,
+    pub warnings: Vec<String>,
+    /// The rows that wait, or that the administrator has decided.
+    pub questions: Vec<PreviewRow>,
+    pub rows: Vec<PreviewRow>,
+    pub left_out: usize,
+    pub refused: usize,
+    /// The people whom the import erases.
+    pub replaced: Vec<String>,
+    pub absent: Vec<AbsentGroup>,
+    pub needs_confirmation: bool,
+    /// The import moves or locks out the administrator who sends it.
+    pub logs_sender_out: bool,
+}
+
+pub struct SelectOption {
+    pub value: String,
+    pub label: String,
+    pub is_selected: bool,
+}
+
+pub struct PreviewColumn {
+    pub name: String,
+    pub example: String,
+    pub options: Vec<SelectOption>,
+}
+
+pub struct PreviewRow {
+    pub planned: v1::PlannedRow,
+    /// The line in a file, and else the address.
+    pub key: String,
+    pub outcome: &'static str,
+    pub can_skip: bool,
+    pub is_skipped: bool,
+    pub is_same: bool,
+    pub replaces: bool,
+    /// The form has asked about the same people. Otherwise its decision is not selected again.
+    was_asked: bool,
+}
+
+/// The people who are missing, or those with disabled accounts.
+pub struct AbsentGroup {
+    pub is_disabled: bool,
+    pub count: usize,
+    /// A hash of all these people.
+    pub question: String,
+    pub people: Vec<AbsentRow>,
+}
+
+pub struct AbsentRow {
+    pub person: v1::AbsentPerson,
+    pub is_kept: bool,
+}
+
+/// Returns the choices in a form, as a preview.
+pub fn query_of(fields: &Fields) -> ImportQuery {
+    let text = |name: &str| Some(fields.get(name).to_owned()).filter(|text| !text.is_empty());
+    let skipped: BTreeSet<_> = fields.all("row").filter_map(|item| item.strip_prefix("skip:")).collect();
+    let list = |name: &str, prefixes: &[&str]| {
+        let items: Vec<_> = fields
+            .all(name)
+            // A renaming row has two boxes, and "Skip" wins.
+            .filter(|item| item.strip_prefix("replace:").is_none_or(|row| !skipped.contains(row)))
+            .filter_map(|item| prefixes.iter().find_map(|prefix| item.strip_prefix(*prefix)))
+            .collect();
+        (!items.is_empty()).then(|| items.join(","))
+    };
+    let complete = text("complete").is_some();
+    ImportQuery {
+        source: match fields.get("source") {
+            "accounts" => Some(ImportOrigin::Accounts),
+            "pbx" => Some(ImportOrigin::Pbx),
+            "waiting" => Some(ImportOrigin::Waiting),
+            _ => None,
+        },
+        preview: true,
+        domain: text("domain"),
+        columns: list("column", &[""]),
+        encoding: text("encoding"),
+        skip: list("row", &["skip:"]),
+        same: list("row", &["same:", "both:"]),
+        replace: list("row", &["replace:", "both:"]),
+        complete,
+        hide_missing: complete && text("hide_missing").is_some(),
+        confirm: text("confirm").is_some(),
+        block_disabled: text("block_disabled").is_some(),
+        keep: list("keep", &[""]),
+    }
+}
+
+/// Returns a hash of the choices whose effect the administrator must see before the import; empty if there are no such choices.
+pub fn fingerprint(query: &ImportQuery) -> String {
+    let lists = [&query.columns, &query.encoding, &query.replace].into_iter().flatten();
+    let mut items: BTreeSet<_> = lists.flat_map(|list| list.split(',')).collect();
+    items.retain(|item| !item.is_empty() && !item.ends_with("=auto"));
+    if query.complete {
+        items.insert("complete");
+    }
+    if items.is_empty() {
+        return String::new();
+    }
+    sip::hex(&Sha256::digest(Vec::from_iter(items).join(",")))
+}
+
+impl Preview {
+    pub fn new(fields: &Fields, mut columns: Vec<SheetColumn>, import: Option<Import>) -> Preview {
+        columns.sort_by_key(|column| column.meaning == ColumnMeaning::Ignored && !column.is_chosen);
+        columns.truncate(MAX_CHOICES);
+        // The form also sends back the choices that the tenant has kept.
+        let chosen = columns.iter().filter(|column| column.is_chosen);
+        let chosen: Vec<_> =
+            chosen.map(|column| format!("{}={}", column.key, column.meaning.name())).collect();
+        let query = ImportQuery { columns: Some(chosen.join(",")), ..query_of(fields) };
+        let encodings = ENCODINGS.map(|(value, label)| SelectOption {
+            value: value.to_owned(),
+            label: label.to_owned(),
+            is_selected: value == fields.get("encoding"),
+        });
+        let mut preview = Preview {
+            seen: fingerprint(&query),
+            query,
+            source: fields.get("source").to_owned(),
+            domain: fields.get("domain").to_owned(),
+            encodings: encodings.into(),
+            columns: columns.into_iter().map(PreviewColumn::of).collect(),
+            ..Preview::default()
+        };
+        if let Some(import) = import {
+            preview.add_plan(fields, import);
+        }
+        preview
+    }
+
+    /// Returns whether the form has shown the people whom its decisions affect in this preview, and accepts the sender's log-out.
+    pub fn was_asked_by(&self, fields: &Fields) -> bool {
+        let mut decided = self.questions.iter().filter(|row| row.is_same || row.replaces);
+        let mut changed = self.absent.iter().filter(|group| {
+            if group.is_disabled { self.query.block_disabled } else { self.query.hide_missing }
+        });
+        decided.all(|row| row.was_asked)
+            && changed.all(|group| fields.all("question").any(|asked| asked == group.question))
+            && (!self.logs_sender_out || !fields.get("log_out").is_empty())
+    }
+
+    fn add_plan(&mut self, fields: &Fields, import: Import) {
+        self.has_plan = true;
+        self.summary = import.counts(true).summary();
+        self.refused = import.count(RowAction::Refused);
+        self.needs_confirmation = import.needs_confirmation;
+        self.logs_sender_out = import
+            .warnings
+            .iter()
+            .any(|warning| warning.starts_with(ImportPlan::OWN_MOVE) || warning == catalogue::OWN_LOCK_OUT);
+        self.warnings = import.warnings.iter().map(|warning| sentence(warning).replace('`', "\"")).collect();
+
+        let kept: BTreeSet<_> = fields.all("keep").collect();
+        for is_disabled in [false, true] {
+            let all = import.absent.iter().filter(|person| person.is_disabled == is_disabled);
+            let count = all.clone().count();
+            let question = short_hash(all.clone().flat_map(|person| [&person.address, &person.name]));
+            let shown = all.take(MAX_ABSENT).cloned();
+            let people =
+                shown.map(|person| AbsentRow { is_kept: kept.contains(person.address.as_str()), person });
+            if count > 0 {
+                self.absent.push(AbsentGroup { is_disabled, count, question, people: people.collect() });
+            }
+        }
+
+        let decisions: BTreeSet<_> = fields.all("row").filter_map(|item| item.split_once(':')).collect();
+        let is_file = self.query.source.is_none();
+        let mut rows: Vec<_> =
+            import.rows.into_iter().map(|row| PreviewRow::of(row, is_file, &decisions)).collect();
+        // A row with a choice must stay in the form, or the next request would lack that choice.
+        rows.sort_by_cached_key(|row| {
+            let has_choice = row.is_skipped || row.is_same || row.replaces;
+            (!has_choice, !row.planned.waits, !row.can_skip, RowAction::named(&row.planned.action))
+        });
+        self.left_out = rows.len().saturating_sub(MAX_ROWS);
+        rows.truncate(MAX_ROWS);
+        let asked: BTreeSet<_> = fields.all("question").collect();
+        for row in &mut rows {
+            row.was_asked = asked.contains(row.question().as_str());
+        }
+        self.has_work =
+            !self.absent.is_empty() || self.seen != fields.get("seen") || rows.iter().any(|row| row.can_skip);
+        let replacing = rows
+            .iter()
+            .filter(|row| row.replaces && row.was_asked && !row.planned.spares_holder)
+            .map(|row| &row.planned);
+        self.replaced = replacing.map(|row| format!("{} ({})", row.holder, row.address)).collect();
+        (self.questions, self.rows) =
+            rows.into_iter().partition(|row| row.planned.waits || row.is_same || row.replaces);
+    }
+}
+
+impl PreviewColumn {
+    fn of(column: SheetColumn) -> PreviewColumn {
+        let option = |name: &str, label: &str, is_selected: bool| SelectOption {
+            value: format!("{}={name}", column.key),
+            label: label.to_owned(),
+            is_selected,
+        };
+        let guess = if column.is_chosen {
+            "Detect automatically".to_owned()
+        } else {
+            format!("{} (automatic)", column.meaning.label())
+        };
+        let mut options = vec![option("auto", &guess, !column.is_chosen)];
+        for &(meaning, name, label) in COLUMN_MEANINGS {
+            options.push(option(name, label, column.is_chosen && meaning == column.meaning));
+        }
+        PreviewColumn { name: column.name, example: column.example, options }
+    }
+}
+
+impl PreviewRow {
+    /// Returns a hash of the two people between whom the administrator decides.
+    pub fn question(&self) -> String {
+        short_hash([&self.key, &self.planned.name, &self.planned.holder])
+    }
+
+    /// Returns the decisions that have an effect on the row. `sender` is the address of the administrator, whom no import erases.
+    pub fn decisions(&self, sender: &str) -> Vec<SelectOption> {
+        let mut options = self.all_decisions();
+        if self.planned.address == sender && !self.planned.spares_holder {
+            options.retain(|option| option.value.starts_with("same:"));
+        }
+        options
+    }
+
+    fn all_decisions(&self) -> Vec<SelectOption> {
+        let v1::PlannedRow { name, holder, matched_by, spares_holder, waits, person, .. } = &self.planned;
+        if holder.is_empty() {
+            return Vec::new();
+        }
+        let option = |choice: &str, label: String, is_chosen: bool| SelectOption {
+            value: format!("{choice}:{}", self.key),
+            label,
+            is_selected: is_chosen && self.was_asked,
+        };
+        let moving = format!("Move {name} here, and erase {holder}");
+        if !["", "address"].contains(&matched_by.as_str()) {
+            // An id or a mail address has found the mover.
+            return vec![option("replace", moving, self.replaces)];
+        }
+        let same = option("same", format!("The same person as {holder}"), self.is_same);
+        let effect = if *spares_holder { "keep both people".to_owned() } else { format!("erase {holder}") };
+        let new = option("replace", format!("A new person: {effect}"), self.replaces);
+        let may_be_same = self.is_same || *waits && *person != 0;
+        if !may_be_same {
+            vec![new]
+        } else if *spares_holder || !matched_by.is_empty() {
+            vec![same, new]
+        } else if self.is_same {
+            vec![option("both", moving, self.replaces)]
+        } else {
+            // A colleague may move to the desk of a leaver. The question about the leaver follows.
+            vec![same]
+        }
+    }
+
+    /// `decisions` has each choice with the key of its row.
+    fn of(planned: v1::PlannedRow, is_file: bool, decisions: &BTreeSet<(&str, &str)>) -> PreviewRow {
+        let key = if is_file { planned.line.to_string() } else { planned.address.clone() };
+        let [is_skipped, is_same, replaces, has_both] =
+            ["skip", "same", "replace", "both"].map(|choice| decisions.contains(&(choice, key.as_str())));
+        let (outcome, has_effect) = match RowAction::named(&planned.action) {
+            Some(RowAction::Add) => ("New", true),
+            Some(RowAction::Change) => ("Changes", true),
+            Some(RowAction::Refused) => ("Refused", true),
+            Some(RowAction::Same) => ("Unchanged", false),
+            Some(RowAction::Skipped) | None => ("Skipped", planned.waits),
+        };
+        PreviewRow {
+            planned,
+            key,
+            outcome,
+            can_skip: has_effect || is_skipped,
+            is_skipped,
+            is_same: is_same || has_both,
+            replaces: replaces && !is_skipped || has_both,
+            was_asked: false,
+        }
+    }
+}
+
+fn short_hash<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
+    let mut hash = Sha256::new();
+    for text in texts {
+        hash.update(text);
+        hash.update("\n");
+    }
+    sip::hex(&hash.finalize()[..8])
+}

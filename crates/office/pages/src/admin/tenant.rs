@@ -1,0 +1,178 @@
+//! The options of a tenant, which an administrator has as "Company". The operator has them in the page of each customer, and also adds,
+//! suspends and removes tenants.
+
+use api::clients::caller::Caller;
+use api::error::ApiError;
+use api::features::conditions::unchanged_since;
+use api::rest::input::whole;
+use askama::Template;
+use http_api::json::{self, TenantState};
+use proto::{Precondition, v1};
+
+use super::form::{Done, Form, Outcome, answer};
+use super::{Editor, Visit, customer, link, missing, taken, texts};
+use crate::frame::Frame;
+use crate::visitor::{Answer, Fields, explained};
+
+const COMPANY: &str = "/admin/tenant";
+const CUSTOMERS: &str = "/operator/customers";
+/// The tenants that the list shows.
+const MAX_TENANTS: usize = 500;
+
+/// `name` in the query is the tenant. Without it the page lists the tenants, unless an administrator has only one.
+pub struct TenantEditor;
+
+#[derive(Template)]
+#[template(path = "admin/tenants.html")]
+struct TenantsPage<'a> {
+    frame: Frame,
+    form: Form,
+    is_operator: bool,
+    search: &'a str,
+    /// Each with the query of its page, and with what fails.
+    tenants: Vec<(json::Tenant, String, &'static str)>,
+    left_out: usize,
+    /// Why the health of the PBXs is unknown; empty if it was read.
+    pbx_problem: String,
+}
+
+#[derive(Template)]
+#[template(path = "admin/tenant.html")]
+struct CompanyPage {
+    frame: Frame,
+    form: Form,
+    tenant: json::Tenant,
+    /// The forbidden targets that the administrator may remove.
+    own_targets: Vec<String>,
+    revision: String,
+}
+
+impl Editor for TenantEditor {
+    async fn show(visit: &Visit, form: Form) -> Answer {
+        let name = visit.query.get("name");
+        let all = visit.service().tenants.list(&for_all_tenants(visit)).await?;
+        if name.is_empty() && (visit.is_operator() || all.len() != 1) {
+            return list(visit, form, all.into_iter().map(Into::into).collect()).await;
+        }
+        let found = all.into_iter().find_map(|shown| {
+            let stored = shown.tenant.as_ref().filter(|tenant| name.is_empty() || tenant.name == name)?;
+            let revision = stored.revision.to_string();
+            Some((json::Tenant::from(shown), revision))
+        });
+        let (mut tenant, revision) = found.ok_or_else(|| missing("customer", name))?;
+        for targets in
+            [&mut tenant.forbidden_targets, &mut tenant.allowed_targets, &mut tenant.locked_targets]
+        {
+            *targets = targets.iter().map(|target| as_typed(target)).collect();
+        }
+        if visit.is_operator() {
+            return customer::page(visit, form, tenant, revision).await;
+        }
+        let mut own_targets = tenant.forbidden_targets.clone();
+        own_targets.retain(|target| !tenant.locked_targets.contains(target));
+        answer(form, |form| CompanyPage { frame: visit.visitor.frame(), form, tenant, own_targets, revision })
+    }
+
+    async fn change(visit: &Visit, fields: &Fields) -> Result<Outcome, ApiError> {
+        let api = &visit.service().tenants;
+        let caller = for_all_tenants(visit);
+        let path = if visit.is_operator() { CUSTOMERS } else { COMPANY };
+        let action = fields.get("do");
+        let name = if action == "add" { fields.get("name") } else { visit.query.get("name") };
+        if action == "add" && tenants(visit).await?.iter().any(|tenant| tenant.name == name) {
+            return Err(taken("customer", name));
+        }
+        if action == "erase" {
+            api.remove_with_people(&caller, name, fields.get("confirmation"), Precondition::NONE).await?;
+            return Ok(Outcome::SeeOther(path.to_owned()));
+        }
+        let request = v1::SetTenantRequest {
+            name: name.to_owned(),
+            is_removal: action == "remove",
+            ..typed(fields)?.into()
+        };
+        let unchanged = unchanged_since(fields.get("revision").parse().ok());
+        api.set(&caller, request, &unchanged).await?;
+        if action == "remove" {
+            return Ok(Outcome::done(Done::Removed, path, &[]));
+        }
+        // The domain keeps the menu with this customer.
+        let saved = tenants(visit).await.unwrap_or_default().into_iter().find(|tenant| tenant.name == name);
+        let domain = saved.and_then(|tenant| tenant.domains.into_iter().next()).unwrap_or_default();
+        Ok(Outcome::done(Done::Saved, path, &[("name", name), ("domain", &domain)]))
+    }
+}
+
+async fn list(visit: &Visit, form: Form, mut all: Vec<json::Tenant>) -> Answer {
+    let failing = customer::faults(visit.service(), &for_all_tenants(visit)).await;
+    let pbx_problem = failing.as_ref().err().map(|error| explained(error).1).unwrap_or_default();
+    let failing = failing.unwrap_or_default();
+    let search = visit.query.get("search");
+    let word = search.to_lowercase();
+    all.retain(|tenant| {
+        tenant.domains.iter().chain([&tenant.name]).any(|text| text.to_lowercase().contains(&word))
+    });
+    let left_out = all.len().saturating_sub(MAX_TENANTS);
+    let with_query = |tenant: json::Tenant| {
+        let query = link(
+            "",
+            &[("name", &tenant.name), ("domain", tenant.domains.first().map_or("", String::as_str))],
+        );
+        let fault = tenant.domains.iter().find_map(|domain| failing.get(domain).copied());
+        let fault = fault.filter(|_| tenant.state == TenantState::Active).unwrap_or_default();
+        (tenant, query, fault)
+    };
+    let tenants = all.into_iter().take(MAX_TENANTS).map(with_query).collect();
+    let is_operator = visit.is_operator();
+    answer(form, |form| TenantsPage {
+        frame: visit.visitor.frame(),
+        form,
+        is_operator,
+        search,
+        tenants,
+        left_out,
+        pbx_problem,
+    })
+}
+
+/// Returns a stored pattern such as `_00!` as people write it: `00*`.
+pub fn as_typed(target: &str) -> String {
+    let is_number = |prefix: &&str| prefix.bytes().all(|byte| byte == b'+' || byte.is_ascii_digit());
+    let prefix = target.strip_prefix('_').and_then(|rest| rest.strip_suffix('!')).filter(is_number);
+    prefix.map_or_else(|| target.to_owned(), |prefix| format!("{prefix}*"))
+}
+
+/// Each form has only some of the fields, and an absent field stays as it is.
+fn typed(fields: &Fields) -> Result<json::SetTenant, ApiError> {
+    let text = |field| fields.all(field).next();
+    let names = |field| text(field).map(|typed| typed.split([',', ';']).flat_map(texts).collect());
+    let max_people = text("max_people").map(|typed| if typed.is_empty() { "0" } else { typed });
+    let no_number = |_| {
+        let error = format!("{} is not a number of people", notation::quoted(fields.get("max_people")));
+        ApiError::bad_request(error, "write a whole number, or nothing for no limit")
+    };
+    Ok(json::SetTenant {
+        domains: names("domains"),
+        watched_by: names("watched_by"),
+        forbidden_targets: text("forbidden")
+            .map(|typed| [texts(fields.get("locked")), texts(typed)].concat()),
+        allowed_targets: text("allowed").map(texts),
+        shows_other_parties: text("other_parties").map(|choice| choice == "shown"),
+        max_people: whole("people", max_people, 0..=u32::MAX).map_err(no_number)?,
+        suspended: match fields.get("do") {
+            "suspend" => Some(true),
+            "resume" => Some(false),
+            _ => None,
+        },
+        ..json::SetTenant::default()
+    })
+}
+
+async fn tenants(visit: &Visit) -> Result<Vec<json::Tenant>, ApiError> {
+    Ok(visit.service().tenants.list(&for_all_tenants(visit)).await?.into_iter().map(Into::into).collect())
+}
+
+/// The links of the menu keep the operator with one customer, and this page is the way to the others.
+fn for_all_tenants(visit: &Visit) -> Caller {
+    Caller { tenant: None, ..visit.caller().clone() }
+}

@@ -1,0 +1,261 @@
+//! What a visitor can do about one person or parking slot. The details are a page of their own, which the script shows in a dialog.
+
+use std::sync::Arc;
+
+use api::clients::caller::Caller;
+use api::clients::rights::Rights;
+use api::clients::throttle::RequestKind;
+use api::error::ApiError;
+use askama::Template;
+use axum::body::Bytes;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::IntoResponse;
+use placement::PresentityKey;
+use presence::status::Status;
+use proto::v1;
+
+use super::favourites::{cookie, favourites};
+use super::{PARKING, dialling, present, shown};
+use crate::board::Board;
+use crate::frame::Frame;
+use crate::language::t;
+use crate::person::{Choice, Duration, StatusChange, choices, durations};
+use crate::selection::entries_of;
+use crate::session::escape;
+use crate::tile::Shown;
+use crate::view::is_number;
+use crate::visitor::{Answer, Fields, Refusal, Visitor, explained, rendered, see_other};
+use crate::wall::events_path;
+use crate::{Pages, Shared};
+
+#[derive(Template)]
+#[template(path = "colleague.html")]
+struct DetailsPage {
+    frame: Frame,
+    shown: Shown,
+    email: String,
+    /// The link that a phone program dials; empty for a screen, and for the own details.
+    link: String,
+    is_person: bool,
+    is_slot: bool,
+    can_administer: bool,
+    can_call: bool,
+    /// The PBX starts calls of the visitor, but would not start this call.
+    would_call_fail: bool,
+    can_pick_up: bool,
+    can_set_status: bool,
+    is_favourite: bool,
+    choices: Vec<Choice>,
+    durations: Vec<Duration>,
+    done: String,
+    problem: String,
+}
+
+/// What has an address on the page.
+enum Subject {
+    Person(Box<v1::Person>),
+    ParkingSlot,
+    /// An entry of a list that the directory lacks.
+    Address,
+}
+
+pub async fn page(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fields) -> Answer {
+    let who = pages.service.addresses.user_for(visitor.logged_in()?, query.get("of"))?;
+    let done = match query.get("done") {
+        "status" => t("colleagues-saved").to_string(),
+        "call" => t("colleagues-calling").to_string(),
+        "pickup" => t("colleagues-picking-up").to_string(),
+        _ => String::new(),
+    };
+    let page = DetailsPage::of(&pages, &visitor, &headers, &who).await?;
+    Ok(rendered(&DetailsPage { done, ..page }).into_response())
+}
+
+impl DetailsPage {
+    async fn of(
+        pages: &Pages,
+        visitor: &Visitor,
+        headers: &HeaderMap,
+        who: &PresentityKey,
+    ) -> Result<DetailsPage, ApiError> {
+        let service = &pages.service;
+        let caller = &visitor.caller;
+        let own_pbx = async {
+            let own = caller.own_address().filter(|own| *own != who && own.domain() == who.domain())?;
+            service.people.get(caller, own).await.ok()
+        };
+        let may_set_status = service.statuses.may_choose(caller, who);
+        let (found, pbx, may_set_status) = tokio::join!(one(pages, caller, who), own_pbx, may_set_status);
+        let (subject, shown) = found?;
+        let pbx = pbx.unwrap_or_default();
+        let can_call = pbx.can_call && !dialling::would_fail(service, caller, &pbx, &number(&shown)).await;
+        let is_slot = matches!(subject, Subject::ParkingSlot);
+        let person = if let Subject::Person(person) = subject { Some(person) } else { None };
+        let link = if caller.own_address() == Some(who) || matches!(caller.rights, Some(Rights::Screen(_))) {
+            String::new()
+        } else if is_number(&number(&shown)) {
+            format!("tel:{}", number(&shown).replace('#', "%23"))
+        } else {
+            who.uri()
+        };
+        // The stream of single people would show a slot as a person in a call.
+        let events = if is_slot { String::new() } else { events_path([who.as_str()]) };
+        Ok(DetailsPage {
+            frame: Frame { events, ..visitor.frame() },
+            link,
+            is_person: person.is_some(),
+            is_slot,
+            can_administer: visitor.is_operator(),
+            can_call,
+            would_call_fail: pbx.can_call && !can_call,
+            can_pick_up: can_call && pbx.can_pick_up,
+            can_set_status: may_set_status && !is_slot,
+            is_favourite: person.as_ref().is_some_and(|person| favourites(headers).contains(&person.address)),
+            email: person.map(|person| person.email).unwrap_or_default(),
+            shown,
+            choices: choices(None),
+            durations: durations(""),
+            done: String::new(),
+            problem: String::new(),
+        })
+    }
+}
+
+/// Returns what has an address, with the status, if the caller may see it.
+async fn one(pages: &Pages, caller: &Caller, who: &PresentityKey) -> Result<(Subject, Shown), ApiError> {
+    let service = &pages.service;
+    let missing = || {
+        let error = format!("{who} is not among the people whom you may see");
+        ApiError::new(StatusCode::NOT_FOUND, error, "search among the colleagues")
+    };
+    let slots = entries_of(pages, caller, &format!("{PARKING}@{}", who.domain())).await;
+    let mut subject = if slots.contains(who) { Subject::ParkingSlot } else { Subject::Address };
+    if matches!(subject, Subject::Address) {
+        let main = service.readers.resolve(RequestKind::Read, who).await?.main;
+        let request =
+            v1::FindPeopleRequest { addresses: vec![main.to_string()], limit: 1, ..Default::default() };
+        if let Some(person) = present(service.people.find(caller, request).await?.people).pop() {
+            subject = Subject::Person(Box::new(person));
+        }
+    }
+    let board = Board::with_slots(pages, caller, Arc::new([who.clone()]), slots).await?;
+    let shown = match &subject {
+        Subject::Person(person) => shown(&board, 0, person),
+        _ => shown(&board, 0, &v1::Person::default()),
+    };
+    Ok((subject, shown.ok_or_else(missing)?))
+}
+
+/// Returns what a phone dials.
+fn number(shown: &Shown) -> String {
+    if shown.number.is_empty() {
+        PresentityKey::restored(&shown.who).user().into_owned()
+    } else {
+        shown.number.clone()
+    }
+}
+
+/// Returns the person whom a form is about. Refuses a form that showed another name, because the address may have another user.
+async fn meant(
+    pages: &Pages,
+    caller: &Caller,
+    who: &PresentityKey,
+    fields: &Fields,
+) -> Result<Shown, ApiError> {
+    let (_, shown) = one(pages, caller, who).await?;
+    let called = fields.get("called");
+    if !called.is_empty() && called != shown.title() {
+        let error = format!("{who} has changed from {called} to {}, so nothing was done", shown.title());
+        return Err(ApiError::new(StatusCode::CONFLICT, error, "repeat it if you mean this person"));
+    }
+    Ok(shown)
+}
+
+pub async fn set_status(pages: Shared, visitor: Visitor, headers: HeaderMap, body: Bytes) -> Answer {
+    let (fields, who) = form(&pages, &visitor, &body)?;
+    let set = async {
+        let change = StatusChange::parse(&fields)?;
+        meant(&pages, &visitor.caller, &who, &fields).await?;
+        change.apply(&pages, &visitor.caller, &who).await
+    };
+    after(&pages, &visitor, &headers, &who, set.await.map(|()| "status")).await
+}
+
+/// Lets the phone of the visitor ring, and the PBX then dial the person or pick up the call that rings there.
+pub async fn call(pages: Shared, visitor: Visitor, headers: HeaderMap, body: Bytes) -> Answer {
+    let (fields, who) = form(&pages, &visitor, &body)?;
+    let caller = &visitor.caller;
+    let is_pickup = fields.get("do") == "pickup";
+    let started = async {
+        let no_phone = || ApiError::forbidden("a token has no phone", "log in as a person");
+        let own = caller.own_address().ok_or_else(no_phone)?;
+        if own.domain() != who.domain() {
+            return Err(ApiError::forbidden(
+                "the person has the PBX of another domain",
+                "dial the number at your phone",
+            ));
+        }
+        let shown = meant(&pages, caller, &who, &fields).await?;
+        // A status of higher precedence hides the ringing.
+        if is_pickup && Status::parse(shown.status).is_some_and(|status| status > Status::Ringing) {
+            return Err(ApiError::new(
+                StatusCode::CONFLICT,
+                "the phone no longer rings",
+                "call the person instead",
+            ));
+        }
+        pages.service.pbxs.start_call(caller, own, number(&shown), is_pickup).await?;
+        Ok(if is_pickup { "pickup" } else { "call" })
+    };
+    after(&pages, &visitor, &headers, &who, started.await).await
+}
+
+/// Changes only the cookie, so a screen may do it too.
+pub async fn set_favourite(pages: Shared, visitor: Visitor, headers: HeaderMap, body: Bytes) -> Answer {
+    let (fields, who) = form(&pages, &visitor, &body)?;
+    pages.service.gate.count(RequestKind::Read, &visitor.caller)?;
+    let mut favourites = favourites(&headers);
+    favourites.retain(|address| address != who.as_str());
+    if fields.get("do") != "remove" {
+        favourites.push(who.to_string());
+    }
+    let cookie = cookie(&favourites, visitor.is_https);
+    let (done, cookie) = match cookie {
+        Ok(cookie) => (Ok(""), Some(cookie)),
+        Err(error) => (Err(error), None),
+    };
+    let mut response = after(&pages, &visitor, &headers, &who, done).await?;
+    response.headers_mut().extend(cookie.map(|cookie| (header::SET_COOKIE, cookie)));
+    Ok(response)
+}
+
+/// Returns the fields of a form, and the person whom it is about.
+fn form(pages: &Pages, visitor: &Visitor, body: &[u8]) -> Result<(Fields, PresentityKey), Refusal> {
+    let caller = visitor.logged_in()?;
+    let fields = Fields::of_form(pages, visitor, body)?;
+    let who = pages.service.addresses.user_for(caller, fields.get("who"))?;
+    Ok((fields, who))
+}
+
+/// Leads back to the details of the person, or shows them with the problem.
+async fn after(
+    pages: &Pages,
+    visitor: &Visitor,
+    headers: &HeaderMap,
+    who: &PresentityKey,
+    done: Result<&str, ApiError>,
+) -> Answer {
+    let error = match done {
+        Ok(done) => {
+            return Ok(see_other(&format!("/reception/person?of={}&done={done}", escape(who.as_str()))));
+        }
+        Err(error) => error,
+    };
+    match DetailsPage::of(pages, visitor, headers, who).await {
+        Ok(page) => {
+            let page = rendered(&DetailsPage { problem: explained(&error).1, ..page });
+            Ok(error.with_body(page))
+        }
+        Err(_) => Err(error.into()),
+    }
+}

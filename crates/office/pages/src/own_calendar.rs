@@ -1,0 +1,116 @@
+//! The calendar of a person on "My status": its URL and options, and how its last reading went.
+
+use api::clients::caller::Caller;
+use api::error::ApiError;
+use api::rest::calendars::web_url;
+use api::service::Service;
+use axum::body::Bytes;
+use axum::http::StatusCode;
+use calendar::UserCalendar;
+use document_kinds::DocumentKind;
+use http_api::json::{Health, ShownCalendar};
+use placement::PresentityKey;
+use presence::time::Timestamp;
+use proto::v1;
+
+use super::Shared;
+use super::forwarding::{BadField, Field};
+use super::person::{Refused, back, user_of_form};
+use super::session::unix_now;
+use super::view::Moment;
+use super::visitor::{Answer, Fields, Visitor, see_other, sentence};
+
+const URL: &str = "url";
+
+pub struct CalendarFields {
+    pub url: Field,
+    pub do_not_disturb: bool,
+    pub shows_titles: bool,
+    /// `None` if the person has no calendar.
+    pub health: Option<Health>,
+}
+
+impl CalendarFields {
+    pub async fn read(
+        service: &Service,
+        caller: &Caller,
+        who: &PresentityKey,
+    ) -> Result<CalendarFields, ApiError> {
+        let stored = parsed(&service.documents.get(caller, who, DocumentKind::Calendar).await?);
+        let UserCalendar { url, do_not_disturb, shows_titles, .. } = stored.clone().unwrap_or_default();
+        Ok(CalendarFields {
+            url: Field {
+                name: URL.to_owned(),
+                value: url.clone(),
+                stored: url,
+                is_required: true,
+                ..Field::default()
+            },
+            do_not_disturb,
+            shows_titles,
+            health: stored.and_then(health),
+        })
+    }
+
+    /// Shows a refused form again.
+    pub fn restore(&mut self, refused: &Refused) {
+        if let Some(problem) = refused.problem_of(URL) {
+            self.url.value = refused.typed.get(URL).to_owned();
+            self.url.problem = problem;
+            (self.do_not_disturb, self.shows_titles) = options(&refused.typed);
+        }
+    }
+
+    pub fn last_success(&self) -> Option<Moment> {
+        let at: jiff::Timestamp = self.health.as_ref()?.last_success.as_ref()?.parse().ok()?;
+        Some(Moment::of(at.as_millisecond().unsigned_abs()))
+    }
+}
+
+/// Returns the health as the API shows it.
+fn health(calendar: UserCalendar) -> Option<Health> {
+    let mut shown = serde_json::to_value(ShownCalendar::new(calendar, Timestamp(unix_now() * 1000))).ok()?;
+    serde_json::from_value(shown["health"].take()).ok()
+}
+
+pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
+    let caller = visitor.logged_in()?;
+    let typed = Fields::of_form(&pages, &visitor, &body)?;
+    let who = user_of_form(&pages, caller, &typed)?;
+    let is_removal = typed.get("do") == "remove";
+    let change = |stored: &v1::Document| {
+        if is_removal {
+            return Ok::<_, ApiError>(Bytes::new());
+        }
+        let UserCalendar { owner, time_zone, url, .. } = parsed(stored).unwrap_or_default();
+        if !stored.document.is_empty() && url.is_empty() && typed.get(URL).is_empty() {
+            let error = "the options of a calendar that was sent as a file change only with the file; send it again, or write an address here";
+            return Err(ApiError::bad_request(error, "see docs/calendars.md"));
+        }
+        let (url, (do_not_disturb, shows_titles)) = (web_url(typed.get(URL))?, options(&typed));
+        let calendar =
+            UserCalendar { url, owner, time_zone, do_not_disturb, shows_titles, ..UserCalendar::default() };
+        Ok(calendar.document().into())
+    };
+    match pages.service.documents.change(caller, &who, DocumentKind::Calendar, change).await {
+        Ok(_) => Ok(see_other(&back(caller, &who, if is_removal { "no-calendar" } else { "calendar" }))),
+        Err(error) if error.status() == StatusCode::BAD_REQUEST => {
+            // The remedy for an empty URL describes the JSON of the API.
+            let problem = if typed.get(URL).is_empty() {
+                sentence(error.reason())
+            } else {
+                sentence(&error.to_string())
+            };
+            Refused::at(typed, vec![BadField::new(URL, problem)]).show(&pages, &visitor, &who, error).await
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn options(typed: &Fields) -> (bool, bool) {
+    (!typed.get("do_not_disturb").is_empty(), !typed.get("shows_titles").is_empty())
+}
+
+fn parsed(stored: &v1::Document) -> Option<UserCalendar> {
+    serde_json::from_slice(&stored.document).ok()
+}

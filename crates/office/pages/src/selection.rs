@@ -1,0 +1,76 @@
+//! The people of a wallboard or of a list, without those whom the visitor may not see.
+
+use std::sync::Arc;
+
+use api::clients::caller::Caller;
+use api::error::ApiError;
+use api::follow::selection::{BoardSection, IfUnknown, PeopleSelector, SelectedPeople};
+use api::rest::policy::PARKING;
+use placement::PresentityKey;
+use tracing::debug;
+
+use super::Pages;
+use super::board::Board;
+
+/// People of one page.
+pub const MAX_PEOPLE: usize = 500;
+
+/// The people that a page shows.
+pub struct Selection {
+    pub groups: Vec<BoardSection>,
+    /// Each visible person once.
+    pub people: Arc<[PresentityKey]>,
+    /// People whom the visitor may not see.
+    pub hidden: Vec<PresentityKey>,
+    /// Those of the named addresses that are lists.
+    pub lists: Vec<PresentityKey>,
+    pub board: Board,
+}
+
+/// Returns the entries of a stored list; nothing if the list is missing or cannot be read.
+pub async fn entries_of(pages: &Pages, caller: &Caller, name: &str) -> Vec<PresentityKey> {
+    let Ok(list) = pages.service.addresses.user_for(caller, name) else { return Vec::new() };
+    let selector = PeopleSelector { service: &pages.service, caller, max: MAX_PEOPLE };
+    match selector.select(&[list.as_str()], IfUnknown::Show).await {
+        Ok(selected) if selected.lists.contains(&list) => selected.people,
+        Ok(_) => Vec::new(),
+        Err(error) => {
+            debug!(%list, %error, "A page leaves out a list that cannot be read");
+            Vec::new()
+        }
+    }
+}
+
+fn slots_among(selected: &SelectedPeople) -> Vec<PresentityKey> {
+    let parking = selected.sections.iter().filter(|section| section.title == PARKING);
+    parking.flat_map(|section| &section.places).map(|place| selected.people[*place].clone()).collect()
+}
+
+impl Selection {
+    pub async fn of(pages: &Pages, caller: &Caller, texts: &[&str]) -> Result<Selection, ApiError> {
+        let selector = PeopleSelector { service: &pages.service, caller, max: MAX_PEOPLE };
+        Selection::open(pages, caller, selector.select(texts, IfUnknown::Show).await?).await
+    }
+
+    /// The same for the stream of a page that is open.
+    pub async fn of_stream(pages: &Pages, caller: &Caller, texts: &[&str]) -> Result<Selection, ApiError> {
+        let selector = PeopleSelector { service: &pages.service, caller, max: MAX_PEOPLE };
+        Selection::open(pages, caller, selector.select_again(texts).await?).await
+    }
+
+    async fn open(pages: &Pages, caller: &Caller, selected: SelectedPeople) -> Result<Selection, ApiError> {
+        let slots = slots_among(&selected);
+        let board = Board::with_slots(pages, caller, selected.people.as_slice().into(), slots).await?;
+        selected.check_unread(&board.statuses)?;
+        let unnamed = selected.unnamed();
+        let SelectedPeople { people, mut sections, lists, .. } = selected;
+        for section in &mut sections {
+            section.places.retain(|place| !board.hidden.contains(place));
+        }
+        sections.retain(|section| !section.places.is_empty());
+        let hidden = board.hidden.difference(&unnamed).map(|place| people[*place].clone()).collect();
+        let visible = people.into_iter().enumerate().filter(|(place, _)| !board.hidden.contains(place));
+        let people = visible.map(|(_, person)| person).collect();
+        Ok(Selection { groups: sections, people, hidden, lists, board })
+    }
+}
