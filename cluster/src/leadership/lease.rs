@@ -2,7 +2,7 @@
 //!
 //! The leader records for each voter when it *sent* the append that this voter acknowledged last. From the oldest of
 //! these times on, a majority grants no vote to another candidate for `Timings::lease` (see `config` in
-//! `raft/group.rs`), and every lease ends with that. It is measured from the sending, so it does not depend on the
+//! `raft/start.rs`), and every lease ends with that. It is measured from the sending, so it does not depend on the
 //! delay of an answer.
 //!
 //! An accepted heartbeat counts like an append throughout; `vote_guard` refuses the candidates after it.

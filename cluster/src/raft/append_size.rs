@@ -4,8 +4,8 @@
 //! follower without room, or over a slow connection, that would be the same megabyte again and again. So after such
 //! an append the next one carries a single record, and each success doubles the number, as in TCP slow start.
 
-use super::group::APPEND_RECORDS;
-
+/// Records in one AppendEntries; the log limits their bytes. A standby gets only three appends a second.
+pub(super) const APPEND_RECORDS: usize = 2_048;
 /// The most records in the first append.
 const FIRST: usize = 64;
 

@@ -25,10 +25,9 @@ use tokio::time::Instant;
 use tracing::{error, info};
 
 use super::group_log::GroupLog;
-use super::log_view::next;
 use super::wire::{self, Malformed};
 use super::{
-    LogId, Membership, Payload, RaftEntry, SnapshotMeta, StorageError, StoredMembership, TypeConfig,
+    LogId, Membership, Payload, RaftEntry, SnapshotMeta, StorageError, StoredMembership, TypeConfig, next,
 };
 use crate::clocks::{SharedClock, Stamp};
 use crate::config::NodeLimits;

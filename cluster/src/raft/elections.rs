@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tracing::{debug, info};
 
-use super::group::{CALLS_AT_ONCE, RaftGroup};
+use super::group::RaftGroup;
 use super::network::Network;
 use super::{LogId, wire};
 use crate::clocks::alarm::{next_tick, tick_before};
@@ -33,6 +33,9 @@ const ANSWERS: usize = 64;
 const LATE_ANSWER_WAIT: Duration = Duration::from_secs(3);
 /// The interval at which members are asked whether they have performed a split.
 const ASK_EVERY: Duration = Duration::from_millis(10);
+/// The time after a start in which rule 2 of `older_disk` holds. Without a limit, a voter that has a longer log and cannot win
+/// would prevent every election.
+const CAREFUL_FOR: Duration = Duration::from_secs(10);
 
 pub struct Elections {
     group: RaftGroup,
@@ -269,16 +272,14 @@ impl RaftGroup {
         }
     }
 
+    /// Returns whether this node has just started, and no leader has confirmed its log.
+    fn may_lack_records(&self) -> bool {
+        !self.0.has_caught_up.load(Ordering::Relaxed) && self.0.started.elapsed() < CAREFUL_FOR
+    }
+
     /// Returns how long it takes at present until a record is on the disk.
     pub fn sync_time(&self) -> Duration {
         self.0.log.sync_time()
-    }
-
-    /// Records that openraft still handles an append: the leader is alive, however slow the disk is.
-    pub fn note_append_in_progress(&self) {
-        if self.0.appends.available_permits() < CALLS_AT_ONCE {
-            self.leader_state().append_in_progress();
-        }
     }
 
     /// Starts an election. openraft ignores this if the node leads or does not vote.

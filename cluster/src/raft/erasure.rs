@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::group::RaftGroup;
+use super::group::{Erasure, RaftGroup};
 
 /// An erasure waits this long for further deletions, and for followers that still need the entries.
 const GATHER: Duration = Duration::from_secs(2);
@@ -22,15 +22,6 @@ const SNAPSHOT_WAIT: Duration = Duration::from_secs(10);
 const PURGE_WAIT: Duration = Duration::from_secs(30);
 /// The pause after each segment, in which the writer thread appends.
 const STEP: Duration = Duration::from_millis(20);
-
-/// The erasures of a group, as log indices.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Erasure {
-    wanted: u64,
-    done: u64,
-    /// The node stops, so nothing is gathered.
-    is_urgent: bool,
-}
 
 impl RaftGroup {
     pub fn erase(&self, upto: u64) {

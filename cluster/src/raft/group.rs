@@ -1,4 +1,6 @@
 //! A running Raft group: openraft with its log and state machine.
+//!
+//! The files above this one add methods to [`RaftGroup`], each file for one job; `start` makes a group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,47 +8,35 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::FutureExt;
 use openraft::error::{InitializeError, RaftError};
 use openraft::metrics::RaftServerMetrics;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, ClientWriteResult, VoteRequest, VoteResponse,
 };
 use openraft::storage::Snapshot as RaftSnapshot;
-use openraft::{EmptyNode, ServerState, SnapshotPolicy};
+use openraft::{EmptyNode, ServerState};
 use parking_lot::Mutex;
 use placement::{GroupId, NodeId, Urgency};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::applier::{Applier, Progress};
+use super::applier::Progress;
 use super::detached::DetachedOnDrop;
-use super::elections::Elections;
-use super::erasure::Erasure;
 use super::follower_delay::Plan;
 use super::group_log::GroupLog;
-use super::log_view::next;
 use super::network::Network;
 use super::watermark::Mark;
-use super::{LogId, Payload, Raft, SnapshotMeta, TypeConfig, Vote};
+use super::{LogId, Payload, Raft, SnapshotMeta, TypeConfig, Vote, next};
 use crate::clocks::{SharedClock, Stamp, millis};
-use crate::config::{NodeLimits, RaftTimings};
 use crate::leadership::leader_state::{LeaderReport, LeaderState};
+use crate::membership::reconfiguration::GroupMembers;
 use crate::metrics::ElectionMetrics;
 use crate::raft::tail::{self, LogTail};
 use crate::snapshots::format::{Snapshot, SnapshotError};
 use crate::snapshots::{SnapshotData, Snapshots};
 
-/// Records in one AppendEntries; the log limits their bytes. A standby gets only three appends a second.
-pub(super) const APPEND_RECORDS: usize = 2_048;
-/// Time limit for sending, checking and installing a snapshot, in milliseconds.
-const SNAPSHOT_WAIT: u64 = 10 * 60 * 1000;
-/// openraft derives the time-out of appends and its tick from its heartbeat interval. Neither is needed: `GroupLink` has shorter time-outs, and
-/// the tick only deposes a leader that has removed itself, which no leader does.
-const UNUSED_INTERVAL: Duration = Duration::from_secs(60);
 /// Concurrent calls of each kind from other nodes; further ones wait before they reach openraft.
-pub(super) const CALLS_AT_ONCE: usize = 2;
+const CALLS_AT_ONCE: usize = 2;
 /// Committed entries that may wait for a slow consumer. Beyond this number no more records are accepted from the
 /// leader.
 const UNAPPLIED: u64 = 1024;
@@ -55,6 +45,10 @@ const UNAPPLIED_AT_STANDBY: u64 = 8 * UNAPPLIED;
 /// How long an append with records waits for the consumer. The leader needs the answer well within its lease; leaders
 /// of level 1 wait for 100 ms.
 const ROOM_WAIT: Duration = Duration::from_millis(50);
+/// A member counts as live for this time after its last message.
+const MAX_LIVE_SILENCE: Duration = Duration::from_millis(750);
+/// A round trip between the sites, of up to 300 ms, with a reserve.
+const SITES_ROUND_TRIP: Duration = Duration::from_millis(500);
 
 /// Clones are handles of the same group.
 #[derive(Clone)]
@@ -72,7 +66,7 @@ pub(super) struct Inner {
     pub(super) led_at: Mutex<Instant>,
     /// This node has had the whole log of a leader since its start.
     pub(super) has_caught_up: AtomicBool,
-    pub(super) appends: Arc<Semaphore>,
+    appends: Arc<Semaphore>,
     votes: Arc<Semaphore>,
     installs: Arc<Semaphore>,
     pub(super) elections: Arc<ElectionMetrics>,
@@ -86,6 +80,15 @@ pub(super) struct Inner {
     /// The group has moved away from this node.
     has_left: AtomicBool,
     pub(super) erasure: watch::Sender<Erasure>,
+}
+
+/// The erasures of a group, as log indices; see `erasure`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Erasure {
+    pub(super) wanted: u64,
+    pub(super) done: u64,
+    /// The node stops, so nothing is gathered.
+    pub(super) is_urgent: bool,
 }
 
 /// The leader and its term.
@@ -107,54 +110,29 @@ pub struct InFlight(oneshot::Receiver<ClientWriteResult<TypeConfig>>);
 pub struct Stopped;
 
 impl RaftGroup {
-    /// Recovers the log and starts to answer other nodes.
-    pub async fn start(
-        network: Network,
-        applier: Applier,
-        snapshots: Arc<Snapshots>,
-        timings: &RaftTimings,
-        limits: &NodeLimits,
-        tasks: &mut JoinSet<()>,
-    ) -> Result<RaftGroup, String> {
-        let config = config(network.group, timings)?;
-        let node = network.header.node;
-        let clock = network.clock.clone();
-        let log = network.log.clone();
-        let raft = Raft::new(node.0, Arc::new(config), network.clone(), log.clone(), applier).await;
-        let raft = raft.map_err(|error| error.to_string())?;
-        tasks.spawn(
-            purge_after_snapshots(raft.clone(), network.progress.snapshot_begun.subscribe(), limits.log_kept)
-                .boxed(),
-        );
-        tasks.spawn(snapshot_when_due(raft.clone(), network.progress.clone()).boxed());
-        let [appends, votes, installs] =
-            [CALLS_AT_ONCE, CALLS_AT_ONCE, 1].map(|n| Arc::new(Semaphore::new(n)));
-        let elections = Arc::new(ElectionMetrics::new(network.group, network.peers.local.is_standby(node)));
-        let inner = Inner {
+    /// Wraps a running openraft. [`RaftGroup::start`] also starts the tasks of the group.
+    pub(super) fn new(raft: Raft, network: Network, snapshots: Arc<Snapshots>) -> RaftGroup {
+        let is_standby = network.peers.local.is_standby(network.header.node);
+        RaftGroup(Arc::new(Inner {
             server: raft.server_metrics(),
             raft,
-            log,
+            log: network.log.clone(),
             snapshots,
-            clock,
+            clock: network.clock.clone(),
             started: Instant::now(),
             led_at: Mutex::new(Instant::now()),
             has_caught_up: AtomicBool::new(false),
-            appends,
-            votes,
-            installs,
-            elections: elections.clone(),
-            network: network.clone(),
+            appends: Arc::new(Semaphore::new(CALLS_AT_ONCE)),
+            votes: Arc::new(Semaphore::new(CALLS_AT_ONCE)),
+            installs: Arc::new(Semaphore::new(1)),
+            elections: Arc::new(ElectionMetrics::new(network.group, is_standby)),
+            network,
             stopping: AtomicBool::new(false),
             transferring: AtomicBool::new(false),
             transfer: Default::default(),
             has_left: AtomicBool::new(false),
             erasure: watch::Sender::default(),
-        };
-        let group = RaftGroup(Arc::new(inner));
-        tasks.spawn(Elections::new(group.clone(), network, elections, timings).run().boxed());
-        tasks.spawn(group.clone().run_erasures().boxed());
-        tasks.spawn(group.clone().end_terms_after_reversions().boxed());
-        Ok(group)
+        }))
     }
 
     /// Gives the group its first voters, unless it has had some.
@@ -230,6 +208,55 @@ impl RaftGroup {
 
     pub fn is_leader(&self) -> bool {
         self.0.server.borrow().state == ServerState::Leader
+    }
+
+    pub fn members(&self) -> GroupMembers {
+        let reverted = self.reverted_members();
+        let metrics = self.0.raft.metrics();
+        let metrics = metrics.borrow();
+        let stored = metrics.membership_config.log_id();
+        let membership = metrics.membership_config.membership();
+        let ids = |set: &BTreeSet<u64>| set.iter().copied().map(NodeId).collect();
+        let matched =
+            metrics.replication.iter().flatten().filter(|(id, _)| !reverted.contains(&NodeId(**id)));
+        GroupMembers {
+            voters: membership.get_joint_config().iter().map(ids).collect(),
+            learners: membership.learner_ids().map(NodeId).collect(),
+            committed: *stored <= metrics.last_applied,
+            last: metrics.last_log_index.unwrap_or(0),
+            matched: matched.filter_map(|(id, matched)| Some((NodeId(*id), (*matched)?.index))).collect(),
+            live: membership.nodes().map(|(id, _)| NodeId(*id)).filter(|node| self.is_live(*node)).collect(),
+        }
+    }
+
+    /// Returns the members that lack records that they have acknowledged to this leader.
+    pub(super) fn reverted_members(&self) -> BTreeSet<NodeId> {
+        self.0.network.acknowledgements.lock().reverted()
+    }
+
+    /// Returns whether the member sent something lately or is this node.
+    pub fn is_live(&self, node: NodeId) -> bool {
+        let last_heard = self.leader_state().last_heard(node);
+        node == self.0.network.header.node || last_heard.is_some_and(|at| at.elapsed() < MAX_LIVE_SILENCE)
+    }
+
+    /// Returns how much longer than usual the answer of a voter may take: zero, unless both sites vote during a switchover.
+    pub(super) fn voter_distance(&self) -> Duration {
+        let standby = &self.0.network.peers.local.topology().standby;
+        if standby.is_empty() {
+            return Duration::ZERO;
+        }
+        let voters = self.leader_state().role().voters.all();
+        if voters.is_subset(standby) || voters.is_disjoint(standby) {
+            Duration::ZERO
+        } else {
+            SITES_ROUND_TRIP
+        }
+    }
+
+    /// Returns whether this node transfers its leadership or stops.
+    pub fn is_transferring(&self) -> bool {
+        self.0.stopping.load(Ordering::Relaxed) || self.0.transferring.load(Ordering::Relaxed)
     }
 
     pub fn server_metrics(&self) -> watch::Receiver<RaftServerMetrics<u64, EmptyNode>> {
@@ -338,6 +365,13 @@ impl RaftGroup {
         call.await
     }
 
+    /// Records that openraft still handles an append: the leader is alive, however slow the disk is.
+    pub fn note_append_in_progress(&self) {
+        if self.0.appends.available_permits() < CALLS_AT_ONCE {
+            self.leader_state().append_in_progress();
+        }
+    }
+
     pub fn leader_state(&self) -> &LeaderState {
         &self.0.network.leader_state
     }
@@ -414,52 +448,6 @@ impl InFlight {
     pub async fn applied(&mut self) -> bool {
         matches!((&mut self.0).await, Ok(Ok(_)))
     }
-}
-
-async fn snapshot_when_due(raft: Raft, progress: Arc<Progress>) {
-    loop {
-        progress.snapshot_due.notified().await;
-        if raft.trigger().snapshot().await.is_err() {
-            return;
-        }
-    }
-}
-
-/// Purges the log up to `kept` entries before each new snapshot. openraft's own policy would take back the further purge of an erasure while
-/// a leader postpones it.
-async fn purge_after_snapshots(raft: Raft, mut begun: watch::Receiver<Option<LogId>>, kept: u64) {
-    while begun.changed().await.is_ok() {
-        let last = *begun.borrow_and_update();
-        let is_written = raft.data_metrics().wait_for(|now| now.snapshot >= last).await.is_ok();
-        if let Some(upto) = last.filter(|_| is_written).and_then(|last| last.index.checked_sub(kept)) {
-            // It fails only if openraft has ended.
-            let _ = raft.trigger().purge_log(upto).await;
-        }
-    }
-}
-
-pub(super) fn config(group: GroupId, timings: &RaftTimings) -> Result<openraft::Config, String> {
-    let config = openraft::Config {
-        cluster_name: format!("group-{group}"),
-        heartbeat_interval: millis(timings.heartbeat),
-        // `elections` and `heartbeats` do this instead.
-        enable_elect: false,
-        enable_heartbeat: false,
-        // Without openraft's own elections, two effects are left. For the larger time after a leader's last append a
-        // voter refuses every candidate, which leases rely on. The smaller one is the time-out of a vote request.
-        election_timeout_min: millis(timings.lease).saturating_sub(1),
-        election_timeout_max: millis(timings.lease),
-        install_snapshot_timeout: SNAPSHOT_WAIT,
-        max_payload_entries: APPEND_RECORDS as u64,
-        // `applier` decides.
-        snapshot_policy: SnapshotPolicy::Never,
-        // See `purge_after_snapshots`.
-        max_in_snapshot_log_to_keep: u64::MAX,
-        ..openraft::Config::default()
-    };
-    let config = config.validate().map_err(|error| error.to_string())?;
-    // `validate` refuses an interval above the lease.
-    Ok(openraft::Config { heartbeat_interval: millis(UNUSED_INTERVAL), ..config })
 }
 
 fn role(state: ServerState) -> Role {

@@ -17,11 +17,11 @@ use parking_lot::Mutex;
 use placement::{GroupId, NodeId};
 
 use super::disk::{Disk, Key, Write};
-use super::log_view::{LogView, next};
+use super::log_view::LogView;
 use super::log_writer::{Job, LogWriter};
 use super::recovery::{self, BadLog};
 use super::watermark::Mark;
-use super::{LogId, Payload, RaftEntry, StorageError, TypeConfig, Vote, record, wire};
+use super::{LogId, Payload, RaftEntry, StorageError, TypeConfig, Vote, next, record, wire};
 use crate::clocks::SharedClock;
 use crate::entry;
 use crate::machine;

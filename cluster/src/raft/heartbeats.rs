@@ -16,7 +16,7 @@ use tonic::{Response, Status, Streaming};
 use tracing::debug;
 
 use super::group::RaftGroup;
-use super::network::Network;
+use super::network::LeaseOffer;
 use super::{LogId, wire};
 use crate::calls::{ANSWER_WAIT, Call, Calls};
 use crate::clocks::Stamp;
@@ -38,13 +38,6 @@ struct SentHeartbeat {
     group: RaftGroup,
     leader_id: LeaderId,
     acknowledged: Option<LogId>,
-}
-
-/// The lease that an append or a heartbeat grants, in the fields of these messages. See `leadership/lease`.
-#[derive(Default)]
-pub(super) struct LeaseOffer {
-    pub quorum_age_ms: Option<u64>,
-    pub your_clock_ms: Option<u64>,
 }
 
 /// Sends the heartbeats of the groups that this node leads. Never returns.
@@ -172,27 +165,6 @@ impl RaftGroup {
     /// Returns whether the vote on the disk names this elected leader.
     fn has_stored_leader(&self, leader_id: LeaderId) -> bool {
         self.0.log.vote().is_some_and(|vote| vote.committed && wire::leader_id(&vote) == leader_id)
-    }
-}
-
-impl Network {
-    /// Returns the lease for a message that is sent to `target` now.
-    pub(super) fn lease_offer(&self, leader_id: LeaderId, target: NodeId, sent: Instant) -> LeaseOffer {
-        let Some(answer) = self.leader_state.last_answer(leader_id, target) else {
-            return LeaseOffer::default();
-        };
-        let returned = self.leader_state.returned(target);
-        let may_be_replaced = returned.is_some_and(|returned| self.proposals.has_pending_from(returned));
-        if may_be_replaced || self.peers.local.is_standby(target) {
-            return LeaseOffer::default();
-        }
-        // Another thread may have recorded the answer after `sent`. Both fields must refer to the same moment.
-        let moment = sent.max(answer.received);
-        let age = self.leader_state.quorum_age(leader_id, moment);
-        LeaseOffer {
-            quorum_age_ms: age.map(|age| wire::millis_up(age.max(moment - answer.received))),
-            your_clock_ms: Some(wire::clock_at(answer.clock, answer.received, moment)),
-        }
     }
 }
 

@@ -70,11 +70,6 @@ impl RaftGroup {
         handed_over
     }
 
-    /// Returns whether this node transfers its leadership or stops.
-    pub fn is_transferring(&self) -> bool {
-        self.0.stopping.load(Ordering::Relaxed) || self.0.transferring.load(Ordering::Relaxed)
-    }
-
     /// Starts an election at the request of the leader `from`. Returns whether it does.
     pub async fn start_requested_election(&self, from: NodeId) -> bool {
         let leader = self.server_metrics().borrow().current_leader.map(NodeId);
@@ -200,12 +195,6 @@ impl RaftGroup {
         let me = self.0.network.header.node;
         let voters = self.leader_state().role().voters.all().into_iter();
         voters.filter(|node| *node != me && self.is_live(*node) == reachable).collect()
-    }
-
-    /// Returns whether the member sent something lately or is this node.
-    pub fn is_live(&self, node: NodeId) -> bool {
-        let last_heard = self.leader_state().last_heard(node);
-        node == self.0.network.header.node || last_heard.is_some_and(|at| at.elapsed() < TRANSFER_TIMEOUT)
     }
 
     /// Returns whether the member may lead; a drained or leaving one may not, nor a former replica or a standby.

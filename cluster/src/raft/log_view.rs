@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use openraft::EntryPayload;
 
 use super::watermark::Mark;
-use super::{LogId, Payload, RaftEntry, Vote};
+use super::{LogId, Payload, RaftEntry, Vote, next};
 
 /// Size of the newest records kept in memory, per group: one AppendEntries. For followers that lag more, records are
 /// read from the disk.
@@ -98,11 +98,6 @@ impl LogView {
         let wanted = self.tail.iter().skip(skip as usize).take((end - start) as usize);
         Some(wanted.take_while(within).cloned().collect())
     }
-}
-
-/// Returns the index after this record.
-pub fn next(id: Option<LogId>) -> u64 {
-    id.map_or(0, |id| id.index + 1)
 }
 
 /// Returns the approximate size of a record in memory and in a message.

@@ -1,25 +1,38 @@
 //! Everything that uses openraft; no other folder does. There is one openraft `Raft` per group.
 //!
+//! Read the files in the order of this table: a file imports only files that stand before it. To follow an election, begin at `group`.
+//!
 //! | file | job |
 //! |---|---|
-//! | `group` | a running group: openraft with its log and state machine |
-//! | `group_log`, `log_view` | the log of one group for openraft, and its newest part in memory |
-//! | `log_writer`, `batch` | the thread that writes the logs of all groups |
-//! | `disk`, `log_files`, `segments`, `record` | what the logs require of their storage, and the storage on files |
-//! | `recovery`, `watermark` | how a damaged log is found at the start |
-//! | `tail` | the log after a snapshot, for a backup without a majority |
-//! | `erasure` | how deleted data leaves the snapshot and the log |
+//! | **The stored log** | |
+//! | `wire` | openraft's values as messages |
+//! | `disk`, `record`, `batch` | what the logs require of their storage, and the stored forms of a record and of a write |
+//! | `segments`, `log_files` | the storage on files |
+//! | `watermark` | where each log ended, so that a start notices lost records |
+//! | `log_writer` | the thread that writes the logs of all groups |
+//! | `log_view`, `recovery` | the newest part of a log in memory, and how a start reads and checks the log |
+//! | `tail`, `removal` | the log after a snapshot, for a backup without a majority; how the copy of a group is removed |
+//! | `group_log` | the log of one group for openraft |
 //! | `applier` | the state machine: forwards committed entries to the group's consumer |
-//! | `network`, `incoming`, `wire` | openraft's calls to other nodes, and their answers |
-//! | `detached` | how a call of another node ends although that node gave up |
-//! | `append_size`, `commit_notification` | what the next append to a follower carries, and how it learns of commits |
+//! | **The link to another node** | |
+//! | `append_size`, `commit_notification` | what the next append to a follower carries, and how the follower learns of commits |
 //! | `follower_delay` | which follower of a busy group gets an entry later |
-//! | `heartbeats` | one message to each node for all groups |
 //! | `standby_feed` | how a far standby keeps up after a change of the leader |
+//! | `acknowledgements` | what each member has stored, and since when |
+//! | `network` | openraft's calls to other nodes, with the leases that they grant |
+//! | **A running group** | |
+//! | `detached` | how a call of another node ends although that node gave up |
+//! | `group` | `RaftGroup`: openraft with its log, its state machine and its links |
+//! | **The jobs of a group** | |
 //! | `replication` | which replicas are current |
+//! | `heartbeats` | one message to each node for all groups |
+//! | `elections`, `leader_transfer`, `voters` | who leads and who votes |
 //! | `older_disk` | how a member catches up that has lost acknowledged records |
-//! | `elections`, `leader_transfer`, `voters` | who votes and leads |
+//! | `erasure` | how deleted data leaves the snapshot and the log |
+//! | `incoming` | the calls of other nodes |
+//! | `start` | configures openraft, and spawns the tasks of a group |
 
+mod acknowledgements;
 pub mod append_size;
 pub mod applier;
 mod batch;
@@ -45,6 +58,7 @@ pub mod removal;
 pub mod replication;
 mod segments;
 mod standby_feed;
+mod start;
 pub mod tail;
 pub mod voters;
 pub mod watermark;
@@ -61,6 +75,7 @@ mod suite_test;
 
 use bytes::Bytes;
 use openraft::EmptyNode;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
 use crate::snapshots::SnapshotData;
 
@@ -84,6 +99,28 @@ pub type StoredMembership = openraft::StoredMembership<u64, EmptyNode>;
 pub type SnapshotMeta = openraft::SnapshotMeta<u64, EmptyNode>;
 pub type StorageError = openraft::StorageError<u64>;
 
+/// The candidate of a vote that no node may win. No node has this id.
+const NO_CANDIDATE: u64 = 0;
+
 /// An encoded `LogEntry`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Payload(pub Bytes);
+
+/// Returns the index after this record.
+fn next(id: Option<LogId>) -> u64 {
+    id.map_or(0, |id| id.index + 1)
+}
+
+/// Returns the last record that a node has after accepting this append.
+fn last_of(rpc: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
+    rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id)
+}
+
+/// Returns the answer to openraft's append that ended with `asked`, for a node that has all records up to `stored`.
+fn success_upto(stored: Option<LogId>, asked: Option<LogId>) -> AppendEntriesResponse<u64> {
+    if stored >= asked {
+        AppendEntriesResponse::Success
+    } else {
+        AppendEntriesResponse::PartialSuccess(stored)
+    }
+}

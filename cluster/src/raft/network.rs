@@ -21,17 +21,15 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status, Streaming};
 use tracing::warn;
 
+use super::acknowledgements::Acknowledgements;
 use super::append_size::AppendSize;
 use super::applier::Progress;
 use super::commit_notification::{CommitNotifications, Sending, committed_when_stored};
 use super::follower_delay::FollowerDelay;
 use super::group_log::GroupLog;
-use super::heartbeats::LeaseOffer;
-use super::older_disk::without_forgotten_candidacy;
-use super::replication::Acknowledgements;
 use super::standby_feed::StandbyFeed;
 use super::wire::{self, Malformed};
-use super::{LogId, TypeConfig, Vote};
+use super::{LogId, NO_CANDIDATE, TypeConfig, Vote, last_of, success_upto};
 use crate::calls::{Call, Calls};
 use crate::clocks::SharedClock;
 use crate::config::FAR_WAIT;
@@ -88,6 +86,13 @@ pub struct GroupLink {
     placed_in: u64,
 }
 
+/// The lease that an append or a heartbeat grants, in the fields of these messages. See `leadership/lease`.
+#[derive(Default)]
+pub(super) struct LeaseOffer {
+    pub quorum_age_ms: Option<u64>,
+    pub your_clock_ms: Option<u64>,
+}
+
 impl Network {
     pub fn link(&self, target: NodeId) -> GroupLink {
         GroupLink {
@@ -98,6 +103,25 @@ impl Network {
             feed: StandbyFeed::default(),
             ahead: None,
             placed_in: self.placed_in(target).unwrap_or(0),
+        }
+    }
+
+    /// Returns the lease for a message that is sent to `target` now.
+    pub(super) fn lease_offer(&self, leader_id: LeaderId, target: NodeId, sent: Instant) -> LeaseOffer {
+        let Some(answer) = self.leader_state.last_answer(leader_id, target) else {
+            return LeaseOffer::default();
+        };
+        let returned = self.leader_state.returned(target);
+        let may_be_replaced = returned.is_some_and(|returned| self.proposals.has_pending_from(returned));
+        if may_be_replaced || self.peers.local.is_standby(target) {
+            return LeaseOffer::default();
+        }
+        // Another thread may have recorded the answer after `sent`. Both fields must refer to the same moment.
+        let moment = sent.max(answer.received);
+        let age = self.leader_state.quorum_age(leader_id, moment);
+        LeaseOffer {
+            quorum_age_ms: age.map(|age| wire::millis_up(age.max(moment - answer.received))),
+            your_clock_ms: Some(wire::clock_at(answer.clock, answer.received, moment)),
         }
     }
 
@@ -519,20 +543,6 @@ fn read_append_reply(
     }
 }
 
-/// Returns the last record that a node has after accepting this append.
-pub(super) fn last_of(rpc: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
-    rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id)
-}
-
-/// Returns the answer to openraft's append that ended with `asked`, for a node that has all records up to `stored`.
-pub(super) fn success_upto(stored: Option<LogId>, asked: Option<LogId>) -> AppendEntriesResponse<u64> {
-    if stored >= asked {
-        AppendEntriesResponse::Success
-    } else {
-        AppendEntriesResponse::PartialSuccess(stored)
-    }
-}
-
 /// An invalid reply counts as an unreachable node, so that the next call waits.
 fn invalid_reply(error: Malformed) -> RpcError {
     RPCError::Unreachable(Unreachable::new(&error))
@@ -540,4 +550,28 @@ fn invalid_reply(error: Malformed) -> RpcError {
 
 fn unreachable(error: Unreachable) -> StreamError {
     StreamingError::Unreachable(error)
+}
+
+/// Returns the vote of a reply as openraft may see it. A voter can know a later term of the candidate than the candidate's disk has. openraft
+/// would adopt that vote, remain the candidate of the earlier term, and panic if it wins there.
+fn without_forgotten_candidacy(requested: Vote, replied: Vote) -> Vote {
+    let is_own = replied.leader_id.node_id == requested.leader_id.node_id;
+    if is_own && replied.leader_id.term > requested.leader_id.term {
+        return Vote::new(replied.leader_id.term, NO_CANDIDATE);
+    }
+    replied
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_later_vote_for_the_candidate_itself_loses_its_candidate() {
+        let seen = |replied| without_forgotten_candidacy(Vote::new(5, 1), replied);
+
+        assert_eq!(seen(Vote::new_committed(6, 1)), Vote::new(6, NO_CANDIDATE));
+        assert_eq!(seen(Vote::new(5, 1)), Vote::new(5, 1));
+        assert_eq!(seen(Vote::new(6, 2)), Vote::new(6, 2));
+    }
 }

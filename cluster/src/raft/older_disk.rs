@@ -12,30 +12,15 @@
 //!
 //! `membership/rejoin_check` finds a disk from before the last start.
 
-use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-
 use openraft::CommittedLeaderId;
 use openraft::raft::VoteRequest;
-use placement::NodeId;
 use tracing::{info, warn};
 
 use super::group::{RaftGroup, Stopped};
-use super::{LogId, Vote};
+use super::{LogId, NO_CANDIDATE, Vote};
 use crate::planted::Planted;
 
-/// The time after a start in which rule 2 holds. Without a limit, a voter that has a longer log and cannot win would prevent every election.
-const CAREFUL_FOR: Duration = Duration::from_secs(10);
-/// No node has this id.
-const NO_CANDIDATE: u64 = 0;
-
 impl RaftGroup {
-    /// Returns whether this node has just started, and no leader has confirmed its log.
-    pub(super) fn may_lack_records(&self) -> bool {
-        !self.0.has_caught_up.load(Ordering::Relaxed) && self.0.started.elapsed() < CAREFUL_FOR
-    }
-
     /// Compares the log with the last record that this node has acknowledged to its leader.
     pub(super) async fn check_acknowledged(&self, acknowledged: LogId) -> Result<(), Stopped> {
         let log = &self.0.log;
@@ -50,11 +35,6 @@ impl RaftGroup {
         );
         // The writer logs its failure.
         log.save_forgotten(acknowledged).await.map_err(|_| Stopped)
-    }
-
-    /// Returns the members that lack records that they have acknowledged to this leader.
-    pub(super) fn reverted_members(&self) -> BTreeSet<NodeId> {
-        self.0.network.acknowledgements.lock().reverted()
     }
 
     /// Ends each term of this node in which a member has lost records. The link of that member repeats its notice until then. Never returns.
@@ -81,29 +61,5 @@ impl RaftGroup {
         if self.0.raft.vote(request).await.is_ok_and(|response| response.vote_granted) {
             info!(group = %self.id(), "Gave up the leadership, so that a manager on an older disk can catch up");
         }
-    }
-}
-
-/// Returns the vote of a reply as openraft may see it. A voter can know a later term of the candidate than the candidate's disk has. openraft
-/// would adopt that vote, remain the candidate of the earlier term, and panic if it wins there.
-pub(super) fn without_forgotten_candidacy(requested: Vote, replied: Vote) -> Vote {
-    let is_own = replied.leader_id.node_id == requested.leader_id.node_id;
-    if is_own && replied.leader_id.term > requested.leader_id.term {
-        return Vote::new(replied.leader_id.term, NO_CANDIDATE);
-    }
-    replied
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_later_vote_for_the_candidate_itself_loses_its_candidate() {
-        let seen = |replied| without_forgotten_candidacy(Vote::new(5, 1), replied);
-
-        assert_eq!(seen(Vote::new_committed(6, 1)), Vote::new(6, NO_CANDIDATE));
-        assert_eq!(seen(Vote::new(5, 1)), Vote::new(5, 1));
-        assert_eq!(seen(Vote::new(6, 2)), Vote::new(6, 2));
     }
 }

@@ -7,10 +7,10 @@ use placement::GroupId;
 use prost::Message;
 
 use super::disk::{Disk, Key};
-use super::log_view::{LogView, next};
+use super::log_view::LogView;
 use super::record::{self, Damaged};
 use super::watermark::Mark;
-use super::{LogId, Payload, RaftEntry, Vote, wire};
+use super::{LogId, Payload, RaftEntry, Vote, next, wire};
 use crate::clocks::SharedClock;
 use crate::entry;
 

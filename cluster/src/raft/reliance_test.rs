@@ -23,9 +23,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::applier::Progress;
 use super::crash_test::crash_disk::{CrashDisk, Fault};
-use super::group::config;
 use super::group_log::GroupLog;
 use super::log_writer::LogWriter;
+use super::start::config;
 use super::suite_test::{Guard, LogBuilder};
 use super::watermark::{Mark, Watermark};
 use super::{LogId, Payload, Raft, RaftEntry, TypeConfig, Vote};

@@ -7,9 +7,7 @@
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
 use super::group_log::GroupLog;
-use super::log_view::next;
-use super::network::{last_of, success_upto};
-use super::{LogId, TypeConfig};
+use super::{LogId, TypeConfig, last_of, next, success_upto};
 use crate::planted::Planted;
 
 type Append = AppendEntriesRequest<TypeConfig>;

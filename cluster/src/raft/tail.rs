@@ -7,8 +7,7 @@ use placement::GroupId;
 use proto::v1::{BackupEntry, LogId};
 
 use super::disk::{Disk, Key};
-use super::log_view::next;
-use super::{Payload, record, wire};
+use super::{Payload, next, record, wire};
 use crate::snapshots::format::Snapshot;
 
 pub struct LogTail {

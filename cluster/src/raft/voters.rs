@@ -1,6 +1,5 @@
 //! Reads and changes the voters and learners of a group.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use openraft::{ChangeMembers, EmptyNode};
@@ -12,49 +11,14 @@ use crate::raft::group::RaftGroup;
 
 /// A change that is not committed in this time is checked again.
 const STEP_WAIT: Duration = Duration::from_secs(5);
-/// A round trip between the sites, of up to 300 ms, with a reserve.
-const SITES_ROUND_TRIP: Duration = Duration::from_millis(500);
 
 impl RaftGroup {
-    pub fn members(&self) -> GroupMembers {
-        let reverted = self.reverted_members();
-        let metrics = self.0.raft.metrics();
-        let metrics = metrics.borrow();
-        let stored = metrics.membership_config.log_id();
-        let membership = metrics.membership_config.membership();
-        let ids = |set: &BTreeSet<u64>| set.iter().copied().map(NodeId).collect();
-        let matched =
-            metrics.replication.iter().flatten().filter(|(id, _)| !reverted.contains(&NodeId(**id)));
-        GroupMembers {
-            voters: membership.get_joint_config().iter().map(ids).collect(),
-            learners: membership.learner_ids().map(NodeId).collect(),
-            committed: *stored <= metrics.last_applied,
-            last: metrics.last_log_index.unwrap_or(0),
-            matched: matched.filter_map(|(id, matched)| Some((NodeId(*id), (*matched)?.index))).collect(),
-            live: membership.nodes().map(|(id, _)| NodeId(*id)).filter(|node| self.is_live(*node)).collect(),
-        }
-    }
-
     /// Returns members that are at most a lease old; `None` while this node cannot know them.
     pub fn certain_members(&self) -> Option<GroupMembers> {
         let applied = self.0.raft.metrics().borrow().last_applied.map_or(0, |id| id.index);
         let is_current =
             self.leader_state().lease_until(applied).is_some() && applied >= self.status().committed;
         is_current.then(|| self.members())
-    }
-
-    /// Returns how much longer than usual the answer of a voter may take: zero, unless both sites vote during a switchover.
-    pub(super) fn voter_distance(&self) -> Duration {
-        let standby = &self.0.network.peers.local.topology().standby;
-        if standby.is_empty() {
-            return Duration::ZERO;
-        }
-        let voters = self.leader_state().role().voters.all();
-        if voters.is_subset(standby) || voters.is_disjoint(standby) {
-            Duration::ZERO
-        } else {
-            SITES_ROUND_TRIP
-        }
     }
 
     /// Transfers the leadership to the preferred leader among the other members that are not withdrawn.

@@ -21,8 +21,7 @@ use proto::v1;
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::log_view::next;
-use super::{LogId, Vote, wire};
+use super::{LogId, Vote, next, wire};
 use crate::atomic_file::{self, existing};
 
 const EVERY: Duration = Duration::from_secs(1);

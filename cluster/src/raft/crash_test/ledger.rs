@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::fmt;
 
-use super::super::log_view::next;
+use super::super::next;
 use super::super::{LogId, RaftEntry, Vote};
 
 /// The content of a log.

@@ -16,8 +16,8 @@ use placement::GroupId;
 
 use super::super::disk::Disk;
 use super::super::group_log::GroupLog;
-use super::super::log_view::next;
 use super::super::log_writer::{LogWriter, WriterLoop};
+use super::super::next;
 use super::super::recovery::BadLog;
 use super::super::watermark::Watermark;
 use super::super::{LogId, Payload, RaftEntry, StorageError, Vote};
