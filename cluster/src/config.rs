@@ -70,6 +70,11 @@ pub(crate) const FAR_WAIT: Duration = Duration::from_millis(1_500);
 /// The highest level that this build supports: it can read the entries of this level in all logs.
 pub const LEVEL: u32 = 5;
 
+/// Returns the lowest level at which a build serves whose highest level is `ours`.
+pub(crate) fn lowest_level(ours: u32) -> u32 {
+    ours.saturating_sub(1)
+}
+
 /// The first members. All of them are needed for the bootstrap, and those of the first member's site found the
 /// cluster. Later the topology counts, and a new node looks for the cluster at these addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]

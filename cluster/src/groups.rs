@@ -1,13 +1,14 @@
 //! The handle of a replicated group, for its consumer.
 //!
 //! `open_groups` starts and removes the groups of this node on its `store`. `forwarder` sends commands to the leader: over gRPC, or
-//! directly into the `leader_queue` if this node leads. The leader makes log entries of its queue. One task does both; `reporter`
-//! has the time-outs.
+//! directly into the `leader_queue` if this node leads. There the `proposer` makes log entries of the queue. One task does both;
+//! `reporter` has the time-outs.
 
 mod deferred_commands;
 pub mod forwarder;
 pub mod leader_queue;
 pub mod open_groups;
+mod proposer;
 mod reporter;
 pub mod store;
 

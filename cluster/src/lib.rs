@@ -47,10 +47,9 @@ mod topology;
 
 pub use backup::contents::HistoryFile;
 pub use backup::format::{BackupBegin, BackupDecoder, BackupPart, BadBackup};
+pub use backup::not_restored::NotRestored;
 pub use backup::reading::{LostGroup, read_backup, read_survivor};
-pub use backup::restore::{
-    Founded, Founder, GroupStart, NotRestored, RestorePurpose, restore, restore_folder,
-};
+pub use backup::restore::{Founded, Founder, GroupStart, RestorePurpose, restore, restore_folder};
 pub use backup::take::{BackupInProgress, BackupOrder, BackupRepeats, Backups};
 pub use clocks::Stamp;
 pub use config::{

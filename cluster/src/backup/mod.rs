@@ -41,6 +41,7 @@ pub mod contents;
 pub mod copies;
 pub mod format;
 mod founding;
+pub mod not_restored;
 pub mod reading;
 pub mod restore;
 mod survivor;

@@ -9,7 +9,7 @@ use placement::{GroupId, Slot, Split, Topology};
 use proto::v1::BackupGroup;
 
 use super::format::{BackupBegin, BackupDecoder, BackupPart, BadBackup};
-use super::restore::NotRestored;
+use super::not_restored::NotRestored;
 use super::survivor::{self, Survivor};
 use crate::clocks::Stamp;
 use crate::config::LEVEL;

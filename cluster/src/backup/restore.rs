@@ -10,20 +10,21 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use placement::topology::Member;
-use placement::{ClusterId, GroupId, NodeId, Topology};
+use placement::{ClusterId, NodeId, Topology};
 use proto::v1::{BackupFilePiece, LogId, Members, SnapshotHeader, StoredMembers, VoterSet};
 
-use super::format::{BackupBegin, BackupPart, BadBackup};
+use super::format::{BackupBegin, BackupPart};
 use super::founding::Moments;
+use super::not_restored::NotRestored;
 use super::reading::{self, GroupCollector, LostGroup, ReadGroup};
 use super::survivor::{self, Survivor};
-use crate::atomic_file::{FileError, existing};
+use crate::atomic_file::existing;
 use crate::config::{LEVEL, is_name};
 use crate::disk_space::release_reserve;
 use crate::events::SnapshotChunks;
 use crate::membership::data_folder::{self, HISTORY_FOLDER, Identity, STAGING};
 use crate::membership::succession;
-use crate::snapshots::format::{self, SnapshotError};
+use crate::snapshots::format;
 use crate::snapshots::path_of;
 use crate::topology::copy;
 
@@ -80,48 +81,6 @@ pub struct Founded {
     pub has_history: bool,
     /// Where the earlier files of the data folder are, if it had any.
     pub set_aside: Option<PathBuf>,
-}
-
-#[derive(Debug, thiserror::Error)]
-pub enum NotRestored {
-    #[error(transparent)]
-    Backup(#[from] BadBackup),
-    #[error("it cannot be read: {0}")]
-    Unread(io::Error),
-    #[error(
-        "{} wrote it, of a cluster at level {level}, and this build supports level {LEVEL} at most: \
-         restore it with that release or a newer one",
-        if .release.is_empty() { "a later release".to_owned() } else { format!("release {}", .release) }
-    )]
-    Newer { release: String, level: u32 },
-    #[error("{folder} is not empty, it holds {found}: name another folder, or add --replace to set its files aside", folder = .folder.display())]
-    NotEmpty { folder: PathBuf, found: String },
-    #[error(
-        "the data folder belongs to the real cluster {0}, which a drill must not change: name an empty folder in --data"
-    )]
-    DrillOverProduction(ClusterId),
-    #[error("a manager runs on {}: stop that manager first", .0.display())]
-    Running(PathBuf),
-    #[error(
-        "it has no data of a cluster: name one backup file, or the data folder of a manager, which has the files `node` and `directory`, \
-         such as the subfolder `manager-1` of `vedette up`"
-    )]
-    NoCluster,
-    #[error(
-        "{name} does not hold group {group} (`manager.copies`): start the managers that are left, take a backup with `vedette ctl backup`, \
-         which needs no majority, and restore that"
-    )]
-    NotHeld { group: GroupId, name: String },
-    #[error("invalid manager name {0:?}: use 1 to 255 bytes without spaces")]
-    BadName(String),
-    #[error("cannot write {path}: {error}", path = .path.display())]
-    Unwritten { path: PathBuf, error: io::Error },
-    #[error(transparent)]
-    Snapshot(#[from] SnapshotError),
-    #[error(transparent)]
-    File(#[from] FileError),
-    #[error("the state of group {group} cannot be read: {reason}")]
-    State { group: GroupId, reason: String },
 }
 
 /// Founds a new cluster from `backup`. `convert` returns the state of each group in the new cluster, and `watch` is called with

@@ -14,7 +14,7 @@ use proto::v1::LogId;
 
 use super::contents::{Contents, GroupContents, HistoryFile};
 use super::format::{BackupBegin, is_file_name};
-use super::restore::NotRestored;
+use super::not_restored::NotRestored;
 use crate::atomic_file::existing;
 use crate::membership::data_folder::{self, HISTORY_FOLDER, Identity};
 use crate::planted::Planted;

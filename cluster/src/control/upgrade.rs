@@ -18,13 +18,12 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
-use crate::config::Levels;
+use crate::config::{Levels, lowest_level};
 use crate::control::keeper::{self, ChangeOutcome, ChangeRequest};
 use crate::groups::Group;
 use crate::membership::discovery_client::DiscoveryClient;
 use crate::membership::local_node::LocalNode;
 use crate::membership::node_info::answer_by;
-use crate::membership::releases::lowest_level;
 
 /// Shows and raises the level. Clones share their state.
 #[derive(Clone)]

@@ -19,7 +19,8 @@ use crate::config::NodeConfig;
 use crate::events::{self, GroupEvents};
 use crate::groups::Group;
 use crate::groups::forwarder::{Forwarder, ProposalClient};
-use crate::groups::leader_queue::{LeaderQueue, Proposer};
+use crate::groups::leader_queue::LeaderQueue;
+use crate::groups::proposer::Proposer;
 use crate::groups::reporter::GroupReporter;
 use crate::groups::store::Store;
 use crate::leadership::leader_state::LeaderState;
@@ -270,7 +271,8 @@ impl GroupStarter {
         let (queue, items) =
             LeaderQueue::new(raft.clone(), proposals.clone(), limits.proposals.max(limits.entry_commands));
         let forwarder = Forwarder::new(proposals.clone(), queue.clone(), self.forward.clone(), limits);
-        tasks.spawn(Proposer::new(&queue, items, forwarder, limits).run().boxed());
+        let proposer = Proposer::new(raft.clone(), proposals.clone(), items, forwarder, limits);
+        tasks.spawn(proposer.run().boxed());
         let peers = self.peers.clone();
         tasks.spawn(
             GroupReporter { raft: raft.clone(), proposals: proposals.clone(), peers, events: sender }

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use tracing::info;
 
 use crate::events::GroupEvent;
-use crate::groups::leader_queue::sleep_until;
+use crate::groups::proposer::sleep_until;
 use crate::peers::Peers;
 use crate::propose::Proposals;
 use crate::propose::pending_proposals::Uncommitted;

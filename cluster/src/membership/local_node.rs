@@ -14,11 +14,10 @@ use tokio::time::Instant;
 
 use crate::clocks::SharedWallClocks;
 use crate::clocks::alarm::Alarm;
-use crate::config::{DeclaredMember, NodeConfig};
+use crate::config::{DeclaredMember, NodeConfig, lowest_level};
 use crate::machine;
 use crate::membership::data_folder::Identity;
 use crate::membership::node_info::{NodeInfo, recency};
-use crate::membership::releases;
 use crate::secrets::{Keys, Nonce, PROOF};
 
 /// Nonces that are kept; beyond this number those of non-members are dropped.
@@ -186,7 +185,7 @@ impl LocalNode {
 
     /// Returns whether the cluster must raise its level before this build serves it.
     pub fn is_level_too_low(&self) -> bool {
-        self.0.topology.borrow().level < releases::lowest_level(self.0.supports)
+        self.0.topology.borrow().level < lowest_level(self.0.supports)
     }
 
     pub fn is_standby(&self, node: NodeId) -> bool {

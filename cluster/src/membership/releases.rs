@@ -7,7 +7,7 @@
 use futures_util::future::join_all;
 use placement::Topology;
 
-use crate::config::LEVEL;
+use crate::config::{LEVEL, lowest_level};
 use crate::membership::discovery_client::ask_anonymously;
 use crate::membership::node_info::NodeInfo;
 
@@ -68,11 +68,6 @@ pub fn check<'a>(
         ReleaseTooOld::of(&node.name, node.supports, level, ours)
     });
     refusal.map_or(Ok(()), Err)
-}
-
-/// Returns the lowest level at which a build serves whose highest level is `ours`.
-pub fn lowest_level(ours: u32) -> u32 {
-    ours.saturating_sub(1)
 }
 
 #[cfg(test)]

@@ -1,10 +1,11 @@
 use std::convert::Infallible;
 
-use placement::{ClusterHold, SlotTable};
+use placement::{ClusterHold, GroupId, SlotTable};
 use proto::v1::BackupGroup;
 
-use super::super::format::BackupEncoder;
+use super::super::format::{BackupEncoder, BadBackup};
 use super::*;
+use crate::atomic_file::FileError;
 use crate::membership::data_folder::IdentityError;
 use crate::snapshots::format::check;
 
