@@ -21,7 +21,7 @@ use crate::auth::authorisation::evaluate;
 use crate::auth::{Authorisation, AuthorisationRequest, Digest, Proof};
 use crate::config::AgentConfig;
 use crate::mutants::{Mutant, broken};
-use crate::requests::intent::ClientRequest;
+use crate::requests::client_request::ClientRequest;
 use crate::requests::responses::Refusal;
 use crate::values::Now;
 

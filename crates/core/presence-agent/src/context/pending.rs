@@ -14,7 +14,8 @@ use sip::Instant;
 use crate::api::{ApiTicket, BoardReader, LogIn, ProgramCredentials, SetSource};
 use crate::auth::{AuthorisationPriority, AuthorisationRequest};
 use crate::exchange::CallNumber;
-use crate::requests::intent::{ClientRequest, Intent};
+use crate::requests::client_request::ClientRequest;
+use crate::requests::intent::Intent;
 use crate::shard::SubscriptionId;
 use crate::values::Ticket;
 

@@ -8,9 +8,9 @@ use sip::{Message, Method, Name, Uri};
 
 use crate::config::AgentConfig;
 use crate::environment::Environment;
+use crate::requests::client_request::ClientRequest;
 use crate::requests::common::extensions;
 use crate::requests::feature_code::{FeatureCode, SOURCE};
-use crate::requests::intent::ClientRequest;
 use crate::requests::responses::Refusal;
 
 /// A status set by a feature code.

@@ -8,8 +8,8 @@ use proto::v1;
 use sip::{Message, Name, NameAddr};
 
 use crate::environment::Environment;
+use crate::requests::client_request::ClientRequest;
 use crate::requests::common::{extensions, presentity};
-use crate::requests::intent::ClientRequest;
 use crate::requests::responses::Refusal;
 
 #[derive(Debug)]

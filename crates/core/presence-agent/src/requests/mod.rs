@@ -1,6 +1,7 @@
 //! SIP requests as values: each file parses one method and makes its command. `responses` writes the answers.
 
 pub(crate) mod call;
+pub(crate) mod client_request;
 pub(crate) mod common;
 pub(crate) mod dial;
 pub(crate) mod dialog_tags;

@@ -17,8 +17,8 @@ use sip::{Message, Method, Name};
 
 use crate::config::{AgentConfig, Expires};
 use crate::environment::Environment;
+use crate::requests::client_request::ClientRequest;
 use crate::requests::common::{extensions, lifetime, served_resource};
-use crate::requests::intent::ClientRequest;
 use crate::requests::responses::Refusal;
 use crate::requests::summary;
 use crate::shard::Shard;

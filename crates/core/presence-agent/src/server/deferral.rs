@@ -10,7 +10,8 @@ use proto::v1;
 use sip::control::PbxVouch;
 use sip::{Message, Name};
 
-use crate::requests::intent::{ClientRequest, Intent};
+use crate::requests::client_request::ClientRequest;
+use crate::requests::intent::Intent;
 use crate::requests::publish::PublishRequest;
 use crate::requests::register::{RegisterAction, RegisterRequest};
 use crate::requests::subscribe::{SubscribeKind, SubscribeRequest};

@@ -10,7 +10,7 @@ use sip::transaction::ServerTransactions;
 use crate::config::AgentConfig;
 use crate::context::{AgentOutput, Context};
 use crate::exchange::RoutedRequest;
-use crate::requests::intent::ClientRequest;
+use crate::requests::client_request::ClientRequest;
 use crate::requests::register::RegisterRequest;
 use crate::requests::responses::{self, Refusal};
 use crate::requests::subscribe::SubscribeRequest;

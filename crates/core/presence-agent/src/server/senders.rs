@@ -14,7 +14,8 @@ use crate::auth::{
 use crate::config::{AgentConfig, AgentLimits};
 use crate::context::{AgentOutput, Context};
 use crate::features::vouches::lookups::VouchLookups;
-use crate::requests::intent::{ClientRequest, Intent};
+use crate::requests::client_request::ClientRequest;
+use crate::requests::intent::Intent;
 use crate::requests::responses::Refusal;
 use crate::requests::subscribe::SubscribeKind;
 use crate::server::limits;

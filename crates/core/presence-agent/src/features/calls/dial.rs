@@ -13,10 +13,10 @@ use super::Calls;
 use crate::context::{AgentOutput, Context, Outbox};
 use crate::features::calls::dialogs::{OutgoingRequest, OwnVia};
 use crate::features::calls::sdp;
+use crate::requests::client_request::ClientRequest;
 use crate::requests::common::own_contact;
 use crate::requests::dial::DialRequest;
 use crate::requests::feature_code::SOURCE;
-use crate::requests::intent::ClientRequest;
 use crate::requests::responses::{self, Refusal};
 use crate::shard::Shard;
 
