@@ -1,4 +1,4 @@
-//! Reads which top-level modules of a crate import each other, for the test of layers. Code of tests does not count.
+//! Reads which modules of a crate, or of one folder, import each other, for the test of layers. Code of tests does not count.
 //!
 //! The sources are read as text, which is enough because rustfmt fixes their layout.
 
@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Imports(BTreeMap<(String, String), BTreeSet<String>>);
 
 impl Imports {
-    /// `files`: the text of each file, by its path below `src`.
+    /// Reads the imports between the top-level modules. `files`: the text of each file, by its path below `src`.
     pub fn read(files: &BTreeMap<String, String>) -> Imports {
         let root = files.get("lib.rs").or(files.get("main.rs")).expect("a crate has a root");
         let modules = modules_by_name(&production_code(root));
@@ -26,6 +26,25 @@ impl Imports {
             }
         }
         Imports(imports)
+    }
+
+    /// Reads the imports between the modules in the folder of a top-level module, such as `raft`. `files` is as for [`Self::read`].
+    pub fn read_folder(files: &BTreeMap<String, String>, folder: &str) -> Imports {
+        // The folder is rewritten as a crate of its own.
+        let mut as_crate = BTreeMap::new();
+        for (file, text) in files {
+            let name = match file.strip_prefix(folder) {
+                Some(".rs" | "/mod.rs") => "lib.rs",
+                Some(rest) if rest.starts_with('/') => &rest[1..],
+                _ => continue,
+            };
+            let depth = file.trim_end_matches("/mod.rs").split('/').count();
+            let text = text.replace(&"super::".repeat(depth), "crate::");
+            let text = text.replace("crate::", "outside::");
+            let text = text.replace(&format!("outside::{folder}::"), "crate::");
+            as_crate.insert(name.to_owned(), text);
+        }
+        Imports::read(&as_crate)
     }
 
     /// Describes each import that is part of a circle.
@@ -131,6 +150,28 @@ fn a_circle_is_found_through_each_form_of_import_but_not_through_tests() {
         assert_eq!(imports_in_circles(code), 2, "{code}");
     }
     for code in ["", "// crate::Top", "#[cfg(test)]\nmod tests {\n    use a;\n    use crate::Top;\n}"] {
+        assert_eq!(imports_in_circles(code), 0, "{code}");
+    }
+}
+
+#[test]
+fn a_circle_in_a_folder_is_found_but_not_through_a_module_of_the_same_name_outside() {
+    let imports_in_circles = |code_of_low: &str| {
+        let files = [
+            ("lib.rs", "mod folder;\nmod high;"),
+            ("high.rs", ""),
+            ("folder/mod.rs", "mod high;\nmod low;"),
+            ("folder/high.rs", "use super::low::Bottom;"),
+            ("folder/low.rs", code_of_low),
+        ];
+        let files = files.map(|(path, text)| (path.to_owned(), text.to_owned()));
+        Imports::read_folder(&files.into(), "folder").in_circles().len()
+    };
+
+    for code in ["use super::high::Top;", "use crate::folder::{Other, high};"] {
+        assert_eq!(imports_in_circles(code), 2, "{code}");
+    }
+    for code in ["", "use crate::high::Top;", "use super::super::high::Top;"] {
         assert_eq!(imports_in_circles(code), 0, "{code}");
     }
 }
