@@ -235,10 +235,10 @@ pub(super) async fn sleep_until(until: Option<Instant>) {
 
 /// After a slow entry the next one waits longer than `NodeLimits::gather`: this many times as long as the slow one took. Fewer and larger
 /// entries relieve a busy processor or disk.
-const TIMES_LAST: u32 = 3;
-/// That longer wait has two limits: this time for each expected command, so that light load adds no latency, and [`LONGEST`].
-const EACH: Duration = Duration::from_micros(300);
-const LONGEST: Duration = Duration::from_millis(10);
+const SLOW_ENTRY_FACTOR: u32 = 3;
+/// That longer wait has two limits: this time for each expected command, so that light load adds no latency, and [`MAX_WAIT`].
+const MAX_WAIT_PER_COMMAND: Duration = Duration::from_micros(300);
+const MAX_WAIT: Duration = Duration::from_millis(10);
 
 /// Call `applied` for each applied entry. Before making the next one, wait until the time that `until` returns.
 #[derive(Debug)]
@@ -262,7 +262,10 @@ impl Batcher {
     /// Records that an entry with `commands` commands is applied, `took` after it was made, while `gathered` others wait.
     pub fn applied(&mut self, commands: usize, gathered: usize, took: Duration, now: Instant) {
         let enough = gathered + commands;
-        let wait = (took * TIMES_LAST).min(EACH * enough as u32).min(LONGEST).max(self.usual);
+        let wait = (took * SLOW_ENTRY_FACTOR)
+            .min(MAX_WAIT_PER_COMMAND * enough as u32)
+            .min(MAX_WAIT)
+            .max(self.usual);
         self.waiting = (commands > 1).then_some(Gathering { enough, until: now + wait });
     }
 

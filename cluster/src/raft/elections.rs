@@ -28,14 +28,14 @@ use crate::metrics::ElectionMetrics;
 use crate::planted::Planted;
 
 /// Pre-votes that wait to be read. A round brings one per voter; one that finds no room counts as refused.
-const ANSWERS: usize = 64;
+const MAX_QUEUED_PRE_VOTES: usize = 64;
 /// How long an answer is awaited after its round has ended. It grants nothing then, but distinguishes an overload from a partition.
 const LATE_ANSWER_WAIT: Duration = Duration::from_secs(3);
 /// The interval at which members are asked whether they have performed a split.
 const ASK_EVERY: Duration = Duration::from_millis(10);
 /// The time after a start in which rule 2 of `older_disk` holds. Without a limit, a voter that has a longer log and cannot win
 /// would prevent every election.
-const CAREFUL_FOR: Duration = Duration::from_secs(10);
+const UNCONFIRMED_LOG_TIME: Duration = Duration::from_secs(10);
 
 pub struct Elections {
     group: RaftGroup,
@@ -45,8 +45,8 @@ pub struct Elections {
     heartbeat: Duration,
     answer_wait: Duration,
     watch: watch::Receiver<RaftServerMetrics<u64, EmptyNode>>,
-    agreed: mpsc::Receiver<(u64, NodeId)>,
-    sender: mpsc::Sender<(u64, NodeId)>,
+    pre_votes: mpsc::Receiver<(u64, NodeId)>,
+    pre_vote_sender: mpsc::Sender<(u64, NodeId)>,
     had_lease: bool,
     was_led: bool,
     /// The metrics show the present role and lease.
@@ -60,7 +60,7 @@ impl Elections {
         metrics: Arc<ElectionMetrics>,
         timings: &RaftTimings,
     ) -> Elections {
-        let (sender, agreed) = mpsc::channel(ANSWERS);
+        let (pre_vote_sender, pre_votes) = mpsc::channel(MAX_QUEUED_PRE_VOTES);
         Elections {
             watch: group.server_metrics(),
             leader_state: network.leader_state.clone(),
@@ -69,8 +69,8 @@ impl Elections {
             metrics,
             heartbeat: timings.heartbeat,
             answer_wait: timings.answer_wait(),
-            agreed,
-            sender,
+            pre_votes,
+            pre_vote_sender,
             had_lease: false,
             was_led: false,
             is_shown: false,
@@ -92,7 +92,7 @@ impl Elections {
                 },
                 // The topology says which members are standbys.
                 Ok(()) = topology.changed() => leads_alone = self.follow_role(),
-                Some((round, voter)) = self.agreed.recv() => if self.count_pre_vote(round, voter) {
+                Some((round, voter)) = self.pre_votes.recv() => if self.count_pre_vote(round, voter) {
                     self.elect().await;
                 },
                 () = tokio::time::sleep_until(wake), if needs_timer => self.show(),
@@ -172,7 +172,7 @@ impl Elections {
             let wait = self.answer_wait + self.group.voter_distance() + LATE_ANSWER_WAIT;
             let answers = answers.clone();
             let leader_state = self.leader_state.clone();
-            let sender = self.sender.clone();
+            let pre_vote_sender = self.pre_vote_sender.clone();
             let has_seen_longer_log = has_seen_longer_log.clone();
             runtime::spawn(async move {
                 let Some(reply) = link.request_pre_vote(last, wait).await else { return };
@@ -190,7 +190,7 @@ impl Elections {
                         return;
                     }
                 }
-                let _ = sender.try_send((round, voter));
+                let _ = pre_vote_sender.try_send((round, voter));
             });
         }
     }
@@ -274,7 +274,7 @@ impl RaftGroup {
 
     /// Returns whether this node has just started, and no leader has confirmed its log.
     fn may_lack_records(&self) -> bool {
-        !self.0.has_caught_up.load(Ordering::Relaxed) && self.0.started.elapsed() < CAREFUL_FOR
+        !self.0.has_caught_up.load(Ordering::Relaxed) && self.0.started.elapsed() < UNCONFIRMED_LOG_TIME
     }
 
     /// Returns how long it takes at present until a record is on the disk.

@@ -39,9 +39,9 @@ use crate::snapshots::{SnapshotData, Snapshots};
 const CALLS_AT_ONCE: usize = 2;
 /// Committed entries that may wait for a slow consumer. Beyond this number no more records are accepted from the
 /// leader.
-const UNAPPLIED: u64 = 1024;
+const MAX_UNAPPLIED: u64 = 1024;
 /// The same at a standby. Its leader does not wait for it, and a promotion loses what it has turned away.
-const UNAPPLIED_AT_STANDBY: u64 = 8 * UNAPPLIED;
+const MAX_UNAPPLIED_AT_STANDBY: u64 = 8 * MAX_UNAPPLIED;
 /// How long an append with records waits for the consumer. The leader needs the answer well within its lease; leaders
 /// of level 1 wait for 100 ms.
 const ROOM_WAIT: Duration = Duration::from_millis(50);
@@ -342,8 +342,8 @@ impl RaftGroup {
     /// Returns whether the consumer keeps up with the committed entries; waits up to `ROOM_WAIT` for that.
     async fn has_room(&self) -> bool {
         let Network { log, progress, .. } = &self.0.network;
-        let most = if self.is_standby() { UNAPPLIED_AT_STANDBY } else { UNAPPLIED };
-        let keeps_up = |applied| log.committed().saturating_sub(applied) <= most;
+        let max_unapplied = if self.is_standby() { MAX_UNAPPLIED_AT_STANDBY } else { MAX_UNAPPLIED };
+        let keeps_up = |applied| log.committed().saturating_sub(applied) <= max_unapplied;
         keeps_up(progress.applied())
             || tokio::time::timeout(ROOM_WAIT, progress.reaches(keeps_up)).await.is_ok()
     }

@@ -29,11 +29,11 @@ use crate::membership::local_node::LocalNode;
 /// Time limit of a transfer, beyond two elections. Afterwards the others elect a leader as after a crash.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(750);
 /// Maximum time of an election without its syncs, among managers that are close to each other.
-const MESSAGES: Duration = Duration::from_millis(100);
+const ELECTION_MESSAGES_TIME: Duration = Duration::from_millis(100);
 /// How long the group accepts no proposals while it waits for a successor that lags.
-const CATCH_UP: Duration = Duration::from_millis(200);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(200);
 /// Interval at which the other members' logs are checked.
-const LOOK: Duration = Duration::from_millis(5);
+const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 impl RaftGroup {
     /// Stops accepting proposals and, if this node leads, transfers the leadership; gives up after a short time. A
@@ -61,10 +61,11 @@ impl RaftGroup {
         self.end_delays();
         let caught_up = async {
             while !self.successors().contains(&successor) {
-                tokio::time::sleep(LOOK).await;
+                tokio::time::sleep(CHECK_INTERVAL).await;
             }
         };
-        let is_ready = tokio::time::timeout(CATCH_UP + 2 * self.voter_distance(), caught_up).await.is_ok();
+        let is_ready =
+            tokio::time::timeout(CATCH_UP_TIMEOUT + 2 * self.voter_distance(), caught_up).await.is_ok();
         let handed_over = is_ready && self.find_successor(Some(successor)).await;
         self.0.transferring.store(false, Ordering::Relaxed);
         handed_over
@@ -130,7 +131,7 @@ impl RaftGroup {
     /// Asks the successors to start an election until another node leads: first `wanted`, or the preferred leader.
     async fn ask_successors(&self, wanted: Option<NodeId>) -> bool {
         while self.successors().is_empty() && !self.live_voters().is_empty() {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
         }
         let network = &self.0.network;
         let successors = self.successors();
@@ -169,7 +170,7 @@ impl RaftGroup {
             if tokio::time::timeout(self.election_time(), self.wait_for_new_leader()).await.is_ok() {
                 return true;
             }
-            if !link.has_leader(MESSAGES + self.voter_distance()).await {
+            if !link.has_leader(ELECTION_MESSAGES_TIME + self.voter_distance()).await {
                 return false;
             }
         }
@@ -178,7 +179,7 @@ impl RaftGroup {
     /// Returns the time that an election takes with syncs as slow as the latest ones.
     fn election_time(&self) -> Duration {
         // Each sync may wait for an earlier one.
-        MESSAGES + self.voter_distance() + 2 * SYNCS * self.0.log.sync_time()
+        ELECTION_MESSAGES_TIME + self.voter_distance() + 2 * SYNCS * self.0.log.sync_time()
     }
 
     /// The other voters that are reachable.

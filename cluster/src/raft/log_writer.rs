@@ -94,7 +94,7 @@ impl LogWriter {
             jobs,
             broken: false,
             seconds: metrics::histogram!(ROUND_SECONDS),
-            served: metrics::histogram!(JOBS_PER_SYNC),
+            jobs_per_sync: metrics::histogram!(JOBS_PER_SYNC),
         };
         (LogWriter { jobs: sender, busy_since, sync_time, waits_for_slow_disk }, rounds)
     }
@@ -146,7 +146,7 @@ pub struct WriterLoop {
     slow_rounds: u32,
     waits_for_slow_disk: Arc<AtomicBool>,
     seconds: metrics::Histogram,
-    served: metrics::Histogram,
+    jobs_per_sync: metrics::Histogram,
 }
 
 /// The jobs of one sync.
@@ -217,7 +217,7 @@ impl WriterLoop {
         self.sync_time.note(took);
         self.end_write(took);
         self.seconds.record(took);
-        self.served.record(round.done.len() as f64);
+        self.jobs_per_sync.record(round.done.len() as f64);
         for done in round.done {
             done(result.as_ref().copied().map_err(copy));
         }

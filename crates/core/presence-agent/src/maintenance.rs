@@ -30,7 +30,7 @@ pub(crate) struct Maintenance {
     taking_over: BTreeMap<NodeId, Takeover>,
     pub recent: RecentChanges,
     /// Since when this node has had no lease.
-    leaseless: Option<Instant>,
+    leaseless_since: Option<Instant>,
 }
 
 /// The takeover of a node, in several commands.
@@ -50,14 +50,14 @@ pub(crate) const AFTER_OUTAGE: Duration = Duration::from_secs(40);
 /// Interval at which an owner commits what it delivered.
 const DELIVERED_EVERY: Duration = Duration::from_secs(1);
 /// Subscriptions moved by one TakeOver command, so that it takes some milliseconds. Few in tests, so that they have several.
-const TAKEN_OVER: usize = if mutants::SIMULATED { 2 } else { 3_000 };
+const SUBSCRIPTIONS_PER_TAKEOVER: usize = if mutants::SIMULATED { 2 } else { 3_000 };
 /// TakeOver commands at a time, so that one is replicated while the managers apply the other.
-const TAKEOVERS: usize = 2;
+const MAX_PENDING_TAKEOVERS: usize = 2;
 /// Silence after which a manager loses its subscriptions. Well above the lease, so that it has stopped sending
 /// NOTIFYs by then.
-const SILENT: Duration = Duration::from_millis(750);
+const TAKEOVER_SILENCE: Duration = Duration::from_millis(750);
 /// A new owner must have sent a message within this time (three heartbeats).
-const ALIVE: Duration = Duration::from_millis(300);
+const MAX_SURVIVOR_SILENCE: Duration = Duration::from_millis(300);
 /// Without the lease for this long the node has lost the majority, which is longer than an election takes: it
 /// refuses requests.
 const CUT_OFF: Duration = Duration::from_secs(2);
@@ -73,7 +73,7 @@ impl Maintenance {
             taking_over: BTreeMap::new(),
             recent: RecentChanges::default(),
 
-            leaseless: None,
+            leaseless_since: None,
         }
     }
 
@@ -89,10 +89,10 @@ impl Maintenance {
     /// Notes whether this node has the lease. Returns whether the node has lost the majority.
     pub fn note_lease(&mut self, now: Now) -> bool {
         if !now.has_lease() {
-            let since = *self.leaseless.get_or_insert(now.monotonic);
+            let since = *self.leaseless_since.get_or_insert(now.monotonic);
             return now.monotonic - since >= CUT_OFF;
         }
-        if self.leaseless.take().is_some_and(|since| now.monotonic - since >= OUTAGE) {
+        if self.leaseless_since.take().is_some_and(|since| now.monotonic - since >= OUTAGE) {
             self.expire_from = now.monotonic + AFTER_OUTAGE;
         }
         false
@@ -191,7 +191,8 @@ impl Maintenance {
             Some(of) if of.incarnation <= recorded(node) => of.lasted,
             _ => Duration::MAX,
         };
-        let alive = cx.shard.nodes().map(|(node, _)| node).filter(|node| silence(*node) < ALIVE);
+        let alive =
+            cx.shard.nodes().map(|(node, _)| node).filter(|node| silence(*node) < MAX_SURVIVOR_SILENCE);
         let (present, drained): (Vec<_>, Vec<_>) = alive.partition(|node| !withdrawn.contains(node));
         // A drained manager is better than none.
         let present = if present.is_empty() { drained } else { present };
@@ -204,19 +205,19 @@ impl Maintenance {
         if survivors.is_empty() {
             return present;
         }
-        let silent = cx.shard.owners().filter(|node| silence(*node) >= SILENT);
+        let silent = cx.shard.owners().filter(|node| silence(*node) >= TAKEOVER_SILENCE);
         let silent: Vec<_> = silent.map(|node| (node, recorded(node))).collect();
         self.taking_over.retain(|node, _| silent.iter().any(|(silent, _)| silent == node));
         for (node, incarnation) in silent {
             let takeover = self.taking_over.entry(node).or_default();
             let from = takeover.next_slot;
             // One with each step, so that they are not in the same entry.
-            if takeover.proposed > 0 && (from == 0 || takeover.proposed == TAKEOVERS) {
+            if takeover.proposed > 0 && (from == 0 || takeover.proposed == MAX_PENDING_TAKEOVERS) {
                 continue;
             }
             takeover.proposed += 1;
             let from_slot = from.into();
-            let to_slot: u32 = cx.shard.slots_of(node, from, TAKEN_OVER).into();
+            let to_slot: u32 = cx.shard.slots_of(node, from, SUBSCRIPTIONS_PER_TAKEOVER).into();
             let ranks = ranks.clone();
             // New ones in earlier slots follow.
             takeover.next_slot = if to_slot < Slot::COUNT.into() { to_slot as u16 } else { 0 };
@@ -244,7 +245,7 @@ impl Maintenance {
 pub(crate) fn may_be_due_within(time: Duration, shard: &Shard, now: Now, leading: LeaderView<'_>) -> bool {
     let then = Timestamp(now.log.0.saturating_add(time.as_millis() as u64));
     let expires = shard.next_deadline().is_some_and(|at| !shard.is_live(at, then));
-    expires || leading.silences.iter().any(|silence| silence.lasted.saturating_add(time) >= SILENT)
+    expires || leading.silences.iter().any(|silence| silence.lasted.saturating_add(time) >= TAKEOVER_SILENCE)
 }
 
 /// Proposes the Boot of this start, which raises the epochs of this node's subscriptions from `from_slot` on.

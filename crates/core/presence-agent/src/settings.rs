@@ -110,8 +110,8 @@ pub struct Expires {
 
 impl AgentSettings {
     /// Checks the domains and addresses, and writes them as keys have them. A name without a domain is in that of its mailbox.
-    pub fn normalise(&mut self, served: &[String]) -> Result<(), String> {
-        let check = |setting: &str, domain: &str| match served.iter().any(|known| known == domain) {
+    pub fn normalise(&mut self, served_domains: &[String]) -> Result<(), String> {
+        let check = |setting: &str, domain: &str| match served_domains.iter().any(|known| known == domain) {
             true => Ok(()),
             false => Err(format!("`manager.{setting}`: {domain:?} is not served: add it to `domains`")),
         };
@@ -138,7 +138,7 @@ impl AgentSettings {
             let users = users(text, domain).map_err(|bad| format!("`manager.mailboxes`: {bad}"))?;
             users.iter().try_for_each(|user| check("mailboxes", user.domain())).map(|()| users)
         };
-        let only = served.first().filter(|_| served.len() == 1).map(String::as_str);
+        let only = served_domains.first().filter(|_| served_domains.len() == 1).map(String::as_str);
         for mailbox in &mut self.mailboxes {
             let [address] = &read(&mailbox.address, only)?[..] else {
                 let address = &mailbox.address;

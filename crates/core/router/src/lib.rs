@@ -11,7 +11,7 @@
 //! | `quotas` | the subscriptions of each account in each group |
 //! | `agents` | the agents at this manager, and what waits for them |
 //! | `remote` | a group at other managers, and the stream to one of its replicas |
-//! | `served` | the other end of such a stream |
+//! | `replica_stream` | the other end of such a stream |
 
 mod agents;
 mod backlog;

@@ -200,8 +200,8 @@ impl RemoteGroups {
         if is_opening != matches!(message, FromReplica::Accepted) {
             return Err(UnexpectedInput::OutOfPlace);
         }
-        let served = remote.filter(|remote| remote.serving == Some(id));
-        let is_serving = served.is_some();
+        let serving_group = remote.filter(|remote| remote.serving == Some(id));
+        let is_serving = serving_group.is_some();
         if is_serving {
             stream.waited = Duration::ZERO;
         }
@@ -211,7 +211,7 @@ impl RemoteGroups {
                 let link = *stream.links.get(link as usize).ok_or(UnexpectedInput::UnknownLink)?;
                 // On a closing stream, a later copy of the refused request may have gone another way.
                 if let Some(refusal) = as_503(&message, cx.sip_limits)
-                    && !served.is_some_and(|remote| remote.passed.may_pass_refusal(&refusal, cx.now))
+                    && !serving_group.is_some_and(|remote| remote.passed.may_pass_refusal(&refusal, cx.now))
                 {
                     return Err(UnexpectedInput::UncertainRefusal);
                 }

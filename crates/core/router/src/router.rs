@@ -69,7 +69,7 @@ pub struct Router {
     routes: GroupRoutes,
     agents: BTreeMap<GroupId, LocalAgent>,
     remote: RemoteGroups,
-    served: BTreeMap<StreamId, ReplicaStream>,
+    replica_streams: BTreeMap<StreamId, ReplicaStream>,
     calls: OpenCalls,
     quotas: Quotas,
     outputs: Outputs,
@@ -123,7 +123,7 @@ impl Router {
             agents: slots.groups().into_iter().map(expected).collect(),
             routes: GroupRoutes { slots, locations: BTreeMap::new(), is_placed: false },
             remote: RemoteGroups::default(),
-            served: BTreeMap::new(),
+            replica_streams: BTreeMap::new(),
             calls: OpenCalls::default(),
             quotas: Quotas::default(),
             outputs: Outputs::default(),
@@ -208,7 +208,7 @@ impl Router {
         }
         self.calls.lose(Callee::Agent(group));
         self.locate([group], now);
-        for (stream, _) in self.served.extract_if(.., |_, served| served.group == group) {
+        for (stream, _) in self.replica_streams.extract_if(.., |_, replica| replica.group == group) {
             self.outputs.push(RouterOutput::Close(stream, StreamEnd::NotServed));
         }
         for request in agent.requests {
@@ -230,11 +230,11 @@ impl Router {
         }
         self.remote.handle_tick(context!(self, now), elapsed);
         let mut ended = Vec::new();
-        for (stream, served) in &mut self.served {
-            if !self.routes.agent(served.group).is_some_and(|agent| agent.serves) {
+        for (stream, replica) in &mut self.replica_streams {
+            if !self.routes.agent(replica.group).is_some_and(|agent| agent.serves) {
                 ended.push((*stream, StreamEnd::NotServed));
             } else if let Err(end) =
-                served.handle_tick(has_lease(served.group), elapsed, now, &mut self.outputs)
+                replica.handle_tick(has_lease(replica.group), elapsed, now, &mut self.outputs)
             {
                 ended.push((*stream, end));
             }
@@ -459,10 +459,10 @@ impl Router {
         if self.routes.is_here(group) {
             self.spread(group, &updates, audience);
         }
-        for served in self.served.values_mut() {
-            if served.group == group && served.is_accepted() && audience.includes(&served.backlog) {
-                updates.iter().for_each(|update| served.backlog.push(update));
-                served.wake(&mut self.outputs);
+        for replica in self.replica_streams.values_mut() {
+            if replica.group == group && replica.is_accepted() && audience.includes(&replica.backlog) {
+                updates.iter().for_each(|update| replica.backlog.push(update));
+                replica.wake(&mut self.outputs);
             }
         }
     }
@@ -513,25 +513,25 @@ impl Router {
         if !serves || self.topology.standby.contains(&self.node) {
             return Err(StreamEnd::NotServed);
         }
-        if self.served.len() >= MAX_STREAMS {
+        if self.replica_streams.len() >= MAX_STREAMS {
             self.outputs.note_full(RouterBound::Streams);
             return Err(StreamEnd::TooMany);
         }
         let stream = self.outputs.next_stream();
-        self.served.insert(stream, ReplicaStream::new(stream, group, now));
+        self.replica_streams.insert(stream, ReplicaStream::new(stream, group, now));
         let catch_up = RoutedCall::Api(Box::new(ApiRequest::CatchUp));
         self.route_call(Caller::Acceptance(stream), group, catch_up, now);
         Ok(stream)
     }
 
     pub fn handle_to_replica(&mut self, stream: StreamId, message: ToReplica, now: Instant) {
-        let Some(served) = self.served.get(&stream) else {
+        let Some(replica) = self.replica_streams.get(&stream) else {
             return self.outputs.note_dropped(UnexpectedInput::UnknownStream);
         };
-        if !served.is_accepted() {
+        if !replica.is_accepted() {
             return self.outputs.note_dropped(UnexpectedInput::OutOfPlace);
         }
-        let group = served.group;
+        let group = replica.group;
         match message {
             ToReplica::Request { link, message, main } => {
                 self.request_here(group, RoutedRequest { link: routed_link(stream, link), message, main });
@@ -555,14 +555,14 @@ impl Router {
 
     /// Handles a stream that has ended or could not be opened, at either end. The router may have closed the stream itself.
     pub fn handle_closed(&mut self, stream: StreamId, now: Instant) {
-        self.served.remove(&stream);
+        self.replica_streams.remove(&stream);
         self.remote.handle_closed(context!(self, now), stream);
         self.locate_all(now);
     }
 
     /// Sends changes for the history to a manager whose stream was accepted. Returns false if the stream has ended.
     pub fn send_history(&mut self, stream: StreamId, part: RecordPart) -> bool {
-        let is_open = self.served.contains_key(&stream);
+        let is_open = self.replica_streams.contains_key(&stream);
         if is_open {
             self.send(stream, FromReplica::History(part));
         }
@@ -574,14 +574,17 @@ impl Router {
     }
 
     pub fn poll_from_replica(&mut self, stream: StreamId) -> Vec<FromReplica> {
-        self.served.get_mut(&stream).map(|served| served.poll(&mut self.outputs)).unwrap_or_default()
+        self.replica_streams
+            .get_mut(&stream)
+            .map(|replica| replica.poll(&mut self.outputs))
+            .unwrap_or_default()
     }
 
     fn finish_acceptance(&mut self, stream: StreamId, result: &CallResult) {
         // The other manager may have given up.
-        let Some(served) = self.served.get_mut(&stream) else { return };
+        let Some(replica) = self.replica_streams.get_mut(&stream) else { return };
         if matches!(result, Ok(RoutedAnswer::Api(reply)) if matches!(**reply, ApiReply::Done(_))) {
-            served.accept(&mut self.outputs);
+            replica.accept(&mut self.outputs);
             self.begin_again(stream);
         } else {
             self.close(stream, StreamEnd::NotServed);
@@ -589,29 +592,29 @@ impl Router {
     }
 
     fn begin_again(&mut self, stream: StreamId) {
-        if let Some(served) = self.served.get_mut(&stream)
-            && let Some(agent) = self.agents.get_mut(&served.group)
+        if let Some(replica) = self.replica_streams.get_mut(&stream)
+            && let Some(agent) = self.agents.get_mut(&replica.group)
         {
-            served.backlog.begin_again();
+            replica.backlog.begin_again();
             agent.begin_again(&mut self.outputs);
         }
     }
 
     fn send(&mut self, stream: StreamId, message: FromReplica) {
-        let Some(served) = self.served.get_mut(&stream) else {
+        let Some(replica) = self.replica_streams.get_mut(&stream) else {
             return self.outputs.note_dropped(UnexpectedInput::UnknownStream);
         };
-        if served.unsent() >= self.limits.calls + self.limits.requests {
+        if replica.unsent() >= self.limits.calls + self.limits.requests {
             return self.close(stream, StreamEnd::NotRead);
         }
-        served.send(message, &mut self.outputs);
+        replica.send(message, &mut self.outputs);
     }
 
     fn close(&mut self, stream: StreamId, end: StreamEnd) {
         if end == StreamEnd::NotRead {
             self.outputs.note_full(RouterBound::Streams);
         }
-        self.served.remove(&stream);
+        self.replica_streams.remove(&stream);
         self.outputs.push(RouterOutput::Close(stream, end));
     }
 }

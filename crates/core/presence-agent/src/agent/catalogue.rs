@@ -38,12 +38,12 @@ impl Agent {
         }
         let catalogue = self.shard.catalogue().clone();
         let settings = &self.env.config.settings;
-        let is_founded_at_4 = self.shard.is_founded_at(Level::FOURTH);
-        let locks_operator_entries = settings.lock_operator_entries.unwrap_or(is_founded_at_4);
+        let uses_newer_defaults = self.shard.is_founded_at(Level::FOURTH);
+        let locks_operator_entries = settings.lock_operator_entries.unwrap_or(uses_newer_defaults);
         let is_strict = self.shard.is_strict();
         let is_audited = settings.audit.unwrap_or(is_strict);
-        let audits_calls = settings.audit_calls.unwrap_or(is_audited && is_founded_at_4);
-        let hides_notes = settings.hide_notes_on_screens.unwrap_or(is_founded_at_4);
+        let audits_calls = settings.audit_calls.unwrap_or(is_audited && uses_newer_defaults);
+        let hides_notes = settings.hide_notes_on_screens.unwrap_or(uses_newer_defaults);
         let is_supplied = settings.people_from_accounts.unwrap_or(is_strict);
         let concerns_all =
             self.status.has_catalogue && catalogue.version() != self.env.tenancy.catalogue.version();

@@ -56,12 +56,12 @@ const CHECKED_PER_STEP: usize = 5_000;
 /// Subscriptions moved in one step.
 const MOVED_PER_STEP: usize = 1_000;
 /// Passes that skip subscriptions with a pending NOTIFY. After them such subscriptions are moved too.
-const PASSES: u32 = 3;
+const MAX_SKIPPING_PASSES: u32 = 3;
 /// Pause before skipped subscriptions are checked again.
 const NEXT_PASS: Duration = Duration::from_secs(5);
 /// Pause between passes without a change of managers: a dispatcher that lost its connection to a manager for a
 /// moment has sent requests to another one.
-const IDLE: Duration = Duration::from_secs(30);
+const IDLE_PAUSE: Duration = Duration::from_secs(30);
 
 impl Ownership {
     /// Sets the connected dispatchers. Returns those with a new connection.
@@ -153,9 +153,9 @@ impl Ownership {
             cx.outbox.propose(Waiting::MoveSubscriptions, Kind::MoveSubscriptions(moves));
         }
         if self.after.is_none() {
-            let again = std::mem::take(&mut self.skipped) && self.passes < PASSES;
+            let again = std::mem::take(&mut self.skipped) && self.passes < MAX_SKIPPING_PASSES;
             self.passes = if again { self.passes + 1 } else { 0 };
-            self.next = Some(cx.now.monotonic + if again { NEXT_PASS } else { IDLE });
+            self.next = Some(cx.now.monotonic + if again { NEXT_PASS } else { IDLE_PAUSE });
         }
     }
 
@@ -174,20 +174,24 @@ impl Ownership {
             // A drain must not wait for the last NOTIFY to a phone that is gone.
             let may_move = subscription.is_live()
                 || self.present.values().all(|manager| manager.node != subscription.owner);
-            let home =
-                self.assigned_manager(subscription).filter(|home| *home != subscription.owner && may_move);
-            let Some(home) = home else { continue };
+            let assigned = self
+                .assigned_manager(subscription)
+                .filter(|assigned| *assigned != subscription.owner && may_move);
+            let Some(assigned) = assigned else { continue };
             // The new owner would not know whether the watcher has the newest state, and would notify it again.
             let due = cx.shard.due_position(subscription);
             let owner = cx.shard.node(subscription.owner);
             let is_reached = owner.is_some_and(|owner| {
                 NextHop::of(&subscription.dialog).is_none_or(|hop| owner.dispatchers.contains(&hop.address))
             });
-            if is_reached && self.passes < PASSES && owner.is_some_and(|owner| owner.may_be_due(id, due)) {
+            if is_reached
+                && self.passes < MAX_SKIPPING_PASSES
+                && owner.is_some_and(|owner| owner.may_be_due(id, due))
+            {
                 skipped = true;
                 continue;
             }
-            moves.entry(home).or_insert_with(Vec::new).push(id);
+            moves.entry(assigned).or_insert_with(Vec::new).push(id);
             found += 1;
         }
         (self.after, self.skipped) = (None, skipped);

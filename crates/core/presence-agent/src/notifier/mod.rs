@@ -87,7 +87,7 @@ pub(crate) enum NotifyTarget {
 
 /// Delay before the first NOTIFY of a dialog is repeated after a 481. The NOTIFY may have overtaken the 200; if the
 /// 200 was lost, the phone has repeated its SUBSCRIBE (Timer E) by then.
-const OVERTAKEN: Duration = Duration::from_secs(1);
+const RETRY_AFTER_FIRST_481: Duration = Duration::from_secs(1);
 /// Subscriptions named in one Delivered command; the rest follows in the next.
 const MAX_NAMED: usize = 512;
 /// Subscriptions checked in one step of a scan, which takes about a millisecond. A step follows each batch of inputs, so a change waits for
@@ -525,7 +525,7 @@ impl Notifier {
                 return self.lists.handle_delivered(id);
             }
             Disposition::Unknown if !has_ended && self.deliveries.is_first(id) => {
-                unreachable(&mut self.deliveries, OVERTAKEN)
+                unreachable(&mut self.deliveries, RETRY_AFTER_FIRST_481)
             }
             Disposition::Unknown | Disposition::Unsupported => true,
             Disposition::Unreachable => unreachable(&mut self.deliveries, Deliveries::FIRST_RETRY),

@@ -34,10 +34,10 @@ pub(crate) fn usage(cx: &Context<'_>, slots: &[Slot]) -> ApiReply {
             break;
         }
     }
-    let served = domains.into_iter().filter(|(domain, _)| cx.env.tenancy.tenant_of(domain).is_some());
+    let of_tenants = domains.into_iter().filter(|(domain, _)| cx.env.tenancy.tenant_of(domain).is_some());
     ApiReply::Usage(
         counted,
-        served.map(|(domain, usage)| DomainUsage { domain: domain.to_owned(), ..usage }).collect(),
+        of_tenants.map(|(domain, usage)| DomainUsage { domain: domain.to_owned(), ..usage }).collect(),
     )
 }
 

@@ -48,7 +48,7 @@ pub(crate) struct PublishRequest {
 /// the state again after a 412.
 const GRACE: u32 = 10;
 /// How long after a document an earlier one of its sender can arrive: the lifetime of a transaction.
-const REORDERED: Lifetime = Lifetime(32);
+const MAX_REORDERING: Lifetime = Lifetime(32);
 
 /// The source of the NOTIFYs of voicemail servers.
 const VOICEMAIL: &str = "voicemail-server";
@@ -84,7 +84,7 @@ impl PublishRequest {
         };
         match expires(request, package, &publish.if_match, &env.config) {
             Ok(expires) => publish.expires = expires,
-            Err(flaw) => publish.flawed(flaw)?,
+            Err(flaw) => publish.refuse_after_tag_check(flaw)?,
         }
         Ok(publish)
     }
@@ -105,13 +105,15 @@ impl PublishRequest {
                     Cow::Owned(document) => Some(document.into()),
                 };
             }
-            Err(bad) if bad.is_too_intricate() => self.flawed(Refusal::IntricateBody(bad.to_string()))?,
-            Err(bad) => self.flawed(Refusal::BadBody(bad.to_string()))?,
+            Err(bad) if bad.is_too_intricate() => {
+                self.refuse_after_tag_check(Refusal::IntricateBody(bad.to_string()))?
+            }
+            Err(bad) => self.refuse_after_tag_check(Refusal::BadBody(bad.to_string()))?,
         }
         Ok(())
     }
 
-    fn flawed(&mut self, flaw: Refusal) -> Result<(), Refusal> {
+    fn refuse_after_tag_check(&mut self, flaw: Refusal) -> Result<(), Refusal> {
         if self.if_match.is_empty() {
             return Err(flaw);
         }
@@ -152,7 +154,7 @@ impl PublishRequest {
                 let previous = Previous {
                     document: &replaced.document,
                     is_same_publication: quoted.is_some(),
-                    is_recent: now < changed_at + REORDERED,
+                    is_recent: now < changed_at + MAX_REORDERING,
                 };
                 document = dialog_info::published(previous, &document).unwrap_or(document);
             }

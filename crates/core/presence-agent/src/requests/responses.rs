@@ -350,7 +350,7 @@ pub(crate) fn answer_options(
     env: &Environment,
     obstacle: Option<&'static str>,
     leads: bool,
-    is_founded_at_4: bool,
+    uses_newer_defaults: bool,
 ) -> Bytes {
     if let Some(reason) = obstacle {
         return refused(request, to_tag, &Refusal::NotServing(reason));
@@ -364,7 +364,7 @@ pub(crate) fn answer_options(
     let response = ResponseWriter::new(request, 200).to_tag(to_tag);
     let response = if leads { response.header(sip::LEADS, "all") } else { response };
     let response =
-        if is_founded_at_4 { response.header(sip::control::FOUNDED_AT_4, "yes") } else { response };
+        if uses_newer_defaults { response.header(sip::control::FOUNDED_AT_4, "yes") } else { response };
     response
         .header("Allow", ALLOW)
         .header("Allow-Events", presence::package::allow_events())

@@ -55,7 +55,7 @@ pub(crate) struct Server<'a> {
 }
 
 /// For so long after a split the queue of the parent may have requests that were routed before the split.
-const QUEUED: Duration = Duration::from_secs(30);
+const MAX_QUEUE_TIME: Duration = Duration::from_secs(30);
 
 impl Server<'_> {
     pub fn receive(
@@ -71,12 +71,12 @@ impl Server<'_> {
         let message = request.clone();
         let checked = message.checked();
         let id = repeats::identify(cx, &request, checked.as_ref().ok());
-        let repeat = id.key;
+        let key = id.key;
         let checked = match checked {
             Ok(checked) => checked,
             Err(fault) => {
                 let bytes =
-                    responses::refused(&request, &cx.keys.tags.response_tag(repeat), &Refusal::Fault(fault));
+                    responses::refused(&request, &cx.keys.tags.response_tag(key), &Refusal::Fault(fault));
                 return cx.outbox.push(AgentOutput::Respond { link, bytes });
             }
         };
@@ -89,7 +89,7 @@ impl Server<'_> {
         }
         // Not limited: dispatchers send OPTIONS to check whether this manager serves.
         if request.method() == Method::Options {
-            let to_tag = cx.keys.tags.response_tag(repeat);
+            let to_tag = cx.keys.tags.response_tag(key);
             return self.answer_options(cx, link, request, &checked, to_tag, main_address);
         }
         match self.responder.transactions.receive(&request, &checked.via, cx.now.monotonic) {
@@ -98,18 +98,18 @@ impl Server<'_> {
                 let source = phone.source();
                 let reliable = is_reliable(&phone);
                 let sender = sender(checked.from.uri, checked.to.uri);
-                cx.outbox.trace_step(repeat, TraceStep::Received(request.method().as_str()));
+                cx.outbox.trace_step(key, TraceStep::Received(request.method().as_str()));
                 let client =
                     ClientRequest { link, transaction, request, id, sender, source, reliable, main_address };
                 self.start_request(cx, client, &checked);
             }
             Received::Repeat(Some(bytes)) => cx.outbox.push(AgentOutput::Respond { link, bytes }),
             Received::Repeat(None) => {}
-            Received::Full if cx.outbox.pending.has_copy(repeat, cx.now.monotonic) => {}
+            Received::Full if cx.outbox.pending.has_copy(key, cx.now.monotonic) => {}
             Received::Full => {
                 cx.outbox.note_full(Bound::ServerTransactions);
                 let bytes =
-                    responses::refused(&request, &cx.keys.tags.response_tag(repeat), &Refusal::Unavailable);
+                    responses::refused(&request, &cx.keys.tags.response_tag(key), &Refusal::Unavailable);
                 cx.outbox.push(AgentOutput::Respond { link, bytes });
             }
         }
@@ -143,10 +143,10 @@ impl Server<'_> {
         if obstacle.is_some() || Signed::of(&request) != Some(Signed::Question) {
             // Not for phones, whose requests have a second Via.
             let leads = cx.status.leads && checked.via_below.is_none();
-            let is_founded_at_4 =
+            let uses_newer_defaults =
                 checked.via_below.is_none() && cx.shard.is_founded_at(crate::shard::Level::FOURTH);
             let bytes =
-                responses::answer_options(&request, &to_tag, cx.env, obstacle, leads, is_founded_at_4);
+                responses::answer_options(&request, &to_tag, cx.env, obstacle, leads, uses_newer_defaults);
             return cx.outbox.push(AgentOutput::Respond { link, bytes });
         }
         let called = match called_user(&request, cx.env) {
@@ -206,7 +206,7 @@ impl Server<'_> {
 
 /// Returns the slot of a new request if a split has moved it.
 fn moved_slot(cx: &Context<'_>, request: &Message, main: Option<&PresentityKey>) -> Option<Slot> {
-    let is_recent = cx.now.monotonic - cx.status.split_at? < QUEUED;
+    let is_recent = cx.now.monotonic - cx.status.split_at? < MAX_QUEUE_TIME;
     let routed = || slot_of_request(request, &cx.config.domains, &cx.config.settings.voicemail_code);
     main.map(Slot::of).or_else(|| is_recent.then(routed)?).filter(|slot| cx.shard.has_moved(*slot))
 }

@@ -18,11 +18,11 @@ use crate::records::{CommandRefusal, Presentity, Subscription, SubscriptionId};
 
 /// Subscriptions that get a new epoch with one Boot, so that it takes some milliseconds. All replicas must use the same number. Few
 /// in tests, so that they have several commands.
-const RAISED: usize = if cfg!(test) || mutants::SIMULATED { 2 } else { 20_000 };
+const EPOCHS_PER_BOOT: usize = if cfg!(test) || mutants::SIMULATED { 2 } else { 20_000 };
 /// How long nothing expires in a new cluster. The operator has yet to lead the phones to it, and those on TCP connect only once a minute.
 const AFTER_PROMOTION: Lifetime = Lifetime(120);
 /// Subscriptions of other nodes that are checked for each one that is looked for.
-const CHECKED: usize = 10;
+const CHECKED_PER_OWNED: usize = 10;
 
 /// What the group records of a manager.
 ///
@@ -74,7 +74,7 @@ impl Shard {
             return Applied::done();
         }
         let next_slot = match self.level.has(Capability::Rebalancing) {
-            true => self.slots_of(node, boot.from_slot as u16, RAISED),
+            true => self.slots_of(node, boot.from_slot as u16, EPOCHS_PER_BOOT),
             false => Slot::COUNT,
         };
         for slot in self.slots.range_mut(boot.from_slot as usize..next_slot.into()) {
@@ -141,7 +141,7 @@ impl Shard {
             let Some(slot) = self.slots.get(*slot) else { return false };
             owned += slot.subscriptions.values().filter(|subscription| subscription.owner == node).count();
             checked += slot.subscriptions.len();
-            owned >= count || checked >= CHECKED * count
+            owned >= count || checked >= CHECKED_PER_OWNED * count
         });
         last.map_or(Slot::COUNT, |last| last.number() + 1)
     }

@@ -64,13 +64,13 @@ impl SlotState {
         (previous, Some(expires_at))
     }
 
-    /// `has_all`: the watcher has reached its number of subscriptions.
+    /// `is_quota_used_up`: the watcher has reached its number of subscriptions.
     pub fn subscribe(
         &mut self,
         id: SubscriptionId,
         request: &v1::Subscribe,
         dialog: Dialog,
-        has_all: bool,
+        is_quota_used_up: bool,
         level: Level,
         moment: Moment,
     ) -> Applied {
@@ -79,17 +79,17 @@ impl SlotState {
         let lifetime = dialog.numbers.lifetime;
         let owner = NodeId(request.owner);
         // A phone that repeats its request through another dispatcher must be notified through that one.
-        let is_on_its_way = |known: &Subscription| {
+        let keeps_flow = |known: &Subscription| {
             !asked.has_branch() || known.ended.is_some() || known.dialog.has_flow_of(&dialog)
         };
         match self.subscriptions.get_mut(&id) {
-            Some(known) if known.dialog.numbers.request.is_repeated_by(&asked) && is_on_its_way(known) => {
+            Some(known) if known.dialog.numbers.request.is_repeated_by(&asked) && keeps_flow(known) => {
                 return Applied::outcome(subscribed(known.dialog.numbers.lifetime));
             }
             // From level 2 on: the phone has restarted and repeats its earlier request.
             Some(known) if !request.in_dialog && asked.has_branch() => {
                 let is_counted = known.is_live() && known.dialog.watcher() == dialog.watcher();
-                if has_all && !is_counted {
+                if is_quota_used_up && !is_counted {
                     return Applied::refused(CommandRefusal::QuotaUsedUp(request.max_subscriptions));
                 }
                 *known = Arc::new(known.restarted(dialog, owner, moment));
@@ -102,7 +102,7 @@ impl SlotState {
                 Err(refusal) => return Applied::refused(refusal),
             },
             None if request.in_dialog => return Applied::refused(CommandRefusal::UnknownSubscription),
-            None if has_all => {
+            None if is_quota_used_up => {
                 return Applied::refused(CommandRefusal::QuotaUsedUp(request.max_subscriptions));
             }
             None => {

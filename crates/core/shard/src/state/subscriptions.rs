@@ -38,7 +38,7 @@ impl Shard {
         dialog.numbers.request = dialog.numbers.request.applied(moment.now);
         let max = subscribe.max_subscriptions as usize;
         let room = max.saturating_sub(subscribe.counted_elsewhere as usize);
-        let has_all =
+        let is_quota_used_up =
             !subscribe.in_dialog && max > 0 && self.indexes.has_subscriptions(dialog.watcher(), room);
         let asked = dialog.numbers.request;
         let is_outdated = self.has_outdated_id(&asked)
@@ -59,7 +59,7 @@ impl Shard {
         if is_fetch && (before.is_some() || state.find_tombstone(&asked).is_some()) {
             return Applied::done();
         }
-        let applied = state.subscribe(id, &subscribe, dialog, has_all, self.level, moment);
+        let applied = state.subscribe(id, &subscribe, dialog, is_quota_used_up, self.level, moment);
         let after = state.subscriptions.get(&id).cloned();
         self.indexes.subscription_changed(id, before.as_deref(), after.as_deref());
         if is_fetch {
