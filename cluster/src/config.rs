@@ -293,9 +293,10 @@ impl RaftTimings {
         let RaftTimings { heartbeat, lease, election_min, election_max, .. } = *self;
         // openraft counts in milliseconds.
         let some = heartbeat >= Duration::from_millis(1);
-        match some && 2 * heartbeat < lease && lease < election_min && election_min < election_max {
-            true => Ok(()),
-            false => Err(BadTimings(self.clone())),
+        if some && 2 * heartbeat < lease && lease < election_min && election_min < election_max {
+            Ok(())
+        } else {
+            Err(BadTimings(self.clone()))
         }
     }
 

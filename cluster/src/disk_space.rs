@@ -72,9 +72,10 @@ impl Files {
         let mut files = Files { log, reserve: length(path(data)), ..Files::default() };
         for file in fs::read_dir(data.join("snapshots")).into_iter().flatten().flatten() {
             let bytes = file.metadata().map_or(0, |file| file.len());
-            match file.path().extension().is_some_and(|extension| extension == "unfinished") {
-                true => files.unfinished += bytes,
-                false => files.snapshots += bytes,
+            if file.path().extension().is_some_and(|extension| extension == "unfinished") {
+                files.unfinished += bytes
+            } else {
+                files.snapshots += bytes
             }
         }
         files

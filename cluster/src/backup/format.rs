@@ -178,10 +178,12 @@ impl BackupDecoder {
 
     /// Fails if the backup is incomplete.
     pub fn finish(&self) -> Result<(), BadBackup> {
-        match self.has_ended {
-            true => Ok(()),
-            false if self.has_magic || MAGIC.starts_with(&self.bytes) => Err(BadBackup::Short),
-            false => Err(BadBackup::NoBackup),
+        if self.has_ended {
+            Ok(())
+        } else if self.has_magic || MAGIC.starts_with(&self.bytes) {
+            Err(BadBackup::Short)
+        } else {
+            Err(BadBackup::NoBackup)
         }
     }
 

@@ -233,12 +233,13 @@ impl Members {
             if topology.is_leaving(me.id) && topology.holds_placed(me.id) {
                 deadline = Instant::now() + wait;
             }
-            reason = match topology.is_leaving(me.id) {
-                true => "its groups still count its vote".to_owned(),
-                false => match self.change(&me.name, MemberAction::Leave).await {
+            reason = if topology.is_leaving(me.id) {
+                "its groups still count its vote".to_owned()
+            } else {
+                match self.change(&me.name, MemberAction::Leave).await {
                     Ok(()) => continue,
                     Err(refused) => refused.to_string(),
-                },
+                }
             };
             tokio::time::sleep(ASK_EVERY).await;
         }

@@ -96,9 +96,10 @@ impl Upgrade {
         let topology = self.local.topology();
         let answers = self.discovery.ask_members(&self.local).await;
         let members = topology.members.iter().map(|(node, member)| {
-            let supports = match *node == me.id {
-                true => Ok(me.supports),
-                false => answer_by(&answers, *node, &member.name).map(|info| info.supports),
+            let supports = if *node == me.id {
+                Ok(me.supports)
+            } else {
+                answer_by(&answers, *node, &member.name).map(|info| info.supports)
             };
             MemberSupport { node: *node, name: member.name.clone(), supports }
         });
@@ -183,12 +184,12 @@ impl UpgradeStatus {
             return Ok(None);
         }
         let members: Vec<_> = self.members.iter().filter_map(|member| member.prevents(self.level)).collect();
-        match members.is_empty() {
-            true => Ok(supported().min()),
-            false if self.level < self.lowest && supported().all(|supports| supports >= self.lowest) => {
-                Ok(Some(self.lowest))
-            }
-            false => Err(NotRaised::Prevented { level: self.level, members }),
+        if members.is_empty() {
+            Ok(supported().min())
+        } else if self.level < self.lowest && supported().all(|supports| supports >= self.lowest) {
+            Ok(Some(self.lowest))
+        } else {
+            Err(NotRaised::Prevented { level: self.level, members })
         }
     }
 

@@ -352,9 +352,10 @@ impl GroupStarter {
             }
             let purged = log.purged().map_or(0, |id| id.index);
             let snapshot = snapshots.header().and_then(|header| header.last).map_or(0, |last| last.index);
-            match purged > snapshot {
-                true => Err(StartError::Apart { group, purged, snapshot, path: folder }),
-                false => Ok((log, Arc::new(snapshots), chunks)),
+            if purged > snapshot {
+                Err(StartError::Apart { group, purged, snapshot, path: folder })
+            } else {
+                Ok((log, Arc::new(snapshots), chunks))
             }
         };
         blocking(recover).await
@@ -363,9 +364,10 @@ impl GroupStarter {
     /// Gives a new group its first voters. Every founder does this with the same voters, which Raft allows.
     async fn bootstrap(&self, raft: &RaftGroup) -> Result<(), String> {
         let topology = self.local.topology();
-        match topology.is_bootstrapped() {
-            true => Ok(()),
-            false => raft.initialise(topology.members.keys().copied()).await,
+        if topology.is_bootstrapped() {
+            Ok(())
+        } else {
+            raft.initialise(topology.members.keys().copied()).await
         }
     }
 }

@@ -157,15 +157,12 @@ impl ElectionTimer {
     /// Answers a pre-vote request: returns whether this node receives messages of a leader, or of a candidate that
     /// may become one. `quorum_at`: when a majority had last acknowledged this node as leader.
     pub fn has_leader(&self, role: &RaftRole, quorum_at: Option<Instant>, now: Instant) -> bool {
-        match role.is_leading() {
+        if role.is_leading() {
             // A new leader had a majority of votes, though no append is acknowledged yet.
-            true => quorum_at.max(role.leading_since).is_some_and(|at| within(at, self.timings.lease, now)),
-            false => {
-                self.leader_is_alive(now)
-                    || self
-                        .candidate_seen_at
-                        .is_some_and(|at| within(at, self.answer_wait() + self.syncs, now))
-            }
+            quorum_at.max(role.leading_since).is_some_and(|at| within(at, self.timings.lease, now))
+        } else {
+            self.leader_is_alive(now)
+                || self.candidate_seen_at.is_some_and(|at| within(at, self.answer_wait() + self.syncs, now))
         }
     }
 

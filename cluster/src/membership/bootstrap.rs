@@ -163,9 +163,12 @@ pub fn decide(me: &NodeInfo, declared: &Declared, answers: &[Answer]) -> Bootstr
 /// Returns why a node may not continue whose id was removed from the topology.
 pub fn removal(me: &NodeInfo, topology: &Topology) -> Option<StartRefusal> {
     let is_gone = topology.gone.contains_key(&me.id);
-    is_gone.then(|| match topology.barred.contains_key(&me.name) {
-        true => StartRefusal::Removed(me.name.clone()),
-        false => StartRefusal::Gone { name: me.name.clone(), id: me.id },
+    is_gone.then(|| {
+        if topology.barred.contains_key(&me.name) {
+            StartRefusal::Removed(me.name.clone())
+        } else {
+            StartRefusal::Gone { name: me.name.clone(), id: me.id }
+        }
     })
 }
 

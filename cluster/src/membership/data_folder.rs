@@ -216,10 +216,10 @@ pub fn empty_folder(data: &Path) -> io::Result<()> {
         .chain(aside)
     {
         let path = data.join(name);
-        match path.is_dir() {
-            true => fs::remove_dir_all(path)?,
-            false if path.exists() => fs::remove_file(path)?,
-            false => {}
+        if path.is_dir() {
+            fs::remove_dir_all(path)?;
+        } else if path.exists() {
+            fs::remove_file(path)?;
         }
     }
     File::open(data)?.sync_all()

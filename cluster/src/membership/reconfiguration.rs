@@ -89,10 +89,11 @@ impl LeaveDeadlines {
         let mut voters: BTreeSet<_> = replicas.voters.iter().copied().collect();
         let have_arrived = voters.iter().all(|node| members.votes(*node));
         self.0.retain(|node, _| have_arrived && replicas.former.contains(node));
-        voters.extend(replicas.former.iter().filter(|node| match have_arrived {
-            _ if !members.votes(**node) => false,
-            true => self.lingers(**node, live, leave_grace, now),
-            false => live.contains(node),
+        voters.extend(replicas.former.iter().filter(|node| {
+            if !members.votes(**node) {
+                return false;
+            }
+            if have_arrived { self.lingers(**node, live, leave_grace, now) } else { live.contains(node) }
         }));
         WantedVoters { voters, leaving: BTreeSet::new(), standby: staying_standby(topology) }
     }

@@ -93,10 +93,10 @@ pub fn decide(
     if let Some(refusal) = other_site(me, newest, declared).filter(|_| phase == Phase::Start) {
         return RejoinAction::Refuse(refusal);
     }
-    match newest.is_bootstrapped() {
-        true => other_cluster(newest, declared, answers, phase)
-            .map_or(RejoinAction::Continue, RejoinAction::Refuse),
-        false => founder_action(me, newest, answers, phase),
+    if newest.is_bootstrapped() {
+        other_cluster(newest, declared, answers, phase).map_or(RejoinAction::Continue, RejoinAction::Refuse)
+    } else {
+        founder_action(me, newest, answers, phase)
     }
 }
 
@@ -143,9 +143,10 @@ fn after_restore(me: &NodeInfo, own: &Topology, answers: &[Answer], phase: Phase
     let lost = infos().filter_map(NodeInfo::cluster).find(|theirs| own.cluster.succeeds(*theirs))?;
     let theirs = newest_topology(answers, lost).filter(|theirs| has_majority(theirs, answers))?;
     // A founder that only exited would be started again and again, and replace the cluster with old data at the site's next outage.
-    Some(match theirs.id_of(&me.name).is_some_and(|node| theirs.is_promotable(node)) {
-        true => RejoinAction::UseNewId(StartRefusal::SiteReturned(lost)),
-        false => RejoinAction::Refuse(StartRefusal::NotLost(lost)),
+    Some(if theirs.id_of(&me.name).is_some_and(|node| theirs.is_promotable(node)) {
+        RejoinAction::UseNewId(StartRefusal::SiteReturned(lost))
+    } else {
+        RejoinAction::Refuse(StartRefusal::NotLost(lost))
     })
 }
 

@@ -376,10 +376,7 @@ async fn receive(
         let write = move || data.append(&piece_bytes).map(|()| data);
         data = machine::blocking(write).await.map_err(internal)?.map_err(internal)?;
     }
-    match data.bytes == bytes {
-        true => Ok(data),
-        false => Err(malformed(Malformed("length"))),
-    }
+    if data.bytes == bytes { Ok(data) } else { Err(malformed(Malformed("length"))) }
 }
 
 fn internal(error: impl std::error::Error) -> Status {

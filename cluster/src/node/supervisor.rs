@@ -207,16 +207,17 @@ pub async fn report_majority(groups: OpenGroups, peers: Peers, members: Members)
                     );
                 }
                 let sync = groups.iter().map(RaftGroup::sync_time).max().unwrap_or_default();
-                match silent.is_empty() {
-                    true => warn!(
+                if silent.is_empty() {
+                    warn!(
                         ?sync,
                         "The managers have no leader, although all answer: nothing can be changed or read here. With syncs of \
                          more than 0.2 s their disks are too slow; otherwise check that the others reach `manager.grpc` of this manager"
-                    ),
-                    false => warn!(
+                    )
+                } else {
+                    warn!(
                         silent = silent.join(", "),
                         "No majority of the managers is reachable: nothing can be changed or read here until one is"
-                    ),
+                    )
                 }
             }
             Some(MajorityChange::Back { after }) => {

@@ -81,9 +81,10 @@ impl LogFiles {
     /// Copies the entries of a log to the new folder `copy`, and opens that. The votes may be missing there.
     pub fn open_copy(folder: &Path, copy: &Path) -> io::Result<LogFiles> {
         // Only level 1 has entries in sled.
-        match folder.join(ENTRIES).exists() {
-            true => copy_folder(&folder.join(ENTRIES), &copy.join(ENTRIES))?,
-            false => copy_folder(folder, copy)?,
+        if folder.join(ENTRIES).exists() {
+            copy_folder(&folder.join(ENTRIES), &copy.join(ENTRIES))?
+        } else {
+            copy_folder(folder, copy)?
         }
         LogFiles::open(copy)
     }
@@ -134,9 +135,10 @@ impl Disk for LogFiles {
     fn first(&self, keys: RangeInclusive<Key>) -> io::Result<Option<(Key, Vec<u8>)>> {
         let open = self.open.read();
         let files = open.as_ref().ok_or_else(closed)?;
-        match keys.start().is_entry() {
-            true => files.entries.first(keys),
-            false => catch_panics(|| files.marks.first(keys)),
+        if keys.start().is_entry() {
+            files.entries.first(keys)
+        } else {
+            catch_panics(|| files.marks.first(keys))
         }
     }
 }
@@ -262,9 +264,10 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
         let entry = entry?;
         let from = entry.path();
         let to = to.join(entry.file_name());
-        match from.is_dir() {
-            true => copy_folder(&from, &to)?,
-            false => drop(io::copy(&mut File::open(from)?, &mut File::create(to)?)?),
+        if from.is_dir() {
+            copy_folder(&from, &to)?;
+        } else {
+            io::copy(&mut File::open(from)?, &mut File::create(to)?)?;
         }
     }
     Ok(())

@@ -147,17 +147,19 @@ impl SnapshotReader {
         let mut magic = [0; 8];
         parts.fill(&mut magic)?;
         if &magic != MAGIC {
-            return Err(match magic.starts_with(NAME) {
-                true => SnapshotError::AnotherVersion { path: path.to_owned() },
-                false => damaged(path, "it is not a snapshot"),
+            return Err(if magic.starts_with(NAME) {
+                SnapshotError::AnotherVersion { path: path.to_owned() }
+            } else {
+                damaged(path, "it is not a snapshot")
             });
         }
         let header = parts.next(HEADER_LIMIT)?;
         let header =
             SnapshotHeader::decode(header).map_err(|_| damaged(path, "its header cannot be read"))?;
-        match header.group == group.0 {
-            true => Ok(SnapshotReader { chunks: header.chunks, header, parts }),
-            false => Err(damaged(path, "it belongs to another group")),
+        if header.group == group.0 {
+            Ok(SnapshotReader { chunks: header.chunks, header, parts })
+        } else {
+            Err(damaged(path, "it belongs to another group"))
         }
     }
 
@@ -197,9 +199,10 @@ impl PartReader {
         }
         let mut part = vec![0; len as usize];
         self.fill(&mut part)?;
-        match crc32fast::hash(&part) == u32::from_le_bytes(checksum) {
-            true => Ok(part.into()),
-            false => Err(damaged(&self.path, "a checksum does not match")),
+        if crc32fast::hash(&part) == u32::from_le_bytes(checksum) {
+            Ok(part.into())
+        } else {
+            Err(damaged(&self.path, "a checksum does not match"))
         }
     }
 

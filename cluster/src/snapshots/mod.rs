@@ -198,10 +198,7 @@ impl Snapshots {
             return self.adopt(self.check(data)?);
         };
         let current = self.make_current(&received)?;
-        match current.index() == received.snapshot.index() {
-            true => Ok((current, chunks)),
-            false => self.read_current(),
-        }
+        if current.index() == received.snapshot.index() { Ok((current, chunks)) } else { self.read_current() }
     }
 
     /// Returns once the current snapshot contains everything up to `last`; installs a received one if needed. If it

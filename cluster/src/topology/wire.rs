@@ -48,9 +48,10 @@ fn read_replicas(replicas: v1::GroupHolders) -> Result<(GroupId, GroupReplicas),
     let v1::GroupHolders { group, voters, former, moving_since } = replicas;
     let (voters, former): (Vec<_>, _) =
         (voters.into_iter().map(NodeId).collect(), former.into_iter().map(NodeId).collect());
-    match voters.is_empty() {
-        true => Err(BadRecord::Part("a replica")),
-        false => Ok((GroupId(group), GroupReplicas { voters, former, moving_since })),
+    if voters.is_empty() {
+        Err(BadRecord::Part("a replica"))
+    } else {
+        Ok((GroupId(group), GroupReplicas { voters, former, moving_since }))
     }
 }
 

@@ -149,10 +149,7 @@ impl CrashDisk {
         let at = random.position(content.len());
         if let Some(value) = content.values_mut().nth(at) {
             let place = random.position(value.len());
-            match random.one_in(2) {
-                true => value[place] ^= 1 << random.below(8),
-                false => value.truncate(place),
-            }
+            if random.one_in(2) { value[place] ^= 1 << random.below(8) } else { value.truncate(place) }
         }
         state.replace(content);
     }

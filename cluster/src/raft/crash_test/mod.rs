@@ -57,9 +57,12 @@ fn a_prefix_of_an_interrupted_batch_is_there() {
 fn a_torn_or_changed_value_is_refused_with_its_error() {
     let mut refused = 0;
     for seed in seeds(20) {
-        let left = |random: &mut SeededRandom| match random.one_in(2) {
-            true => Remains::Torn(random.position(6)),
-            false => Remains::Garbled(random.position(6)),
+        let left = |random: &mut SeededRandom| {
+            if random.one_in(2) {
+                Remains::Torn(random.position(6))
+            } else {
+                Remains::Garbled(random.position(6))
+            }
         };
 
         let kept = history(seed, Fault::None, Marks::Used, left, no_damage);

@@ -108,9 +108,10 @@ impl NodeRun {
         for _ in 0..steps {
             let at = random.position(self.groups.len());
             let group = &mut self.groups[at];
-            match group.waiting.back().is_none_or(|last| last.may_be_followed) && !random.one_in(3) {
-                true => group.ask(random),
-                false => _ = self.rounds.run_round(None),
+            if group.waiting.back().is_none_or(|last| last.may_be_followed) && !random.one_in(3) {
+                group.ask(random);
+            } else {
+                _ = self.rounds.run_round(None);
             }
             if self.listen() == End::StartRefusal {
                 return End::StartRefusal;

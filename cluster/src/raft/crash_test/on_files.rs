@@ -117,9 +117,10 @@ fn missing_files_are_refused_with_an_error() {
     for name in names {
         let damaged = copied(files.path());
         let missing = damaged.path().join("log").join(&name);
-        match missing.is_dir() {
-            true => fs::remove_dir_all(&missing).unwrap(),
-            false => fs::remove_file(&missing).unwrap(),
+        if missing.is_dir() {
+            fs::remove_dir_all(&missing).unwrap()
+        } else {
+            fs::remove_file(&missing).unwrap()
         }
 
         match begin(damaged.path(), ledgers.clone()) {

@@ -239,9 +239,10 @@ impl Member {
     /// Removes the fields that the log of a cluster at this level may not contain.
     pub fn at_level(self, level: u32) -> Member {
         let (site, zone) = if level < SITE_LEVEL { Default::default() } else { (self.site, self.zone) };
-        match level < MEMBER_DETAILS_LEVEL {
-            true => Member { level, site, zone, advertise: String::new(), secrets: Vec::new(), ..self },
-            false => Member { level, site, zone, ..self },
+        if level < MEMBER_DETAILS_LEVEL {
+            Member { level, site, zone, advertise: String::new(), secrets: Vec::new(), ..self }
+        } else {
+            Member { level, site, zone, ..self }
         }
     }
 }

@@ -500,9 +500,10 @@ impl PresentityState {
     /// Returns whether this state is newer than the one at `seen`. A presentity without state has no position; then
     /// the position of the replica is compared, which may lag behind the one that was read before.
     pub fn is_news_after(&self, seen: Position) -> bool {
-        match self.position == Position::default() {
-            true => seen > Position::default() && self.as_of > seen,
-            false => self.position > seen,
+        if self.position == Position::default() {
+            seen > Position::default() && self.as_of > seen
+        } else {
+            self.position > seen
         }
     }
 }

@@ -111,9 +111,12 @@ pub struct Expires {
 impl AgentSettings {
     /// Checks the domains and addresses, and writes them as keys have them. A name without a domain is in that of its mailbox.
     pub fn normalise(&mut self, served_domains: &[String]) -> Result<(), String> {
-        let check = |setting: &str, domain: &str| match served_domains.iter().any(|known| known == domain) {
-            true => Ok(()),
-            false => Err(format!("`manager.{setting}`: {domain:?} is not served: add it to `domains`")),
+        let check = |setting: &str, domain: &str| {
+            if served_domains.iter().any(|known| known == domain) {
+                Ok(())
+            } else {
+                Err(format!("`manager.{setting}`: {domain:?} is not served: add it to `domains`"))
+            }
         };
         let mut named = Vec::new();
         for lamps in &mut self.lamps {

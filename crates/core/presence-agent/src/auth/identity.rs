@@ -105,9 +105,12 @@ impl Authenticator {
         let credentials = credentials.filter(|credentials| {
             credentials.realm == realm && self.algorithms.contains(&credentials.algorithm)
         });
-        let state = credentials.as_ref().map(|found| match request.is_of_session {
-            true => NonceState::Fresh,
-            false => self.nonces.check(&found.nonce, realm, now.unix),
+        let state = credentials.as_ref().map(|found| {
+            if request.is_of_session {
+                NonceState::Fresh
+            } else {
+                self.nonces.check(&found.nonce, realm, now.unix)
+            }
         });
         let (Some(credentials), Some(NonceState::Fresh)) = (credentials, state) else {
             let nonce = self.nonces.mint(realm, now.unix);
@@ -204,9 +207,10 @@ impl Authenticator {
         let Some(credentials) = digest::credentials(request, realm) else { return Ok(()) };
         // The nonce was fresh before billing was asked; it is counted even if it is stale by now.
         counts.forget_before(now.unix.saturating_sub(self.nonce_seconds + Self::COUNTED_LONGER));
-        match counts.admits(&credentials, &repeat.0, &self.nonces) {
-            true => Ok(()),
-            false => Err(self.challenge(request, realm, true, now)),
+        if counts.admits(&credentials, &repeat.0, &self.nonces) {
+            Ok(())
+        } else {
+            Err(self.challenge(request, realm, true, now))
         }
     }
 

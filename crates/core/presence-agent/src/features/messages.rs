@@ -164,9 +164,10 @@ impl Mailboxes {
     /// Handles the result of the command that removes a message. A failed removal is proposed again at the next step, also if this
     /// node lost the lead: the next leader would send the message again.
     pub fn handle_removal(&mut self, user: &PresentityKey, message: Position, is_committed: bool) {
-        match is_committed {
-            true => drop(self.accepted.remove(&message)),
-            false => self.unremoved.push((user.clone(), message)),
+        if is_committed {
+            self.accepted.remove(&message);
+        } else {
+            self.unremoved.push((user.clone(), message));
         }
     }
 

@@ -204,9 +204,10 @@ impl User {
 
     fn order(&self, user: PresentityKey, cx: &Context<'_>) -> CalendarOrder {
         let addresses = std::iter::once(&user).chain(cx.shard.aliases(user.as_str()));
-        let known = match wall_time(cx) < self.version_expires {
-            true => self.version.clone(),
-            false => CalendarVersion { bytes: self.version.bytes, ..CalendarVersion::default() },
+        let known = if wall_time(cx) < self.version_expires {
+            self.version.clone()
+        } else {
+            CalendarVersion { bytes: self.version.bytes, ..CalendarVersion::default() }
         };
         let email = cx.env.tenancy.catalogue.email_of(user.as_str());
         let account = addresses.map(PresentityKey::to_string).chain(email).collect();

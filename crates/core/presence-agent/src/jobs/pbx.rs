@@ -261,9 +261,10 @@ impl PbxSources {
             return;
         }
         let known = self.names.entry(address.clone()).or_default();
-        match document.is_empty() {
-            true => known.reported.remove(package),
-            false => known.reported.insert(package, as_stored(package, document)),
+        if document.is_empty() {
+            known.reported.remove(package)
+        } else {
+            known.reported.insert(package, as_stored(package, document))
         };
         if known.reported.is_empty() {
             reported.remove(&address);

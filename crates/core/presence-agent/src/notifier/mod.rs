@@ -531,10 +531,11 @@ impl Notifier {
             Disposition::Unreachable => unreachable(&mut self.deliveries, Deliveries::FIRST_RETRY),
             Disposition::Offline if cx.config.settings.end_on_timeout => true,
             Disposition::Offline | Disposition::Failed => {
-                match status == 500 && pause.is_none() && self.deliveries.skips_epoch(id) {
+                if status == 500 && pause.is_none() && self.deliveries.skips_epoch(id) {
                     // The new epoch is followed by a NOTIFY.
-                    true => self.raise_epoch(cx, id, epoch),
-                    false => self.retry_later(cx, id, pause),
+                    self.raise_epoch(cx, id, epoch)
+                } else {
+                    self.retry_later(cx, id, pause)
                 }
                 false
             }

@@ -165,9 +165,10 @@ impl RecheckQueue {
             if let Some(last) = next.last() {
                 walk.from = Bound::Excluded(*last);
             }
-            self.walk = match next.is_empty() && most > 0 {
-                false => Some(walk),
-                true => std::mem::take(&mut self.walk_again).then_some(Walk::SLOW),
+            self.walk = if next.is_empty() && most > 0 {
+                std::mem::take(&mut self.walk_again).then_some(Walk::SLOW)
+            } else {
+                Some(walk)
             };
             turn.extend(next);
         }

@@ -258,9 +258,10 @@ impl Notifier {
         let condition =
             if dialog.is_dormant() { Some(Condition::Always) } else { self.conditions.get(&id).copied() };
         if !dialog.is_list() {
-            let shown = match is_of_peer(cx, dialog) {
-                true => self.document_of_peer(cx, id, subscription)?,
-                false => self.document(cx, dialog),
+            let shown = if is_of_peer(cx, dialog) {
+                self.document_of_peer(cx, id, subscription)?
+            } else {
+                self.document(cx, dialog)
             };
             let is_true = condition.is_some_and(|condition| {
                 [Condition::Always, Condition::Tag(shown.hash)].contains(&condition)

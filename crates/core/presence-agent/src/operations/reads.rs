@@ -75,10 +75,12 @@ pub(crate) fn explain(
         &[&subject.account, &subject.presentity].map(|address| PresentityKey::restored(address));
     let Reason { decided_by, handling, rules } =
         cx.gate.explain(watcher.as_str(), presentity.as_str(), billing);
-    let shown = match is_owner {
-        _ if handling != Handling::Allow => cx.gate.show_nothing(presentity.as_str(), package),
-        true => cx.gate.show(Reader::User(watcher.as_str()), presentity.as_str(), package),
-        false => cx.gate.show_without_location(watcher.as_str(), presentity.as_str(), package),
+    let shown = if handling != Handling::Allow {
+        cx.gate.show_nothing(presentity.as_str(), package)
+    } else if is_owner {
+        cx.gate.show(Reader::User(watcher.as_str()), presentity.as_str(), package)
+    } else {
+        cx.gate.show_without_location(watcher.as_str(), presentity.as_str(), package)
     };
     let shows_lamp = package.name == package::DIALOG && handling == Handling::Allow;
     Explanation {

@@ -23,12 +23,17 @@ pub(crate) fn is_present(request: &Message, package: &Package) -> Result<bool, R
     let kind = request.text(Name::ContentType).and_then(|kind| kind.get(..CONTENT_TYPE.len()));
     let is_required =
         || request.values(Name::Require).any(|option| option.eq_ignore_ascii_case(BODY_LISTS.as_bytes()));
-    match kind.is_some_and(|kind| kind.eq_ignore_ascii_case(CONTENT_TYPE)) {
-        _ if request.body().is_empty() => Ok(false),
-        false if is_required() => Err(Refusal::UnsupportedBody(CONTENT_TYPE)),
-        true if !package.has_lists() => Err(Refusal::UnknownExtension(BODY_LISTS.to_owned())),
-        is_list => Ok(is_list),
+    let is_list = kind.is_some_and(|kind| kind.eq_ignore_ascii_case(CONTENT_TYPE));
+    if request.body().is_empty() {
+        return Ok(false);
     }
+    if !is_list && is_required() {
+        return Err(Refusal::UnsupportedBody(CONTENT_TYPE));
+    }
+    if is_list && !package.has_lists() {
+        return Err(Refusal::UnknownExtension(BODY_LISTS.to_owned()));
+    }
+    Ok(is_list)
 }
 
 pub(crate) fn accepts_deflate(request: &Message) -> bool {
@@ -84,8 +89,9 @@ pub(crate) fn read(
 }
 
 fn parse(request: &Message) -> Result<Vec<ResourceEntry>, BadDocument> {
-    match request.values(Name::ContentEncoding).any(|coding| coding.eq_ignore_ascii_case(b"deflate")) {
-        true => resource_lists::parse(&resource_lists::inflate(&request.body(), MAX_BYTES)?),
-        false => resource_lists::parse(&request.body()),
+    if request.values(Name::ContentEncoding).any(|coding| coding.eq_ignore_ascii_case(b"deflate")) {
+        resource_lists::parse(&resource_lists::inflate(&request.body(), MAX_BYTES)?)
+    } else {
+        resource_lists::parse(&request.body())
     }
 }

@@ -80,9 +80,10 @@ fn headers(request: &Message) -> Result<Vec<String>, Refusal> {
     };
     let names = ["Content-Encoding", "Content-Language", "Content-Disposition", "Subject", "Priority"];
     let headers: Vec<_> = names.into_iter().filter_map(header).collect();
-    match headers.iter().all(|header| header.len() <= MAX_HEADER) {
-        true => Ok(headers),
-        false => Err(Refusal::bad("Header Too Long")),
+    if headers.iter().all(|header| header.len() <= MAX_HEADER) {
+        Ok(headers)
+    } else {
+        Err(Refusal::bad("Header Too Long"))
     }
 }
 

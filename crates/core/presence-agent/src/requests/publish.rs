@@ -140,9 +140,10 @@ impl PublishRequest {
             let stored =
                 || shard.presentity(&self.presentity).into_iter().flat_map(|state| state.publications.iter());
             let quoted = stored().find(|(tag, _)| tag.as_str() == self.if_match).map(|(_, quoted)| quoted);
-            let of_subject = match document.is_empty() {
-                true => quoted.and_then(|quoted| quoted.client).map(|last| (last.call, last.cseq)),
-                false => self.subject_key(&document, &client.source, pbx).map(|key| (key, 1)),
+            let of_subject = if document.is_empty() {
+                quoted.and_then(|quoted| quoted.client).map(|last| (last.call, last.cseq))
+            } else {
+                self.subject_key(&document, &client.source, pbx).map(|key| (key, 1))
             };
             (call, cseq) = of_subject.unwrap_or((call, cseq));
 

@@ -204,9 +204,10 @@ impl Office {
 
     /// Changes the state of a user at the server, which notifies it. `step` is added to the CSeq.
     pub fn set_busy(&mut self, user: &str, is_busy: bool, step: i32) {
-        match is_busy {
-            true => self.server.busy.insert(user.into()),
-            false => self.server.busy.remove(user),
+        if is_busy {
+            self.server.busy.insert(user.into())
+        } else {
+            self.server.busy.remove(user)
         };
         let of_user = self.server.dialogs.iter().filter(|(_, (request, _))| watched(request) == user);
         for call in of_user.map(|(call, _)| call.clone()).collect::<Vec<_>>() {

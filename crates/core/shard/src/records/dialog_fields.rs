@@ -150,10 +150,7 @@ fn is_broken(value: &str) -> bool {
 
 /// Replaces line ends by spaces.
 fn one_line(value: &str) -> Cow<'_, str> {
-    match is_broken(value) {
-        true => Cow::Owned(value.replace(['\r', '\n', '\0'], " ")),
-        false => Cow::Borrowed(value),
-    }
+    if is_broken(value) { Cow::Owned(value.replace(['\r', '\n', '\0'], " ")) } else { Cow::Borrowed(value) }
 }
 
 #[cfg(test)]

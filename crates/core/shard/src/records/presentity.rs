@@ -158,9 +158,10 @@ impl Presentity {
         }
         let visibly =
             self.changed(&event, accepted.change == PublicationChange::Document, moment) || full.is_some();
-        let recorded = match is_recorded(&event) {
-            true => self.history.note(keep, change.filter(|_| visibly), moment),
-            false => None,
+        let recorded = if is_recorded(&event) {
+            self.history.note(keep, change.filter(|_| visibly), moment)
+        } else {
+            None
         };
         Ok((published, Changed { visibly, forgotten: accepted.forgotten, full, recorded }))
     }
@@ -184,9 +185,10 @@ impl Presentity {
             // A program that removes its source does not name the package.
             let event = removed.as_ref().map_or(source.event, |known| known.event.clone());
             let removed = removed.is_some();
-            let recorded = match is_recorded(&event) {
-                true => self.history.note(keep, removed.then_some(change), moment),
-                false => None,
+            let recorded = if is_recorded(&event) {
+                self.history.note(keep, removed.then_some(change), moment)
+            } else {
+                None
             };
             let forgotten = forgotten.into_iter().chain([changed_by]).collect();
             let visibly = self.changed(&event, removed, moment);
@@ -201,10 +203,8 @@ impl Presentity {
         let expires_at = end(moment.now);
         let ends = end(moment.date);
         let document = own(&source.document);
-        let recorded = match is_recorded(&source.event) {
-            true => self.history.note(keep, Some(change), moment),
-            false => None,
-        };
+        let recorded =
+            if is_recorded(&source.event) { self.history.note(keep, Some(change), moment) } else { None };
         let visibly = self.changed(&source.event, true, moment);
         let amended = self.sources.get(&source.source).filter(|_| source.amends);
         let documented_at = amended.map_or(moment.at, |amended| amended.documented_at);
@@ -455,10 +455,7 @@ impl Presentity {
 
     /// Returns the position of the last change that watchers of this package see.
     pub fn position_of(&self, event: &str) -> Position {
-        match has_own_position(event) {
-            true => self.positions.get(event),
-            false => self.position,
-        }
+        if has_own_position(event) { self.positions.get(event) } else { self.position }
     }
 
     fn changed(&mut self, event: &str, visibly: bool, moment: Moment) -> bool {

@@ -31,9 +31,10 @@ impl StoredDocuments {
         if !is_change(stored, &set)? {
             return Ok(false);
         }
-        let (max, bound) = match is_message(&set.name) {
-            true => (Self::MAX_MESSAGES, Bound::Messages),
-            false => (Self::MAX_DOCUMENTS, Bound::StoredDocuments),
+        let (max, bound) = if is_message(&set.name) {
+            (Self::MAX_MESSAGES, Bound::Messages)
+        } else {
+            (Self::MAX_DOCUMENTS, Bound::StoredDocuments)
         };
         let is_alike = |name: &str| is_message(name) == is_message(&set.name);
         if stored.is_none() && self.iter().filter(|(name, _)| is_alike(name)).count() >= max {

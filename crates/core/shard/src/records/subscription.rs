@@ -150,10 +150,7 @@ impl Subscription {
     }
 
     pub fn state(&self) -> WatcherStatus {
-        match self.is_pending() {
-            true => WatcherStatus::Pending,
-            false => WatcherStatus::Active,
-        }
+        if self.is_pending() { WatcherStatus::Pending } else { WatcherStatus::Active }
     }
 
     /// Returns the subscription after a request in its dialog: refreshed, moved to the node that took the request,

@@ -73,11 +73,12 @@ impl Shard {
         };
         let slot = Slot::of(&to);
         moved.retain(|request| self.find_tombstone(slot, request).is_none());
-        let mut applied = match moved.has_state() {
-            true => self.change(to, slot, EntityTag::default(), moment, |presentity| {
+        let mut applied = if moved.has_state() {
+            self.change(to, slot, EntityTag::default(), moment, |presentity| {
                 Ok((Outcome::Done, presentity.merge(moved, moment)))
-            }),
-            false => Applied::done(),
+            })
+        } else {
+            Applied::done()
         };
         if is_here {
             applied.effects.extend(self.retire(&from, moment));

@@ -73,9 +73,10 @@ impl Shard {
         if boot.incarnation <= known.incarnation {
             return Applied::done();
         }
-        let next_slot = match self.level.has(Capability::Rebalancing) {
-            true => self.slots_of(node, boot.from_slot as u16, EPOCHS_PER_BOOT),
-            false => Slot::COUNT,
+        let next_slot = if self.level.has(Capability::Rebalancing) {
+            self.slots_of(node, boot.from_slot as u16, EPOCHS_PER_BOOT)
+        } else {
+            Slot::COUNT
         };
         for slot in self.slots.range_mut(boot.from_slot as usize..next_slot.into()) {
             if slot.subscriptions.values().any(|subscription| subscription.owner == node) {

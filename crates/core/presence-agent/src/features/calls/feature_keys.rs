@@ -66,10 +66,10 @@ fn set_forward(
     let sources = rules::key_sources(state).filter_map(|(_, source)| Forward::parse(&source.document));
     let mut key = key.clone();
     for source in sources {
-        match source.kind == key.kind {
-            true if key.to.is_empty() => key.to = source.to,
-            true => {}
-            false => merged.adopt(&source, &own),
+        if source.kind != key.kind {
+            merged.adopt(&source, &own);
+        } else if key.to.is_empty() {
+            key.to = source.to;
         }
     }
     let pressed = merged.pressed(&key, status, &own)?;

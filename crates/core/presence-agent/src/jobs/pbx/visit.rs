@@ -93,16 +93,18 @@ impl Job for PbxSources {
         if correction.is_some() {
             known.proposed_until = now + COMMAND_TIME;
         }
-        match self.inherits(now) {
-            true => known.changed_sources.extend(correction.iter().map(|command| command.source.clone())),
-            false => known.changed_sources.clear(),
+        if self.inherits(now) {
+            known.changed_sources.extend(correction.iter().map(|command| command.source.clone()))
+        } else {
+            known.changed_sources.clear()
         }
         let has_sources = cx.shard.presentity(key).is_some_and(has_own_sources);
         let may_be_inherited = has_sources && self.inherits(now);
         let is_kept = is_needed || has_sources || now < known.proposed_until;
-        let next = match is_needed {
-            true if !may_be_inherited => known.ask_at.min(known.count_watchers_at) - now,
-            _ => ASK_AGAIN,
+        let next = if is_needed && !may_be_inherited {
+            known.ask_at.min(known.count_watchers_at) - now
+        } else {
+            ASK_AGAIN
         };
         if is_kept {
             self.names.insert(key.clone(), known);
@@ -333,9 +335,10 @@ impl Known {
     /// lamp that Vedette has lit, as a call. The dialog of a real call counts, because it names the other party.
     pub(super) fn superseded(&self) -> &'static [&'static str] {
         let Some(presence) = self.reported.get(package::PRESENCE) else { return &[] };
-        match shows_call(presence) || self.reported.contains_key(package::DIALOG) {
-            true => &[package::PRESENCE],
-            false => &[package::PRESENCE, package::DIALOG],
+        if shows_call(presence) || self.reported.contains_key(package::DIALOG) {
+            &[package::PRESENCE]
+        } else {
+            &[package::PRESENCE, package::DIALOG]
         }
     }
 

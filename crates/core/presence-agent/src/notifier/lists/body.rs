@@ -103,12 +103,12 @@ impl Lists {
         let boundary = sip::hex(&seal[..8]);
         let uri = list.subscription.presentity().uri();
         let is_reliable = NextHop::of(dialog).is_some_and(|hop| hop.reliable);
-        let mut sizes = match is_reliable {
-            true => {
-                Sizes { max: STREAM.max.saturating_sub(dialog.header_size()).max(STREAM.usual), ..STREAM }
-            }
-            false if list.drops_large => Sizes { max: DATAGRAM.usual, ..DATAGRAM },
-            false => DATAGRAM,
+        let mut sizes = if is_reliable {
+            Sizes { max: STREAM.max.saturating_sub(dialog.header_size()).max(STREAM.usual), ..STREAM }
+        } else if list.drops_large {
+            Sizes { max: DATAGRAM.usual, ..DATAGRAM }
+        } else {
+            DATAGRAM
         };
         if is_only {
             sizes.usual = sizes.max;
@@ -261,9 +261,10 @@ impl List {
 
     fn write(&self, notification: Notification<'_>, choice: &Choice) -> (String, Vec<u8>) {
         let uri = |place: Place| (place, self.watches[usize::from(place)].entry.uri());
-        let uris: Vec<_> = match choice.names_all {
-            true => self.places().map(uri).collect(),
-            false => choice.places.iter().copied().map(uri).collect(),
+        let uris: Vec<_> = if choice.names_all {
+            self.places().map(uri).collect()
+        } else {
+            choice.places.iter().copied().map(uri).collect()
         };
         let resources =
             uris.iter().map(|(place, uri)| self.resource(*place, uri, choice.places.contains(place)));

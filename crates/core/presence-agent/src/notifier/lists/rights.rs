@@ -156,9 +156,10 @@ impl Lists {
         while let Some((&turn, &next)) =
             self.turns.lists.first_key_value().filter(|_| self.turns.open < MAX_OPEN)
         {
-            match self.lists.get(&next).is_some_and(|list| list.rights.turn == Some(turn)) {
-                true => self.ask_next(cx, next),
-                false => drop(self.turns.lists.remove(&turn)),
+            if self.lists.get(&next).is_some_and(|list| list.rights.turn == Some(turn)) {
+                self.ask_next(cx, next);
+            } else {
+                self.turns.lists.remove(&turn);
             }
         }
         self.record(cx, id);
