@@ -68,6 +68,7 @@ impl Forwarder {
         self.sending = None;
     }
 
+    /// Gives up the batch that is being sent, so that the commands go to the new leader without waiting for the old one.
     pub fn leader_changed(&mut self) {
         self.sending = None;
         self.proposals.leader_changed();
@@ -86,6 +87,7 @@ impl Forwarder {
             match outcome {
                 Some(ProposeOutcome::Accepted) => return,
                 Some(ProposeOutcome::NotLeader | ProposeOutcome::Full) => own.refused(&batch),
+                // The leader may have accepted the batch, so its commands must not be reported as failed.
                 Some(ProposeOutcome::Unspecified) | None => own.unanswered(&batch),
             }
             tokio::time::sleep(PAUSE).await;

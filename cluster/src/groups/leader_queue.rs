@@ -20,6 +20,7 @@ use crate::propose::pending_proposals::SentCommand;
 use crate::raft::group::RaftGroup;
 use crate::topology::wire;
 
+/// How long a batch waits for room in the queue before it is refused.
 const ROOM_WAIT: Duration = Duration::from_millis(300);
 
 /// Clones share the queue.
@@ -68,6 +69,7 @@ impl LeaderQueue {
         let Ok(Some((bytes, places))) = timeout(ROOM_WAIT, room).await else {
             return ProposeOutcome::Full;
         };
+        // The proposer returns these permits when it makes an entry of the commands.
         bytes.forget();
         proposals.is_writing.store(true, Ordering::Relaxed);
         for (place, proposal) in places.zip(batch) {
@@ -92,6 +94,7 @@ impl LeaderQueue {
         let length = length_of(batch.iter().map(|sent| &sent.command));
         let Ok(bytes) = proposals.queue_bytes.try_acquire_many(length) else { return false };
         let Ok(places) = queue.try_reserve_many(batch.len()) else { return false };
+        // The proposer returns these permits when it makes an entry of the commands.
         bytes.forget();
         proposals.is_writing.store(true, Ordering::Relaxed);
         for (place, sent) in places.zip(batch) {
@@ -106,7 +109,8 @@ impl LeaderQueue {
         true
     }
 
-    /// During a leadership transfer the log must not grow, or no other node would ever have all of it.
+    /// Returns whether the queue accepts commands. During a leadership transfer the log must not grow, or no other node
+    /// would ever have all of it.
     fn is_open(&self) -> bool {
         self.0.raft.is_leader() && !self.0.raft.is_transferring()
     }

@@ -120,6 +120,8 @@ impl Proposer {
         if before != now {
             self.forwarder.leader_changed();
         }
+        // openraft may never answer for the entries of an ended leadership. They would count as in flight for ever, and
+        // block new entries.
         if (before.term, before.mine) != (now.term, now.mine) {
             self.in_flight.clear();
         }
@@ -159,7 +161,7 @@ impl Proposer {
 
     /// Returns until when the next entry waits for more commands; `None` if it is due.
     fn gather_until(&mut self, now: Instant) -> Option<Instant> {
-        // A transfer waits for the last entry.
+        // A transfer of the leadership waits for the last entry, so waiting for more commands would prolong it.
         if self.raft.is_transferring() {
             return None;
         }
@@ -167,6 +169,7 @@ impl Proposer {
         self.deferred.hold(gathered, now).or_else(|| self.batcher.until(gathered, now))
     }
 
+    /// Handles the end of the oldest entry in flight.
     fn end_flight(&mut self, is_applied: bool) {
         if !is_applied {
             debug!(group = %self.proposals.group, "An entry was refused or overruled");

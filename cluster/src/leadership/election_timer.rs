@@ -137,7 +137,7 @@ impl ElectionTimer {
     pub fn election_started(&mut self, now: Instant) {
         self.candidate_seen_at = Some(now);
         self.restart(now);
-        // On slow disks an election that was started too early would delay the others.
+        // Give this election the time that its syncs take. On slow disks the next attempt would otherwise depose its winner.
         self.not_before += self.syncs;
     }
 
@@ -158,7 +158,8 @@ impl ElectionTimer {
     /// may become one. `quorum_at`: when a majority had last acknowledged this node as leader.
     pub fn has_leader(&self, role: &RaftRole, quorum_at: Option<Instant>, now: Instant) -> bool {
         if role.is_leading() {
-            // A new leader had a majority of votes, though no append is acknowledged yet.
+            // A new leader has no acknowledged append yet, but had a majority of votes. Without `leading_since` it would
+            // grant a pre-vote against itself.
             quorum_at.max(role.leading_since).is_some_and(|at| within(at, self.timings.lease, now))
         } else {
             self.leader_is_alive(now)
@@ -179,7 +180,8 @@ impl ElectionTimer {
         if now < due {
             return ElectionStep::Wait { until: due };
         }
-        // The first round is also late after a start or a pause of the process.
+        // Only the delay of a repeated round shows an overload. The first round is also late after a start or a pause of the
+        // process.
         let delay = if self.round.is_some() { now - due } else { Duration::ZERO };
         self.ask(&role.voters, delay, now)
     }
@@ -223,7 +225,8 @@ impl ElectionTimer {
         self.backoff.max_pause = match self.backoff.answer_time.take() {
             Some(time) if time >= self.answer_wait() => longer,
             Some(_) => before / 2,
-            // This node may be too busy to read any answer before its request times out.
+            // No answer was measured, but the round began late: this node may be too busy to read any answer before its
+            // request times out.
             None if delay >= self.timings.heartbeat => longer,
             None => before * 3 / 4,
         };

@@ -84,14 +84,13 @@ impl Lease {
 
     /// Returns when a majority of the voters had last acknowledged this node in this leadership.
     pub fn quorum_at(&self, leader_id: LeaderId, role: &RaftRole, now: Instant) -> Option<Instant> {
-        let at = |voter| {
+        role.voters.majority_at(|voter| {
             if voter == self.me || Planted::LeaseWithoutMajority.is_on() {
                 Some(now)
             } else {
                 self.acknowledged_by(leader_id, voter)
             }
-        };
-        role.voters.majority_at(at)
+        })
     }
 
     /// Records the leader's report: at this node's `moment` or later, a majority had acknowledged the leader `age`
@@ -117,14 +116,14 @@ impl Lease {
     /// lease.
     pub fn until(&self, role: &RaftRole, applied: u64, now: Instant) -> Option<Instant> {
         let leader_id = role.leader_id?;
-        let quorum_at = match &self.granted {
-            _ if role.is_leading() => {
-                (applied >= role.led_from).then(|| self.quorum_at(leader_id, role, now))??
+        let quorum_at = if role.is_leading() {
+            // The entries of earlier leaders may have given away what this node owned, so the consumer must apply them first.
+            if applied < role.led_from {
+                return None;
             }
-            Some((of, grants)) if *of == leader_id => {
-                grants.iter().rev().find(|grant| grant.log_end <= applied)?.quorum_at
-            }
-            _ => return None,
+            self.quorum_at(leader_id, role, now)?
+        } else {
+            self.newest_grant(leader_id, applied)?.quorum_at
         };
         let until = quorum_at + self.length;
         (now < until).then_some(until)
@@ -132,14 +131,23 @@ impl Lease {
 
     /// Returns whether this node leads with a lease, and the lease of every earlier leader has ended.
     pub fn leads_alone(&self, role: &RaftRole, now: Instant) -> bool {
-        let (Some(since), Some(_)) = (role.leading_since, self.until(role, u64::MAX, now)) else {
+        let (Some(since), Some(leader_id)) = (role.leading_since, role.leader_id) else { return false };
+        if self.until(role, u64::MAX, now).is_none() {
             return false;
-        };
-        let follows = |member: &NodeId| {
-            *member == self.me
-                || role.leader_id.is_some_and(|leader_id| self.acknowledged_by(leader_id, *member).is_some())
-        };
-        now >= since + self.length || role.members.iter().all(follows)
+        }
+        // After a transfer the former leader may still have a lease. That is over a lease after the election, or when every member has
+        // answered this leader.
+        if now >= since + self.length {
+            return true;
+        }
+        let mut others = role.members.iter().filter(|member| **member != self.me);
+        others.all(|member| self.acknowledged_by(leader_id, *member).is_some())
+    }
+
+    /// Returns the newest grant of this leadership whose entries are all applied.
+    fn newest_grant(&self, leader_id: LeaderId, applied: u64) -> Option<&Grant> {
+        let (_, grants) = self.granted.as_ref().filter(|(of, _)| *of == leader_id)?;
+        grants.iter().rev().find(|grant| grant.log_end <= applied)
     }
 
     /// Returns when the append was sent that a follower acknowledged last in this leadership.

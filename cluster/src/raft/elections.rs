@@ -37,6 +37,7 @@ const ASK_EVERY: Duration = Duration::from_millis(10);
 /// would prevent every election.
 const UNCONFIRMED_LOG_TIME: Duration = Duration::from_secs(10);
 
+/// The task that runs the election timer of one group.
 pub struct Elections {
     group: RaftGroup,
     network: Network,
@@ -82,7 +83,8 @@ impl Elections {
         let mut topology = self.network.peers.local.watch_topology();
         let mut leads_alone = self.follow_role();
         loop {
-            // The lease of the only voter never ends.
+            // The lease of the only voter never ends, so it needs no timer once its metrics are shown. That spares an idle
+            // node the wake-ups.
             let needs_timer = !leads_alone || !self.is_shown;
             let wake = self.step().await.min(self.watch_lease());
             tokio::select! {
@@ -90,7 +92,7 @@ impl Elections {
                     Ok(()) => leads_alone = self.follow_role(),
                     Err(_) => break,
                 },
-                // The topology says which members are standbys.
+                // The topology says which members are standbys, so it can change the role without a change in openraft.
                 Ok(()) = topology.changed() => leads_alone = self.follow_role(),
                 Some((round, voter)) = self.pre_votes.recv() => if self.count_pre_vote(round, voter) {
                     self.elect().await;
@@ -98,7 +100,8 @@ impl Elections {
                 () = tokio::time::sleep_until(wake), if needs_timer => self.show(),
             }
         }
-        // A group that has stopped neither sends nor accepts heartbeats.
+        // Heartbeats bypass openraft. Without these calls a stopped group would go on sending and accepting them, and so
+        // renew leases.
         self.leader_state.set_followers(BTreeSet::new());
         self.leader_state.leave_term(u64::MAX);
     }
@@ -125,7 +128,7 @@ impl Elections {
     fn show(&mut self) {
         if !self.is_shown {
             self.group.show();
-            // The lag of a standby changes all the time.
+            // The lag of a standby changes all the time, so its metrics never count as up to date.
             self.is_shown = !self.group.is_standby();
         }
     }
@@ -138,8 +141,9 @@ impl Elections {
         match self.leader_state.election_step(self.group.sync_time()) {
             _ if self.group.is_transferring() => retry,
             ElectionStep::Wait { until } => until,
-            // A node that has returned without its address can win an election and keep its lease, but receives no proposals.
-            // The other members ask each node for its clock at their start and every few seconds.
+            // Do not stand before another member has reached this node. A node that has returned without its address could
+            // win an election and keep its lease, but would receive no proposals. The wait is short: the other members ask
+            // each node for its clock at their start and every few seconds.
             ElectionStep::Ask { .. } if !self.network.peers.local.was_reached() => retry,
             ElectionStep::Ask { round } => {
                 self.ask(round);
@@ -152,7 +156,7 @@ impl Elections {
         }
     }
 
-    /// Asks each voter in a task of its own.
+    /// Asks each other voter for its pre-vote, each in a task of its own, so that a silent voter delays no other.
     fn ask(&self, round: u64) {
         debug!(group = %self.network.group, "No leader: asking the other voters for pre-votes");
         let last = self.group.last_log();
@@ -161,7 +165,7 @@ impl Elections {
         let asked = Instant::now();
         let others_answer_until = asked + self.answer_wait / 2 + self.group.voter_distance();
         let voters = self.leader_state.role().voters.all();
-        // This node completes the majority.
+        // With this node, half of the voters are a majority.
         let needed_answers = voters.len() / 2;
         let answers = Arc::new(AtomicUsize::new(0));
         for voter in voters {
@@ -183,7 +187,8 @@ impl Elections {
                 if reply.leader || reply.longer_log {
                     return;
                 }
-                // A majority with a node on an older disk may lack committed records, so a voter with a longer log has precedence.
+                // A majority with a node on an older disk may lack committed records, and its leader would overwrite them.
+                // So wait for the other answers, and drop this pre-vote if any voter has a longer log.
                 if (may_lack_records || reply.may_lack_records) && !Planted::LongerLogIgnored.is_on() {
                     tokio::time::sleep_until(others_answer_until).await;
                     if has_seen_longer_log.load(Ordering::Relaxed) {
@@ -255,7 +260,7 @@ impl RaftGroup {
         let state = self.leader_state();
         let me = self.node();
         let all_have_split = async {
-            // The members are known when `Elections` has run.
+            // The role has no members until `Elections` has run once, and the loop below would then wait for no member.
             while !state.role().voters.contains(me) {
                 tokio::time::sleep(ASK_EVERY).await;
             }
@@ -284,9 +289,13 @@ impl RaftGroup {
 
     /// Starts an election. openraft ignores this if the node leads or does not vote.
     pub async fn start_election(&self) {
+        // This node lacks records that it has once acknowledged. Its own vote could then elect a log without committed
+        // records.
         if !self.0.log.covers_forgotten(self.last_log()) {
             return;
         }
+        // Refuse the old leader's heartbeats first. Otherwise this node could renew that leader's lease after it has voted
+        // for itself.
         let vote = self.0.log.vote().unwrap_or_default();
         self.leader_state().leave_term(wire::leader_id(&vote).term);
         // This fails only if openraft has ended, which is in the log.

@@ -26,7 +26,7 @@ use super::follower_delay::Plan;
 use super::group_log::GroupLog;
 use super::network::Network;
 use super::watermark::Mark;
-use super::{LogId, Payload, Raft, SnapshotMeta, TypeConfig, Vote, next};
+use super::{LogId, Payload, Raft, SnapshotMeta, TypeConfig, Vote, last_of, next};
 use crate::clocks::{SharedClock, Stamp, millis};
 use crate::leadership::leader_state::{LeaderReport, LeaderState};
 use crate::membership::reconfiguration::GroupMembers;
@@ -267,7 +267,8 @@ impl RaftGroup {
         let metrics = self.0.raft.metrics();
         let metrics = metrics.borrow();
         let applied = self.0.network.progress.applied();
-        // Without a majority openraft's leader stays leader, and its followers still report it.
+        // Without a majority openraft's leader stays leader, and its followers still report it. So the lease decides whether
+        // a leader is shown.
         let is_led = self.leader_state().lease_until(u64::MAX).is_some();
         GroupStatus {
             role: match role(metrics.state) {
@@ -308,14 +309,17 @@ impl RaftGroup {
         self.leader_state().append_received(report.leader_id);
         let permit = self.0.appends.clone().acquire_owned().await.map_err(|_| Stopped)?;
         let group = self.clone();
+        // The call runs to its end even if the leader gives up, so the permit limits what openraft really has in its queue.
         let call = DetachedOnDrop::new(async move {
             let _permit = permit;
             let previous = request.prev_log_id;
+            // While the consumer lags, drop the records but still pass the append on. The leader keeps its lease and sends
+            // the records again, and the unapplied entries here stay limited.
             let turned_away = !request.entries.is_empty() && !group.has_room().await;
             if turned_away {
                 request.entries.clear();
             }
-            let last = request.entries.last().map(|entry| entry.log_id).or(previous).map_or(0, |id| id.index);
+            let last = last_of(&request).map_or(0, |id| id.index);
             let response = group.0.raft.append_entries(request).await.map_err(|_| Stopped)?;
             if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
                 group.leader_state().append_accepted(report);
@@ -330,6 +334,7 @@ impl RaftGroup {
                 }
             }
             Ok(match response {
+                // A plain success would acknowledge the dropped records too.
                 AppendEntriesResponse::Success if turned_away => {
                     AppendEntriesResponse::PartialSuccess(previous)
                 }
@@ -348,7 +353,10 @@ impl RaftGroup {
             || tokio::time::timeout(ROOM_WAIT, progress.reaches(keeps_up)).await.is_ok()
     }
 
+    /// Handles the vote request of a candidate.
     pub async fn vote(&self, request: VoteRequest<u64>) -> Result<VoteResponse<u64>, Stopped> {
+        // This node has lost or removed records that it once acknowledged. openraft compares only with the present log, and
+        // would vote for a candidate that lacks these records.
         if !self.0.log.covers_forgotten(request.last_log_id) {
             let vote = self.0.log.vote().unwrap_or_default();
             let last_log_id = self.last_log();

@@ -44,7 +44,7 @@ struct SentHeartbeat {
 pub async fn send_heartbeats(peers: Peers, open_groups: impl Fn() -> Vec<RaftGroup>, interval: Duration) {
     let mut alarm = peers.local.alarm(interval);
     let calls = Calls::new(peers, ANSWER_WAIT);
-    // The time-out of the streams limits their number.
+    // The set needs no limit of its own: each exchange ends with the time-out of its stream.
     let mut exchanges = JoinSet::new();
     loop {
         alarm.next().await;
@@ -59,12 +59,14 @@ pub async fn send_heartbeats(peers: Peers, open_groups: impl Fn() -> Vec<RaftGro
                 // A group with a full queue must not delay the others. The next tick asks again.
                 let _ = group.0.raft.trigger().heartbeat().now_or_never();
             }
-            // Heartbeats bridge a stall. A disk that stays slow delays every change, so its silences must cause an election.
+            // Heartbeats keep the leader through a short stall of its disk. A disk that stays slow delays every change, so
+            // stop them: the silence lets the followers elect another leader.
             if group.0.log.waits_for_slow_disk() {
                 debug!(group = %group.id(), "No heartbeat: the disk is slow");
                 continue;
             }
-            // The role follows a new vote with a delay.
+            // The role follows a new vote with a delay. Check the stored vote, or a node that has voted for another would
+            // still grant leases.
             if group.has_stored_leader(leader_id) {
                 for target in due.heartbeats {
                     batches.entry(target).or_default().add(&group, leader_id, target, sent);
@@ -84,7 +86,8 @@ impl HeartbeatBatch {
     fn add(&mut self, group: &RaftGroup, leader_id: LeaderId, target: NodeId, sent: Instant) {
         let network = &group.0.network;
         let acknowledged = network.acknowledgements.lock().stored(leader_id, target);
-        // The time and the lease are read before the end of the log, which must cover them.
+        // Read the time and the lease before the end of the log. A follower uses both once it has the log up to that end, so
+        // it would otherwise miss an entry that was written in between.
         let now = network.clock.synced().unwrap_or_default();
         let LeaseOffer { quorum_age_ms, your_clock_ms } = network.lease_offer(leader_id, target, sent);
         self.request.to = Some(network.header.to(network.group, target));
@@ -145,7 +148,7 @@ impl RaftGroup {
         if !self.has_stored_leader(report.leader_id) || !self.leader_state().admit_heartbeat(report) {
             return None;
         }
-        // The end of this log may not be on the disk yet, but an acknowledged record is.
+        // Compare with the record that this node has acknowledged. The end of the log alone may not be on the disk yet.
         let acknowledged = heartbeat.acknowledged.map(wire::read_log_id);
         let has_whole_log =
             acknowledged.is_some_and(|id| id.index >= heartbeat.log_end) && self.0.log.last() == acknowledged;

@@ -112,6 +112,8 @@ impl Network {
             return LeaseOffer::default();
         };
         let returned = self.leader_state.returned(target);
+        // The member has returned from a silence, and a command from that time is still pending. That may be its takeover,
+        // so a lease could let two owners notify. A standby owns nothing, and needs no lease.
         let may_be_replaced = returned.is_some_and(|returned| self.proposals.has_pending_from(returned));
         if may_be_replaced || self.peers.local.is_standby(target) {
             return LeaseOffer::default();
@@ -164,7 +166,8 @@ impl RaftNetwork<TypeConfig> for GroupLink {
         match self.send_append(rpc).await? {
             AppendEntriesResponse::Success => Ok(self.feed.acknowledge(last, asked)),
             AppendEntriesResponse::PartialSuccess(stored) => Ok(self.feed.acknowledge(stored, asked)),
-            // It says nothing about the record that openraft has named.
+            // The conflict is about a later record than the one that openraft has named. Passed on, it would make openraft
+            // go back in the log for nothing.
             AppendEntriesResponse::Conflict if has_skipped => {
                 Err(RPCError::Network(NetworkError::new(&NotTaken::Gap)))
             }
@@ -284,6 +287,8 @@ impl GroupLink {
         mut rpc: AppendEntriesRequest<TypeConfig>,
     ) -> Result<AppendEntriesResponse<u64>, RpcError> {
         let asked = last_of(&rpc);
+        // The last append carried more records than openraft asked for. Answer for the follower, so that these are not sent
+        // twice.
         if let Some((stored, at)) = self.ahead
             && rpc.prev_log_id < stored
             && at.elapsed() < MAX_AHEAD
@@ -295,7 +300,8 @@ impl GroupLink {
             && let Some(newest) = self.network.follower_delay.wait(NodeId(self.to.target), first, last).await
         {
             self.network.proposals.metrics.appends_delayed.increment(1);
-            // The record of a later leadership does not show what was on the disk in this leadership.
+            // Add records only within this leadership. The record of a later leadership does not show what was on the disk
+            // in this one.
             if newest.leader_id == rpc.vote.leader_id {
                 rpc.entries.extend(self.network.log.continuation(last, newest.index));
             }
@@ -310,6 +316,7 @@ impl GroupLink {
         Ok(success_upto(stored, asked))
     }
 
+    /// Sends one append with the leader's time and a lease, and records what the reply shows about the follower.
     async fn send_append(
         &mut self,
         mut rpc: AppendEntriesRequest<TypeConfig>,
@@ -349,7 +356,8 @@ impl GroupLink {
         }
         let last_took = self.network.follower_delay.take_answer_time(target);
         let reply = self.network.appends.call(target, message);
-        // During a switchover a standby leads the managers of the other site.
+        // The other node is at another site if either end is a standby: during a switchover a standby leads the managers of
+        // the other site. The usual time-out would end each of these appends too early.
         let may_be_far =
             self.is_to_standby() || self.network.peers.local.is_standby(self.network.header.node);
         let wait = if may_be_far { 2 * FAR_WAIT } else { self.network.append_wait };
@@ -377,7 +385,7 @@ impl GroupLink {
         }
         if matches!(response, AppendEntriesResponse::Success) {
             self.notifications.confirm(last, committed, sent);
-            // An append without records does not show how fast the disk is.
+            // An append without records needs no sync, so its time would make a slow disk look fast. Keep the earlier time.
             let took = if rpc.entries.is_empty() { last_took } else { Some(sent.elapsed()) };
             if let Some(took) = took {
                 self.network.follower_delay.set_answer_time(target, took);
@@ -450,7 +458,7 @@ impl GroupLink {
     fn failed(&self, status: Status) -> RpcError {
         self.network.peers.ended(NodeId(self.to.target), &status);
         match status.code() {
-            // The node is only slow.
+            // The node is only slow. `Unreachable` would make openraft pause before its next call.
             Code::DeadlineExceeded => RPCError::Network(NetworkError::new(&status)),
             _ => RPCError::Unreachable(Unreachable::new(&status)),
         }
