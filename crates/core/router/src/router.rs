@@ -28,7 +28,7 @@ use crate::routes::{AgentState, GroupLocation, GroupRoutes};
 
 /// The interval of [`Router::handle_tick`].
 pub const TICK: Duration = Duration::from_millis(100);
-/// Each manager may be replacing its stream for each group.
+/// Allows two streams for each manager and group: while a stream is replaced, the old one is still open.
 const MAX_STREAMS: usize = 2 * MAX_MEMBERS * MAX_GROUPS;
 
 /// The state machine that connects the groups of a cluster at one manager.
@@ -156,7 +156,8 @@ impl Router {
         self.locate(self.routes.slots.groups(), now);
     }
 
-    /// Adds the group that an agent here is about to make. The group counts as served, because its requests wait.
+    /// Adds the group that an agent here is about to make. The group counts as serving at once, so its requests wait here
+    /// and are not refused.
     pub fn split(&mut self, split: &Split, now: Instant) {
         let opening = AgentState { has_started: false, serves: true, is_opening: true, is_ready: true };
         self.move_slots(split.moves(), opening, now);
@@ -177,7 +178,8 @@ impl Router {
         let agent = self.agents.entry(group).or_insert_with(|| LocalAgent::new(group, AgentState::default()));
         agent.state.has_started = true;
         agent.wake(&mut self.outputs);
-        // The only agent of a manager has no listener here, and so does no work for a feed.
+        // Begin the feeds again, because the new agent lacks what they have said. The only agent of a manager has no
+        // listener here, so it is spared that work.
         if self.agents.len() > 1 {
             self.agents.values_mut().for_each(|source| source.begin_again(&mut self.outputs));
         }
@@ -319,13 +321,18 @@ impl Router {
             }
         }
         self.outputs.push(RouterOutput::Changed(group, None));
-        unsent.requests.into_iter().for_each(|request| self.request_here(group, request));
-        unsent.calls.into_iter().for_each(|(number, call)| self.call_here(group, number, call));
+        for request in unsent.requests {
+            self.request_here(group, request);
+        }
+        for (number, call) in unsent.calls {
+            self.call_here(group, number, call);
+        }
     }
 }
 
 /// Requests and calls.
 impl Router {
+    /// Passes a SIP request to the agent of its group: at this manager, or through the stream to a replica.
     pub fn request(&mut self, group: GroupId, request: RoutedRequest, now: Instant) {
         let Some(remote) = self.remote.get_mut(group) else { return self.request_here(group, request) };
         if remote.requests.len() >= self.limits.requests {
@@ -380,6 +387,7 @@ impl Router {
     }
 
     fn route_call(&mut self, caller: Caller, group: GroupId, call: RoutedCall, now: Instant) {
+        // Agents get only half of the calls, so that their lists cannot use up the room of the API.
         let limit =
             if matches!(caller, Caller::Agent(..)) { self.limits.calls / 2 } else { self.limits.calls };
         // The call of another manager is never passed on, so it cannot go round between managers whose topologies differ.
@@ -455,7 +463,8 @@ impl Router {
         if !local.is_empty() {
             self.spread(group, &local, Audience::All);
         }
-        // Otherwise a stream is the source for this manager, and two sources would overtake each other.
+        // Use the local agent's feed only while the group is served here. Otherwise a stream is the source for this manager,
+        // and the updates of two sources would overtake each other.
         if self.routes.is_here(group) {
             self.spread(group, &updates, audience);
         }
@@ -581,7 +590,7 @@ impl Router {
     }
 
     fn finish_acceptance(&mut self, stream: StreamId, result: &CallResult) {
-        // The other manager may have given up.
+        // The other manager may have closed the stream while the agent caught up.
         let Some(replica) = self.replica_streams.get_mut(&stream) else { return };
         if matches!(result, Ok(RoutedAnswer::Api(reply)) if matches!(**reply, ApiReply::Done(_))) {
             replica.accept(&mut self.outputs);

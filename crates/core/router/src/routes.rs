@@ -163,7 +163,7 @@ impl GroupRoutes {
     }
 
     /// Prefers a group that does not serve, so that a ping is refused unless all groups serve. Where groups fail one by one, the group of
-    /// the catalogue answers; while that group has no majority, any group that serves by the catalogue which it has.
+    /// the catalogue answers; while that group has no majority, any group that can serve with its present copy of the catalogue.
     fn group_for_pings(&self) -> Option<GroupId> {
         let agents = self.locations.iter().filter_map(|(group, location)| Some((*group, location.agent()?)));
         let mut started = agents.filter(|(_, agent)| agent.has_started);

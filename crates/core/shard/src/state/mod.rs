@@ -160,7 +160,8 @@ impl Shard {
         self.entry_calendar = calendar;
     }
 
-    /// Returns whether an earlier leader made this decision. The term is 0 before level 2.
+    /// Returns whether an earlier leader made this decision. Its view may be old, so the command must change nothing. The
+    /// term is 0 before level 2.
     fn is_outdated(&self, decided_in: u64) -> bool {
         decided_in != 0 && decided_in < self.term
     }
@@ -181,6 +182,7 @@ impl Shard {
         applied
     }
 
+    /// Passes a command to its handler.
     fn perform(&mut self, command: Kind, moment: Moment) -> Applied {
         match command {
             _ if self.is_for_moved_slot(&command) => Applied::refused(CommandRefusal::Moved),
@@ -208,13 +210,7 @@ impl Shard {
             Kind::Expire(expire) if self.is_outdated(expire.term) => Applied::done(),
             Kind::Expire(expire) => self.expire(Timestamp(expire.upto), moment),
             Kind::Boot(boot) => {
-                self.level = self.level.max(Level::new(boot.level));
-                // A restored backup has no nodes either, but it has records.
-                let is_founding = self.is_new() && self.slots.values().next().is_none();
-                self.is_strict |= is_founding && self.level >= Level::THIRD;
-                if is_founding && self.level >= Level::FOURTH {
-                    self.founded_level = self.level;
-                }
+                self.raise_level(Level::new(boot.level));
                 self.skip_empty_move(&boot);
                 self.boot(&boot)
             }
@@ -235,6 +231,19 @@ impl Shard {
                 let users = boards.users.iter().map(|user| PresentityKey::restored(user.as_str()));
                 Applied::done().with(Some(Effect::OnBoards(users.collect())))
             }
+        }
+    }
+
+    /// Raises the level to that of a Boot. The first Boot of an empty group also fixes the defaults of the group.
+    fn raise_level(&mut self, level: Level) {
+        self.level = self.level.max(level);
+        // A restored backup has no nodes either, but it has records. It must keep the defaults on which its users rely.
+        let is_founding = self.is_new() && self.slots.values().next().is_none();
+        if is_founding && self.level >= Level::THIRD {
+            self.is_strict = true;
+        }
+        if is_founding && self.level >= Level::FOURTH {
+            self.founded_level = self.level;
         }
     }
 
@@ -268,7 +277,8 @@ impl Shard {
         self.is_strict
     }
 
-    /// Does the same for the rules that level 4 or a later level adds.
+    /// Returns whether the group was founded at this level or a later one, and so has the defaults that the level adds. Only
+    /// for level 4 and above; [`Self::is_strict`] answers for level 3.
     pub fn is_founded_at(&self, level: Level) -> bool {
         self.founded_level >= level
     }
@@ -371,6 +381,8 @@ impl Shard {
         self.level.has(Capability::RequestBranches) && !request.has_branch()
     }
 
+    /// Creates, changes, refreshes or removes a publication (RFC 3903 section 6). A copy of an applied request gets the
+    /// first outcome.
     fn publish(&mut self, publish: v1::Publish, moment: Moment) -> Applied {
         let key = PresentityKey::restored(&publish.presentity);
         let slot = Slot::of(&key);
@@ -378,6 +390,8 @@ impl Shard {
         if self.has_outdated_id(&request) && !self.has_applied(&key, request.key) {
             return Applied::refused(CommandRefusal::OutdatedId);
         }
+        // A late copy of a request whose publication is gone gets its first answer from the tombstone. Applied again, it
+        // would bring back an old state. An empty tag stands for the refusal below.
         match self.find_tombstone(slot, &request) {
             Some(tag) if *tag == EntityTag::default() => return Applied::refused(CommandRefusal::OutOfOrder),
             Some(tag) => {
@@ -393,13 +407,15 @@ impl Shard {
             debug_assert!(presentity.publications.get(&fresh).is_none(), "an entity-tag is used once");
             presentity.publish(publish, fresh, expires_from, moment)
         });
-        // The newer publication may be removed before another copy of this request is applied.
+        // Remember the refusal. The newer publication may be removed before another copy of this request is applied, and
+        // that copy would then be accepted.
         if applied.outcome == Outcome::Refused(CommandRefusal::OutOfOrder) {
             self.add_tombstone(slot, request.superseded(), EntityTag::default(), moment);
         }
         applied
     }
 
+    /// Sets or removes the state that a program, a PBX or an observed call gives a presentity.
     fn set_source(&mut self, source: v1::SetSource, moment: Moment) -> Applied {
         let key = PresentityKey::restored(&source.presentity);
         let slot = Slot::of(&key);
@@ -407,7 +423,8 @@ impl Shard {
         if self.find_tombstone(slot, &request).is_some() {
             return Applied::done();
         }
-        // A late copy of the stored change must not be reported as not stored.
+        // Refuse a command after its deadline, because its client has given up and may have written again. A late copy of
+        // the stored change is the exception: a refusal would say that the change was not stored.
         let stored = || self.presentity(&key)?.sources.get(&source.source);
         if moment.is_after(source.deadline)
             && stored().is_none_or(|stored| !stored.changed_by.is_repeated_by(&request))
@@ -417,7 +434,8 @@ impl Shard {
         if self.has_erased_since(source.admitted_at, &key) {
             return Applied::refused(CommandRefusal::Erased);
         }
-        // Several dispatchers may observe a call. The end has its own tombstone, as if it were a request.
+        // Several dispatchers may observe a call, so a report can arrive after the end. The end leaves a tombstone, as if it
+        // were a request; otherwise that report would show the call again.
         let call = RequestId::of_key(IdempotencyKey::from_bytes(&source.call));
         let is_call = !source.call.is_empty();
         let ends = source.document.is_empty();
@@ -480,20 +498,25 @@ impl Shard {
         let mut changed = BTreeSet::new();
         for subscription in self.indexes.take_changed_watchers() {
             let Some(report) = package::reporting_on(subscription.dialog.event()) else { continue };
-            let watched = match subscription.dialog.is_list() {
-                false => vec![subscription.presentity()],
-                // Each agent follows the recorded watches, also those of other groups.
-                true if self.level.has(Capability::Watches) => continue,
-                true => self.entries_at_level_2(&subscription.dialog),
+            let is_list = subscription.dialog.is_list();
+            // The entries of a list may be in other groups. So each agent follows the recorded watches, and reports them itself.
+            if is_list && self.level.has(Capability::Watches) {
+                continue;
+            }
+            let watched = if is_list {
+                self.entries_at_level_2(&subscription.dialog)
+            } else {
+                vec![subscription.presentity()]
             };
             changed.extend(watched.into_iter().map(|key| (key, report.name)));
         }
         changed.retain(|(key, _)| self.indexes.is_told_of_watchers(key));
-        let mark = |(key, event): (PresentityKey, &str)| {
+        let mut effects = Vec::with_capacity(changed.len());
+        for (key, event) in changed {
             self.slots.get_mut(Slot::of(&key)).presentity_mut(&key).positions.set(event, at);
-            Effect::PresentityChanged(key)
-        };
-        changed.into_iter().map(mark).collect()
+            effects.push(Effect::PresentityChanged(key));
+        }
+        effects
     }
 
     /// Removes the records that were due at `upto`. A record refreshed since has a later deadline and stays.

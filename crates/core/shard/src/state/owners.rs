@@ -44,8 +44,8 @@ impl NodeState {
     }
 
     pub(super) fn delivered(&mut self, delivered: v1::Delivered) {
-        // A late copy of an older command lacks what became pending since. Adding its pending subscriptions again
-        // is harmless.
+        // Only a newer command may clear pending subscriptions. A late copy of an older command could clear one that has
+        // become pending again, and its NOTIFY would be lost. Adding pending subscriptions again at most repeats a NOTIFY.
         if Position(delivered.upto) > self.delivered_upto {
             self.delivered_upto = Position(delivered.upto);
             for id in delivered.no_longer_pending {
@@ -64,6 +64,8 @@ impl Shard {
     /// Records the start of a manager. Its previous incarnation may have sent NOTIFYs that are not recorded, so first the epochs of
     /// its subscriptions rise, a limited number with each command.
     pub(super) fn boot(&mut self, boot: &v1::Boot) -> Applied {
+        // After a restore or a promotion the phones have yet to find this cluster. Delay expiry, or their state would be
+        // gone by then.
         let has_records_of_lost_cluster = self.is_new() && self.next_deadline().is_some();
         if has_records_of_lost_cluster && self.level.has(Capability::LateRefreshes) {
             self.expires_from = self.stamp + AFTER_PROMOTION;
@@ -79,6 +81,7 @@ impl Shard {
             Slot::COUNT
         };
         for slot in self.slots.range_mut(boot.from_slot as usize..next_slot.into()) {
+            // Check before `make_mut`, which copies a slot that a snapshot shares.
             if slot.subscriptions.values().any(|subscription| subscription.owner == node) {
                 Arc::make_mut(slot).raise_epochs_of(node);
             }
@@ -97,19 +100,24 @@ impl Shard {
     /// owner, so that they are not lost if it restarts.
     pub(super) fn take_over(&mut self, take: v1::TakeOver) -> Applied {
         let lost = NodeId(take.node);
+        // Dispatchers choose a manager by its rank. The same choice here gives each subscription to the manager that gets
+        // its refreshes.
         let ranks = if take.ranks.is_empty() { &take.survivors } else { &take.ranks };
         let survivors = ranks.iter().zip(&take.survivors).map(|(rank, node)| (NodeId(*rank), NodeId(*node)));
         let survivors: BTreeMap<_, _> = survivors.filter(|(_, node)| *node != lost).collect();
         if survivors.is_empty() {
             return Applied::refused(CommandRefusal::Malformed("a takeover without survivors"));
         }
-        // The node has restarted since, or never started.
+        // Do nothing if the node has restarted since the leader decided: its new incarnation serves these subscriptions.
         let present = self.nodes.get_mut(&lost).filter(|state| state.incarnation == take.incarnation);
         let Some(state) = present else { return Applied::done() };
         let slots = match (take.from_slot as usize, take.to_slot as usize) {
+            // A command without a range means all slots.
             (0, 0) => 0..usize::from(Slot::COUNT),
             (from, to) => from..to.min(Slot::COUNT.into()),
         };
+        // The record of the lost node says which NOTIFYs may be undelivered. Take out only the part for these slots; later
+        // commands need the rest.
         let is_moved = |id: &SubscriptionId| slots.contains(&id.slot().number().into());
         let (pending, stays) = std::mem::take(&mut state.pending).into_iter().partition(is_moved);
         state.pending = stays;
@@ -170,11 +178,12 @@ impl Shard {
             };
             let owner = subscription.owner;
             let due = self.due_position_with(subscription, presentity);
-            let may_be_due = self.nodes.get_mut(&owner).is_none_or(|from| {
-                let may_be_due = from.may_be_due(id, due);
-                from.pending.remove(&id);
-                may_be_due
-            });
+            // Without a record of the old owner nothing is known to be delivered, so the new owner must notify.
+            let mut may_be_due = true;
+            if let Some(old_owner) = self.nodes.get_mut(&owner) {
+                may_be_due = old_owner.may_be_due(id, due);
+                old_owner.pending.remove(&id);
+            }
             if let Some(subscription) = self.slots.get_mut(id.slot()).subscriptions.get_mut(&id) {
                 Arc::make_mut(subscription).set_owner(new_owner);
             }
@@ -238,9 +247,9 @@ pub(super) fn due_position(
     presentity: Option<&Presentity>,
     domains: &Domains,
 ) -> Position {
-    // No NOTIFY follows the one that ends a subscription (RFC 6665 section 4.4.1), and a watcher that waits for
-    // approval does not get changes.
-    // The entries of a list are compared by its owner.
+    // For these subscriptions a change of the presentity makes no NOTIFY due. No NOTIFY follows the one that ends a
+    // subscription (RFC 6665 section 4.4.1), and a watcher that waits for approval gets no changes. The entries of a list
+    // have no common position, so its owner compares them.
     if subscription.dialog.is_list() || subscription.ended.is_some() || subscription.is_pending() {
         return subscription.asked_at;
     }

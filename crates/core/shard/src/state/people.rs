@@ -1,5 +1,5 @@
-//! Commands about the catalogue. The group of [`catalogue::catalogue_key`] has the catalogue; every group erases its own part of a
-//! person.
+//! Commands that change the catalogue, which only the group of [`catalogue::catalogue_key`] stores; and the erasure of a person, of
+//! which each group does its own part.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use crate::level::Capability;
 use crate::records::{CommandRefusal, HistoryEntry, Moment, Outcome, Parcel, SubscriptionId};
 
 impl Shard {
-    /// Empty in all groups but one. Agents read `Environment::served`.
+    /// Empty in all groups but one. An agent reads the copy in its `Environment::tenancy`, which every group has.
     pub fn catalogue(&self) -> &Catalogue {
         &self.catalogue
     }

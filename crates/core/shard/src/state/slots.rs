@@ -64,7 +64,8 @@ impl SlotState {
         (previous, Some(expires_at))
     }
 
-    /// `is_quota_used_up`: the watcher has reached its number of subscriptions.
+    /// Creates or changes the record of a subscription. `is_quota_used_up`: the watcher has reached its number of
+    /// subscriptions.
     pub fn subscribe(
         &mut self,
         id: SubscriptionId,
@@ -78,7 +79,8 @@ impl SlotState {
         let asked = dialog.numbers.request;
         let lifetime = dialog.numbers.lifetime;
         let owner = NodeId(request.owner);
-        // A phone that repeats its request through another dispatcher must be notified through that one.
+        // A copy that comes over another flow is not treated as a mere repeat. The phone has changed its dispatcher, and the
+        // NOTIFYs would go on through the old one.
         let keeps_flow = |known: &Subscription| {
             !asked.has_branch() || known.ended.is_some() || known.dialog.has_flow_of(&dialog)
         };

@@ -24,6 +24,8 @@ const WAITING: Lifetime = Lifetime(3 * 24 * 3_600);
 const MAX_WAITING: usize = 100;
 
 impl Shard {
+    /// Creates, refreshes or ends a subscription (RFC 6665 section 4.2.1). A copy of an applied request gets the first
+    /// outcome.
     pub(super) fn subscribe(&mut self, subscribe: v1::Subscribe, moment: Moment) -> Applied {
         let Some(dialog) = Dialog::of(&subscribe) else {
             return Applied::refused(Subscription::TOO_LONG);
@@ -41,6 +43,9 @@ impl Shard {
         let is_quota_used_up =
             !subscribe.in_dialog && max > 0 && self.indexes.has_subscriptions(dialog.watcher(), room);
         let asked = dialog.numbers.request;
+        // The command is outdated if its id is of an earlier level, or if a split has changed the groups since its proposer
+        // counted the account's subscriptions. A copy of the stored request is still answered: a refusal would say that it
+        // was not stored.
         let is_outdated = self.has_outdated_id(&asked)
             || subscribe.moved_slots.is_some_and(|then| then < self.moved_count());
         let state = self.slots.get_mut(id.slot());
@@ -48,13 +53,15 @@ impl Shard {
         if is_outdated && before.as_ref().is_none_or(|known| known.dialog.numbers.request.key != asked.key) {
             return Applied::refused(CommandRefusal::OutdatedId);
         }
+        // A later request has replaced this one. Answer the late copy, but do not let it undo the later request.
         if let Some(known) = &before
             && state.find_tombstone(&asked).is_some()
         {
             let lifetime = known.dialog.numbers.lifetime;
             return Applied::outcome(Outcome::Subscribed { id, lifetime });
         }
-        // The record of a fetch whose watcher waits for approval. Its NOTIFY has been sent.
+        // A fetch stores nothing, unless its watcher waits for approval: then this command records the watcher for the
+        // presentity. The NOTIFY of the fetch has been sent, so no effect may cause another.
         let is_fetch = subscribe.is_informed && !subscribe.in_dialog && self.level.has(Capability::Watches);
         if is_fetch && (before.is_some() || state.find_tombstone(&asked).is_some()) {
             return Applied::done();
@@ -63,7 +70,8 @@ impl Shard {
         let after = state.subscriptions.get(&id).cloned();
         self.indexes.subscription_changed(id, before.as_deref(), after.as_deref());
         if is_fetch {
-            // The record of a later fetch may replace this record while copies of the request still arrive.
+            // A later fetch may replace this record while copies of this request still arrive. Without a tombstone they
+            // would count as new.
             self.add_tombstone(id.slot(), asked, EntityTag::default(), moment);
             self.change_subscription(id, |fetch| fetch.end(Ended::Timeout, moment));
             if !self.keep_waiting(id, moment) {
@@ -71,20 +79,21 @@ impl Shard {
             }
             return Applied::outcome(applied.outcome);
         }
-        // Late copies of the previous request may still arrive.
-        let replaced = before.map(|before| before.dialog.numbers.request).filter(RequestId::has_branch);
-        let is_replaced = |old: &RequestId| after.is_some_and(|after| after.dialog.numbers.request != *old);
-        if let Some(old) = replaced.filter(is_replaced) {
+        // Leave a tombstone for the request that this one has replaced. Its late copies would otherwise count as new requests.
+        if let Some(old) = before.map(|before| before.dialog.numbers.request)
+            && old.has_branch()
+            && after.is_some_and(|after| after.dialog.numbers.request != old)
+        {
             self.add_tombstone(id.slot(), old.superseded(), EntityTag::default(), moment);
         }
         applied
     }
 
+    /// Ends a subscription without a last NOTIFY, because its owner cannot notify the watcher.
     pub(super) fn end_subscription(&mut self, id: SubscriptionId, epoch: u32, moment: Moment) -> Applied {
-        // In a later epoch another node owns the subscription and decides itself.
-        let counts =
-            |subscription: &Subscription| subscription.epoch == epoch || broken(Mutant::LateEndCounts);
-        if !self.subscription(id).is_some_and(|subscription| counts(subscription)) {
+        let Some(subscription) = self.subscription(id) else { return Applied::done() };
+        // In a later epoch the subscription has another owner or another route, whose NOTIFYs may succeed. So a late command must not end it.
+        if subscription.epoch != epoch && !broken(Mutant::LateEndCounts) {
             return Applied::done();
         }
         self.change_subscription(id, |subscription| subscription.end_without_notify(moment));
@@ -110,6 +119,7 @@ impl Shard {
         Applied::done().with((changed == Some(true)).then_some(Effect::SubscriptionStateSet(id)))
     }
 
+    /// Begins the next epoch, unless the subscription has left `epoch` already. So a repeated command raises it only once.
     pub(super) fn raise_epoch(&mut self, id: SubscriptionId, epoch: u32) -> Applied {
         if let Some(subscription) = self.slots.get_mut(id.slot()).subscriptions.get_mut(&id)
             && subscription.epoch == epoch
@@ -153,7 +163,8 @@ impl Shard {
             })
         };
         let earlier = self.indexes.waiting_of(dialog.watcher()).find(is_same);
-        // Live subscriptions need room too.
+        // These records may use only half of the presentity's watchers. Otherwise they could make it refuse live
+        // subscriptions.
         let has_room = self.indexes.waiting_of(dialog.watcher()).count() < MAX_WAITING
             && self
                 .presentity_of(dialog.presentity())
@@ -161,9 +172,12 @@ impl Shard {
         if earlier.is_none() && !has_room {
             return false;
         }
-        earlier.into_iter().for_each(|earlier| self.drop_subscription(earlier));
+        if let Some(earlier) = earlier {
+            self.drop_subscription(earlier);
+        }
         self.change_subscription(id, |kept| {
-            (kept.asked_at, kept.expires_at) = (Position::default(), moment.now + WAITING)
+            kept.asked_at = Position::default();
+            kept.expires_at = moment.now + WAITING;
         });
         true
     }
@@ -206,7 +220,7 @@ impl Shard {
         let bindings = &self.presentity(user)?.bindings;
         let new =
             register.bindings.iter().find(|new| new.expires > 0).filter(|_| !bindings.knows(request))?;
-        // The order of further routes is that of the proxies' choice.
+        // Follow only a route with one hop. The proxies choose the order of further hops, so the dialog's new route would be unknown.
         let present = route_flow(&new.route).filter(|_| !new.route.contains(','))?;
         let is_of_phone =
             |binding: &&Binding| binding.call_id == register.call_id && binding.reg_id == new.reg_id;
