@@ -45,7 +45,7 @@ struct Takeover {
 
 /// Time without a majority, or before a start, after which phones probably could not refresh their state.
 const OUTAGE: Duration = Duration::from_secs(5);
-/// How long they get to send it again: the Retry-After of a 503, and a transaction.
+/// How long nothing expires after an outage, so that phones can refresh: the Retry-After of a 503, and a transaction.
 pub(crate) const AFTER_OUTAGE: Duration = Duration::from_secs(40);
 /// Interval at which an owner commits what it delivered.
 const DELIVERED_EVERY: Duration = Duration::from_secs(1);
@@ -56,10 +56,10 @@ const MAX_PENDING_TAKEOVERS: usize = 2;
 /// Silence after which a manager loses its subscriptions. Well above the lease, so that it has stopped sending
 /// NOTIFYs by then.
 const TAKEOVER_SILENCE: Duration = Duration::from_millis(750);
-/// A new owner must have sent a message within this time (three heartbeats).
+/// A new owner must have sent a message within this time (three heartbeats), or it may be the next manager to be taken over.
 const MAX_SURVIVOR_SILENCE: Duration = Duration::from_millis(300);
-/// Without the lease for this long the node has lost the majority, which is longer than an election takes: it
-/// refuses requests.
+/// A node without a lease for this time refuses requests. That is longer than an election, so the node has lost the
+/// majority.
 const CUT_OFF: Duration = Duration::from_secs(2);
 
 impl Maintenance {
@@ -72,13 +72,12 @@ impl Maintenance {
             delivering: false,
             taking_over: BTreeMap::new(),
             recent: RecentChanges::default(),
-
             leaseless_since: None,
         }
     }
 
-    /// Handles the time between two log entries during the start: all managers may have been down. If they only had nothing to do,
-    /// records expire a little later.
+    /// Delays expiry after a long gap between two log entries during the start: all managers may have been down, so phones
+    /// could not refresh. If the managers only had nothing to do, records expire a little later.
     pub fn note_gap(&mut self, shard: &Shard, stamp: Timestamp, now: Instant) {
         let lasted = Duration::from_millis(stamp.0.saturating_sub(shard.stamp().0));
         if shard.stamp() != Timestamp::default() && lasted >= OUTAGE {
@@ -170,6 +169,7 @@ impl Maintenance {
         let may_propose = cx.status.booted && !self.expiring;
         let expires = due && cx.now.monotonic >= self.expire_from;
         if may_propose && (expires || cx.shard.is_behind_calendar(cx.now.log)) {
+            // An Expire up to time 0 removes nothing, and only brings the calendar time of the shard up to date.
             let upto = if expires { cx.now.log.0 } else { 0 };
             self.expiring = true;
             cx.outbox.propose(Waiting::Expire, Kind::Expire(v1::Expire { upto, term }));
@@ -179,66 +179,95 @@ impl Maintenance {
     /// Proposes new owners for the subscriptions of silent managers. Removed members count as silent, and so do
     /// previous incarnations: a restarted manager serves only after its Boot is in the log. Returns the managers
     /// that are alive and may own subscriptions.
-    fn take_over_silent(
+    fn take_over_silent(&mut self, cx: &mut Context<'_>, leading: LeaderView<'_>) -> Vec<NodeId> {
+        let survivors = survivors(cx, leading);
+        if survivors.is_empty() {
+            return survivors;
+        }
+        let owners = cx.shard.owners();
+        let silent: Vec<_> =
+            owners.filter(|node| silence_of(cx, *node, leading) >= TAKEOVER_SILENCE).collect();
+        // A takeover ends when its manager answers again, or owns nothing any more.
+        self.taking_over.retain(|node, _| silent.contains(node));
+        for node in silent {
+            self.propose_takeover(cx, node, &survivors, leading);
+        }
+        survivors
+    }
+
+    /// Proposes the TakeOver of the next slots of the manager `lost`, unless it must wait for earlier commands.
+    fn propose_takeover(
         &mut self,
         cx: &mut Context<'_>,
-        LeaderView { term, silences, withdrawn }: LeaderView<'_>,
-    ) -> Vec<NodeId> {
-        let recorded = |node| cx.shard.node(node).map_or(0, |state| state.incarnation);
-        let silence = |node: NodeId| match silences.iter().find(|of| of.node == node) {
-            _ if cx.shard.is_lagging(node) => Duration::MAX,
-            _ if node == cx.config.node => Duration::ZERO,
-            Some(of) if of.incarnation <= recorded(node) => of.lasted,
-            _ => Duration::MAX,
+        lost: NodeId,
+        survivors: &[NodeId],
+        LeaderView { term, silences, .. }: LeaderView<'_>,
+    ) {
+        let takeover = self.taking_over.entry(lost).or_default();
+        let from_slot = takeover.next_slot;
+        // Each call proposes one command, so that two commands do not share an entry and take twice as long to apply. A new round from
+        // slot 0 waits for all commands of the last round, which probably leave nothing to move.
+        if takeover.proposed > 0 && (from_slot == 0 || takeover.proposed == MAX_PENDING_TAKEOVERS) {
+            return;
+        }
+        takeover.proposed += 1;
+        let to_slot = cx.shard.slots_of(lost, from_slot, SUBSCRIPTIONS_PER_TAKEOVER);
+        // After the last slot begin again: the manager may have got subscriptions in earlier slots meanwhile.
+        takeover.next_slot = if to_slot < Slot::COUNT { to_slot } else { 0 };
+        let ranks = survivors.iter().filter_map(|node| rank_of(cx.config, *node, silences));
+        let ranks: Vec<_> = ranks.map(|rank| rank.0).collect();
+
+        // While slots remain, move the watchers that wait for a NOTIFY out of turn. Otherwise a change would reach them only when the
+        // takeover has come to their slot.
+        if takeover.next_slot > 0 {
+            let by_rank = ranks.iter().copied().map(NodeId).zip(survivors.iter().copied()).collect();
+            for (to, ids) in self.recent.waiting(cx.shard, lost, &by_rank, &mut takeover.seen) {
+                let ids = ids.into_iter().map(|id| id.0).collect();
+                let moves = v1::MoveSubscriptions { term, to: to.0, ids };
+                cx.outbox.propose(Waiting::Nothing, Kind::MoveSubscriptions(moves));
+            }
+        }
+        let take = v1::TakeOver {
+            node: lost.0,
+            incarnation: recorded_incarnation(cx.shard, lost),
+            survivors: survivors.iter().map(|node| node.0).collect(),
+            ranks,
+            term,
+            from_slot: from_slot.into(),
+            to_slot: to_slot.into(),
         };
-        let alive =
-            cx.shard.nodes().map(|(node, _)| node).filter(|node| silence(*node) < MAX_SURVIVOR_SILENCE);
-        let (present, drained): (Vec<_>, Vec<_>) = alive.partition(|node| !withdrawn.contains(node));
-        // A drained manager is better than none.
-        let present = if present.is_empty() { drained } else { present };
-        let survivors: Vec<_> = present.iter().map(|node| node.0).collect();
-        let ranks: Vec<_> = present
-            .iter()
-            .filter_map(|node| rank_of(cx.config, *node, silences))
-            .map(|rank| rank.0)
-            .collect();
-        if survivors.is_empty() {
-            return present;
-        }
-        let silent = cx.shard.owners().filter(|node| silence(*node) >= TAKEOVER_SILENCE);
-        let silent: Vec<_> = silent.map(|node| (node, recorded(node))).collect();
-        self.taking_over.retain(|node, _| silent.iter().any(|(silent, _)| silent == node));
-        for (node, incarnation) in silent {
-            let takeover = self.taking_over.entry(node).or_default();
-            let from = takeover.next_slot;
-            // One with each step, so that they are not in the same entry.
-            if takeover.proposed > 0 && (from == 0 || takeover.proposed == MAX_PENDING_TAKEOVERS) {
-                continue;
-            }
-            takeover.proposed += 1;
-            let from_slot = from.into();
-            let to_slot: u32 = cx.shard.slots_of(node, from, SUBSCRIPTIONS_PER_TAKEOVER).into();
-            let ranks = ranks.clone();
-            // New ones in earlier slots follow.
-            takeover.next_slot = if to_slot < Slot::COUNT.into() { to_slot as u16 } else { 0 };
-            let survivors = survivors.clone();
-            // While slots remain, the watchers that wait for a NOTIFY do not wait for their slots.
-            if takeover.next_slot > 0 {
-                let by_rank = ranks.iter().copied().map(NodeId).zip(present.iter().copied()).collect();
-                for (to, ids) in self.recent.waiting(cx.shard, node, &by_rank, &mut takeover.seen) {
-                    let moves = v1::MoveSubscriptions {
-                        term,
-                        to: to.0,
-                        ids: ids.into_iter().map(|id| id.0).collect(),
-                    };
-                    cx.outbox.propose(Waiting::Nothing, Kind::MoveSubscriptions(moves));
-                }
-            }
-            let take = v1::TakeOver { node: node.0, incarnation, survivors, ranks, term, from_slot, to_slot };
-            cx.outbox.propose(Waiting::TakeOver(node), Kind::TakeOver(take));
-        }
-        present
+        cx.outbox.propose(Waiting::TakeOver(lost), Kind::TakeOver(take));
     }
+}
+
+/// Returns the managers that may get subscriptions.
+fn survivors(cx: &Context<'_>, leading: LeaderView<'_>) -> Vec<NodeId> {
+    let nodes = cx.shard.nodes().map(|(node, _)| node);
+    let alive = nodes.filter(|node| silence_of(cx, *node, leading) < MAX_SURVIVOR_SILENCE);
+    let (serving, drained): (Vec<_>, Vec<_>) = alive.partition(|node| !leading.withdrawn.contains(node));
+    // If all live managers are drained, use them anyway. Otherwise the watchers would get no NOTIFY at all.
+    if serving.is_empty() { drained } else { serving }
+}
+
+/// Returns how long a manager has been silent, or `Duration::MAX` if it cannot notify although it may answer.
+fn silence_of(cx: &Context<'_>, node: NodeId, leading: LeaderView<'_>) -> Duration {
+    // A manager with an old catalogue sends no NOTIFY. That may be the leader itself.
+    if cx.shard.is_lagging(node) {
+        return Duration::MAX;
+    }
+    if node == cx.config.node {
+        return Duration::ZERO;
+    }
+    match leading.silences.iter().find(|silence| silence.node == node) {
+        Some(silence) if silence.incarnation <= recorded_incarnation(cx.shard, node) => silence.lasted,
+        // The manager was removed, or has restarted and its Boot is not in the log yet.
+        _ => Duration::MAX,
+    }
+}
+
+/// Returns the incarnation of the last Boot of a manager; 0 without a Boot.
+fn recorded_incarnation(shard: &Shard, node: NodeId) -> u64 {
+    shard.node(node).map_or(0, |state| state.incarnation)
 }
 
 /// Returns whether the leader may have to expire a record or to begin a takeover within `time`.

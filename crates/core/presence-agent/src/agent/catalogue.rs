@@ -31,13 +31,16 @@ impl Agent {
         }
     }
 
-    /// Passes on the catalogue of this group's state, if it is the group that has the catalogue. Without `news` anything may have changed.
+    /// Publishes the catalogue to the other agents of this manager, if this group stores it. Without `news` anything may
+    /// have changed.
     pub(super) fn share_catalogue(&mut self, news: Option<CatalogueNews>, now: Now) {
         if !self.env.holds(&catalogue::catalogue_key()) {
             return;
         }
         let catalogue = self.shard.catalogue().clone();
         let settings = &self.env.config.settings;
+        // A cluster from before level 4 keeps its earlier defaults. Otherwise an upgrade would change what its users see and
+        // may do.
         let uses_newer_defaults = self.shard.is_founded_at(Level::FOURTH);
         let locks_operator_entries = settings.lock_operator_entries.unwrap_or(uses_newer_defaults);
         let is_strict = self.shard.is_strict();

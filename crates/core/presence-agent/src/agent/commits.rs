@@ -35,12 +35,14 @@ impl Agent {
         self.shard.begin_entry(entry.term, entry.calendar);
         for (offset, (ticket, command)) in entry.commands.into_iter().enumerate() {
             let position = Position::new(entry.index, offset);
+            // Stop at an unknown command. If it were skipped, this replica would differ from those that have applied it.
             let Some(kind) = v1::Command::decode(command).ok().and_then(|command| command.kind) else {
                 return self.stop(format!("the command at {position} is unknown to this build"));
             };
             let traced = self.outbox.tracing.request_of(&kind);
             let applied = self.shard.apply(kind, position, entry.stamp);
             self.account_counts.follow(&self.env.config, &self.shard, &mut self.outbox);
+            // Only the node that proposed a command has its ticket, so only that node answers the client.
             let waiting = ticket.and_then(|ticket| self.outbox.pending.take(ticket));
             let is_own = waiting.is_some();
             if let Some(request) = traced {
@@ -50,7 +52,8 @@ impl Agent {
             let precedes_snapshot =
                 ticket.is_some_and(|ticket| self.outbox.pending.precedes_snapshot(ticket));
             match (waiting, applied.outcome) {
-                // The snapshot may contain an earlier copy of the command that succeeded.
+                // This node has skipped entries by a snapshot since it proposed the command. An earlier copy may have
+                // succeeded in those entries and caused this refusal, so the outcome is unknown.
                 (Some(Waiting::Api(call)), Outcome::Refused(_)) if precedes_snapshot => {
                     self.outbox.reply(call, ApiReply::Unknown)
                 }
@@ -112,6 +115,7 @@ impl Agent {
         }
     }
 
+    /// Passes the outcome of a command of this node to the client or the part that waits for it.
     fn committed(&mut self, waiting: Waiting, outcome: Outcome, position: Position, now: Now) {
         let cx = &mut context!(self, now);
         match (waiting, outcome) {
@@ -135,6 +139,7 @@ impl Agent {
             }
             (Waiting::Api(ticket), _) => cx.outbox.reply(ticket, ApiReply::Done(position)),
             (Waiting::Upload(ticket, commands), _) => writes::propose_parts(cx, ticket, commands),
+            // The command changed nothing, because a split has moved its slot. So it counts as not committed.
             (own, Outcome::Refused(CommandRefusal::Moved)) => self.own_command_ended(own, None, now),
             (own, outcome) => self.own_command_ended(own, Some(outcome), now),
         }
@@ -165,19 +170,21 @@ impl Agent {
             Waiting::MoveSubscriptions => self.ownership.moved(),
             Waiting::Job(command) => self.jobs.handle_result(cx, command, outcome),
             Waiting::Boot if !is_committed => self.maintenance.handle_result(cx, &waiting, false),
-            Waiting::Boot
-                if self
-                    .shard
-                    .node(self.env.config.node)
-                    .is_some_and(|state| state.incarnation > self.env.config.incarnation) =>
-            {
+            // The shard ignores the Boot of an earlier incarnation, so this process would never serve.
+            Waiting::Boot if self.has_later_incarnation() => {
                 let node = self.env.config.node;
                 self.stop(format!(
-                "the log has a later start of node {node}: its data folder was replaced or restored from an old copy"
-            ));
+                    "the log has a later start of node {node}: its data folder was replaced or restored from an old copy"
+                ));
             }
             _ => {}
         }
+    }
+
+    /// Returns whether the log has a later start of this node than the present one.
+    fn has_later_incarnation(&self) -> bool {
+        let recorded = self.shard.node(self.env.config.node);
+        recorded.is_some_and(|state| state.incarnation > self.env.config.incarnation)
     }
 
     /// Handles an effect of a command. Before the Boot of this start is in the log, this node owns nothing, and only the
@@ -185,6 +192,7 @@ impl Agent {
     fn handle_effect(&mut self, effect: Effect, now: Now) {
         match effect {
             Effect::NodeBooted(node) if node == self.env.config.node => self.follow_boot(now),
+            // One Boot raises the epochs of a limited number of subscriptions, so the starting node proposes the next Boot.
             Effect::EpochsRaised { node, incarnation, next_slot } => {
                 if (node, incarnation) == (self.env.config.node, self.env.config.incarnation) {
                     maintenance::propose_boot(&mut self.outbox, &self.env, next_slot);
@@ -197,6 +205,8 @@ impl Agent {
             Effect::DocumentChanged(key, DocumentKind::HistoryDeleted) => {
                 self.outbox.push(AgentOutput::HistoryDeleted(key, self.shard.position()))
             }
+            // The new group of a split does not notify yet. Its scan takes these watchers first, or their NOTIFYs would wait
+            // for the whole scan.
             Effect::PresentityChanged(key) if !self.status.booted && self.is_opening() => {
                 let watchers = self.shard.presentity(&key).into_iter().flat_map(|state| &state.watchers);
                 self.notifier.scan_first(watchers.copied());

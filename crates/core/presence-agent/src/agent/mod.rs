@@ -317,7 +317,8 @@ impl Agent {
     pub fn replace(&mut self, shard: Result<Shard, BadSnapshot>, index: u64, now: Now) -> Option<Shard> {
         let before = match shard {
             Ok(shard) => std::mem::replace(&mut self.shard, shard),
-            // The checksums of the file are valid, so it was written by a newer build.
+            // The checksums of the file are valid, so a newer build wrote it. Stop: the following entries cannot be applied
+            // without this state.
             Err(error) => {
                 self.stop(format!("the snapshot at entry {index} cannot be read by this build: {error}"));
                 return None;
@@ -331,6 +332,7 @@ impl Agent {
         self.jobs.restart(&mut context!(self, now));
         self.follow_moved(now);
         if !(self.status.booted && broken(Mutant::SnapshotUnscanned)) {
+            // A snapshot has no effects, so only a scan finds the NOTIFYs that the skipped entries have made due.
             self.follow_boot(now);
             self.finish_input(now);
         }

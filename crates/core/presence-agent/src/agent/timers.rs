@@ -108,7 +108,8 @@ impl Agent {
         self.senders.tick(cx);
         server!(self).resume_vouched(cx);
         self.moved_phones.tick(cx, leading.is_some());
-        // Without a majority the command would be committed later, when phones can refresh their state again.
+        // Propose expiry only with a lease. Without a majority the phones cannot refresh, and the command would be committed
+        // after the outage and remove their state before they can.
         if let Some(leading) = leading
             && now.has_lease()
         {

@@ -89,25 +89,34 @@ impl Ownership {
 
     /// Resets the state of the leader at a node that does not lead.
     pub fn forget(&mut self) {
-        (self.next, self.after, self.moving) = (None, None, 0);
+        self.next = None;
+        self.after = None;
+        self.moving = 0;
         self.present.clear();
     }
 
     /// Returns the manager to which a subscription belongs; `None` if no manager is live.
     fn assigned_manager(&self, subscription: &Subscription) -> Option<NodeId> {
-        let best = |ranks: &mut dyn Iterator<Item = NodeId>| {
-            rendezvous::first(subscription.dialog.call_id().as_bytes(), ranks)
-                .map(|rank| self.present[&rank].node)
-        };
         let mut managers = self.present.values();
         let first = managers.next()?;
-        // Usually all managers reach all dispatchers.
+        // Usually all managers reach the same dispatchers. Then the route of the dialog makes no difference, and is not parsed.
         if managers.all(|other| other.reached == first.reached) {
-            return best(&mut self.present.keys().copied());
+            return self.first_ranked(subscription, self.present.keys().copied());
         }
         let next_hop = NextHop::of(&subscription.dialog)?.address;
         let reaching = self.present.iter().filter(|(_, manager)| manager.reached.contains(&next_hop));
-        best(&mut reaching.map(|(rank, _)| *rank)).or_else(|| best(&mut self.present.keys().copied()))
+        self.first_ranked(subscription, reaching.map(|(rank, _)| *rank))
+            .or_else(|| self.first_ranked(subscription, self.present.keys().copied()))
+    }
+
+    /// Returns the manager that a dispatcher would choose for the dialog among those with these ranks.
+    fn first_ranked(
+        &self,
+        subscription: &Subscription,
+        ranks: impl Iterator<Item = NodeId>,
+    ) -> Option<NodeId> {
+        let rank = rendezvous::first(subscription.dialog.call_id().as_bytes(), ranks)?;
+        Some(self.present[&rank].node)
     }
 
     /// Commits the dispatchers that this node reaches, if they changed.
@@ -141,7 +150,8 @@ impl Ownership {
         if self.present != present {
             self.present = present;
             self.next = Some(cx.now.monotonic + MANAGERS_SETTLE);
-            (self.after, self.passes) = (None, 0);
+            self.after = None;
+            self.passes = 0;
         }
         if self.moving > 0 || self.next.is_none_or(|at| cx.now.monotonic < at) {
             return;
@@ -167,18 +177,21 @@ impl Ownership {
         let mut skipped = self.skipped;
         for (checked, (id, subscription)) in cx.shard.subscriptions_after(self.after).enumerate() {
             if checked == CHECKED_PER_STEP || found == MOVED_PER_STEP {
-                (self.after, self.skipped) = (after, skipped);
+                self.after = after;
+                self.skipped = skipped;
                 return moves;
             }
             after = Some(id);
-            // A drain must not wait for the last NOTIFY to a phone that is gone.
+            // An ended subscription stays with a live owner, which sends its last NOTIFY. It does leave a drained owner:
+            // otherwise the drain would wait for the last NOTIFY to a phone that is gone.
             let may_move = subscription.is_live()
                 || self.present.values().all(|manager| manager.node != subscription.owner);
             let assigned = self
                 .assigned_manager(subscription)
                 .filter(|assigned| *assigned != subscription.owner && may_move);
             let Some(assigned) = assigned else { continue };
-            // The new owner would not know whether the watcher has the newest state, and would notify it again.
+            // Skip a subscription whose NOTIFY may be under way: the new owner would not know whether the watcher has the
+            // newest state, and would notify it again. Do not wait for an owner that cannot reach the watcher's dispatcher.
             let due = cx.shard.due_position(subscription);
             let owner = cx.shard.node(subscription.owner);
             let is_reached = owner.is_some_and(|owner| {
@@ -194,7 +207,8 @@ impl Ownership {
             moves.entry(assigned).or_insert_with(Vec::new).push(id);
             found += 1;
         }
-        (self.after, self.skipped) = (None, skipped);
+        self.after = None;
+        self.skipped = skipped;
         moves
     }
 }

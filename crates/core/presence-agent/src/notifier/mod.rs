@@ -186,7 +186,8 @@ impl Notifier {
     /// Returns the command that records what has been delivered, so that a new owner, or this node after a restart, finds which
     /// NOTIFYs are missing. If too many are pending to name them all, `upto` stays and only some are named, which is still correct.
     pub fn take_delivered(&mut self, shard: &Shard, node: NodeId) -> Option<v1::Delivered> {
-        // What was not scanned yet, or not compared with new rules, may not be delivered.
+        // Record nothing during a scan or a walk for new rules. Subscriptions that these have not reached are not marked as
+        // dirty yet, so the command would claim their NOTIFYs as delivered, and a new owner would omit them.
         if self.scan.is_some() || self.rules_walk.is_some() || !self.deliveries.has_moved() {
             return None;
         }
@@ -208,7 +209,10 @@ impl Notifier {
     /// Drops the subscriptions that a split has moved.
     pub fn disown_moved(&mut self, shard: &Shard) {
         let moved = self.deliveries.ids_from(Bounds::Unbounded).filter(|id| shard.has_moved(id.slot()));
-        moved.collect::<Vec<_>>().into_iter().for_each(|id| self.disown(id));
+        let moved: Vec<_> = moved.collect();
+        for id in moved {
+            self.disown(id);
+        }
     }
 
     /// Drops a subscription that another manager owns.
@@ -324,10 +328,12 @@ impl Notifier {
             match output {
                 ClientOutput::Retransmit(bytes, tag) => {
                     let tag = tag.clone();
+                    // Without a lease another manager may own the subscription, and this copy could follow its newer NOTIFY.
                     if !cx.now.has_lease() && matches!(tag, NotifyTarget::Subscription { .. }) {
                         continue;
                     }
-                    // The first copy probably still waits for a dispatcher that lags.
+                    // Skip a dispatcher that lags: the first copy probably still waits in its queue, and another copy would
+                    // lengthen that queue.
                     if let Some(next_hop) =
                         self.next_hop_of(cx, tag).filter(|hop| !self.deliveries.lagging().contains(hop))
                     {
@@ -359,7 +365,8 @@ impl Notifier {
 
     /// Takes over the next subscriptions, a limited number at a time.
     pub fn continue_scan(&mut self, cx: &mut Context<'_>) {
-        let (Some(after), me) = (self.scan, cx.config.node) else { return };
+        let Some(after) = self.scan else { return };
+        let me = cx.config.node;
         for _ in 0..SCANNED_PER_STEP {
             let Some(id) = self.scanned_first.pop_first() else { break };
             if !self.deliveries.has(id) {
@@ -377,6 +384,8 @@ impl Notifier {
         );
         let due = |(id, subscription): (_, &Subscription)| (id, cx.shard.due_position(subscription));
         let owned: BTreeMap<_, _> = owned.into_iter().map(due).collect();
+        // A snapshot may have moved or removed subscriptions without an effect. Drop those in the checked range that this
+        // node does not own.
         let begins = after.map_or(Bounds::Unbounded, Bounds::Excluded);
         let known = self.deliveries.ids_from(begins).take_while(|id| last.is_none_or(|last| *id <= last));
         for foreign in known.filter(|id| !owned.contains_key(id)).collect::<Vec<_>>() {
@@ -402,7 +411,8 @@ impl Notifier {
 
     /// Owns a subscription, and notifies its watcher unless the previous owner has delivered the newest state.
     fn take_over(&mut self, cx: &mut Context<'_>, id: SubscriptionId, due: Position) {
-        // No position shows the changes of a list's entries, of the lists that watch a presentity, or of a peer's user.
+        // No position shows the changes of a list's entries, of the lists that watch a presentity, or of a peer's user. So
+        // these subscriptions always count as due; otherwise a change during the takeover would be lost.
         let live = cx.shard.subscription(id).filter(|subscription| subscription.ended.is_none());
         let is_unknown = live.is_some_and(|live| {
             live.dialog.is_list()
@@ -417,7 +427,8 @@ impl Notifier {
             self.lists.mark_all(id);
             self.deliveries.compare_again(id);
         }
-        // Rules may have changed while no manager applied them.
+        // The rules may have changed while the subscription had no working owner, and a blocked watcher would then keep
+        // getting NOTIFYs.
         self.apply_rules(cx, id, may_be_due);
     }
 
@@ -494,6 +505,8 @@ impl Notifier {
         }
     }
 
+    /// Handles the final response to a NOTIFY, or its time-out as 408: records the delivery, retries, or ends the
+    /// subscription.
     fn handle_notify_result(
         &mut self,
         cx: &mut Context<'_>,
@@ -510,32 +523,35 @@ impl Notifier {
             result = disposition.as_str(),
             "A NOTIFY has ended"
         );
+        // Ignore the result of an earlier epoch. The owner or the watcher's address has changed since, so a failure must not
+        // end the subscription.
         let Some((subscription, due)) =
             with_due_position(cx.shard, id).filter(|(subscription, _)| subscription.epoch == epoch)
         else {
             return;
         };
         let has_ended = subscription.ended.is_some();
-
-        let unreachable =
-            |deliveries: &mut Deliveries, pause| deliveries.unreachable(id, due, pause, cx.now.monotonic);
+        let now = cx.now.monotonic;
         let ends = match disposition {
             Disposition::Delivered => {
                 self.deliveries.delivered(id, due);
                 return self.lists.handle_delivered(id);
             }
+            // The first NOTIFY may have overtaken the 200, so the phone does not know the dialog yet. Only a second 481 ends
+            // it.
             Disposition::Unknown if !has_ended && self.deliveries.is_first(id) => {
-                unreachable(&mut self.deliveries, RETRY_AFTER_FIRST_481)
+                self.deliveries.unreachable(id, due, RETRY_AFTER_FIRST_481, now)
             }
             Disposition::Unknown | Disposition::Unsupported => true,
-            Disposition::Unreachable => unreachable(&mut self.deliveries, Deliveries::FIRST_RETRY),
+            Disposition::Unreachable => self.deliveries.unreachable(id, due, Deliveries::FIRST_RETRY, now),
             Disposition::Offline if cx.config.settings.end_on_timeout => true,
             Disposition::Offline | Disposition::Failed => {
                 if status == 500 && pause.is_none() && self.deliveries.skips_epoch(id) {
-                    // The new epoch is followed by a NOTIFY.
-                    self.raise_epoch(cx, id, epoch)
+                    // The watcher may have seen a higher CSeq (RFC 3261 section 12.2.2), so a retry in this epoch would fail too. The new
+                    // epoch has higher CSeqs, and causes a NOTIFY.
+                    self.raise_epoch(cx, id, epoch);
                 } else {
-                    self.retry_later(cx, id, pause)
+                    self.retry_later(cx, id, pause);
                 }
                 false
             }

@@ -36,8 +36,9 @@ enum Content {
 const MAX_FETCHES: usize = 256;
 
 impl Notifier {
-    /// Sends queued NOTIFYs while client transactions are free. Without the lease another node may own the
-    /// subscriptions, so the queue waits. Cached answers of billing come first.
+    /// Sends queued NOTIFYs while client transactions are free. Without the lease another node may own the subscriptions, so
+    /// the queue waits. Returns early when a question to billing is open, so that the caller can apply a cached answer
+    /// before the next NOTIFY.
     pub fn send_queued(&mut self, cx: &mut Context<'_>) {
         while !cx.outbox.has_questions() {
             if let Some((id, user)) = self.peers.next_changed() {
@@ -51,14 +52,14 @@ impl Notifier {
                 return cx.outbox.note_full(Bound::ClientTransactions);
             } else if let Some(id) = self.deliveries.next_in_queue() {
                 self.allowance -= 1;
-                if !self.deliveries.defers(id, || NextHop::of(&cx.shard.subscription(id)?.dialog)) {
-                    self.notify(cx, id);
-                } else {
+                if self.deliveries.defers(id, || NextHop::of(&cx.shard.subscription(id)?.dialog)) {
                     log_subscription!(
                         cx.shard.subscription(id),
                         cause = "the dispatcher lags",
                         "Withheld a NOTIFY"
                     );
+                } else {
+                    self.notify(cx, id);
                 }
             }
         }
@@ -98,7 +99,8 @@ impl Notifier {
         subscribe: &SubscribeRequest,
     ) {
         match (subscribe.known_state, subscribe.condition) {
-            // If the state has changed since, a NOTIFY follows.
+            // The response says that the watcher has the state at `known`. Record only that position, so that a change since
+            // then is still notified.
             (Some(known), condition) => {
                 self.own(cx, id, known);
                 if let Some(Condition::Tag(tag)) = condition {
@@ -118,7 +120,8 @@ impl Notifier {
         if subscription.dialog.is_list() {
             self.lists.own(cx, id, &subscription, 0);
         } else if subscription.is_pending() {
-            // The presentity is to learn who waits (RFC 3857 section 4.7.1).
+            // A fetch stores nothing, so the presentity would never learn that this watcher waits for approval (RFC 3857
+            // section 4.7.1). The command records it.
             cx.outbox.propose(
                 Waiting::SetWatches(id),
                 Kind::Subscribe(v1::Subscribe { is_informed: true, ..command }),
@@ -129,6 +132,7 @@ impl Notifier {
         self.continue_fetch(cx, id);
     }
 
+    /// Sends the NOTIFY of a fetch, unless its content still waits for billing or another group.
     fn continue_fetch(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
         let Some(subscription) = self.fetches.get(&id).cloned() else { return };
         let content = match self.content(cx, id, &subscription, true) {
@@ -141,6 +145,7 @@ impl Notifier {
         };
         if let Some(hop) = NextHop::of(&subscription.dialog) {
             let branch = cx.outbox.next_branch();
+            // The versions of partial documents begin at 1 (RFC 5263 section 4.4), all others at 0.
             let version = u32::from(
                 !subscription.dialog.is_list() && subscription.dialog.accept() == partial::CONTENT_TYPE,
             );
@@ -159,10 +164,12 @@ impl Notifier {
         self.disown(id);
     }
 
+    /// Sends the next NOTIFY of a subscription, unless the watcher needs none or must wait.
     fn notify(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
         let ours = cx.shard.watch(id).filter(|(subscription, _)| subscription.owner == cx.config.node);
         let Some((subscription, presentity)) = ours else { return self.disown(id) };
-        // A snapshot has raised the epoch, and the scan has not come this far. The takeover queues the NOTIFY again.
+        // A snapshot has raised the epoch, and the scan has not come this far. A NOTIFY would have a CSeq of the old epoch,
+        // below those that another owner may have sent. Take the subscription over first, which queues the NOTIFY again.
         if self.scan.is_some() && self.deliveries.has_older_epoch(id, subscription.epoch) {
             return self.handle_gained(cx, id);
         }
@@ -173,8 +180,10 @@ impl Notifier {
         // The answer to a request of the watcher, and a change of the subscription's state, are sent in any case and at once.
         let is_due = watcher.delivered < subscription.asked_at;
         let withheld = |cause: &str| log_subscription!(Some(subscription), cause, "Withheld a NOTIFY");
-        // A NOTIFY states whole seconds, and a phone would refresh too late. The refresh or the end brings the change.
-        if let (false, left @ 1..1_000) = (is_due, subscription.expires_at.0.saturating_sub(cx.now.log.0)) {
+        // A NOTIFY states the remaining lifetime in whole seconds, so in the last second the phone would refresh too late. Wait: the
+        // refresh, or else the last NOTIFY, brings the change.
+        let left = subscription.expires_at.0.saturating_sub(cx.now.log.0);
+        if !is_due && (1..1_000).contains(&left) {
             withheld("the subscription expires within a second");
             return self.retry_later(cx, id, Some(Duration::from_millis(left)));
         }
@@ -209,34 +218,46 @@ impl Notifier {
         let (cseq, version, hop) = match self.deliveries.start(id, due, document, has_body, &branch) {
             Some(NextNotify::Send { cseq, version, hop }) => (cseq, version, hop),
             Some(NextNotify::EpochUsedUp) => return self.raise_epoch(cx, id, epoch),
-            // The watcher gets a 481 at its next refresh and subscribes again.
+            // No CSeq is left for a last NOTIFY. The watcher gets a 481 at its next refresh and subscribes again.
             Some(NextNotify::DialogUsedUp) => {
                 return self.propose_end(cx, id, epoch, "its CSeqs are used up");
             }
             None => return,
         };
-        // A request may have brought another token.
-        let hop = hop.filter(|_| !is_due).or_else(|| {
-            let is_signed = renewed_flow(dialog, &cx.keys.flow).is_none();
-            let hop = NextHop { is_signed, ..hop.or_else(|| NextHop::of(dialog))? };
-            self.deliveries.set_next_hop(id, hop);
-            Some(hop)
-        });
+        // A request of the watcher may have brought another flow token, so the stored next hop is checked again then.
+        let hop = if is_due || hop.is_none() { self.renew_next_hop(cx, id, dialog, hop) } else { hop };
         let ended = subscription.ended.map(Ended::as_str);
         let notify = Notify { subscription, cseq, version, ended, now: cx.now.log, branch: &branch };
-        if !hop.is_some_and(|hop| {
-            self.send(cx, id, &notify, content, hop, NotifyTarget::Subscription { id, epoch })
-        }) {
+        let target = NotifyTarget::Subscription { id, epoch };
+        let is_sent = hop.is_some_and(|hop| self.send(cx, id, &notify, content, hop, target));
+        if !is_sent {
             withheld("the dialog has no usable route");
             return self.retry_later(cx, id, None);
         }
-        rates.into_iter().for_each(|rates| self.pacing.sent(id, rates, cx.now.monotonic));
+        if let Some(rates) = rates {
+            self.pacing.sent(id, rates, cx.now.monotonic);
+        }
         let changed = presentity.filter(|presentity| presentity.position == due && watcher.is_current);
         if let Some(changed_at) = changed.and_then(|presentity| self.entry_times.of(presentity.position)) {
             let delay = cx.now.log.0.saturating_sub(changed_at.0);
             cx.outbox.count(MetricEvent::ChangeNotified(Duration::from_millis(delay)));
             cx.outbox.trace_notify(due, delay);
         }
+    }
+
+    /// Stores and returns the next hop of a dialog, with the present validity of its flow token.
+    fn renew_next_hop(
+        &mut self,
+        cx: &Context<'_>,
+        id: SubscriptionId,
+        dialog: &Dialog,
+        stored: Option<NextHop>,
+    ) -> Option<NextHop> {
+        let is_signed = renewed_flow(dialog, &cx.keys.flow).is_none();
+        let hop = stored.or_else(|| NextHop::of(dialog))?;
+        let hop = NextHop { is_signed, ..hop };
+        self.deliveries.set_next_hop(id, hop);
+        Some(hop)
     }
 
     /// Returns the content of the next NOTIFY, or why there is none yet. `is_due`: a NOTIFY is sent even without a change.

@@ -9,8 +9,10 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use placement::PresentityKey;
 use presence::document_summary::{DocumentSummary, tuple_ids};
+use presence::entity_tag::EntityTag;
 use presence::format::dialog_info::{self, Previous};
 use presence::package::{self, CheckedBody, Package};
+use presence::publication::Publication;
 use presence::time::{Lifetime, Timestamp};
 use proto::v1;
 use sip::{Message, Method, Name};
@@ -113,6 +115,8 @@ impl PublishRequest {
         Ok(())
     }
 
+    /// Refuses an initial publication at once. With SIP-If-Match the refusal waits in `flaw`, because a 412 takes
+    /// precedence.
     fn refuse_after_tag_check(&mut self, flaw: Refusal) -> Result<(), Refusal> {
         if self.if_match.is_empty() {
             return Err(flaw);
@@ -134,12 +138,13 @@ impl PublishRequest {
             0 => Bytes::new(),
             _ => self.converted.clone().unwrap_or_else(|| client.request.body()),
         };
+        // `Shard::apply` replaces the publication of the same client, which is known by `call`, and orders its requests by `cseq`.
         let (mut call, mut cseq) = client.call();
         let is_dialog = self.package.name == package::DIALOG;
         if call != 0 && (is_dialog || pbx.is_some()) {
-            let stored =
-                || shard.presentity(&self.presentity).into_iter().flat_map(|state| state.publications.iter());
-            let quoted = stored().find(|(tag, _)| tag.as_str() == self.if_match).map(|(_, quoted)| quoted);
+            let quoted = self.find_stored(shard, |tag, _| tag.as_str() == self.if_match);
+            // These senders may lose their entity-tag and begin with a new Call-ID. So the subject of the document stands for the client;
+            // otherwise the old publication would stay beside the new one until it expires.
             let of_subject = if document.is_empty() {
                 quoted.and_then(|quoted| quoted.client).map(|last| (last.call, last.cseq))
             } else {
@@ -147,10 +152,15 @@ impl PublishRequest {
             };
             (call, cseq) = of_subject.unwrap_or((call, cseq));
 
-            let mut others = stored().map(|(_, other)| other).filter(|other| other.event == package::DIALOG);
-            let replaced =
-                quoted.or_else(|| others.find(|other| other.client.is_some_and(|last| last.call == call)));
-            if let Some(replaced) = replaced.filter(|_| is_dialog && !document.is_empty()) {
+            let replaced = quoted.or_else(|| {
+                self.find_stored(shard, |_, other| {
+                    other.event == package::DIALOG && other.client.is_some_and(|last| last.call == call)
+                })
+            });
+            if is_dialog
+                && !document.is_empty()
+                && let Some(replaced) = replaced
+            {
                 let changed_at = Timestamp(u64::from(replaced.changed_by.applied_at()) * 1_000);
                 let previous = Previous {
                     document: &replaced.document,
@@ -188,6 +198,17 @@ impl PublishRequest {
         }
     }
 
+    /// Returns the first publication of the presentity that matches.
+    fn find_stored<'a>(
+        &self,
+        shard: &'a Shard,
+        matches: impl Fn(&EntityTag, &Publication) -> bool,
+    ) -> Option<&'a Publication> {
+        let mut stored = shard.presentity(&self.presentity)?.publications.iter();
+        let (_, publication) = stored.find(|(tag, publication)| matches(tag, publication))?;
+        Some(publication)
+    }
+
     /// Returns a hash of the sender and of what the document is about. It stands for the client, so that a new publication replaces
     /// the one whose entity-tag the sender has lost. A PBX may have another port after a restart.
     fn subject_key(&self, document: &[u8], source: &str, pbx: Option<&str>) -> Option<u64> {
@@ -204,7 +225,7 @@ impl PublishRequest {
     }
 }
 
-/// Steps 4 and 5 without the body's content. Returns the granted lifetime.
+/// Returns the granted lifetime, after steps 4 and 5 except for the content of the body.
 fn expires(
     request: &Message,
     package: &'static Package,
@@ -228,7 +249,7 @@ fn expires(
     Ok(expires)
 }
 
-/// Step 3: at most one entity-tag.
+/// Returns the entity-tag in SIP-If-Match, or an empty text. Refuses more than one (step 3).
 fn if_match(request: &Message) -> Result<String, Refusal> {
     let bad = Refusal::bad("Bad SIP-If-Match");
     let mut values = request.values(Name::SipIfMatch);
@@ -240,7 +261,7 @@ fn if_match(request: &Message) -> Result<String, Refusal> {
     String::from_utf8(tag.to_vec()).map_err(|_| bad)
 }
 
-/// Step 5: a supported type and encoding of the body.
+/// Refuses a body of an unsupported type or encoding (step 5).
 fn check_type(request: &Message, package: &'static Package) -> Result<(), Refusal> {
     if request.body().is_empty() {
         return Ok(());
@@ -253,7 +274,10 @@ fn check_type(request: &Message, package: &'static Package) -> Result<(), Refusa
     let content_type = request.text(Name::ContentType).unwrap_or_default();
     let content_type = content_type.split(';').next().unwrap_or_default().trim();
     let known = package.content_types.iter().any(|known| known.eq_ignore_ascii_case(content_type));
-    known.then_some(()).ok_or(Refusal::UnsupportedBody(package.default_type()))
+    if !known {
+        return Err(Refusal::UnsupportedBody(package.default_type()));
+    }
+    Ok(())
 }
 
 /// Returns the `charset` parameter of a Content-Type.

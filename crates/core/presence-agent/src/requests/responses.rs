@@ -343,7 +343,8 @@ fn warning(why: &str) -> String {
 /// does not serve. Dispatchers, and load balancers in their place, send OPTIONS four times per second; a refusal
 /// takes this manager out of use.
 ///
-/// `obstacle` is why this server does not serve, if so. Dispatchers log it.
+/// `obstacle` is why this server does not serve, if so. Dispatchers log it. `uses_newer_defaults`: the cluster was founded
+/// at level 4 or later, which changes defaults of the dispatcher.
 pub(crate) fn answer_options(
     request: &Message,
     to_tag: &str,

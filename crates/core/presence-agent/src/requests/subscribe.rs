@@ -122,29 +122,14 @@ impl SubscribeRequest {
         let CheckedHeaders { from, to, .. } = checked;
         let quoted = to.tag();
         let from_tag = from.tag().unwrap_or_default();
-        // A dialog in the log needs no signature check.
+        // This replica may lag and lack a valid dialog, so only a tag that the cluster has not signed is refused here. A
+        // known dialog needs no check of its signature.
         if quoted.is_some_and(|tag| known.is_none() && !tags.verify(tag, request.call_id(), from_tag)) {
             return Err(Refusal::UnknownDialog);
         }
-        // In a dialog the Request-URI is our Contact, so the presentity is taken from To. Whether the dialog still
-        // exists is decided when the command is applied.
-        let own_mailbox = |uri| {
-            let code =
-                Some(&env.config.settings.voicemail_code).filter(|_| package.name == package::MAILBOX)?;
-            own_mailbox(request, uri, code).filter(|sender| env.serves(sender.domain()))
-        };
-        let presentity = match (quoted, known) {
-            // A refresh asks billing for the present user of the address.
-            (Some(_), Some(known)) if request.expires().ok() != Some(Some(0)) => known.address(),
-            (Some(_), Some(known)) => PresentityKey::restored(known.presentity()),
-            (Some(_), None) => own_mailbox(to.uri)
-                .or_else(|| resource(to.uri, &env.config.domains))
-                .ok_or(Refusal::UnknownDialog)?,
-            (None, _) => {
-                own_mailbox(request.request_uri()).map_or_else(|| watched(request.request_uri(), env), Ok)?
-            }
-        };
+        let presentity = presentity_of(request, checked, known, package, env)?;
         let expires = lifetime(request.expires().map_err(Refusal::Fault)?, env.config.settings.subscribe)?;
+        // A refresh without Accept keeps the form of its dialog. Otherwise the documents would change to the default form.
         let accept = match known.filter(|_| request.header(Name::Accept).is_none()) {
             Some(known) => package
                 .form([known.accept()].into_iter(), request.text(Name::UserAgent).unwrap_or_default())
@@ -177,6 +162,7 @@ impl SubscribeRequest {
             return Err(Refusal::bad("Dialog Is Not For A List"));
         }
         let condition = request.text(Name::SuppressIfMatch).and_then(Condition::parse);
+        // The watcher of the package `dialog` may select a single dialog (RFC 4235 section 3.2).
         let selects =
             |name| event.params.unquoted(name).filter(|_| package.name == package::DIALOG).map(String::from);
         let (call_id, selected_tag) = selects("call-id").zip(selects("to-tag")).unwrap_or_default();
@@ -364,6 +350,48 @@ pub(crate) fn flow(request: &Message, key: &Secret) -> Result<Option<FlowToken>,
         None if FlowToken::read(token).is_some() => Err(Refusal::UnknownSecret),
         flow => Ok(flow),
     }
+}
+
+/// Returns the address that a SUBSCRIBE is about. Whether its dialog still exists is decided when the command is applied.
+fn presentity_of(
+    request: &Message,
+    checked: &CheckedHeaders<'_>,
+    known: Option<&Dialog>,
+    package: &Package,
+    env: &Environment,
+) -> Result<PresentityKey, Refusal> {
+    if checked.to.tag().is_none() {
+        let uri = request.request_uri();
+        return match mailbox_of_sender(request, uri, package, env) {
+            Some(mailbox) => Ok(mailbox),
+            None => watched(uri, env),
+        };
+    }
+    let Some(known) = known else {
+        // In a dialog the Request-URI is our Contact, so only To names the presentity.
+        let uri = checked.to.uri;
+        let mailbox = mailbox_of_sender(request, uri, package, env);
+        return mailbox.or_else(|| resource(uri, &env.config.domains)).ok_or(Refusal::UnknownDialog);
+    };
+    if request.expires().ok() == Some(Some(0)) {
+        return Ok(PresentityKey::restored(known.presentity()));
+    }
+    // A refresh asks billing about the address that the watcher has named. That may be an alias which has passed to another user.
+    Ok(known.address())
+}
+
+/// Returns the sender, if the request subscribes to the sender's own mailbox by the voicemail code.
+fn mailbox_of_sender(
+    request: &Message,
+    uri: &str,
+    package: &Package,
+    env: &Environment,
+) -> Option<PresentityKey> {
+    if package.name != package::MAILBOX {
+        return None;
+    }
+    let sender = own_mailbox(request, uri, &env.config.settings.voicemail_code)?;
+    env.serves(sender.domain()).then_some(sender)
 }
 
 /// Returns the presentity of a first SUBSCRIBE, which may be a user of a peer.

@@ -20,6 +20,7 @@ use crate::shard::{SubscriptionId, WatcherStatus};
 use crate::subscription_log::log_request;
 
 impl Server<'_> {
+    /// Identifies the sender and asks billing. The vouches of the sender are looked up first, if the request needs them.
     pub(super) fn authorise(&mut self, cx: &mut Context<'_>, client: ClientRequest, intent: Intent) {
         let question = self.senders.authorisation_request(cx, &client, &intent, None);
         match self.sender_to_look_up(&client, &question) {
@@ -28,6 +29,7 @@ impl Server<'_> {
         }
     }
 
+    /// Refuses what needs no answer of billing, and asks about the rest. [`Self::apply_authorisation`] gets the answer.
     pub(super) fn ask_billing(
         &mut self,
         cx: &mut Context<'_>,
@@ -45,12 +47,14 @@ impl Server<'_> {
                 || senders::has_credentials(&client.request, &intent),
             "a request without credentials reaches neither billing nor the log"
         );
-        // Whether the presentity exists or not. A dialog created before the tenants were configured ends.
         let account = &question.subject.account;
         let domain = intent.presentity().domain();
         if let Err(refusal) = check_active(cx, account, &intent) {
             return self.responder.refuse_stateless(cx, client, &refusal);
         }
+        // Refuse a watcher of another tenant before billing is asked, so that the response does not reveal whether the
+        // presentity exists. A refresh comes from a dialog that is older than the tenants: end it, or its NOTIFYs would go
+        // on.
         if intent.is_of_watcher() && !cx.gate.may_reach(account, domain) {
             self.reject_dialog(cx, &intent, account);
             return self.responder.refuse_stateless(
@@ -63,7 +67,8 @@ impl Server<'_> {
         if let Err(refusal) = admitted.and_then(|()| limits::check_shortage(cx, &client, &intent)) {
             return self.responder.refuse_stateless(cx, client, &refusal);
         }
-        // Ending a subscription needs no authorisation once the sender is identified.
+        // A watcher may always end its subscription, so billing is not asked. A digest is the exception, because only
+        // billing's answer can verify it.
         if intent.ends_dialog() && !question.proof.is_digest() {
             return match self.senders.charge(cx, &client, &intent, &question.subject.account) {
                 Ok(()) => self.propose_request(cx, client, intent, &question.subject.account),
@@ -73,6 +78,8 @@ impl Server<'_> {
         cx.outbox.authorise(AuthorisationPurpose::Request { client, intent }, question);
     }
 
+    /// Continues a request with the answer of billing: verifies the sender, resolves an alias, applies the rules, and
+    /// proposes the command.
     pub fn apply_authorisation(
         &mut self,
         cx: &mut Context<'_>,
@@ -109,12 +116,15 @@ impl Server<'_> {
                 return self.responder.refuse_stateless(cx, client, &Refusal::UnknownDialog);
             }
             if main != *intent.presentity() {
+                // The state of a user is stored under the main address, whose slot may be in another group than that of the
+                // alias.
                 if !cx.env.holds(&main) {
                     return self.responder.forward(cx, client, main);
                 }
                 intent.set_presentity(&client, main, &cx.keys.tags);
             }
-            // A feature code to another address of the sender.
+            // A MESSAGE to an alias of its own sender may be a feature code. That shows only here, after billing has
+            // resolved the alias.
             if matches!(&intent, Intent::Message(message) if message.presentity.as_str() == account) {
                 match DialRequest::to_self(&client.request, intent.presentity(), cx.config) {
                     Ok(dial) => intent = Intent::Dial(Box::new(dial)),
@@ -124,9 +134,11 @@ impl Server<'_> {
                 }
             }
         }
-        let granted = identified.and_then(|()| self.grant(cx, &client, &mut intent, question, authorisation));
-        let counted = granted.and_then(|()| self.senders.check_nonce_count(cx, &client, question));
-        match counted.and_then(|()| self.senders.charge(cx, &client, &intent, account)) {
+        let admitted = identified
+            .and_then(|()| self.grant(cx, &client, &mut intent, question, authorisation))
+            .and_then(|()| self.senders.check_nonce_count(cx, &client, question))
+            .and_then(|()| self.senders.charge(cx, &client, &intent, account));
+        match admitted {
             Ok(()) if self.is_for_upstream(cx, &client, &intent, account, authorisation) => {
                 let onward = Onward { user: intent.presentity().to_string(), phones: Vec::new() };
                 self.responder.respond_onward(cx, client, &onward);
@@ -155,7 +167,7 @@ impl Server<'_> {
         onward::is_for_upstream(cx, &client.request, subscribe, account, billing, pbx)
     }
 
-    /// Ends the dialog of a refresh if its address belongs to `main`, and that is another user. Returns whether it is.
+    /// Ends the dialog of a refresh if its address has passed to another user, `main`. Returns whether the address has.
     fn end_if_moved(&mut self, cx: &mut Context<'_>, intent: &Intent, main: &PresentityKey) -> bool {
         match intent {
             Intent::Subscribe(subscribe) if subscribe.kind == SubscribeKind::InDialog => {
@@ -193,10 +205,9 @@ impl Server<'_> {
         authorisation: &Authorisation,
     ) -> Result<(), Refusal> {
         let account = authorisation.account(question);
-        // A main address may be in another tenant than its alias.
+        // Check again with the main addresses: a main address may be in a suspended tenant although its alias is not.
         check_active(cx, account, intent)?;
         let request = &client.request;
-        let denied = |status, reason| Err(Refusal::Denied { status, reason });
         if intent.is_of_watcher() {
             self.addresses.note_watcher(cx, question, authorisation);
         }
@@ -209,7 +220,7 @@ impl Server<'_> {
                 };
                 let Some(state @ (WatcherStatus::Active | WatcherStatus::Pending)) = state else {
                     log_request!(client, "The rules of the presentity or its tenant refuse the watcher");
-                    return denied(403, String::new());
+                    return Err(Refusal::Denied { status: 403, reason: String::new() });
                 };
                 subscribe.read_list(request, account, cx.config)?;
                 if subscribe.is_list() && subscribe.kind != SubscribeKind::InDialog {
@@ -236,9 +247,10 @@ impl Server<'_> {
             Intent::Message(message) => {
                 match cx.gate.admit(account, message.presentity.as_str(), package::presence(), authorisation)
                 {
-                    None | Some(WatcherStatus::Rejected) => return denied(403, String::new()),
+                    None | Some(WatcherStatus::Rejected) => {
+                        return Err(Refusal::Denied { status: 403, reason: String::new() });
+                    }
                     _ if authorisation.unknown_presentity => return Err(Refusal::UnknownPresentity),
-                    // For other senders the user is offline, so their messages are kept.
                     Some(WatcherStatus::Active) => {
                         message.sees_recipient = cx.gate.shows_anything(
                             account,
@@ -251,21 +263,25 @@ impl Server<'_> {
                             account,
                             &authorisation.addresses,
                         ) {
-                            return denied(480, reason);
+                            return Err(Refusal::Denied { status: 480, reason });
                         }
                     }
+                    // This sender may not see the state, and a refusal would reveal it. So the message is kept, as for a
+                    // user who is offline.
                     Some(_) => {}
                 }
-                // The clock of one machine may be wrong.
+                // Use the calendar time of the group, which follows a majority of the clocks. The clock of this machine may
+                // be wrong.
                 message.kept.sent_at = cx.shard.calendar_time(cx.now.log).0 / 1_000;
             }
-            // Needs no authorisation.
+            // A report is signed by a dispatcher, so it has no account whose limits could apply.
             Intent::Observe(_) => {}
         }
         Ok(())
     }
 }
 
+/// Refuses a request whose sender or presentity is suspended.
 fn check_active(cx: &Context<'_>, account: &str, intent: &Intent) -> Result<(), Refusal> {
     let tenancy = &cx.env.tenancy;
     if tenancy.is_user_suspended(account) || tenancy.is_user_suspended(intent.presentity().as_str()) {

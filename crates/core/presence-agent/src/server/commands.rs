@@ -33,6 +33,7 @@ impl Server<'_> {
         account: &str,
     ) {
         let request = &client.request;
+        // A transient message is sent at once or not at all, so it needs no command.
         if let Intent::Message(message) = &intent
             && message.is_transient
         {
@@ -46,6 +47,8 @@ impl Server<'_> {
             if subscribe.kind == SubscribeKind::InDialog {
                 subscribe.known_state = self.notifier.known_state(cx, subscribe);
             }
+            // The SUBSCRIBE also changes a feature key. Store that change first, so that the NOTIFY shows it;
+            // `handle_outcome` then proposes the subscription.
             if let Some(change) = &subscribe.feature_change {
                 return match feature_keys::command(cx, &subscribe.presentity, change, client.id.key) {
                     Ok(key) => cx.outbox.propose_write(
@@ -69,6 +72,8 @@ impl Server<'_> {
                 let idempotency_key = client.idempotency_key();
                 let mut command = subscribe.command(request, idempotency_key, cx.config.node);
                 if !command.in_dialog && command.max_subscriptions > 0 {
+                    // The limit of an account counts its subscriptions in all groups. A split makes that count wrong, so the
+                    // command records how many slots had moved, and `Shard::apply` refuses it after a further split.
                     command.moved_slots = Some(cx.shard.moved_count());
                     if cx.outbox.routing.has_other_groups {
                         let account = shard::account_hash(&subscribe.watcher);
@@ -83,7 +88,8 @@ impl Server<'_> {
                 Kind::Subscribe(command)
             }
             Intent::Publish(publish) if publish.is_notify => Kind::SetSource(publish.source(&client)),
-            // The entity-tag is checked first (RFC 3903 section 6), and only the log has the current one.
+            // An unknown entity-tag takes precedence over the flaw (RFC 3903 section 6). This replica may lag and lack the
+            // tag, so read through the log before choosing the refusal.
             Intent::Publish(publish) if publish.flaw.is_some() => Kind::Read(v1::Read {}),
             Intent::Publish(publish) => {
                 Kind::Publish(publish.command(&client, account, cx.shard, cx.now.log))
@@ -108,7 +114,8 @@ impl Server<'_> {
         };
         let command = with_call_times(cx, command);
         cx.outbox.trace_step(client.id.key, TraceStep::Proposed);
-        // Dispatchers order the reports of a call, and repeat each report until it is stored.
+        // The report of a call needs no deadline. Dispatchers order the reports of a call and repeat each until it is
+        // stored, so a late report cannot overwrite a newer one.
         let deadline =
             if matches!(intent, Intent::Observe(_)) { Timestamp::default() } else { cx.now.write_deadline() };
         cx.outbox.propose_write(Waiting::Commit { client, intent }, command, deadline);
@@ -123,20 +130,24 @@ impl Server<'_> {
         outcome: Outcome,
     ) {
         match (intent, outcome) {
-            // Also after a read, whose answer would come from the state that has left.
+            // A split has moved the slot meanwhile, so the new group must answer. That also holds for a read, which would
+            // find no state here.
             (intent, _) if cx.has_moved_intent(&intent) => self.responder.pass_on(cx, client, intent.slot()),
-            // If the client still waits, its next repeat is proposed again.
+            // The command has missed its deadline and changed nothing. Drop the transaction, so that a retransmission is
+            // proposed again with a new deadline.
             (_, Outcome::Refused(CommandRefusal::Late)) => {
                 self.responder.transactions.abandon(&client.transaction)
             }
-            // The command was that of a key. The subscription follows, or the key is applied to the new call rules.
+            // The command changed a feature key. If it is stored, the subscription follows. If the call rules have changed meanwhile, the
+            // key is applied to the new rules.
             (
                 Intent::Subscribe(mut subscribe),
                 outcome @ (Outcome::Done | Outcome::Refused(CommandRefusal::DocumentChanged)),
             ) if subscribe.feature_change.is_some() => {
                 if outcome == Outcome::Done {
                     subscribe.feature_change = None;
-                    // A 503 would say that nothing is stored. If the subscription fails, the next copy of the request gets the answer.
+                    // The key is stored, so a 503, which says that nothing was stored, would be wrong from here on. If the
+                    // subscription fails, the next copy of the request gets the answer.
                     cx.outbox.pending.note_lost(client.id.key, cx.now.monotonic);
                 }
                 let account = subscribe.watcher.clone();
@@ -146,6 +157,7 @@ impl Server<'_> {
         }
     }
 
+    /// Sends the final response for the outcome of a command.
     fn answer(&mut self, cx: &mut Context<'_>, client: ClientRequest, intent: Intent, outcome: Outcome) {
         match (intent, outcome) {
             (_, Outcome::Refused(refusal)) => self.responder.refuse(cx, client, &Refusal::Command(refusal)),
@@ -157,6 +169,7 @@ impl Server<'_> {
             (Intent::Publish(publish), _) if publish.is_notify => {
                 self.responder.respond_plain(cx, client, 200)
             }
+            // A PUBLISH with a flaw has only read the log; see `propose_request`.
             (Intent::Publish(publish), Outcome::Done) => {
                 let refusal = refused_in_order(cx, *publish);
                 self.responder.refuse(cx, client, &refusal);
@@ -174,7 +187,8 @@ impl Server<'_> {
                 self.responder.answer_subscribe(cx, client, &subscribe, lifetime.0);
             }
             (Intent::Subscribe(subscribe), Outcome::Done) if subscribe.kind == SubscribeKind::Fetch => {
-                // The NOTIFY of a fetch waits for no lease.
+                // A manager with an old catalogue has no lease, which holds back its NOTIFYs. The NOTIFY of a fetch waits
+                // for no lease, so without this check it would be composed by outdated rights.
                 if cx.lacks_catalogue() {
                     return self.responder.refuse(cx, client, &Refusal::Unavailable);
                 }
@@ -190,7 +204,7 @@ impl Server<'_> {
                 let bytes = dial::answer_call(cx, self.calls, &client, &dial);
                 self.responder.respond(cx, client, bytes);
             }
-            // It is delivered later (RFC 3428 section 7).
+            // 202, not 200: the message is stored, and is delivered later (RFC 3428 section 7).
             (Intent::Message(_), _) => self.responder.respond_plain(cx, client, 202),
             (Intent::Register(register), _) if bindings::is_report(&client.request) => {
                 let stored = bindings::stored(cx, &client.request, &register.aor);
@@ -247,16 +261,23 @@ fn recorded_watcher<'a>(cx: &Context<'a>, subscribe: &SubscribeRequest, account:
         SubscribeKind::Initial | SubscribeKind::Fetch => None,
     };
     let recorded = subscription.map_or(account, |subscription| subscription.dialog.watcher());
-    let is_same = || {
-        let recorded = PresentityKey::restored(recorded).uri();
-        let domain = account.rsplit_once('@').map_or("", |(_, domain)| domain);
-        PresentityKey::of_uri_in(&recorded, domain).is_some_and(|key| key.as_str() == account)
-    };
-    // Billing is not asked about a request that ends its dialog, so `account` may be an alias of the watcher.
-    let is_alias = || {
-        subscribe.expires == 0 && cx.shard.main_address(account).is_some_and(|main| main.as_str() == recorded)
-    };
-    if recorded != account && (is_same() || is_alias()) { recorded } else { account }
+    if recorded == account {
+        return account;
+    }
+    if is_older_spelling(recorded, account) {
+        return recorded;
+    }
+    // Billing is not asked about a request that ends its dialog, so `account` may still be an alias of the recorded watcher.
+    let is_alias = subscribe.expires == 0
+        && cx.shard.main_address(account).is_some_and(|main| main.as_str() == recorded);
+    if is_alias { recorded } else { account }
+}
+
+/// Returns whether `recorded` is the name that level 1 wrote for `account`.
+fn is_older_spelling(recorded: &str, account: &str) -> bool {
+    let uri = PresentityKey::restored(recorded).uri();
+    let domain = account.rsplit_once('@').map_or("", |(_, domain)| domain);
+    PresentityKey::of_uri_in(&uri, domain).is_some_and(|key| key.as_str() == account)
 }
 
 /// Returns why an invalid PUBLISH is refused. RFC 3903 section 6 checks the entity-tag before Expires and body.

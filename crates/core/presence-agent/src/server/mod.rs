@@ -40,7 +40,7 @@ use crate::requests::common::{is_reliable, phone_via, presentity, sender, slot_o
 use crate::requests::responses::{self, Refusal};
 use crate::server::responder::Responder;
 use crate::server::senders::Senders;
-use crate::shard::Bound;
+use crate::shard::{Bound, Level};
 use crate::values::LinkId;
 
 /// The parts of the agent that a SIP request can change, during one input.
@@ -54,10 +54,13 @@ pub(crate) struct Server<'a> {
     pub jobs: &'a mut Jobs,
 }
 
-/// For so long after a split the queue of the parent may have requests that were routed before the split.
+/// For this time after a split, the parent's queue may hold requests that were routed before the split. Only then is the
+/// slot of each request checked, because that parses the request a second time.
 const MAX_QUEUE_TIME: Duration = Duration::from_secs(30);
 
 impl Server<'_> {
+    /// Handles a request from a dispatcher. `main_address` is set if another group has resolved an alias and passed the
+    /// request on.
     pub fn receive(
         &mut self,
         cx: &mut Context<'_>,
@@ -68,6 +71,7 @@ impl Server<'_> {
         if request.method() == Method::Ack {
             return dial::handle_ack(cx, self.calls, &request);
         }
+        // The checked headers borrow from this clone, so that `request` can move into the `ClientRequest`.
         let message = request.clone();
         let checked = message.checked();
         let id = repeats::identify(cx, &request, checked.as_ref().ok());
@@ -80,14 +84,16 @@ impl Server<'_> {
                 return cx.outbox.push(AgentOutput::Respond { link, bytes });
             }
         };
-        // A repeat changes nothing, so no transaction is kept.
+        // The NOTIFY of a PBX or a peer needs no server transaction, because handling its retransmission again changes
+        // nothing.
         if let Some(tag) = SubscriberTag::of(&request) {
             return self.answer_notify(cx, link, &request, tag);
         }
         if let Some(slot) = moved_slot(cx, &request, main_address.as_ref()) {
             return responder::pass_request(cx, slot, link, request, main_address);
         }
-        // Not limited: dispatchers send OPTIONS to check whether this manager serves.
+        // Answer OPTIONS before the limit of transactions applies. Dispatchers ping with OPTIONS, so a 503 from a full table
+        // would take this manager out of use.
         if request.method() == Method::Options {
             let to_tag = cx.keys.tags.response_tag(key);
             return self.answer_options(cx, link, request, &checked, to_tag, main_address);
@@ -104,7 +110,9 @@ impl Server<'_> {
                 self.start_request(cx, client, &checked);
             }
             Received::Repeat(Some(bytes)) => cx.outbox.push(AgentOutput::Respond { link, bytes }),
+            // The first copy still waits for billing or the log, and its response serves for both.
             Received::Repeat(None) => {}
+            // A 503 says that nothing was stored, so send none while another copy of the request may still be committed.
             Received::Full if cx.outbox.pending.has_copy(key, cx.now.monotonic) => {}
             Received::Full => {
                 cx.outbox.note_full(Bound::ServerTransactions);
@@ -119,12 +127,9 @@ impl Server<'_> {
     fn answer_notify(&mut self, cx: &mut Context<'_>, link: LinkId, request: &Message, tag: SubscriberTag) {
         let is_known = self.jobs.handle_notify(cx, request, tag)
             || self.notifier.peers_mut().handle_notify(cx, request, tag);
-        // The last NOTIFY follows the 200 to the SUBSCRIBE that ended its dialog.
-        let is_last = request
-            .subscription_state()
-            .ok()
-            .flatten()
-            .is_some_and(|state| state.state == Substate::Terminated);
+        // The last NOTIFY follows the 200 to the SUBSCRIBE that ended its dialog. The dialog is unknown by then, but a 481 would be wrong.
+        let state = request.subscription_state().ok().flatten();
+        let is_last = state.is_some_and(|state| state.state == Substate::Terminated);
         let bytes = responses::plain(request, "", if is_known || is_last { 200 } else { 481 });
         cx.outbox.push(AgentOutput::Respond { link, bytes });
     }
@@ -141,10 +146,10 @@ impl Server<'_> {
     ) {
         let obstacle = cx.declined_reason();
         if obstacle.is_some() || Signed::of(&request) != Some(Signed::Question) {
-            // Not for phones, whose requests have a second Via.
-            let leads = cx.status.leads && checked.via_below.is_none();
-            let uses_newer_defaults =
-                checked.via_below.is_none() && cx.shard.is_founded_at(crate::shard::Level::FOURTH);
+            // Only the ping of a dispatcher gets details of the cluster. The OPTIONS of a phone has a second Via.
+            let is_ping = checked.via_below.is_none();
+            let leads = is_ping && cx.status.leads;
+            let uses_newer_defaults = is_ping && cx.shard.is_founded_at(Level::FOURTH);
             let bytes =
                 responses::answer_options(&request, &to_tag, cx.env, obstacle, leads, uses_newer_defaults);
             return cx.outbox.push(AgentOutput::Respond { link, bytes });
@@ -171,12 +176,13 @@ impl Server<'_> {
         self.decisions.ask(cx, question);
     }
 
+    /// Parses a request with a new transaction, and passes it to the admission.
     fn start_request(&mut self, cx: &mut Context<'_>, client: ClientRequest, checked: &CheckedHeaders<'_>) {
         if Signed::of(&client.request) == Some(Signed::Report) {
             return self.handle_report(cx, client, checked);
         }
         match self.parse(cx, &client, checked) {
-            // The group of the sender gets it first.
+            // A call or a MESSAGE arrives at the group of its sender, but only the group of the presentity can decide it.
             Ok(Some(intent))
                 if intent.is_passed_unchecked()
                     && client.main_address.is_none()
@@ -206,9 +212,15 @@ impl Server<'_> {
 
 /// Returns the slot of a new request if a split has moved it.
 fn moved_slot(cx: &Context<'_>, request: &Message, main: Option<&PresentityKey>) -> Option<Slot> {
-    let is_recent = cx.now.monotonic - cx.status.split_at? < MAX_QUEUE_TIME;
-    let routed = || slot_of_request(request, &cx.config.domains, &cx.config.settings.voicemail_code);
-    main.map(Slot::of).or_else(|| is_recent.then(routed)?).filter(|slot| cx.shard.has_moved(*slot))
+    let since_split = cx.now.monotonic - cx.status.split_at?;
+    let slot = match main {
+        Some(main) => Slot::of(main),
+        None if since_split < MAX_QUEUE_TIME => {
+            slot_of_request(request, &cx.config.domains, &cx.config.settings.voicemail_code)?
+        }
+        None => return None,
+    };
+    cx.shard.has_moved(slot).then_some(slot)
 }
 
 /// Returns the user whose call a dispatcher asks about.

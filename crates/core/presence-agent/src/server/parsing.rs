@@ -60,7 +60,7 @@ impl Server<'_> {
                 Intent::Call(Box::new(CallRequest::parse(request, cx.shard, cx.env)?))
             }
             Method::Invite | Method::Message => match DialRequest::parse(client, cx.env) {
-                // No feature code.
+                // The MESSAGE is not addressed to a feature code, so it is an ordinary message to a user.
                 Err(Refusal::UnknownPresentity) if request.method() == Method::Message => {
                     Intent::Message(Box::new(MessageRequest::parse(client, cx.env)?))
                 }
@@ -80,11 +80,13 @@ impl Server<'_> {
         let known = known_dialog(cx, request, checked);
         let mut subscribe =
             SubscribeRequest::parse(request, checked, known, &client.id, cx.env, &cx.keys.tags)?;
-        // The sender is authenticated later.
+        // From is not authenticated yet. Here it only selects the list; the admission checks the sender before any state is
+        // sent.
         let sender = client.sender.as_ref().map_or("", PresentityKey::as_str);
         let is_refresh = known.is_some() && subscribe.expires > 0;
+        let may_become_list = known.is_none() || is_refresh && subscribe::supports_lists(request);
         if !subscribe.is_list()
-            && (known.is_none() || is_refresh && subscribe::supports_lists(request))
+            && may_become_list
             && self.notifier.lists().is_list(cx.env, subscribe.presentity.as_str(), sender)
         {
             // A subscription never changes into a list (RFC 4662 section 4.5), so the phone has to begin a new one.

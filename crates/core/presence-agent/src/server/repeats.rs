@@ -19,7 +19,8 @@ pub(super) fn identify(
     let was_restored =
         cx.status.restored_at.is_some_and(|restored| cx.now.monotonic - restored < repeats_last);
     let Some(checked) = checked.filter(|_| was_restored) else { return id };
-    // Keys depend on the cluster, so the retransmission of a request that a lost site has stored has another one.
+    // Keys depend on the cluster, so the retransmission of a request that a lost site has stored gets another key. Use the
+    // stored key, or the retransmission would count as a new request with a CSeq that is used up.
     let stored = stored_with_cseq(cx, request, checked);
     stored.and_then(|stored| id.with_key_of(&stored)).unwrap_or(id)
 }

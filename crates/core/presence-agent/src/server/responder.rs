@@ -28,6 +28,7 @@ impl Responder {
         Responder { transactions: ServerTransactions::new(config.limits.server_transactions, key) }
     }
 
+    /// Sends the final response, and keeps it for retransmissions of the request.
     pub(super) fn respond(&mut self, cx: &mut Context<'_>, client: ClientRequest, bytes: Bytes) {
         self.transactions.respond(&client.transaction, &bytes, client.reliable, cx.now.monotonic);
         cx.outbox.trace_response(client.id.key, &bytes);
@@ -91,9 +92,13 @@ impl Responder {
         cx.outbox.push(AgentOutput::Respond { link: client.link, bytes });
     }
 
+    /// Refuses a request, and keeps the refusal for its retransmissions.
     pub fn refuse(&mut self, cx: &mut Context<'_>, mut client: ClientRequest, refusal: &Refusal) {
-        // Its dispatcher may have sent another copy after a time-out, whatever transport the phone uses.
-        client.reliable &= *refusal != Refusal::Unavailable;
+        // Keep a 503 as for UDP, whatever transport the phone uses. The dispatcher may have sent another copy after a time-out, and that
+        // copy must not be committed after the phone has got the 503.
+        if *refusal == Refusal::Unavailable {
+            client.reliable = false;
+        }
         note_bound(cx, refusal);
         match refusal_response(cx, &client, refusal) {
             Some(bytes) => self.respond(cx, client, bytes),
@@ -131,6 +136,7 @@ impl Responder {
         pass_request(cx, placement::Slot::of(&main), client.link, client.request, Some(main));
     }
 
+    /// Passes a request to the group that has got its slot by a split.
     pub fn pass_on(&mut self, cx: &mut Context<'_>, client: ClientRequest, slot: Slot) {
         self.transactions.abandon(&client.transaction);
         cx.outbox.pending.note_passed(client.id.key, cx.now.monotonic);
@@ -148,6 +154,7 @@ pub(super) fn pass_request(
     cx.outbox.pass_request(cx.env.slots.group_of(slot), RoutedRequest { link, message, main });
 }
 
+/// Counts the limit that has caused a refusal, if any.
 fn note_bound(cx: &mut Context<'_>, refusal: &Refusal) {
     match refusal {
         Refusal::Command(refusal) => cx.outbox.note_refusal(refusal),
