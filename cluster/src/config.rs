@@ -70,6 +70,11 @@ pub(crate) const FAR_WAIT: Duration = Duration::from_millis(1_500);
 /// The highest level that this build supports: it can read the entries of this level in all logs.
 pub const LEVEL: u32 = 5;
 
+/// Returns the lowest level at which a build serves whose highest level is `ours`.
+pub(crate) fn lowest_level(ours: u32) -> u32 {
+    ours.saturating_sub(1)
+}
+
 /// The first members. All of them are needed for the bootstrap, and those of the first member's site found the
 /// cluster. Later the topology counts, and a new node looks for the cluster at these addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -288,9 +293,10 @@ impl RaftTimings {
         let RaftTimings { heartbeat, lease, election_min, election_max, .. } = *self;
         // openraft counts in milliseconds.
         let some = heartbeat >= Duration::from_millis(1);
-        match some && 2 * heartbeat < lease && lease < election_min && election_min < election_max {
-            true => Ok(()),
-            false => Err(BadTimings(self.clone())),
+        if some && 2 * heartbeat < lease && lease < election_min && election_min < election_max {
+            Ok(())
+        } else {
+            Err(BadTimings(self.clone()))
         }
     }
 

@@ -19,7 +19,8 @@ use crate::config::NodeConfig;
 use crate::events::{self, GroupEvents};
 use crate::groups::Group;
 use crate::groups::forwarder::{Forwarder, ProposalClient};
-use crate::groups::leader_queue::{LeaderQueue, Proposer};
+use crate::groups::leader_queue::LeaderQueue;
+use crate::groups::proposer::Proposer;
 use crate::groups::reporter::GroupReporter;
 use crate::groups::store::Store;
 use crate::leadership::leader_state::LeaderState;
@@ -270,7 +271,8 @@ impl GroupStarter {
         let (queue, items) =
             LeaderQueue::new(raft.clone(), proposals.clone(), limits.proposals.max(limits.entry_commands));
         let forwarder = Forwarder::new(proposals.clone(), queue.clone(), self.forward.clone(), limits);
-        tasks.spawn(Proposer::new(&queue, items, forwarder, limits).run().boxed());
+        let proposer = Proposer::new(raft.clone(), proposals.clone(), items, forwarder, limits);
+        tasks.spawn(proposer.run().boxed());
         let peers = self.peers.clone();
         tasks.spawn(
             GroupReporter { raft: raft.clone(), proposals: proposals.clone(), peers, events: sender }
@@ -350,9 +352,10 @@ impl GroupStarter {
             }
             let purged = log.purged().map_or(0, |id| id.index);
             let snapshot = snapshots.header().and_then(|header| header.last).map_or(0, |last| last.index);
-            match purged > snapshot {
-                true => Err(StartError::Apart { group, purged, snapshot, path: folder }),
-                false => Ok((log, Arc::new(snapshots), chunks)),
+            if purged > snapshot {
+                Err(StartError::Apart { group, purged, snapshot, path: folder })
+            } else {
+                Ok((log, Arc::new(snapshots), chunks))
             }
         };
         blocking(recover).await
@@ -361,9 +364,10 @@ impl GroupStarter {
     /// Gives a new group its first voters. Every founder does this with the same voters, which Raft allows.
     async fn bootstrap(&self, raft: &RaftGroup) -> Result<(), String> {
         let topology = self.local.topology();
-        match topology.is_bootstrapped() {
-            true => Ok(()),
-            false => raft.initialise(topology.members.keys().copied()).await,
+        if topology.is_bootstrapped() {
+            Ok(())
+        } else {
+            raft.initialise(topology.members.keys().copied()).await
         }
     }
 }

@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tracing::{debug, info};
 
-use super::group::{CALLS_AT_ONCE, RaftGroup};
+use super::group::RaftGroup;
 use super::network::Network;
 use super::{LogId, wire};
 use crate::clocks::alarm::{next_tick, tick_before};
@@ -28,12 +28,16 @@ use crate::metrics::ElectionMetrics;
 use crate::planted::Planted;
 
 /// Pre-votes that wait to be read. A round brings one per voter; one that finds no room counts as refused.
-const ANSWERS: usize = 64;
+const MAX_QUEUED_PRE_VOTES: usize = 64;
 /// How long an answer is awaited after its round has ended. It grants nothing then, but distinguishes an overload from a partition.
 const LATE_ANSWER_WAIT: Duration = Duration::from_secs(3);
 /// The interval at which members are asked whether they have performed a split.
 const ASK_EVERY: Duration = Duration::from_millis(10);
+/// The time after a start in which rule 2 of `older_disk` holds. Without a limit, a voter that has a longer log and cannot win
+/// would prevent every election.
+const UNCONFIRMED_LOG_TIME: Duration = Duration::from_secs(10);
 
+/// The task that runs the election timer of one group.
 pub struct Elections {
     group: RaftGroup,
     network: Network,
@@ -42,8 +46,8 @@ pub struct Elections {
     heartbeat: Duration,
     answer_wait: Duration,
     watch: watch::Receiver<RaftServerMetrics<u64, EmptyNode>>,
-    agreed: mpsc::Receiver<(u64, NodeId)>,
-    sender: mpsc::Sender<(u64, NodeId)>,
+    pre_votes: mpsc::Receiver<(u64, NodeId)>,
+    pre_vote_sender: mpsc::Sender<(u64, NodeId)>,
     had_lease: bool,
     was_led: bool,
     /// The metrics show the present role and lease.
@@ -57,7 +61,7 @@ impl Elections {
         metrics: Arc<ElectionMetrics>,
         timings: &RaftTimings,
     ) -> Elections {
-        let (sender, agreed) = mpsc::channel(ANSWERS);
+        let (pre_vote_sender, pre_votes) = mpsc::channel(MAX_QUEUED_PRE_VOTES);
         Elections {
             watch: group.server_metrics(),
             leader_state: network.leader_state.clone(),
@@ -66,8 +70,8 @@ impl Elections {
             metrics,
             heartbeat: timings.heartbeat,
             answer_wait: timings.answer_wait(),
-            agreed,
-            sender,
+            pre_votes,
+            pre_vote_sender,
             had_lease: false,
             was_led: false,
             is_shown: false,
@@ -79,7 +83,8 @@ impl Elections {
         let mut topology = self.network.peers.local.watch_topology();
         let mut leads_alone = self.follow_role();
         loop {
-            // The lease of the only voter never ends.
+            // The lease of the only voter never ends, so it needs no timer once its metrics are shown. That spares an idle
+            // node the wake-ups.
             let needs_timer = !leads_alone || !self.is_shown;
             let wake = self.step().await.min(self.watch_lease());
             tokio::select! {
@@ -87,15 +92,16 @@ impl Elections {
                     Ok(()) => leads_alone = self.follow_role(),
                     Err(_) => break,
                 },
-                // The topology says which members are standbys.
+                // The topology says which members are standbys, so it can change the role without a change in openraft.
                 Ok(()) = topology.changed() => leads_alone = self.follow_role(),
-                Some((round, voter)) = self.agreed.recv() => if self.count_pre_vote(round, voter) {
+                Some((round, voter)) = self.pre_votes.recv() => if self.count_pre_vote(round, voter) {
                     self.elect().await;
                 },
                 () = tokio::time::sleep_until(wake), if needs_timer => self.show(),
             }
         }
-        // A group that has stopped neither sends nor accepts heartbeats.
+        // Heartbeats bypass openraft. Without these calls a stopped group would go on sending and accepting them, and so
+        // renew leases.
         self.leader_state.set_followers(BTreeSet::new());
         self.leader_state.leave_term(u64::MAX);
     }
@@ -122,7 +128,7 @@ impl Elections {
     fn show(&mut self) {
         if !self.is_shown {
             self.group.show();
-            // The lag of a standby changes all the time.
+            // The lag of a standby changes all the time, so its metrics never count as up to date.
             self.is_shown = !self.group.is_standby();
         }
     }
@@ -135,8 +141,9 @@ impl Elections {
         match self.leader_state.election_step(self.group.sync_time()) {
             _ if self.group.is_transferring() => retry,
             ElectionStep::Wait { until } => until,
-            // A node that has returned without its address can win an election and keep its lease, but receives no proposals.
-            // The other members ask each node for its clock at their start and every few seconds.
+            // Do not stand before another member has reached this node. A node that has returned without its address could
+            // win an election and keep its lease, but would receive no proposals. The wait is short: the other members ask
+            // each node for its clock at their start and every few seconds.
             ElectionStep::Ask { .. } if !self.network.peers.local.was_reached() => retry,
             ElectionStep::Ask { round } => {
                 self.ask(round);
@@ -149,7 +156,7 @@ impl Elections {
         }
     }
 
-    /// Asks each voter in a task of its own.
+    /// Asks each other voter for its pre-vote, each in a task of its own, so that a silent voter delays no other.
     fn ask(&self, round: u64) {
         debug!(group = %self.network.group, "No leader: asking the other voters for pre-votes");
         let last = self.group.last_log();
@@ -158,7 +165,7 @@ impl Elections {
         let asked = Instant::now();
         let others_answer_until = asked + self.answer_wait / 2 + self.group.voter_distance();
         let voters = self.leader_state.role().voters.all();
-        // This node completes the majority.
+        // With this node, half of the voters are a majority.
         let needed_answers = voters.len() / 2;
         let answers = Arc::new(AtomicUsize::new(0));
         for voter in voters {
@@ -169,7 +176,7 @@ impl Elections {
             let wait = self.answer_wait + self.group.voter_distance() + LATE_ANSWER_WAIT;
             let answers = answers.clone();
             let leader_state = self.leader_state.clone();
-            let sender = self.sender.clone();
+            let pre_vote_sender = self.pre_vote_sender.clone();
             let has_seen_longer_log = has_seen_longer_log.clone();
             runtime::spawn(async move {
                 let Some(reply) = link.request_pre_vote(last, wait).await else { return };
@@ -180,14 +187,15 @@ impl Elections {
                 if reply.leader || reply.longer_log {
                     return;
                 }
-                // A majority with a node on an older disk may lack committed records, so a voter with a longer log has precedence.
+                // A majority with a node on an older disk may lack committed records, and its leader would overwrite them.
+                // So wait for the other answers, and drop this pre-vote if any voter has a longer log.
                 if (may_lack_records || reply.may_lack_records) && !Planted::LongerLogIgnored.is_on() {
                     tokio::time::sleep_until(others_answer_until).await;
                     if has_seen_longer_log.load(Ordering::Relaxed) {
                         return;
                     }
                 }
-                let _ = sender.try_send((round, voter));
+                let _ = pre_vote_sender.try_send((round, voter));
             });
         }
     }
@@ -252,7 +260,7 @@ impl RaftGroup {
         let state = self.leader_state();
         let me = self.node();
         let all_have_split = async {
-            // The members are known when `Elections` has run.
+            // The role has no members until `Elections` has run once, and the loop below would then wait for no member.
             while !state.role().voters.contains(me) {
                 tokio::time::sleep(ASK_EVERY).await;
             }
@@ -269,23 +277,25 @@ impl RaftGroup {
         }
     }
 
+    /// Returns whether this node has just started, and no leader has confirmed its log.
+    fn may_lack_records(&self) -> bool {
+        !self.0.has_caught_up.load(Ordering::Relaxed) && self.0.started.elapsed() < UNCONFIRMED_LOG_TIME
+    }
+
     /// Returns how long it takes at present until a record is on the disk.
     pub fn sync_time(&self) -> Duration {
         self.0.log.sync_time()
     }
 
-    /// Records that openraft still handles an append: the leader is alive, however slow the disk is.
-    pub fn note_append_in_progress(&self) {
-        if self.0.appends.available_permits() < CALLS_AT_ONCE {
-            self.leader_state().append_in_progress();
-        }
-    }
-
     /// Starts an election. openraft ignores this if the node leads or does not vote.
     pub async fn start_election(&self) {
+        // This node lacks records that it has once acknowledged. Its own vote could then elect a log without committed
+        // records.
         if !self.0.log.covers_forgotten(self.last_log()) {
             return;
         }
+        // Refuse the old leader's heartbeats first. Otherwise this node could renew that leader's lease after it has voted
+        // for itself.
         let vote = self.0.log.vote().unwrap_or_default();
         self.leader_state().leave_term(wire::leader_id(&vote).term);
         // This fails only if openraft has ended, which is in the log.

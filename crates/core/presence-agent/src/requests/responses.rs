@@ -343,14 +343,15 @@ fn warning(why: &str) -> String {
 /// does not serve. Dispatchers, and load balancers in their place, send OPTIONS four times per second; a refusal
 /// takes this manager out of use.
 ///
-/// `obstacle` is why this server does not serve, if so. Dispatchers log it.
+/// `obstacle` is why this server does not serve, if so. Dispatchers log it. `uses_newer_defaults`: the cluster was founded
+/// at level 4 or later, which changes defaults of the dispatcher.
 pub(crate) fn answer_options(
     request: &Message,
     to_tag: &str,
     env: &Environment,
     obstacle: Option<&'static str>,
     leads: bool,
-    is_founded_at_4: bool,
+    uses_newer_defaults: bool,
 ) -> Bytes {
     if let Some(reason) = obstacle {
         return refused(request, to_tag, &Refusal::NotServing(reason));
@@ -364,7 +365,7 @@ pub(crate) fn answer_options(
     let response = ResponseWriter::new(request, 200).to_tag(to_tag);
     let response = if leads { response.header(sip::LEADS, "all") } else { response };
     let response =
-        if is_founded_at_4 { response.header(sip::control::FOUNDED_AT_4, "yes") } else { response };
+        if uses_newer_defaults { response.header(sip::control::FOUNDED_AT_4, "yes") } else { response };
     response
         .header("Allow", ALLOW)
         .header("Allow-Events", presence::package::allow_events())
