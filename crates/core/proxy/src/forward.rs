@@ -26,6 +26,16 @@ pub struct Forwarded {
     pub key: Key,
     pub priority: RequestPriority,
     pub bytes: Bytes,
+    /// Whether the Via has an [`Offer`].
+    pub has_offer: bool,
+}
+
+/// What this proxy tells the managers in its Via about the PBX of a request.
+pub(crate) struct ViaParameters {
+    /// Where the request can go if the managers do not serve it.
+    pub offer: Option<Offer>,
+    /// The signed flow, by which a manager finds the vouch of a PBX; empty if no PBX vouches for the sender.
+    pub flow: String,
 }
 
 /// The destination of a response.
@@ -67,27 +77,32 @@ impl Forwarder {
         offer: Option<Offer>,
         local: &LocalAddresses,
     ) -> Result<Forwarded, ProxyRefusal> {
-        self.request_with_parameter(request, from, offer, "", local)
+        self.request_with_parameters(request, from, &ViaParameters { offer, flow: String::new() }, local)
     }
 
-    /// `parameter` is added to this proxy's Via.
-    pub(crate) fn request_with_parameter(
+    /// Checks a request, and edits it for a manager (RFC 3261 16.6).
+    pub(crate) fn request_with_parameters(
         &self,
         request: &Message,
         from: &Flow,
-        offer: Option<Offer>,
-        parameter: &str,
+        parameters: &ViaParameters,
         local: &LocalAddresses,
     ) -> Result<Forwarded, ProxyRefusal> {
         let (checked, hops) = check(request)?;
         let branch = InnerBranch::of(request, &checked, from);
         let source = self.reported_source(request, from).map(ReportedSource::parameter).unwrap_or_default();
-        let via = [local.inner_via(), &branch.text(), &source, parameter, offer.map_or("", Offer::parameter)];
+        let offer = parameters.offer.map_or("", Offer::parameter);
+        let via = [local.inner_via(), &branch.text(), &source, &parameters.flow, offer];
         let edit = Edit::new(request).note_source(from.remote).max_forwards(hops).push_via(&via);
         let edit = self.pop_own_routes(request, false, local, edit);
         let edit = self.strip_claims(request, from, edit);
         let edit = self.record_route(request, from, local, edit);
-        Ok(Forwarded { key: branch.key, priority: priority(&checked.to), bytes: edit.finish() })
+        Ok(Forwarded {
+            key: branch.key,
+            priority: priority(&checked.to),
+            bytes: edit.finish(),
+            has_offer: parameters.offer.is_some(),
+        })
     }
 
     /// Returns whether a request belongs to a dialog: To has a tag, and a Route has a valid flow token. Any receiver of a token can

@@ -1,10 +1,13 @@
 //! The SIP proxy between phones, managers and the upstream, without I/O: [`Proxy`] receives messages and the time, and sends
 //! through a [`Network`].
 //!
-//! [`forward`] and [`deliver`] edit messages to and from managers, [`upstream`] those to and from the upstream;
-//! [`observer`] reports calls; [`incoming`] applies the rules of called users; [`pending_requests`] retries requests, [`managers`]
-//! ranks managers, [`throttle`] limits the requests of each source. `registrations` and `locator` find the phone of a Contact, and
-//! [`hop`] reaches it at another dispatcher. `direct` has the routes of calls without an upstream.
+//! Begin with `proxy.rs`, which has the path of each message. It joins two halves:
+//!
+//! * `presence_side` carries requests between phones and managers. [`forward`] and [`deliver`] edit the messages, [`managers`] ranks the
+//!   managers, [`pending_requests`] retries a request at the next one, and [`throttle`] limits the requests of each source.
+//! * `pbx_side` has all that concerns calls and PBXs. [`upstream`] edits the messages to and from a PBX, [`observer`] reports calls, and
+//!   `incoming` applies the rules of called users. `registrations` and `locator` find the phone of a Contact, and [`hop`] reaches it at
+//!   another dispatcher. `direct` has the routes of calls without an upstream.
 
 pub mod branch;
 pub mod contact;
@@ -20,7 +23,9 @@ pub mod managers;
 pub mod network;
 pub mod observer;
 pub mod oversize;
+mod pbx_side;
 pub mod pending_requests;
+mod presence_side;
 mod proxy;
 pub mod refusal;
 mod registrations;

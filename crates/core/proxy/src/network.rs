@@ -178,3 +178,10 @@ pub struct ServerAddress {
     pub transport: Transport,
     pub address: SocketAddr,
 }
+
+/// Reports that a queue was full, unless `times` is 0.
+pub(crate) fn full(network: &mut dyn Network, queue: Queue, times: u64) {
+    if times > 0 {
+        network.note(ProxyEvent::Full { queue, times });
+    }
+}

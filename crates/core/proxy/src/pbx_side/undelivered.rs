@@ -11,13 +11,13 @@ use limits::Cache;
 use sip::control::{Location, Onward, USER_IS_OFF};
 use sip::{Instant, Message, Method, PbxKind, Transport, Uri};
 
-use super::Proxy;
+use super::{Context, PbxSide};
 use crate::branch::Key;
 use crate::forward;
-use crate::local_addresses::Flow;
-use crate::network::Network;
+use crate::local_addresses::{Flow, LocalAddresses};
 use crate::observer::phones;
 use crate::pending_requests::Relayed;
+use crate::presence_side::{PresenceSide, Sender};
 use crate::upstream::branch::RelayBranch;
 
 /// Messages that wait for the upstream at most. The response to any further one is final.
@@ -36,35 +36,22 @@ pub(super) struct Undelivered {
     accepted: BTreeMap<Key, (Instant, Flow, Bytes)>,
 }
 
-/// Whether the sender of a request is authenticated.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Sender {
-    /// The managers still have to authenticate the sender.
-    Unverified,
-    /// The upstream, with its own challenge. The phone cannot answer another one of the same realm.
-    VerifiedByUpstream,
-    /// This user of another presence service, which has shown its certificate.
-    OfPeer(placement::PresentityKey),
-    /// As `Unverified`, for a SUBSCRIBE that the managers have passed to the upstream, which does not serve it.
-    RefusedByUpstream,
-}
-
 impl Undelivered {
     pub fn new() -> Undelivered {
         Undelivered { sent: Cache::new(WAITING), challenged: Cache::new(WAITING), accepted: BTreeMap::new() }
     }
 }
 
-impl Proxy {
+impl PbxSide {
     /// Remembers a message that is sent to the upstream, if managers may keep it.
-    pub(super) fn note_message(&mut self, key: Key, relayed: &Arc<Relayed>) {
+    pub(super) fn note_message(&mut self, key: Key, relayed: &Arc<Relayed>, local: &LocalAddresses) {
         let request = &relayed.request;
         let is_first = || request.to().is_ok_and(|to| to.tag().is_none());
         let is_served = || {
             let target = Uri::parse(request.request_uri());
-            let has_entry = |host| self.upstreams.entry_of(self.local.domain_named(host)).is_some();
+            let has_entry = |host| self.upstreams.entry_of(local.domain_named(host)).is_some();
             target.is_ok_and(|target| {
-                target.user.is_some() && (self.local.is_local(&target) || has_entry(target.host))
+                target.user.is_some() && (local.is_local(&target) || has_entry(target.host))
             })
         };
         let is_keepable = request.method() == Method::Message
@@ -82,27 +69,30 @@ impl Proxy {
         upstream: usize,
         branch: &RelayBranch,
         response: &Message,
-        now: Instant,
-        network: &mut dyn Network,
+        cx: &mut Context,
     ) -> bool {
         let may_be_dropped = response.status() == Some(202)
             && response.method() == Method::Message
-            && self.kind_of(upstream, response).is_some_and(PbxKind::drops_accepted_messages);
+            && self
+                .kind_of(upstream, response, &cx.presence.local)
+                .is_some_and(PbxKind::drops_accepted_messages);
         let Some(undelivered) = self.undelivered.as_mut().filter(|_| may_be_dropped) else { return false };
         let key = branch.key;
-        let recipient =
-            undelivered.sent.peek(&key).and_then(|sent| self.local.user_of(sent.request.request_uri()));
+        let recipient = undelivered
+            .sent
+            .peek(&key)
+            .and_then(|sent| cx.presence.local.user_of(sent.request.request_uri()));
         let Some(recipient) = recipient.filter(|_| undelivered.accepted.len() < WAITING) else {
             return false;
         };
         undelivered.accepted.entry(key).or_insert((
-            now + RECIPIENT_TIMEOUT,
+            cx.now + RECIPIENT_TIMEOUT,
             branch.back,
             forward::without_via(response),
         ));
-        let question = self.origin(key).phones_question(&recipient.uri(), response.call_id());
-        if !self.send_own_request(key, question, now, network) {
-            self.finish_message(key, None, now, network);
+        let question = cx.presence.origin(key).phones_question(&recipient.uri(), response.call_id());
+        if !self.send_own_request(key, question, cx) {
+            self.finish_message(key, None, cx);
         }
         true
     }
@@ -113,56 +103,46 @@ impl Proxy {
     }
 
     /// Sends each 202 about whose recipient no manager has answered in time.
-    pub(super) fn recipient_timeout(&mut self, now: Instant, network: &mut dyn Network) {
+    pub(super) fn recipient_timeout(&mut self, cx: &mut Context) {
         let waiting = self.undelivered.iter().flat_map(|undelivered| &undelivered.accepted);
-        let overdue: Vec<_> = waiting.filter(|(_, (due, ..))| *due <= now).map(|(key, _)| *key).collect();
+        let overdue: Vec<_> = waiting.filter(|(_, (due, ..))| *due <= cx.now).map(|(key, _)| *key).collect();
         for key in overdue {
-            self.pending.answered(key, now);
-            self.finish_message(key, None, now, network);
+            cx.presence.pending.answered(key, cx.now);
+            self.finish_message(key, None, cx);
         }
     }
 
     /// Continues with the answer of a manager about the recipient, or without an answer.
-    pub(super) fn finish_message(
-        &mut self,
-        key: Key,
-        answer: Option<&Message>,
-        now: Instant,
-        network: &mut dyn Network,
-    ) {
+    pub(super) fn finish_message(&mut self, key: Key, answer: Option<&Message>, cx: &mut Context) {
         let accepted = self.undelivered.as_mut().and_then(|undelivered| undelivered.accepted.remove(&key));
         let Some((_, sender, response)) = accepted else { return };
         // The managers learn of a closed connection only after a grace.
         let phones = answer.and_then(Onward::of).map(|onward| onward.phones).unwrap_or_default();
         let are_closed = !phones.is_empty()
-            && phones.iter().all(|phone| self.is_closed(phone, network) && !self.may_reconnect(phone));
+            && phones
+                .iter()
+                .all(|phone| self.is_closed(phone, cx) && !self.may_reconnect(phone, cx.presence));
         let is_off = are_closed || answer.is_some_and(|answer| answer.extension(USER_IS_OFF).is_some());
         // The message takes the way of a message that the upstream has refused.
-        if !is_off || !self.is_for_managers(key, 480, now, network) {
-            self.respond(&sender, response, network);
+        if !is_off || !self.hands_back_message(key, 480, cx) {
+            cx.respond(&sender, response);
         }
     }
 
-    /// Returns whether [`Proxy::reconnect`] may reach a phone, which would then get a kept message twice.
-    fn may_reconnect(&self, phone: &Location) -> bool {
-        let Some(flow) = self.flow_of(phone).map(|flow| flow.token) else { return false };
+    /// Returns whether a new connection may reach a phone, which would then get a kept message twice.
+    fn may_reconnect(&self, phone: &Location, presence: &PresenceSide) -> bool {
+        let Some(flow) = self.flow_of(phone, &presence.local).map(|flow| flow.token) else { return false };
         let Some(contact) = Uri::parse(&phone.contact).ok().and_then(|uri| uri.socket_addr()) else {
             return false;
         };
-        self.settings.reconnects
+        presence.settings.reconnects
             && flow.transport == Transport::Tcp
             && contact.ip() == flow.remote.ip().to_canonical()
             && contact.port() != flow.remote.port()
     }
 
     /// Sends a message to the managers if the upstream could not deliver it. Returns whether the managers answer it.
-    pub(super) fn is_for_managers(
-        &mut self,
-        key: Key,
-        status: u16,
-        now: Instant,
-        network: &mut dyn Network,
-    ) -> bool {
+    pub(super) fn hands_back_message(&mut self, key: Key, status: u16, cx: &mut Context) -> bool {
         // Many PBXs take no messages at all, and many registrars answer 404 for a user who is offline.
         let is_undelivered = matches!(status, 404 | 405 | 408 | 430 | 480 | 500..=504);
         let Some(undelivered) = self.undelivered.as_mut() else {
@@ -182,7 +162,7 @@ impl Proxy {
             Some(_) if is_checked => Sender::VerifiedByUpstream,
             _ => Sender::Unverified,
         };
-        self.request_managers(&relayed.request, &relayed.from, sender, now, network);
+        self.hand_back(&relayed.request, &relayed.from, sender, cx);
         true
     }
 }

@@ -11,7 +11,7 @@ use sip::{Instant, Message, Name, Transport};
 /// Retransmissions are at most T2 apart (RFC 3261 section 17.1.2.2); one of them may be lost.
 const RETRANSMISSIONS: Duration = Duration::from_secs(8);
 
-pub(super) struct Restart {
+pub(crate) struct Restart {
     /// Counts from the first request, because a load balancer sends none before the dispatcher is ready.
     ends_at: Option<Instant>,
     /// The hashes of the entity-tags that phones got from this process. A PUBLISH that names such a tag is new.
@@ -24,6 +24,7 @@ impl Restart {
         Restart { ends_at: None, tags: BTreeSet::new(), capacity }
     }
 
+    /// Returns whether a manager may have stored this request before this process started.
     pub fn may_be_stored(&mut self, request: &Message, transport: Transport, now: Instant) -> bool {
         self.is_recent(now) && self.may_be_retransmitted(request, transport)
     }

@@ -7,8 +7,7 @@ use placement::PresentityKey;
 use sip::remote::RemoteServer;
 use sip::{Instant, Message, Method, Name, NameAddr};
 
-use super::Proxy;
-use super::undelivered::Sender;
+use super::PresenceSide;
 use crate::local_addresses::Flow;
 use crate::network::Network;
 use crate::oversize::RESTART;
@@ -17,9 +16,7 @@ use crate::refusal::ProxyRefusal;
 /// A server that has accepted no connection comes last for this time, which is longer than the pause between two tries of a NOTIFY.
 const AVOIDED: Duration = Duration::from_secs(120);
 
-impl Proxy {
-    /// Sets the peer whose certificate a connection has shown, by its position in [`crate::ProxySettings::peer_domains`]; `None` when the
-    /// connection has ended.
+impl PresenceSide {
     pub fn set_peer(&mut self, connection: u64, peer: Option<usize>) {
         match peer {
             Some(peer) => self.peer_connections.insert(connection, peer),
@@ -27,34 +24,34 @@ impl Proxy {
         };
     }
 
-    /// Sets the servers of the peer with this position, best first.
     pub fn set_peer_servers(&mut self, peer: usize, servers: Vec<RemoteServer>) {
         self.peer_servers.insert(peer, servers);
     }
 
-    /// Handles a SUBSCRIBE of a peer. Returns whether it was one. It never goes to the upstream, so it cannot come back.
-    pub(super) fn subscribes_as_peer(
-        &mut self,
+    /// Returns whether the connection of a flow has shown the certificate of a peer.
+    pub fn is_peer(&self, flow: &Flow) -> bool {
+        self.peer_connections.contains_key(&flow.connection)
+    }
+
+    /// Returns the watcher of a peer's SUBSCRIBE; `None` for any other request. A watcher outside the peer's domains is refused, or a peer
+    /// could subscribe in the name of any user.
+    pub fn watcher_of_peer(
+        &self,
         request: &Message,
         from: &Flow,
-        now: Instant,
-        network: &mut dyn Network,
-    ) -> bool {
-        let domains = self
-            .peer_connections
-            .get(&from.connection)
-            .and_then(|peer| self.settings.peer_domains.get(*peer));
-        let Some(domains) = domains.filter(|_| request.method() == Method::Subscribe) else { return false };
+    ) -> Option<Result<PresentityKey, ProxyRefusal>> {
+        let peer = self.peer_connections.get(&from.connection)?;
+        let domains = self.settings.peer_domains.get(*peer)?;
+        if request.method() != Method::Subscribe {
+            return None;
+        }
         let asserted = request
             .values(Name::PAssertedIdentity)
             .filter_map(NameAddr::parse)
             .find(|name| !name.uri.starts_with("tel:"));
         let watcher = asserted.or_else(|| request.from().ok()).and_then(|name| PresentityKey::of(name.uri));
-        match watcher.filter(|watcher| domains.iter().any(|domain| domain == watcher.domain())) {
-            Some(watcher) => self.request_managers(request, from, Sender::OfPeer(watcher), now, network),
-            None => self.refuse(request, from, ProxyRefusal::NotOfPeer, network),
-        }
-        true
+        let own = watcher.filter(|watcher| domains.iter().any(|domain| domain == watcher.domain()));
+        Some(own.ok_or(ProxyRefusal::NotOfPeer))
     }
 
     /// Sends a NOTIFY for a user of a peer over another connection, because the connection `ended` of its SUBSCRIBE is closed (RFC 3261

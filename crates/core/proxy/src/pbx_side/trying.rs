@@ -6,9 +6,8 @@
 
 use bytes::Bytes;
 use limits::Cache;
-use sip::{Edit, Message, Method, Name, ResponseWriter};
+use sip::{Edit, Message, MessageLimits, Method, Name, ResponseWriter};
 
-use super::Proxy;
 use crate::branch::Key;
 use crate::forward;
 use crate::local_addresses::Flow;
@@ -31,26 +30,28 @@ impl Tryings {
     pub fn has(&self, key: Key) -> bool {
         self.0.peek(&key).is_some()
     }
-}
 
-impl Proxy {
     /// Keeps the 100 for an INVITE that is relayed.
-    pub(super) fn prepare_trying(&mut self, key: Key, request: &Message, from: &Flow) {
+    pub fn prepare(&mut self, key: Key, request: &Message, from: &Flow, limits: &MessageLimits) {
         if request.method() != Method::Invite {
             return;
         }
-        let Some(invite) = forward::with_source(request, from.remote, &self.settings.limits.inner_message)
-        else {
+        let Some(invite) = forward::with_source(request, from.remote, limits) else {
             return;
         };
         let trying = ResponseWriter::new(&invite, 100).finish();
         if trying.len() <= MAX_BYTES {
-            self.tryings.0.insert(key, trying);
+            self.0.insert(key, trying);
         }
     }
 
     /// Returns the response, or the 100 that replaces it; `None` if the response must be dropped.
-    pub(super) fn with_via_of_sender(&self, response: &Message, branch: &RelayBranch) -> Option<Message> {
+    pub fn with_via_of_sender(
+        &self,
+        response: &Message,
+        branch: &RelayBranch,
+        limits: &MessageLimits,
+    ) -> Option<Message> {
         let mut vias = response.values(Name::Via);
         let own = str::from_utf8(vias.next()?).ok()?;
         if vias.next().is_some() {
@@ -58,8 +59,8 @@ impl Proxy {
         }
         match (response.method(), response.status()?) {
             (Method::Invite, 100..200) => {
-                let trying = self.parse(self.tryings.0.peek(&branch.key)?.clone())?;
-                self.parse(Edit::new(&trying).push_via(&[own]).finish())
+                let trying = Message::parse(self.0.peek(&branch.key)?.clone(), limits).ok()?;
+                Message::parse(Edit::new(&trying).push_via(&[own]).finish(), limits).ok()
             }
             // This 100 only ends the search for a server, and is never forwarded.
             (_, 100) if branch.towards == Towards::Upstream => Some(response.clone()),

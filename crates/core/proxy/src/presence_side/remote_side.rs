@@ -1,12 +1,12 @@
 //! The subscriptions of managers at other servers; see [`sip::remote`].
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
 use bytes::Bytes;
 use sip::remote::{CONNECTION, RemoteServer};
 use sip::{Edit, Message, Method, Name, Scheme};
 
-use super::Proxy;
+use super::PresenceSide;
 use crate::local_addresses::Flow;
 use crate::network::Network;
 use crate::refusal::ProxyRefusal;
@@ -14,18 +14,9 @@ use crate::refusal::ProxyRefusal;
 /// The user in the Contact that the server gets.
 const CONTACT_USER: &str = "vedette";
 
-impl Proxy {
-    /// Returns the positions of the upstreams that have a server with this address and port.
-    pub fn upstreams_with(&self, server: SocketAddr) -> Vec<usize> {
-        self.upstreams
-            .at(server)
-            .into_iter()
-            .filter(|position| self.upstreams[*position].is(server))
-            .collect()
-    }
-
+impl PresenceSide {
     /// Sends a manager's request to the server in its first Route. The response returns like that of a phone.
-    pub(super) fn request_remote(
+    pub fn request_remote(
         &self,
         request: &Message,
         source: IpAddr,

@@ -8,11 +8,11 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use limits::Cache;
 use sip::{FlowToken, Message, Method};
 
-use super::Proxy;
 use crate::branch::Key;
 use crate::forward;
 use crate::hop::PhoneFlow;
-use crate::local_addresses::Flow;
+use crate::local_addresses::{Flow, LocalAddresses};
+use crate::upstream::relay::Relay;
 
 pub(super) struct MovedDialogs {
     /// The target refreshes over another flow that have no final response.
@@ -48,19 +48,24 @@ impl MovedDialogs {
         let moved = dialog_hash(request, &recorded.token).and_then(|dialog| self.flows.peek(&dialog));
         moved.map_or(recorded, |token| PhoneFlow { token: *token, dispatcher: None })
     }
-}
 
-impl Proxy {
     /// Records a relayed request of a phone if it moves its dialog to another flow.
-    pub(super) fn note_target_refresh(&mut self, key: Key, request: &Message, from: &Flow) {
+    pub fn record_request(
+        &mut self,
+        key: Key,
+        request: &Message,
+        from: &Flow,
+        relay: &Relay,
+        local: &LocalAddresses,
+    ) {
         if !refreshes_target(request) {
             return;
         }
-        let Some(recorded) = self.relay.recorded_sender(request) else { return };
+        let Some(recorded) = relay.recorded_sender(request) else { return };
         let Some(dialog) = dialog_hash(request, &recorded) else { return };
-        let flow = forward::listening(request, from).token(&self.local);
-        if flow != *self.moved_dialogs.flows.peek(&dialog).unwrap_or(&recorded) {
-            self.moved_dialogs.refreshes.insert(key, (dialog, flow));
+        let flow = forward::listening(request, from).token(local);
+        if flow != *self.flows.peek(&dialog).unwrap_or(&recorded) {
+            self.refreshes.insert(key, (dialog, flow));
         }
     }
 }

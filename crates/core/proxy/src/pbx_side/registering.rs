@@ -9,10 +9,7 @@ use limits::Cache;
 use placement::PresentityKey;
 use sip::{Instant, Message, Method};
 
-use super::Proxy;
 use crate::branch::Key;
-use crate::locator::{Locator, Lookup};
-use crate::network::Network;
 
 /// The last relayed REGISTER of each user, until its final response.
 pub(super) struct Registering(Cache<PresentityKey, OpenRegister>);
@@ -20,7 +17,7 @@ pub(super) struct Registering(Cache<PresentityKey, OpenRegister>);
 struct OpenRegister {
     key: Key,
     until: Instant,
-    /// The keys of the requests that wait in the [`Locator`].
+    /// The keys of the requests that wait in the [`crate::locator::Locator`].
     waiting: Vec<Key>,
 }
 
@@ -54,30 +51,10 @@ impl Registering {
     }
 
     /// Returns the requests that have waited for this response.
-    fn end(&mut self, key: Key, response: &Message) -> Option<Vec<Key>> {
+    pub fn end(&mut self, key: Key, response: &Message) -> Option<Vec<Key>> {
         let user = user_of(response)?;
         self.0.peek(&user).filter(|register| register.key == key && response.status() >= Some(200))?;
         Some(self.0.remove(&user)?.waiting)
-    }
-}
-
-impl Proxy {
-    /// Looks up the requests that have waited for this response to a REGISTER, which is recorded.
-    pub(super) fn resume_after_register(
-        &mut self,
-        key: Key,
-        response: &Message,
-        now: Instant,
-        network: &mut dyn Network,
-    ) {
-        for request in self.registering.end(key, response).unwrap_or_default() {
-            if let Some(Lookup { messages, from, wanted, .. }) =
-                self.locator.take(Locator::question_key(request))
-                && let Some(message) = messages.first()
-            {
-                self.look_up(message, &from, wanted, now, network);
-            }
-        }
     }
 }
 

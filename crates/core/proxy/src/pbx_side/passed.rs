@@ -15,12 +15,11 @@ use limits::Cache;
 use sip::digest::Credentials;
 use sip::{Edit, Instant, Message, Method, Name};
 
-use super::Proxy;
-use super::undelivered::Sender;
+use super::{Context, PbxSide};
 use crate::forward;
 use crate::local_addresses::Flow;
-use crate::network::Network;
 use crate::pending_requests::Relayed;
+use crate::presence_side::Sender;
 
 /// By the hash of Call-ID and From tag.
 pub(super) struct PassedSubscriptions(Cache<u64, Passed>);
@@ -53,38 +52,27 @@ impl PassedSubscriptions {
     }
 }
 
-impl Proxy {
+impl PbxSide {
     /// Sends a SUBSCRIBE to the upstream after a manager has authenticated it.
-    pub(super) fn pass_subscription(
-        &mut self,
-        request: &Message,
-        from: &Flow,
-        now: Instant,
-        network: &mut dyn Network,
-    ) {
+    pub(super) fn pass_subscription(&mut self, request: &Message, from: &Flow, cx: &mut Context) {
         let lines = CREDENTIALS.into_iter().flat_map(|name| request.headers(name));
         // The managers challenge a phone with a vouch in the realm of its PBX.
-        let may_have_vouch = self.flow_parameter(request, from).is_some();
+        let may_have_vouch = self.flow_parameter(request, from, cx.presence).is_some();
         let own = lines.filter(|line| {
-            may_have_vouch || Credentials::parse(line).is_some_and(|one| self.local.serves(&one.realm))
+            may_have_vouch || Credentials::parse(line).is_some_and(|one| cx.presence.local.serves(&one.realm))
         });
         let credentials = own.map(|line| String::from_utf8_lossy(line).into_owned()).collect();
         let last = Relayed { request: request.clone(), from: *from };
-        self.passed
-            .0
-            .insert(key(request), Passed { until: now + LIFETIME, cseq: cseq(request), credentials, last });
-        self.is_passed(request, from, now, network);
+        self.passed.0.insert(
+            key(request),
+            Passed { until: cx.now + LIFETIME, cseq: cseq(request), credentials, last },
+        );
+        self.passes_again(request, from, cx);
     }
 
     /// Sends a SUBSCRIBE to the upstream if the managers have passed an earlier one of the same dialog. Returns whether they have.
-    pub(super) fn is_passed(
-        &mut self,
-        request: &Message,
-        from: &Flow,
-        now: Instant,
-        network: &mut dyn Network,
-    ) -> bool {
-        let Some(passed) = self.passed.get(request, now) else { return false };
+    pub(super) fn passes_again(&mut self, request: &Message, from: &Flow, cx: &mut Context) -> bool {
+        let Some(passed) = self.passed.get(request, cx.now) else { return false };
         let is_first = request.to().is_ok_and(|to| to.tag().is_none());
         if !is_first || passed.last.request.request_uri() != request.request_uri() {
             return false;
@@ -96,25 +84,19 @@ impl Proxy {
             kept.fold(edit.strip(name), |edit, line| edit.append(name, line))
         });
         let (Some(request), Some(upstream)) =
-            (self.parse(edit.finish()), self.upstreams.of_request(request, &self.local))
+            (cx.presence.parse(edit.finish()), self.upstreams.of_request(request, &cx.presence.local))
         else {
             return false;
         };
-        self.request_upstream(upstream, &request, from, now, network);
+        self.request_upstream(upstream, &request, from, cx);
         true
     }
 
     /// Handles the upstream's response to such a SUBSCRIBE. Returns whether the phone must not get it as it is.
-    pub(super) fn answers_passed(
-        &mut self,
-        response: &Message,
-        phone: &Flow,
-        now: Instant,
-        network: &mut dyn Network,
-    ) -> bool {
-        let Some(passed) = self.passed.get(response, now) else { return false };
+    pub(super) fn answers_passed(&mut self, response: &Message, phone: &Flow, cx: &mut Context) -> bool {
+        let Some(passed) = self.passed.get(response, cx.now) else { return false };
         match response.status() {
-            Some(401 | 407) if cseq(response) == passed.cseq => self.respond(phone, stale(response), network),
+            Some(401 | 407) if cseq(response) == passed.cseq => cx.respond(phone, stale(response)),
             Some(404 | 405 | 489 | 501) if cseq(response) == cseq(&passed.last.request) => {
                 let Relayed { request, from } = passed.last.clone();
                 let edit = CREDENTIALS.into_iter().fold(Edit::new(&request), Edit::strip);
@@ -122,11 +104,9 @@ impl Proxy {
                     passed.credentials.iter().fold(edit, |edit, line| edit.append(Name::Authorization, line));
                 // The phone's next request may answer a challenge of the managers.
                 self.passed.0.remove(&key(response));
-                match self.parse(edit.finish()) {
-                    Some(request) => {
-                        self.request_managers(&request, &from, Sender::RefusedByUpstream, now, network)
-                    }
-                    None => self.respond(phone, forward::without_via(response), network),
+                match cx.presence.parse(edit.finish()) {
+                    Some(request) => self.hand_back(&request, &from, Sender::Unverified, cx),
+                    None => cx.respond(phone, forward::without_via(response)),
                 }
             }
             _ => return false,

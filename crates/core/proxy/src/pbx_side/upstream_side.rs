@@ -1,24 +1,24 @@
 //! Requests to and from the upstream.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use placement::PresentityKey;
-use sip::{FlowToken, Instant, Message, Method, Name, PbxKind, Scheme, Transport};
+use sip::{FlowToken, Message, Method, Name, PbxKind, Scheme, Transport};
 use smallvec::SmallVec;
 
-use super::{Proxy, full};
+use super::{Context, PbxSide};
 use crate::branch::Key;
 use crate::forward::{self, route_uri};
 use crate::hop::PhoneFlow;
 use crate::incoming::Request;
-use crate::local_addresses::Flow;
-use crate::network::{DropReason, Network, ProxyEvent, Queue, ServerAddress, Unsent};
-use crate::observer::{Observer, is_of_call};
+use crate::local_addresses::{Flow, LocalAddresses};
+use crate::network::{DropReason, ProxyEvent, Queue, ServerAddress, Unsent, full};
+use crate::observer::is_of_call;
 use crate::pending_requests::Relayed;
+use crate::presence_side::PresenceSide;
 use crate::refusal::ProxyRefusal;
-use crate::settings::{AddedUpstream, Path};
+use crate::settings::Path;
 use crate::throttle::{Excess, ThrottledSource};
 use crate::upstream::PROBE;
 use crate::upstream::acknowledge::acknowledgement;
@@ -27,140 +27,87 @@ use crate::upstream::failover::{Cost, FailoverOutput, NextHop, Response, Respons
 use crate::upstream::health::UpstreamMessage;
 use crate::upstream::relay::{self, UpstreamProfile};
 use crate::upstream::routing_policy::{Route, Side};
-use crate::upstream::servers::ServerList;
 use crate::upstream::shares::NoRoom;
 
-impl Proxy {
-    /// Sets the servers of the first upstream.
-    pub fn set_servers(&mut self, servers: ServerList) {
-        self.set_servers_of(0, servers);
-    }
-
-    /// Sets the servers of the upstream with this position; see [`crate::ProxySettings::domain_upstreams`].
-    pub fn set_servers_of(&mut self, upstream: usize, servers: ServerList) {
-        self.upstreams.set_servers(upstream, servers);
-        self.update_pbx_addresses();
-    }
-
-    /// Replaces the upstreams besides those of the settings. Returns the position of each for [`Proxy::set_servers_of`]; `None` if there
-    /// are too many. A server keeps its position, and after its removal the calls that have begun there go on.
-    pub fn set_added_upstreams(&mut self, added: &[AddedUpstream], now: Instant) -> Vec<Option<usize>> {
-        let positions = self.upstreams.set_added(added, &self.settings, &self.local, now);
-        self.update_pbx_addresses();
-        self.start_observer();
-        positions
-    }
-
-    /// Begins to observe calls when the first upstream appears.
-    pub(super) fn start_observer(&mut self) {
-        if self.observer.is_none() && self.settings.observe_calls && !self.upstreams.is_empty() {
-            self.observer = Some(Observer::new(&self.settings, self.observer_seed));
-        }
-    }
-
-    /// Returns the position of an upstream with a server at this address.
-    pub fn upstream_at(&self, server: SocketAddr) -> Option<usize> {
-        self.upstreams.at(server).first().copied()
-    }
-
-    /// Returns the positions of the silent upstreams, and since when each has been silent.
-    pub fn silent_upstreams(&self) -> Vec<(usize, Instant)> {
-        self.upstreams
-            .iter()
-            .enumerate()
-            .filter_map(|(at, upstream)| Some((at, upstream.health.silent_since()?)))
-            .collect()
-    }
-
+impl PbxSide {
     /// A connection that the network opened has ended. `unsent`: its messages, if it could not be opened.
-    pub fn handle_connection_ended(
+    pub(crate) fn handle_connection_ended(
         &mut self,
         target: ServerAddress,
         unsent: Option<Vec<Bytes>>,
-        now: Instant,
-        network: &mut dyn Network,
+        cx: &mut Context,
     ) {
+        let now = cx.now;
         for at in 0..self.upstreams.len() {
             let upstream = &mut self.upstreams[at];
             match unsent {
                 Some(_) if upstream.is(target.address) => upstream.failover.failed(target, now),
                 _ => upstream.failover.lost(target, now),
             }
-            self.perform_failover(at, now, network);
+            self.perform_failover(at, cx);
         }
         let Some(unsent) = unsent else { return };
-        self.oversize.record_unreachable(target.address, now);
+        cx.presence.oversize.record_unreachable(target.address, now);
         let phone = Flow { transport: target.transport, listener: 0, remote: target.address, connection: 0 };
-        let parse = |bytes| self.parse(bytes);
+        let parse = |bytes| cx.presence.parse(bytes);
         // A request that was too large for a datagram is repeated by its sender, and then sent as one.
-        let requests = unsent.into_iter().filter(|request| !self.oversize.avoids_datagram(request.len()));
+        let requests =
+            unsent.into_iter().filter(|request| !cx.presence.oversize.avoids_datagram(request.len()));
         // A response made here for the OPTIONS of this proxy would count as one of the upstream.
         let is_for_upstream = |branch: &str| {
             branch.starts_with(PROBE) || RelayBranch::direction(branch) == Some(Towards::Upstream)
         };
         let is_for_phone = |request: &Message| !request.branch().is_some_and(is_for_upstream);
         for request in requests.filter_map(parse).filter(is_for_phone).collect::<Vec<_>>() {
-            self.fail_delivery(&request, &phone, now, network);
+            self.fail_delivery(&request, &phone, cx);
         }
     }
 
     /// Forwards a request that is not for the managers. Returns whether it was one.
-    pub(super) fn relays(
-        &mut self,
-        request: &Message,
-        from: &Flow,
-        now: Instant,
-        network: &mut dyn Network,
-    ) -> bool {
+    pub(super) fn relays(&mut self, request: &Message, from: &Flow, cx: &mut Context) -> bool {
+        let now = cx.now;
         if self.upstreams.is_empty() {
             return false;
         }
-        let (senders, is_server) = (self.upstreams.at(from.remote), self.upstreams.is_server(from.remote));
-        let side = match !senders.is_empty() || self.forwarder.is_trusted(from.remote.ip()) {
-            true => Side::Upstream,
-            false => Side::Phones,
-        };
+        let senders = self.upstreams.at(from.remote);
+        let is_server = self.upstreams.is_server(from.remote);
+        let is_from_upstream = !senders.is_empty() || cx.presence.forwarder.is_trusted(from.remote.ip());
+        let side = if is_from_upstream { Side::Upstream } else { Side::Phones };
         for upstream in senders.into_iter().filter(|_| is_server) {
-            self.upstream_received(upstream, UpstreamMessage::Message, now, network);
+            self.upstream_received(upstream, UpstreamMessage::Message, cx);
         }
-        let route = self.route_of(request, from, side);
+        let route = self.route_of(request, from, side, cx.presence);
         if let Route::Phone(token) = route {
-            self.follow_route(request, from, token, now, network);
+            self.follow_route(request, from, token, cx);
         } else if side == Side::Upstream
-            && let Some(wanted) = self.wanted(request, from, route, now)
+            && let Some(wanted) = self.wanted(request, from, route, now, &cx.presence.local)
         {
-            self.look_up(request, from, wanted, now, network);
+            self.look_up(request, from, wanted, cx);
         } else if route == Route::Managers {
-            return self.is_passed(request, from, now, network);
+            return self.passes_again(request, from, cx);
         } else if is_server {
-            self.refuse(request, from, ProxyRefusal::SentBack, network);
+            cx.refuse(request, from, ProxyRefusal::SentBack);
         } else {
             let key = branch::key(request, from);
             // A registration is of use only at the present upstream.
             let begun = self.upstreams.of_transaction(key).filter(|_| request.method() != Method::Register);
-            let Some(upstream) = begun.or_else(|| self.upstreams.of_request(request, &self.local)) else {
+            let Some(upstream) = begun.or_else(|| self.upstreams.of_request(request, &cx.presence.local))
+            else {
                 return false;
             };
-            self.request_upstream(upstream, request, from, now, network);
+            self.request_upstream(upstream, request, from, cx);
             match request.method() {
-                Method::Register => self.register(key, request, from, now, network),
-                _ => self.observe(now, network, |observer| observer.request(key, request, from, true, now)),
+                Method::Register => self.register(key, request, from, cx),
+                _ => self.observe(cx, |observer| observer.request(key, request, from, true, now)),
             }
         }
         true
     }
 
     /// Sends a request of the upstream to the phone whose flow token is in its first Route.
-    fn follow_route(
-        &mut self,
-        message: &Message,
-        from: &Flow,
-        token: FlowToken,
-        now: Instant,
-        network: &mut dyn Network,
-    ) {
+    fn follow_route(&mut self, message: &Message, from: &Flow, token: FlowToken, cx: &mut Context) {
         let user = match &self.observer {
-            Some(observer) => observer.called_user(message, &self.local.observed_flow(&token)),
+            Some(observer) => observer.called_user(message, &cx.presence.local.observed_flow(&token)),
             None => relay::user_of(message),
         };
         let key = branch::key(message, from);
@@ -169,26 +116,26 @@ impl Proxy {
         let named = relay::user_of(message);
         // A phone may have accounts at several upstreams, so only the user that the upstream names is a reason to refuse.
         let is_allowed = match &named {
-            Some(user) => self.speaks_for(from, user.domain()),
+            Some(user) => self.speaks_for(from, user.domain(), &cx.presence.local),
             None if message.to().is_ok_and(|to| to.tag().is_some()) => true,
             None => senders.first().is_none_or(|at| !self.upstreams[*at].is_removed()),
         };
         // The user's domain may have got another upstream while the phone rings.
         if !is_allowed && !self.tryings.has(key) {
-            return self.refuse(message, from, ProxyRefusal::OtherUpstream, network);
+            return cx.refuse(message, from, ProxyRefusal::OtherUpstream);
         }
         if named.is_some() {
             for at in senders {
                 self.upstreams[at].used_path();
             }
         }
-        let user = user.filter(|user| self.speaks_for(from, user.domain()));
+        let user = user.filter(|user| self.speaks_for(from, user.domain(), &cx.presence.local));
         let route = message.values(Name::Route).next().and_then(route_uri);
         let phone = Some(PhoneFlow {
             token,
             dispatcher: route.and_then(|route| self.relay.hops.other(route.params)),
         });
-        let caller = self.upstream_caller(from, user.as_ref());
+        let caller = self.upstream_caller(from, user.as_ref(), &cx.presence.local);
         let request = Request {
             key,
             message: message.clone(),
@@ -198,37 +145,31 @@ impl Proxy {
             phone,
             history: Default::default(),
         };
-        self.receive_for_phone(request, now, network);
+        self.receive_for_phone(request, cx);
     }
 
-    pub(super) fn request_upstream(
-        &mut self,
-        at: usize,
-        request: &Message,
-        from: &Flow,
-        now: Instant,
-        network: &mut dyn Network,
-    ) {
+    pub(super) fn request_upstream(&mut self, at: usize, request: &Message, from: &Flow, cx: &mut Context) {
+        let now = cx.now;
         let upstream = &self.upstreams[at];
-        if let Err(refusal) = self.relay.check(request, upstream.has_tls, &self.local) {
-            return self.refuse(request, from, refusal, network);
+        if let Err(refusal) = self.relay.check(request, upstream.has_tls, &cx.presence.local) {
+            return cx.refuse(request, from, refusal);
         }
         let key = branch::key(request, from);
         let next_hop = upstream.failover.next_hop(key);
         if next_hop.is_none() && upstream.is_removed() && request.method() == Method::Subscribe {
-            return self.refuse(request, from, ProxyRefusal::UpstreamRemoved, network);
+            return cx.refuse(request, from, ProxyRefusal::UpstreamRemoved);
         }
         // Retransmissions, CANCEL and ACK of an admitted request are admitted.
-        if next_hop.is_none() && !self.check_source(request, from, now, network) {
+        if next_hop.is_none() && !cx.presence.check_source(request, from, now, cx.network) {
             return;
         }
-        let is_trusted = self.forwarder.is_trusted(from.remote.ip());
+        let is_trusted = cx.presence.forwarder.is_trusted(from.remote.ip());
         let relayed = Arc::new(Relayed { request: request.clone(), from: *from });
-        self.note_message(key, &relayed);
-        self.note_target_refresh(key, request, from);
-        self.prepare_trying(key, request, from);
+        self.note_message(key, &relayed, &cx.presence.local);
+        self.moved_dialogs.record_request(key, request, from, &self.relay, &cx.presence.local);
+        self.tryings.prepare(key, request, from, &cx.presence.settings.limits.inner_message);
         let upstream = &mut self.upstreams[at];
-        let targets = upstream.targets(request, key, &self.local, &self.forwarder, now);
+        let targets = upstream.targets(request, key, &cx.presence.local, &cx.presence.forwarder, now);
         if request.method() == Method::Cancel {
             upstream.failover.cancelled(key);
         }
@@ -236,26 +177,35 @@ impl Proxy {
             let first = targets.first().map(|target| NextHop { target: *target, attempt: 0 });
             match next_hop.or(first) {
                 // If it is lost, the server repeats its response, and the phone sends it again.
-                Some(next_hop) => drop(self.send_upstream(at, key, next_hop, &relayed, network)),
-                None => network.note(ProxyEvent::Dropped(DropReason::NoUpstream)),
+                Some(next_hop) => drop(self.send_upstream(at, key, next_hop, &relayed, cx)),
+                None => cx.network.note(ProxyEvent::Dropped(DropReason::NoUpstream)),
             }
             return;
         }
-        if next_hop.is_none() && self.is_draining {
-            return network.note(ProxyEvent::Dropped(DropReason::Draining));
+        if next_hop.is_none() && cx.presence.is_draining {
+            return cx.network.note(ProxyEvent::Dropped(DropReason::Draining));
         }
         if next_hop.is_none() && targets.is_empty() {
             // A missing TLS server is not an overload, so no 503.
             let is_sips = Scheme::of(request.request_uri()) == Scheme::Sips;
-            let refusal = if is_sips { ProxyRefusal::NoTls } else { self.unavailable() };
-            return self.refuse(request, from, refusal, network);
+            let refusal = if is_sips { ProxyRefusal::NoTls } else { cx.presence.unavailable() };
+            return cx.refuse(request, from, refusal);
         }
-        if self.settings.limit_wrong_passwords.unwrap_or(self.is_founded_at_4) {
-            let phone =
-                self.forwarder.reported_source(request, from).map_or(from.remote, |reported| reported.0);
-            let admission =
-                self.passwords.admit(key, request, at, &Flow { remote: phone, ..*from }, &self.local, now);
-            if !self.enforce(request, from, admission, Excess::WrongPasswords, network) {
+        if cx.presence.settings.limit_wrong_passwords.unwrap_or(self.limits_wrong_passwords_by_default) {
+            let phone = cx
+                .presence
+                .forwarder
+                .reported_source(request, from)
+                .map_or(from.remote, |reported| reported.0);
+            let admission = self.passwords.admit(
+                key,
+                request,
+                at,
+                &Flow { remote: phone, ..*from },
+                &cx.presence.local,
+                now,
+            );
+            if !cx.presence.enforce(request, from, admission, Excess::WrongPasswords, cx.network) {
                 return;
             }
         }
@@ -268,70 +218,57 @@ impl Proxy {
         let admitted = upstream.failover.admit(key, relayed, cost, targets, now);
         if admitted.is_ok() && next_hop.is_none() {
             upstream.health.asked(now);
-            network.note(ProxyEvent::UpstreamAsked(at));
+            cx.network.note(ProxyEvent::UpstreamAsked(at));
         }
         let (queue, refusal) = match admitted {
-            Ok(()) => return self.perform_failover(at, now, network),
-            Err(NoRoom::Total) => (Queue::Relayed, self.unavailable()),
+            Ok(()) => return self.perform_failover(at, cx),
+            Err(NoRoom::Total) => (Queue::Relayed, cx.presence.unavailable()),
             Err(NoRoom::PerSource) => {
-                let wait = self.settings.timings.retry_after;
+                let wait = cx.presence.settings.timings.retry_after;
                 (Queue::RelayedOfSource, ProxyRefusal::Throttled("Too Many Unanswered Requests", wait))
             }
         };
-        full(network, queue, 1);
-        self.refuse(request, from, refusal, network);
+        full(cx.network, queue, 1);
+        cx.refuse(request, from, refusal);
     }
 
     /// Forwards a response to a request between phones and the upstream. Returns whether it was one.
-    pub(super) fn relays_response(
-        &mut self,
-        response: &Message,
-        from: &Flow,
-        now: Instant,
-        network: &mut dyn Network,
-    ) -> bool {
+    pub(crate) fn takes_response(&mut self, response: &Message, from: &Flow, cx: &mut Context) -> bool {
         let is_relayed = |branch: &str| RelayBranch::direction(branch).is_some() || branch.starts_with(PROBE);
         if !response.branch().is_some_and(is_relayed) {
             return false;
         }
         // The dispatcher that sent the request has its state, and the connection of its sender.
         let other = response.via_params().and_then(|params| self.relay.hops.other(params));
-        let envelope = || self.relay.hops.wrap(&from.token(&self.local), response.bytes());
-        if other.is_none_or(|other| network.send_to_dispatcher(other, envelope()).is_err()) {
-            self.relayed_response(response, from, now, network);
+        let envelope = || self.relay.hops.wrap(&from.token(&cx.presence.local), response.bytes());
+        if other.is_none_or(|other| cx.network.send_to_dispatcher(other, envelope()).is_err()) {
+            self.relayed_response(response, from, cx);
         }
         true
     }
 
-    pub(super) fn relayed_response(
-        &mut self,
-        response: &Message,
-        from: &Flow,
-        now: Instant,
-        network: &mut dyn Network,
-    ) {
+    pub(super) fn relayed_response(&mut self, response: &Message, from: &Flow, cx: &mut Context) {
         let probe = response.branch().filter(|branch| branch.starts_with(PROBE));
         if let Some(upstream) =
             probe.and_then(|probe| self.upstreams.iter().position(|upstream| upstream.is_of_probe(probe)))
         {
-            return self.upstream_received(upstream, UpstreamMessage::Probe, now, network);
+            return self.upstream_received(upstream, UpstreamMessage::Probe, cx);
         }
-        let Some(branch) = self.relay.branch_of(response, &self.local) else {
-            return network.note(ProxyEvent::Dropped(DropReason::NotOurs));
+        let Some(branch) = self.relay.branch_of(response, &cx.presence.local) else {
+            return cx.network.note(ProxyEvent::Dropped(DropReason::NotOurs));
         };
-        let Some(response) = self.with_via_of_sender(response, &branch) else {
-            return network.note(ProxyEvent::Dropped(DropReason::Unanswerable));
+        let limits = &cx.presence.settings.limits.inner_message;
+        let Some(response) = self.tryings.with_via_of_sender(response, &branch, limits) else {
+            return cx.network.note(ProxyEvent::Dropped(DropReason::Unanswerable));
         };
         match branch.towards {
-            Towards::Upstream => self.upstream_response(&response, &branch, from, now, network),
-            Towards::Phone | Towards::OtherPhone => {
-                self.response_of_phone(&response, &branch, from, now, network)
-            }
+            Towards::Upstream => self.upstream_response(&response, &branch, from, cx),
+            Towards::Phone | Towards::OtherPhone => self.response_of_phone(&response, &branch, from, cx),
         }
     }
 
     /// Returns the upstream that has sent a response, if one has.
-    fn responder(&self, response: &Message, key: Key, from: &Flow) -> Option<usize> {
+    fn responder(&self, response: &Message, key: Key, from: &Flow, local: &LocalAddresses) -> Option<usize> {
         // Any sender can forge the server's address in a datagram, but hardly its port too.
         let is_exact = from.transport == Transport::Udp;
         let is_asked = |at: &usize| {
@@ -349,10 +286,10 @@ impl Proxy {
             .or(senders.first().copied())?;
         // Managers record the registration for the user in To.
         let registered = (response.method() == Method::Register)
-            .then(|| response.to().ok().and_then(|to| self.local.user_of(to.uri)))
+            .then(|| response.to().ok().and_then(|to| local.user_of(to.uri)))
             .flatten();
         let is_of_another = |user: PresentityKey| {
-            self.local.serves(user.domain())
+            local.serves(user.domain())
                 && self
                     .upstreams
                     .of_domain(user.domain())
@@ -361,41 +298,37 @@ impl Proxy {
         (!registered.is_some_and(is_of_another)).then_some(upstream)
     }
 
-    fn upstream_response(
-        &mut self,
-        response: &Message,
-        branch: &RelayBranch,
-        from: &Flow,
-        now: Instant,
-        network: &mut dyn Network,
-    ) {
-        let (Some(at), Some(status)) = (self.responder(response, branch.key, from), response.status()) else {
-            return network.note(ProxyEvent::Dropped(DropReason::NotOurs));
+    fn upstream_response(&mut self, response: &Message, branch: &RelayBranch, from: &Flow, cx: &mut Context) {
+        let now = cx.now;
+        let (Some(at), Some(status)) =
+            (self.responder(response, branch.key, from, &cx.presence.local), response.status())
+        else {
+            return cx.network.note(ProxyEvent::Dropped(DropReason::NotOurs));
         };
-        self.upstream_received(at, UpstreamMessage::Message, now, network);
+        self.upstream_received(at, UpstreamMessage::Message, cx);
         let method = response.method();
         if method != Method::Cancel {
             let is_call = method == Method::Invite;
             let answer = Response { attempt: branch.attempt, status, is_call };
             let action = self.upstreams[at].failover.handle_response(branch.key, answer, now);
-            self.perform_failover(at, now, network);
+            self.perform_failover(at, cx);
             match action {
                 ResponseAction::Pass => {}
                 ResponseAction::Absorb => return,
                 ResponseAction::Acknowledge { request, next_hop } => {
-                    return self.acknowledge_refusal(at, branch.key, next_hop, &request, response, network);
+                    return self.acknowledge_refusal(at, branch.key, next_hop, &request, response, cx);
                 }
             }
             self.moved_dialogs.record_response(branch.key, response);
             self.passwords.record_response(branch.key, response, now);
             // Busy or unanswered calls (408, 430, 480, 486, 487) do not count as refusals.
             if !matches!(status, 408 | 430 | 480 | 486 | 487) {
-                self.throttle.record_response(ThrottledSource::of(&branch.back), status, method, now);
+                cx.presence.throttle.record_response(ThrottledSource::of(&branch.back), status, method, now);
             }
         }
-        if method == Method::Message && self.is_for_managers(branch.key, status, now, network)
-            || self.checks_delivery(at, branch, response, now, network)
-            || self.answers_passed(response, &branch.back, now, network)
+        if method == Method::Message && self.hands_back_message(branch.key, status, cx)
+            || self.checks_delivery(at, branch, response, cx)
+            || self.answers_passed(response, &branch.back, cx)
         {
             return;
         }
@@ -405,11 +338,11 @@ impl Proxy {
         }
         if method == Method::Register && status != 503 {
             if status == 200 {
-                self.note_silent_path(at, response);
-                self.check_registered_domain(response, at, network);
+                self.note_silent_path(at, response, cx.presence);
+                self.check_registered_domain(response, at, cx);
             }
-            self.registered(branch.key, response, &branch.back, Some(at), now, network);
-            return self.resume_after_register(branch.key, response, now, network);
+            self.registered(branch.key, response, &branch.back, Some(at), cx);
+            return self.resume_after_register(branch.key, response, cx);
         }
         let status = match status {
             // A 503 concerns one server; the phone would avoid this whole service after it (RFC 3261 16.7 step 6).
@@ -418,25 +351,25 @@ impl Proxy {
             430 => Some(480),
             _ => None,
         };
-        self.respond(&branch.back, forward::without_via_as(response, status), network);
+        cx.respond(&branch.back, forward::without_via_as(response, status));
         if is_of_call(response) {
-            self.observe(now, network, |observer| {
+            self.observe(cx, |observer| {
                 observer.response(branch.key, response, &branch.back, false, now);
             });
         }
     }
 
     /// FreeSWITCH uses a Path without repeating it in its 200 (RFC 3327 5.3), and may send nothing by that Path until the first call.
-    fn note_silent_path(&mut self, at: usize, accepted: &Message) {
+    fn note_silent_path(&mut self, at: usize, accepted: &Message, presence: &PresenceSide) {
         let product = accepted.text(Name::UserAgent).map(PbxKind::guess);
-        if product == Some(PbxKind::FreeSwitch) && self.settings.upstream_path == Path::Always {
+        if product == Some(PbxKind::FreeSwitch) && presence.settings.upstream_path == Path::Always {
             self.upstreams[at].used_path();
         }
     }
 
     /// Returns the kind of the upstream with this position, from the entry for the user in To.
-    pub(super) fn kind_of(&self, at: usize, message: &Message) -> Option<PbxKind> {
-        let user = self.local.user_of(message.to().ok()?.uri)?;
+    pub(super) fn kind_of(&self, at: usize, message: &Message, local: &LocalAddresses) -> Option<PbxKind> {
+        let user = local.user_of(message.to().ok()?.uri)?;
         self.upstreams.entry(at, user.domain())?.kind
     }
 
@@ -448,107 +381,103 @@ impl Proxy {
         next_hop: NextHop,
         relayed: &Relayed,
         refusal: &Message,
-        network: &mut dyn Network,
+        cx: &mut Context,
     ) {
-        let ack = self.edited(at, key, next_hop, relayed).and_then(|(listener, invite)| {
-            let invite = self.parse(invite)?;
+        let ack = self.edited(at, key, next_hop, relayed, cx.presence).and_then(|(listener, invite)| {
+            let invite = cx.presence.parse(invite)?;
             Some((listener, acknowledgement(&invite, refusal)?))
         });
         if let Some((listener, bytes)) = ack {
             // If it is lost, the server repeats the refusal.
-            let _ = network.request_server(listener, next_hop.target, bytes);
+            let _ = cx.network.request_server(listener, next_hop.target, bytes);
         }
     }
 
-    pub(super) fn upstream_timeout(&mut self, now: Instant, network: &mut dyn Network) {
+    pub(super) fn upstream_timeout(&mut self, cx: &mut Context) {
+        let now = cx.now;
         self.upstreams.expire(now);
-        self.recipient_timeout(now, network);
+        self.recipient_timeout(cx);
         for upstream in 0..self.upstreams.len() {
             self.upstreams[upstream].failover.handle_timeout(now);
-            self.perform_failover(upstream, now, network);
+            self.perform_failover(upstream, cx);
             if self.upstreams[upstream].is_removed() {
                 continue;
             }
-            self.watch_upstream(upstream, now, network);
+            self.watch_upstream(upstream, cx);
             if let Some(registrations) = self.upstreams[upstream].take_bypassing(now) {
-                network.note(ProxyEvent::CallsBypass { upstream, registrations });
+                cx.network.note(ProxyEvent::CallsBypass { upstream, registrations });
             }
         }
     }
 
     /// Sends OPTIONS to an upstream that sends nothing, and refuses the requests that wait for a silent one.
-    fn watch_upstream(&mut self, at: usize, now: Instant, network: &mut dyn Network) {
+    fn watch_upstream(&mut self, at: usize, cx: &mut Context) {
+        let now = cx.now;
         let upstream = &mut self.upstreams[at];
-        if upstream.needs_absent_address(&self.local) {
+        if upstream.needs_absent_address(&cx.presence.local) {
             if upstream.health.suspend() {
-                network.note(ProxyEvent::UpstreamUnchecked(at));
+                cx.network.note(ProxyEvent::UpstreamUnchecked(at));
             }
             return;
         }
         let waits = upstream.failover.unanswered() > 0;
         if upstream.health.is_probe_due(waits, now)
             && let Some((listener, options, target)) =
-                upstream.probe(&self.local, self.relay.hops.own_parameter())
+                upstream.probe(&cx.presence.local, self.relay.hops.own_parameter())
         {
             // OPTIONS that cannot be sent count as unanswered.
-            let _ = network.request_server(listener, target, options);
+            let _ = cx.network.request_server(listener, target, options);
         }
         if upstream.health.is_check_due(now) {
-            let check = upstream.port_check(&self.local);
-            let is_closed = check.and_then(|(server, options)| network.check_port(server, &options));
+            let check = upstream.port_check(&cx.presence.local);
+            let is_closed = check.and_then(|(server, options)| cx.network.check_port(server, &options));
             upstream.health.checked(is_closed);
         }
         if upstream.health.falls_silent(now) {
-            network.note(ProxyEvent::UpstreamSilent(at));
+            cx.network.note(ProxyEvent::UpstreamSilent(at));
         }
         if let Some(since) = upstream.health.refuses_since() {
-            upstream.failover.refuse_waiting(since, self.settings.timings.max_wait_for_upstream, now);
-            self.perform_failover(at, now, network);
+            upstream.failover.refuse_waiting(since, cx.presence.settings.timings.max_wait_for_upstream, now);
+            self.perform_failover(at, cx);
         }
     }
 
-    fn upstream_received(
-        &mut self,
-        upstream: usize,
-        what: UpstreamMessage,
-        now: Instant,
-        network: &mut dyn Network,
-    ) {
-        if let Some(after) = self.upstreams[upstream].health.received(what, now) {
-            network.note(ProxyEvent::UpstreamAnswers { upstream, after });
+    fn upstream_received(&mut self, upstream: usize, what: UpstreamMessage, cx: &mut Context) {
+        if let Some(after) = self.upstreams[upstream].health.received(what, cx.now) {
+            cx.network.note(ProxyEvent::UpstreamAnswers { upstream, after });
         }
     }
 
     /// Returns the response to a request that no server accepts.
-    fn no_server(&self, at: usize) -> ProxyRefusal {
+    fn no_server(&self, at: usize, presence: &PresenceSide) -> ProxyRefusal {
         match self.upstreams[at].health.silent_since() {
             Some(_) => ProxyRefusal::UpstreamSilent,
-            None => self.unavailable(),
+            None => presence.unavailable(),
         }
     }
 
-    fn perform_failover(&mut self, at: usize, now: Instant, network: &mut dyn Network) {
+    fn perform_failover(&mut self, at: usize, cx: &mut Context) {
         let mut refused = SmallVec::<[Arc<Relayed>; 1]>::new();
         while let Some(output) = self.upstreams[at].failover.poll_output() {
             match output {
                 FailoverOutput::Send { key, target, attempt, request } => {
                     if attempt > 0 {
-                        network.note(ProxyEvent::Retried);
+                        cx.network.note(ProxyEvent::Retried);
                     }
-                    if self.send_upstream(at, key, NextHop { target, attempt }, &request, network).is_err() {
-                        self.upstreams[at].failover.unsent(key, now);
+                    if self.send_upstream(at, key, NextHop { target, attempt }, &request, cx).is_err() {
+                        self.upstreams[at].failover.unsent(key, cx.now);
                     }
                 }
                 FailoverOutput::Refuse { request } => refused.push(request),
-                FailoverOutput::GaveUp => network.note(ProxyEvent::TimedOut),
+                FailoverOutput::GaveUp => cx.network.note(ProxyEvent::TimedOut),
             }
         }
         for relayed in refused {
             let key = branch::key(&relayed.request, &relayed.from);
-            if self.is_for_managers(key, 503, now, network) {
+            if self.hands_back_message(key, 503, cx) {
                 continue;
             }
-            self.refuse(&relayed.request, &relayed.from, self.no_server(at), network);
+            cx.refuse(&relayed.request, &relayed.from, self.no_server(at, cx.presence));
         }
     }
 
@@ -558,17 +487,28 @@ impl Proxy {
         key: Key,
         next_hop: NextHop,
         relayed: &Relayed,
-        network: &mut dyn Network,
+        cx: &mut Context,
     ) -> Result<(), Unsent> {
-        let (listener, bytes) = self.edited(at, key, next_hop, relayed).ok_or(Unsent::Gone)?;
-        network.request_server(listener, next_hop.target, bytes)
+        let (listener, bytes) = self.edited(at, key, next_hop, relayed, cx.presence).ok_or(Unsent::Gone)?;
+        cx.network.request_server(listener, next_hop.target, bytes)
     }
 
     /// Returns a request as a server of the upstream gets it, and the listener to send it from.
-    fn edited(&self, at: usize, key: Key, next_hop: NextHop, relayed: &Relayed) -> Option<(usize, Bytes)> {
+    fn edited(
+        &self,
+        at: usize,
+        key: Key,
+        next_hop: NextHop,
+        relayed: &Relayed,
+        presence: &PresenceSide,
+    ) -> Option<(usize, Bytes)> {
         let request = &relayed.request;
-        let kind = if request.method() == Method::Register { self.kind_of(at, request) } else { None };
+        let kind = if request.method() == Method::Register {
+            self.kind_of(at, request, &presence.local)
+        } else {
+            None
+        };
         let profile = UpstreamProfile { parameter: self.upstreams.parameter(at), kind };
-        self.relay.to_upstream(relayed, key, next_hop, &profile, &self.local, &self.forwarder)
+        self.relay.to_upstream(relayed, key, next_hop, &profile, &presence.local, &presence.forwarder)
     }
 }

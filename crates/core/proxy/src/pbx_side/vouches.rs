@@ -7,27 +7,37 @@ use placement::PresentityKey;
 use sip::control::{Onward, PbxVouch, Unvouched};
 use sip::{Instant, Message, Method, digest};
 
-use super::Proxy;
+use super::{Context, PbxSide};
 use crate::forward::{self, ReturnPath};
 use crate::local_addresses::{Flow, LocalAddresses};
-use crate::network::Network;
+use crate::presence_side::PresenceSide;
 use crate::upstream::set::Upstreams;
 use crate::vouching::VouchingPbx;
 
 /// A phone that starts sends its SUBSCRIBEs together with its REGISTER.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(2);
 
-impl Proxy {
+impl PbxSide {
     /// Returns what a REGISTER proves if its PBX accepts it; `None` unless that PBX vouches.
-    pub(super) fn judge_register(&mut self, register: &Message, from: &Flow) -> Option<PbxVouch> {
-        let pbx = vouching_pbx(&self.upstreams, &self.local, register.to().ok()?.uri, None)?;
+    pub(super) fn judge_register(
+        &mut self,
+        register: &Message,
+        from: &Flow,
+        local: &LocalAddresses,
+    ) -> Option<PbxVouch> {
+        let pbx = vouching_pbx(&self.upstreams, local, register.to().ok()?.uri, None)?;
         Some(self.vouching.judge(pbx, register, from))
     }
 
     /// Records the nonces in a response to a REGISTER. Returns whether the upstream that has sent the response vouches for its user.
-    pub(super) fn note_registrar(&mut self, response: &Message, upstream: usize) -> bool {
+    pub(super) fn note_registrar(
+        &mut self,
+        response: &Message,
+        upstream: usize,
+        local: &LocalAddresses,
+    ) -> bool {
         let user = response.to().map_or("", |to| to.uri);
-        let Some(pbx) = vouching_pbx(&self.upstreams, &self.local, user, Some(upstream)) else {
+        let Some(pbx) = vouching_pbx(&self.upstreams, local, user, Some(upstream)) else {
             return false;
         };
         if matches!(response.status(), Some(401 | 407)) {
@@ -37,7 +47,12 @@ impl Proxy {
     }
 
     /// Returns the parameter for this proxy's Via if the PBX of the sender vouches.
-    pub(super) fn flow_parameter(&self, request: &Message, from: &Flow) -> Option<String> {
+    pub(super) fn flow_parameter(
+        &self,
+        request: &Message,
+        from: &Flow,
+        presence: &PresenceSide,
+    ) -> Option<String> {
         let needs_user = matches!(
             request.method(),
             Method::Subscribe | Method::Publish | Method::Message | Method::Invite
@@ -45,9 +60,11 @@ impl Proxy {
         if !self.upstreams.has_vouching() || !needs_user || self.upstreams.is_server(from.remote) {
             return None;
         }
-        let sender = self.local.user_of(request.from().ok()?.uri)?;
+        let sender = presence.local.user_of(request.from().ok()?.uri)?;
         self.upstreams.entry_of(sender.domain()).filter(|entry| entry.vouches)?;
-        Some(self.own_requests.flow_parameter(&forward::answered_at(request, from).token(&self.local)))
+        Some(
+            presence.own_requests.flow_parameter(&forward::answered_at(request, from).token(&presence.local)),
+        )
     }
 
     /// Repeats a request for which a manager has found no vouch, or sends it to the PBX. Returns false if the phone gets the response.
@@ -55,32 +72,38 @@ impl Proxy {
         &mut self,
         ReturnPath { key, to }: ReturnPath,
         response: &Message,
-        now: Instant,
-        network: &mut dyn Network,
+        cx: &mut Context,
     ) -> bool {
-        if self.is_early_challenge(response, &to, now) {
-            return self.pending.postpone(key, REGISTER_TIMEOUT, now);
+        let now = cx.now;
+        if self.is_early_challenge(response, &to, now, &cx.presence.local) {
+            return cx.presence.pending.postpone(key, REGISTER_TIMEOUT, now);
         }
         let Some(next) = Unvouched::of(response) else { return false };
-        if self.pending.postpone(key, REGISTER_TIMEOUT, now) {
+        if cx.presence.pending.postpone(key, REGISTER_TIMEOUT, now) {
             return true;
         }
         if next == Unvouched::Relay {
-            self.send_onward(key, Onward { user: String::new(), phones: Vec::new() }, now, network);
+            self.send_onward(key, Onward { user: String::new(), phones: Vec::new() }, cx);
         }
         next == Unvouched::Relay
     }
 
     /// Returns whether a manager asks for a password because the request has overtaken the report of its vouch. The phone may have no
     /// password for that realm.
-    fn is_early_challenge(&self, response: &Message, phone: &Flow, now: Instant) -> bool {
+    fn is_early_challenge(
+        &self,
+        response: &Message,
+        phone: &Flow,
+        now: Instant,
+        local: &LocalAddresses,
+    ) -> bool {
         if response.status() != Some(401) || !self.upstreams.has_vouching() {
             return false;
         }
         let Some(observer) = &self.observer else { return false };
         let is_sender = |user: &PresentityKey| {
-            response.from().ok().and_then(|from| self.local.user_of(from.uri))
-                == Some(self.local.canonical(user.clone()))
+            response.from().ok().and_then(|from| local.user_of(from.uri))
+                == Some(local.canonical(user.clone()))
         };
         let Some(realm) = observer.known_phones().realm_of_new_vouch(phone, is_sender, REGISTER_TIMEOUT, now)
         else {

@@ -1,0 +1,77 @@
+//! Applies the limits of [`crate::throttle`] to each source, and answers or drops what exceeds them.
+
+use std::time::Duration;
+
+use sip::{Instant, Message, Name};
+
+use super::PresenceSide;
+use crate::local_addresses::Flow;
+use crate::network::{Network, ProxyEvent};
+use crate::refusal::ProxyRefusal;
+use crate::throttle::{Admission, Excess, HasCredentials, ThrottledSource};
+
+impl PresenceSide {
+    /// Limits the requests per second of each source, authenticated or not.
+    pub fn check_rate(&mut self, from: &Flow, now: Instant) -> Admission {
+        // All phones behind a trusted peer have its address, and would share one limit.
+        if self.forwarder.is_trusted(from.remote.ip()) {
+            return Admission::Pass;
+        }
+        self.throttle.check_rate(ThrottledSource::of(from), now)
+    }
+
+    /// Returns whether the source has had few enough refusals to send this request; answers or drops the request if not.
+    pub fn check_source(
+        &mut self,
+        request: &Message,
+        from: &Flow,
+        now: Instant,
+        network: &mut dyn Network,
+    ) -> bool {
+        let admission = self.check_refusals(request, from, now);
+        self.enforce(request, from, admission, Excess::Refusals, network)
+    }
+
+    /// Returns whether `admission` lets the request pass; answers or drops the request if not.
+    pub fn enforce(
+        &self,
+        request: &Message,
+        from: &Flow,
+        admission: Admission,
+        excess: Excess,
+        network: &mut dyn Network,
+    ) -> bool {
+        if admission == Admission::Pass {
+            return true;
+        }
+        // Always answer over a connection. The phone does not retransmit there, so it would wait until its time-out; and the address cannot
+        // be forged, so the response cannot flood another host.
+        let is_answered = admission == Admission::Refuse || from.connection != 0;
+        network.note(ProxyEvent::Throttled { excess, is_answered });
+        if is_answered {
+            // Spread the Retry-After. Otherwise phones that were refused together would come back together, and be refused again.
+            let wait = self.settings.timings.retry_after.as_secs();
+            let spread = placement::hash(request.call_id().as_bytes()) % (wait + 1);
+            let refusal = ProxyRefusal::Throttled(excess.reason(), Duration::from_secs(wait + spread));
+            self.refuse(request, from, refusal, network);
+        }
+        false
+    }
+
+    /// Limits the refused requests of each source.
+    fn check_refusals(&mut self, request: &Message, from: &Flow, now: Instant) -> Admission {
+        if self.forwarder.is_trusted(from.remote.ip()) {
+            return Admission::Pass;
+        }
+        let has_credentials = request.header(Name::Authorization).is_some()
+            || request.header(Name::ProxyAuthorization).is_some();
+        let credentials = if has_credentials { HasCredentials::Present } else { HasCredentials::Absent };
+        let admission = self.throttle.check_refusals(ThrottledSource::of(from), credentials, now);
+        // A request within a dialog passes, or wrong passwords from its address would end a subscription that runs. Any sender can write a
+        // To-tag, so the signed flow token in the Route decides. Verifying the token is slow, so that comes last.
+        match admission {
+            Admission::Refuse | Admission::Drop if self.forwarder.is_in_dialog(request) => Admission::Pass,
+            _ => admission,
+        }
+    }
+}

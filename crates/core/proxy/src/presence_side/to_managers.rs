@@ -1,0 +1,225 @@
+//! Sends requests to the managers, and performs what [`PendingRequests`] decides: the next manager, a 503, or the end of the retries.
+
+use bytes::Bytes;
+use sip::control::RequestOrigin;
+use sip::{Edit, Instant, Message, Method, Name};
+use smallvec::SmallVec;
+
+use super::{PresenceSide, RefusedOwnRequest, Sender};
+use crate::branch::{self, InnerBranch, Key};
+use crate::forward::{self, Forwarded};
+use crate::local_addresses::Flow;
+use crate::managers::{ManagerHealth, ManagerHealths};
+use crate::network::{DropReason, Network, ProxyEvent, Queue, full};
+use crate::pending_requests::{PendingRequests, Relayed, RequestAction, RequestPriority};
+use crate::refusal::{self, ProxyRefusal};
+
+impl PresenceSide {
+    /// Sends the request of a phone to the best manager, and keeps it for retries until a manager answers.
+    pub fn admit(
+        &mut self,
+        request: &Message,
+        from: &Flow,
+        forwarded: Forwarded,
+        sender: &Sender,
+        now: Instant,
+        network: &mut dyn Network,
+    ) {
+        let Forwarded { key, mut priority, bytes, has_offer } = forwarded;
+        let bytes = self.with_proof(&bytes, sender).unwrap_or(bytes);
+        network.note(ProxyEvent::Forwarded { key, request });
+        // A retransmission of a pending request skips these checks, so a drain still completes that request.
+        if !self.pending.holds(key) {
+            if self.is_draining {
+                // Send no response: the phone then retransmits the request, and a load balancer sends it to another dispatcher.
+                return network.note(ProxyEvent::Dropped(DropReason::Draining));
+            }
+            if self.pending.was_just_refused(key, now) {
+                // This retransmission has crossed the 503. The phone assumes that nothing was stored, so no manager may get the request.
+                return self.refuse(request, from, self.unavailable(), network);
+            }
+            if self.restart.may_be_stored(request, from.transport, now) {
+                // A request that counts as answered before never gets the 503, which would deny that it was stored.
+                self.pending.answered(key, now);
+            }
+            network.note(ProxyEvent::Pending(from));
+        }
+        if self.managers.subscriber(request).is_some() {
+            priority = RequestPriority::InLocalDialog;
+        }
+        let order = self.managers.order(request);
+        let (admitted, refused) = self.with_pending(now, network, |pending, managers| {
+            pending.admit(key, bytes, order, priority, managers, now)
+        });
+        debug_assert!(refused.is_empty(), "an admission advances only its own request");
+        if has_offer {
+            // The manager may answer that the request goes to a PBX or a phone, which needs it as the phone wrote it.
+            self.pending.keep_original(key, Relayed { request: request.clone(), from: *from });
+        }
+        if admitted.is_err() {
+            full(network, Queue::PendingRequests, 1);
+            self.refuse(request, from, self.unavailable(), network);
+            network.note(ProxyEvent::Completed(from));
+        }
+    }
+
+    /// Returns the ACK of a 200 as a manager gets it. Any other ACK belongs to a refused INVITE and ends here.
+    pub fn edit_ack(&self, ack: &Message, from: &Flow, network: &mut dyn Network) -> Option<Bytes> {
+        if !self.forwarder.is_in_dialog(ack) {
+            return None;
+        }
+        let Ok(forwarded) = self.forwarder.request(ack, from, &self.local) else {
+            network.note(ProxyEvent::Dropped(DropReason::Malformed));
+            return None;
+        };
+        Some(forwarded.bytes)
+    }
+
+    /// Sends an ACK once. It has no response, so as a pending request it would be retried until the time-out.
+    pub fn send_ack(&self, ack: &Message, edited: Bytes, now: Instant, network: &mut dyn Network) {
+        let healths = self.healths(now);
+        let order = self.managers.order(ack);
+        let live = order.iter().find(|manager| healths.of(**manager) == ManagerHealth::Live);
+        let is_sent = live.is_some_and(|manager| network.request_manager(*manager, edited).is_ok());
+        if !is_sent {
+            network.note(ProxyEvent::Dropped(DropReason::UnknownManager));
+        }
+    }
+
+    /// Answers a CANCEL, and ends its request if that is a call which still waits for a manager (RFC 3261 section 9.2).
+    pub fn cancel(&mut self, cancel: &Message, from: &Flow, now: Instant, network: &mut dyn Network) {
+        let checked = match cancel.checked() {
+            Ok(checked) => checked,
+            Err(fault) => return self.refuse(cancel, from, fault.into(), network),
+        };
+        let Some(key) = branch::cancelled(cancel, &checked, from).find(|key| self.pending.holds(*key)) else {
+            return self.refuse(cancel, from, ProxyRefusal::NothingToCancel, network);
+        };
+        self.reply(cancel, from, 200, network, |noted| Some(refusal::cancelled(noted)));
+
+        let Some(original) = self.pending.take_original(key) else { return };
+        if original.request.method() != Method::Invite {
+            return self.pending.keep_original(key, *original);
+        }
+        self.pending.answered(key, now);
+        self.refuse(&original.request, &original.from, ProxyRefusal::Cancelled, network);
+        network.note(ProxyEvent::Completed(&original.from));
+    }
+
+    /// Returns the Via and the number for a request of this proxy.
+    pub fn origin(&self, key: Key) -> RequestOrigin {
+        let branch = InnerBranch { key, listener: 0, connection: 0 }.text();
+        RequestOrigin { via: [self.local.inner_via(), &branch].concat(), number: key.0 as u64 }
+    }
+
+    /// Signs a request of this proxy and sends it to the managers. Returns whether it was admitted, and its refusal if that came at once.
+    pub fn admit_own_request(
+        &mut self,
+        key: Key,
+        request: Bytes,
+        now: Instant,
+        network: &mut dyn Network,
+    ) -> (bool, Vec<RefusedOwnRequest>) {
+        let Some(request) = self.parse(request) else { return (false, Vec::new()) };
+        let bytes = self.own_requests.sign(&request);
+        let order = self.managers.order(&request);
+        let (admitted, refused) = self.with_pending(now, network, |pending, managers| {
+            pending.admit(key, bytes, order, RequestPriority::New, managers, now)
+        });
+        full(network, Queue::PendingRequests, admitted.is_err().into());
+        (admitted.is_ok(), refused)
+    }
+
+    /// Returns the key if this proxy wrote the request of this message. Only such a request has a single Via; that of a phone has two or more.
+    pub fn own_request_key(&self, message: &Message) -> Option<Key> {
+        let mut vias = message.values(Name::Via);
+        let first = vias.next()?;
+        if vias.next().is_some() {
+            return None;
+        }
+        Some(InnerBranch::parse(self.local.inner_branch(first)?)?.key)
+    }
+
+    pub fn healths(&self, now: Instant) -> ManagerHealths {
+        self.managers.healths(self.settings.timings.live, now)
+    }
+
+    /// Changes the pending requests and performs their outputs. Returns the result of `change`, and the requests of this proxy that every
+    /// manager has refused.
+    pub fn with_pending<T>(
+        &mut self,
+        now: Instant,
+        network: &mut dyn Network,
+        change: impl FnOnce(&mut PendingRequests, &ManagerHealths) -> T,
+    ) -> (T, Vec<RefusedOwnRequest>) {
+        let managers = self.healths(now);
+        let result = change(&mut self.pending, &managers);
+        let mut refused = SmallVec::<[Bytes; 1]>::new();
+        while let Some(output) = self.pending.poll_output() {
+            match output {
+                RequestAction::Send { key, manager, request, retry } => {
+                    if retry {
+                        network.note(ProxyEvent::Retried);
+                    }
+                    // Report the failure at once. Otherwise the request would wait for the time-out of a manager that never got it.
+                    if network.request_manager(manager, request).is_err() {
+                        self.pending.unsent(key, manager, &managers, now);
+                    }
+                }
+                RequestAction::Refuse { request } => refused.push(request),
+                RequestAction::GaveUp { request } => self.give_up(request, network),
+            }
+        }
+        let mut refused_own = Vec::new();
+        for request in refused {
+            let Some(request) = self.parse(request) else { continue };
+            match self.own_request_key(&request) {
+                Some(key) => refused_own.push(RefusedOwnRequest { key, method: request.method() }),
+                None => self.refuse_forwarded(&request, network),
+            }
+        }
+        (result, refused_own)
+    }
+
+    /// Returns the request with the proof of its sender; `None` if the managers have to authenticate the sender.
+    fn with_proof(&self, request: &Bytes, sender: &Sender) -> Option<Bytes> {
+        match sender {
+            Sender::Unverified => None,
+            Sender::VerifiedByUpstream => {
+                let message = self.parse(request.clone())?;
+                debug_assert_eq!(message.method(), Method::Message, "see `sip::Signed`");
+                Some(self.own_requests.sign(&message))
+            }
+            Sender::OfPeer(watcher) => {
+                let request = self.parse(request.clone())?;
+                let edit = Edit::new(&request).strip(Name::PAssertedIdentity);
+                Some(edit.insert(Name::PAssertedIdentity, format!("<{}>", watcher.uri())).finish())
+            }
+        }
+    }
+
+    /// Ends a request without a response. A manager may have processed it, so a 503 could be untrue.
+    fn give_up(&self, request: Bytes, network: &mut dyn Network) {
+        network.note(ProxyEvent::TimedOut);
+        let Some(request) = self.parse(request) else { return };
+        if let Ok(back) = forward::return_path(&request, &self.local) {
+            network.note(ProxyEvent::Completed(&back.to));
+        }
+    }
+
+    /// Answers 503 to a request that every manager refused. Its top Via is that of this proxy, so the response is returned like that
+    /// of a manager.
+    fn refuse_forwarded(&self, request: &Message, network: &mut dyn Network) {
+        let refusal = self.unavailable();
+        let Some(response) = refusal.response(request).and_then(|bytes| self.parse(bytes)) else { return };
+        network.note(ProxyEvent::Answered(refusal.status()));
+        match forward::return_path(&response, &self.local) {
+            Ok(back) => {
+                network.note(ProxyEvent::Responded { key: back.key, status: refusal.status() });
+                self.respond(&back.to, forward::without_via(&response), network);
+                network.note(ProxyEvent::Completed(&back.to));
+            }
+            Err(reason) => network.note(ProxyEvent::Dropped(reason)),
+        }
+    }
+}

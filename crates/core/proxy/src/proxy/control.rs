@@ -1,0 +1,136 @@
+//! What the shell sets at the proxy and reads from it. No method here sends a message.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use sip::Instant;
+use sip::remote::RemoteServer;
+
+use super::Proxy;
+use crate::managers::{ManagerHealth, ManagerId, Placement};
+use crate::settings::{AddedUpstream, ProxySettings};
+use crate::upstream::servers::ServerList;
+
+impl Proxy {
+    /// Replaces the managers of the cluster. Managers that stay keep their health.
+    pub fn set_managers<'a>(&mut self, managers: impl IntoIterator<Item = (&'a str, ManagerId)>) {
+        self.presence.managers.replace(managers);
+    }
+
+    /// Sets where the groups are; `None` while every manager holds every group.
+    pub fn set_placement(&mut self, placement: Option<Placement>) {
+        self.presence.managers.set_placement(placement);
+    }
+
+    /// Returns when a manager last answered a ping on its present connection.
+    pub fn last_answer(&self, manager: ManagerId) -> Option<Instant> {
+        self.presence.managers.last_answer(manager)
+    }
+
+    /// Returns the managers that serve.
+    pub fn live_managers(&self, now: Instant) -> Vec<ManagerId> {
+        let healths = self.presence.healths(now);
+        healths.managers().filter(|manager| healths.of(*manager) == ManagerHealth::Live).collect()
+    }
+
+    /// Returns the number of requests that wait for a response of a manager or the upstream.
+    pub fn pending(&self) -> usize {
+        let relayed: usize =
+            self.pbxs.upstreams().iter().map(|upstream| upstream.failover.unanswered()).sum();
+        self.pending_at_managers() + relayed
+    }
+
+    /// Returns the number of requests that wait for a response of a manager.
+    pub fn pending_at_managers(&self) -> usize {
+        self.presence.pending.len()
+    }
+
+    /// Returns the number of UDP flows that are kept open.
+    pub fn kept_flows(&self) -> usize {
+        self.presence.kept_flows.len()
+    }
+
+    /// Stops accepting new requests; pending ones are completed.
+    pub fn drain(&mut self) {
+        self.presence.is_draining = true;
+    }
+
+    /// Takes the upstreams, trusted peers, rates and quotas of `newer`, and ignores its other settings. Returns the position of each
+    /// upstream as [`Proxy::set_added_upstreams`] does, beginning with the default upstream.
+    pub fn reload(&mut self, newer: &ProxySettings, now: Instant) -> Vec<Option<usize>> {
+        self.presence.reload(newer);
+        self.pbxs.reload(newer, &mut self.presence, now)
+    }
+
+    /// Records the phone that a reverse proxy has named for a WebSocket; `None` when the connection has ended.
+    pub fn set_client(&mut self, connection: u64, client: Option<SocketAddr>) {
+        self.presence.forwarder.set_client(connection, client);
+    }
+
+    /// Sets the peer whose certificate a connection has shown, by its position in [`ProxySettings::peer_domains`]; `None` when the
+    /// connection has ended.
+    pub fn set_peer(&mut self, connection: u64, peer: Option<usize>) {
+        self.presence.set_peer(connection, peer);
+    }
+
+    /// Sets the servers of the peer with this position, best first.
+    pub fn set_peer_servers(&mut self, peer: usize, servers: Vec<RemoteServer>) {
+        self.presence.set_peer_servers(peer, servers);
+    }
+
+    /// Replaces the domains that are served besides those of the settings. `domains` are in lower case.
+    pub fn set_added_domains(&mut self, domains: &[String]) {
+        Arc::make_mut(&mut self.presence.local).set_added_domains(domains);
+        self.pbxs.index_domains(&mut self.presence);
+    }
+
+    /// Replaces the upstreams besides those of the settings. Returns the position of each for [`Proxy::set_servers_of`]; `None` if there
+    /// are too many. A server keeps its position, and after its removal the calls that have begun there go on.
+    pub fn set_added_upstreams(&mut self, added: &[AddedUpstream], now: Instant) -> Vec<Option<usize>> {
+        self.pbxs.set_added_upstreams(added, &mut self.presence, now)
+    }
+
+    /// Sets the servers of the first upstream.
+    pub fn set_servers(&mut self, servers: ServerList) {
+        self.set_servers_of(0, servers);
+    }
+
+    /// Sets the servers of the upstream with this position; see [`ProxySettings::domain_upstreams`].
+    pub fn set_servers_of(&mut self, upstream: usize, servers: ServerList) {
+        self.pbxs.set_servers_of(upstream, servers, &mut self.presence);
+    }
+
+    /// Sets whether the added upstreams are still unknown. A new proxy does not wait for them.
+    pub fn set_awaits_upstreams(&mut self, awaits_upstreams: bool) {
+        if self.pbxs.awaits_upstreams {
+            self.presence.restart.begin_again();
+        }
+        self.pbxs.awaits_upstreams = awaits_upstreams;
+    }
+
+    pub fn awaits_upstreams(&self) -> bool {
+        self.pbxs.awaits_upstreams
+    }
+
+    /// Limits wrong passwords unless the settings decide. That is the default of a cluster that was founded at level 4 or later.
+    pub fn set_founded_at_4(&mut self) {
+        self.pbxs.limits_wrong_passwords_by_default = true;
+    }
+
+    /// Returns the position of an upstream with a server at this address.
+    pub fn upstream_at(&self, server: SocketAddr) -> Option<usize> {
+        self.pbxs.upstreams().at(server).first().copied()
+    }
+
+    /// Returns the positions of the upstreams that have a server with this address and port.
+    pub fn upstreams_with(&self, server: SocketAddr) -> Vec<usize> {
+        let upstreams = self.pbxs.upstreams();
+        upstreams.at(server).into_iter().filter(|position| upstreams[*position].is(server)).collect()
+    }
+
+    /// Returns the positions of the silent upstreams, and since when each has been silent.
+    pub fn silent_upstreams(&self) -> Vec<(usize, Instant)> {
+        let upstreams = self.pbxs.upstreams().iter().enumerate();
+        upstreams.filter_map(|(at, upstream)| Some((at, upstream.health.silent_since()?))).collect()
+    }
+}
