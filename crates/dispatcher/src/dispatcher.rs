@@ -8,18 +8,17 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::v1::FollowDomainsRequest;
 use proxy::local_addresses::{Flow, ListenerProtocol, LocalAddresses};
 use proxy::{Proxy, Queue};
+use runtime::{Phase, Supervisor};
 use sip::{Message, Transport};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use tracing::info;
 
 use crate::config::{DispatcherConfig, Endpoint};
@@ -32,7 +31,7 @@ use crate::outbox::Outbox;
 use crate::receiver::Receiver;
 use crate::reload::DispatcherReloader;
 use crate::status::DispatcherStatus;
-use crate::tasks::phone::PhoneListener;
+use crate::tasks::listener::PhoneListener;
 use crate::tasks::servers::Servers;
 use crate::tasks::{hop_link, manager_link, outbound};
 use crate::topology::domains;
@@ -198,96 +197,125 @@ impl Dispatcher {
     }
 
     async fn run(self, drain: CancellationToken, shutdown: CancellationToken) {
-        let (receiver, tasks, closing) = (self.receiver, TaskTracker::new(), CancellationToken::new());
-        let ending = CancellationToken::new();
-        let outbound_connections =
-            open_connections(self.connect_requests, receiver.clone(), tasks.clone(), closing.clone());
-        spawn_until(&tasks, &closing, outbound_connections);
-        let hops = open_hops(self.wanted_hops, receiver.clone(), tasks.clone(), closing.clone());
-        spawn_until(&tasks, &closing, hops);
-        let config = receiver.reloaded.subscribe();
-        let request = move || FollowDomainsRequest { upstream_domains: ruled_domains(&config.borrow()) };
-        let (listed, lists) = watch::channel(None);
-        let waiting = shutdown.child_token();
-        let domains = domains::follow(
-            receiver.config.cluster.clone(),
-            receiver.config.internal_tls.clone(),
-            request,
-            listed,
+        let Dispatcher { receiver, listeners, .. } = self;
+        let supervisor = Supervisor::default();
+        // The phases in the order in which they stop. Connections and timers outlast the listeners, so that pending requests are answered.
+        let accepting = supervisor.phase("accepting");
+        let serving = supervisor.phase("serving");
+
+        serving.spawn(
+            "outbound connections",
+            open_connections(self.connect_requests, receiver.clone(), serving.clone()),
         );
-        let servers = Servers::new(receiver.clone()).run(lists, waiting.clone());
-        spawn_until(&tasks, &closing, domains);
-        spawn_until(&tasks, &closing, servers);
-        // Already the first ping must not offer a listener whose address is at another host.
-        virtual_addresses::check(&self.listeners, &receiver);
-        let addresses = virtual_addresses::watch(self.listeners.clone(), receiver.clone());
-        spawn_until(&tasks, &closing, addresses);
-        let members = keep_members(receiver.clone(), tasks.clone(), closing.clone());
-        spawn_until(&tasks, &closing, members);
-        spawn_until(&tasks, &closing, keep_placement(receiver.clone()));
-        let inner = serve_managers(self.inner, receiver.clone(), tasks.clone(), closing.clone());
-        spawn_until(&tasks, &closing, inner);
-        if let Some(phone_tls) = receiver.config.phone_tls.clone() {
-            spawn_until(&tasks, &closing, phone_tls.keep_fresh());
-        }
-        for tls in client_tls(&receiver.config) {
-            spawn_until(&tasks, &closing, tls.keep_fresh());
-        }
-        for peer in receiver.config.peers.clone() {
-            spawn_until(&tasks, &closing, peer.keep_fresh());
-        }
-        spawn_until(&tasks, &closing, send_copies(receiver.clone()));
+        serving.spawn("hops", open_hops(self.wanted_hops, receiver.clone(), serving.clone()));
+        let pbxs_listed = shutdown.child_token();
+        start_following_pbxs(&serving, &receiver, pbxs_listed.clone());
+        start_watching_addresses(&serving, &receiver, &listeners);
+        start_links_to_managers(&serving, &receiver, self.inner);
+        start_refreshing_certificates(&serving, &receiver.config);
+        serving.spawn("HEP copies", send_copies(receiver.clone()));
         if receiver.config.awaits_pbxs {
-            let _ = timeout(MAX_START_WAIT, waiting.cancelled()).await;
+            // Requests wait in the sockets meanwhile. Read earlier, they would be refused, because they may belong to an unknown PBX.
+            let _ = timeout(MAX_START_WAIT, pbxs_listed.cancelled()).await;
         }
-        for phone_listener in self.phone_listeners {
-            let datagrams = receive_datagrams(phone_listener.position, receiver.clone());
-            // In a task of its own a datagram does not poll the token.
-            let datagrams = AbortOnDropHandle::new(tasks.spawn(runtime::movable(datagrams)));
-            spawn_until(&tasks, &closing, datagrams);
-            let flushing = flush_datagrams(phone_listener.position, receiver.clone());
-            spawn_until(&tasks, &closing, flushing);
-            let phones = phone_listener.serve(receiver.clone(), tasks.clone(), closing.clone());
-            spawn_until(&tasks, &ending, phones);
+        for listener in self.phone_listeners {
+            start_datagrams(&serving, &receiver, listener.position);
+            accepting.spawn("listener", listener.serve(receiver.clone(), serving.clone()));
         }
-        spawn_until(&tasks, &closing, keep_time(receiver.clone()));
-        if !receiver.config.proxy.keep_alive.is_zero() {
-            spawn_until(&tasks, &closing, keep_flows(receiver.clone()));
-        }
-        info!(listeners = ?self.listeners, inner = %self.inner_address, "The dispatcher is started");
-        let (possible, wanted) = (receiver.descriptors.for_phones(), receiver.config.limits.connections);
-        if possible < wanted {
-            info!(
-                possible,
-                wanted, "The hard limit of open files allows fewer connections than `limits.connections`"
-            );
+        start_timers(&serving, &receiver);
+        log_start(&receiver, &listeners, self.inner_address);
+
+        shutdown.run_until_cancelled(drain.cancelled()).await;
+        if !shutdown.is_cancelled() {
+            let has_virtual_address = listeners.iter().any(self.may_be_virtual);
+            shutdown.run_until_cancelled(hand_over_phones(&receiver, &accepting, has_virtual_address)).await;
+            shutdown.cancelled().await;
         }
 
-        tokio::select! {
-            biased;
-            () = shutdown.cancelled() => {}
-            () = drain.cancelled() => {
-                receiver.leave();
-                if !receiver.config.timings.drain.is_zero() {
-                    shutdown.run_until_cancelled(dismiss_phones(&receiver)).await;
-                } else if self.listeners.iter().any(self.may_be_virtual) {
-                    // The address moves soon, and a phone would not notice that a connection ends after that.
-                    ending.cancel();
-                    receiver.connections.dismiss(usize::MAX);
-                }
-                shutdown.cancelled().await;
-            }
-        }
         receiver.proxy.lock().drain();
-        ending.cancel();
-        let is_answered =
-            timeout(receiver.config.timings.last_answers, all_answered(&receiver)).await.is_ok();
-        info!(is_answered, left = receiver.proxy.lock().pending(), "The dispatcher stops");
+        accepting.stop().await;
+        await_last_answers(&receiver).await;
         manager_link::announce_stop(&receiver).await;
-        closing.cancel();
-        tasks.close();
-        tasks.wait().await;
+        serving.stop().await;
     }
+}
+
+/// Follows the domains and PBXs that the managers list, and the servers of all upstreams. Cancels `listed` after the first list.
+fn start_following_pbxs(serving: &Phase, receiver: &Arc<Receiver>, listed: CancellationToken) {
+    let config = receiver.reloaded.subscribe();
+    let request = move || FollowDomainsRequest { upstream_domains: ruled_domains(&config.borrow()) };
+    let (list_sender, lists) = watch::channel(None);
+    let cluster = receiver.config.cluster.clone();
+    let internal_tls = receiver.config.internal_tls.clone();
+    let servers = Servers::new(receiver.clone());
+    serving.spawn("domains", domains::follow(cluster, internal_tls, request, list_sender));
+    serving.spawn("servers of upstreams", servers.run(lists, listed));
+}
+
+/// Call this before the first ping. Otherwise that ping would offer the managers a listener whose address is at another host.
+fn start_watching_addresses(serving: &Phase, receiver: &Arc<Receiver>, listeners: &[SocketAddr]) {
+    virtual_addresses::check(listeners, receiver);
+    serving.spawn("virtual addresses", virtual_addresses::watch(listeners.to_vec(), receiver.clone()));
+}
+
+fn start_links_to_managers(serving: &Phase, receiver: &Arc<Receiver>, inner: TcpListener) {
+    serving.spawn("members", keep_members(receiver.clone(), serving.clone()));
+    serving.spawn("placement", keep_placement(receiver.clone()));
+    serving.spawn("inner listener", serve_managers(inner, receiver.clone(), serving.clone()));
+}
+
+/// Reads changed certificates. [`Servers`] does that for the upstreams of the settings, because a reload replaces them.
+fn start_refreshing_certificates(serving: &Phase, config: &DispatcherConfig) {
+    if let Some(phone_tls) = config.phone_tls.clone() {
+        serving.spawn("certificate for phones", phone_tls.keep_fresh());
+    }
+    for tls in config.added_upstream_tls.iter().chain(&config.pbx_tls) {
+        serving.spawn("certificates for PBXs", tls.clone().keep_fresh());
+    }
+    for peer in config.peers.clone() {
+        serving.spawn("certificates for a peer", peer.keep_fresh());
+    }
+}
+
+fn start_datagrams(serving: &Phase, receiver: &Arc<Receiver>, listener: usize) {
+    serving.spawn("receiving datagrams", runtime::movable(receive_datagrams(listener, receiver.clone())));
+    serving.spawn("sending datagrams", flush_datagrams(listener, receiver.clone()));
+}
+
+fn start_timers(serving: &Phase, receiver: &Arc<Receiver>) {
+    serving.spawn("timers", keep_time(receiver.clone()));
+    if !receiver.config.proxy.keep_alive.is_zero() {
+        serving.spawn("keep-alives", keep_flows(receiver.clone()));
+    }
+}
+
+fn log_start(receiver: &Receiver, listeners: &[SocketAddr], inner: SocketAddr) {
+    info!(?listeners, %inner, "The dispatcher is started");
+    let possible = receiver.descriptors.for_phones();
+    let wanted = receiver.config.limits.connections;
+    if possible < wanted {
+        info!(
+            possible,
+            wanted, "The hard limit of open files allows fewer connections than `limits.connections`"
+        );
+    }
+}
+
+/// Reports that this dispatcher is not ready, and closes the connections of phones if another dispatcher takes them over.
+async fn hand_over_phones(receiver: &Receiver, accepting: &Phase, has_virtual_address: bool) {
+    receiver.leave();
+    if !receiver.config.timings.drain.is_zero() {
+        dismiss_phones(receiver).await;
+    } else if has_virtual_address {
+        // Close all connections at once. The address moves soon, and after that no phone would notice the end of its connection.
+        accepting.begin_stop();
+        receiver.connections.dismiss(usize::MAX);
+    }
+}
+
+async fn await_last_answers(receiver: &Receiver) {
+    let is_answered = timeout(receiver.config.timings.last_answers, all_answered(receiver)).await.is_ok();
+    info!(is_answered, left = receiver.proxy.lock().pending(), "The dispatcher stops");
 }
 
 fn bound(socket: &TcpListener, endpoint: &Endpoint) -> Result<SocketAddr, DispatcherStartError> {
@@ -314,11 +342,6 @@ fn ruled_domains(config: &DispatcherConfig) -> Vec<String> {
     config.domain_upstreams.iter().flat_map(|(domains, _)| domains.clone()).collect()
 }
 
-/// Returns the TLS of the connections to PBXs. [`Servers`] reloads the files of the other upstreams.
-fn client_tls(config: &DispatcherConfig) -> Vec<Arc<tls::ExternalTls>> {
-    config.added_upstream_tls.iter().chain(&config.pbx_tls).cloned().collect()
-}
-
 /// Receives at the UDP port of a public listener, if it has one.
 async fn receive_datagrams(listener: usize, receiver: Arc<Receiver>) {
     let Some(port) = &receiver.ports[listener] else { return };
@@ -336,12 +359,15 @@ async fn flush_datagrams(listener: usize, receiver: Arc<Receiver>) {
 }
 
 /// Applies changes of the managers. When their sender is dropped, the last ones stay in use.
-async fn keep_members(receiver: Arc<Receiver>, tasks: TaskTracker, closing: CancellationToken) {
+async fn keep_members(receiver: Arc<Receiver>, serving: Phase) {
     let mut managers = receiver.config.managers.clone();
     loop {
         let wanted = managers.borrow_and_update().clone();
         for link in receiver.set_members(&wanted) {
-            tasks.spawn(manager_link::run(link, receiver.clone(), closing.clone()));
+            serving.spawn_awaited(
+                "link to a manager",
+                manager_link::run(link, receiver.clone(), serving.stopping()),
+            );
         }
         if managers.changed().await.is_err() {
             return;
@@ -359,12 +385,7 @@ async fn keep_placement(receiver: Arc<Receiver>) {
 }
 
 /// Accepts connections from other dispatchers, and from managers to which this dispatcher is not connected, for instance after they started.
-async fn serve_managers(
-    listener: TcpListener,
-    receiver: Arc<Receiver>,
-    tasks: TaskTracker,
-    closing: CancellationToken,
-) {
+async fn serve_managers(listener: TcpListener, receiver: Arc<Receiver>, serving: Phase) {
     let room = Arc::new(Semaphore::new(receiver.config.limits.inner_connections));
     let mut incoming = receiver.config.internal_tls.accept(listener, tls::Protocol::Sip);
     loop {
@@ -374,9 +395,9 @@ async fn serve_managers(
             receiver.metrics.full(Queue::InnerConnections);
             continue;
         };
-        let (receiver, closing) = (receiver.clone(), closing.clone());
-        tasks.spawn(async move {
-            closing.run_until_cancelled(serve_manager(stream, remote.ip(), &receiver)).await;
+        let receiver = receiver.clone();
+        serving.spawn("inner connection", async move {
+            serve_manager(stream, remote.ip(), &receiver).await;
             drop(place);
         });
     }
@@ -398,11 +419,11 @@ async fn serve_manager(connection: tls::Stream, ip: IpAddr, receiver: &Receiver)
 async fn open_connections(
     mut connect_requests: mpsc::Receiver<ConnectRequest>,
     receiver: Arc<Receiver>,
-    tasks: TaskTracker,
-    closing: CancellationToken,
+    serving: Phase,
 ) {
     while let Some(connect_request) = connect_requests.recv().await {
-        tasks.spawn(outbound::serve(connect_request, receiver.clone(), closing.clone()));
+        let connection = outbound::serve(connect_request, receiver.clone(), serving.stopping());
+        serving.spawn_awaited("outbound connection", connection);
     }
 }
 
@@ -413,14 +434,9 @@ async fn send_copies(receiver: Arc<Receiver>) {
 }
 
 /// Opens the requested connections to other dispatchers.
-async fn open_hops(
-    mut wanted: mpsc::UnboundedReceiver<HopLink>,
-    receiver: Arc<Receiver>,
-    tasks: TaskTracker,
-    closing: CancellationToken,
-) {
+async fn open_hops(mut wanted: mpsc::UnboundedReceiver<HopLink>, receiver: Arc<Receiver>, serving: Phase) {
     while let Some(link) = wanted.recv().await {
-        spawn_until(&tasks, &closing, hop_link::run(link, receiver.clone()));
+        serving.spawn("link to a dispatcher", hop_link::run(link, receiver.clone()));
     }
 }
 
@@ -448,7 +464,8 @@ async fn keep_flows(receiver: Arc<Receiver>) {
 /// get time to detect that this dispatcher is not ready, or they would send the phones back.
 async fn dismiss_phones(receiver: &Receiver) {
     const STEPS: u32 = 64;
-    let (notice, closing) = (receiver.config.timings.drain * 3 / 10, receiver.config.timings.drain * 7 / 10);
+    let notice = receiver.config.timings.drain * 3 / 10;
+    let closing = receiver.config.timings.drain * 7 / 10;
     info!(
         connections = receiver.connections.len(),
         "Closing the connections of phones within {:?}", receiver.config.timings.drain
@@ -464,9 +481,4 @@ async fn all_answered(receiver: &Receiver) {
     while receiver.proxy.lock().pending() > 0 {
         sleep(receiver.config.timings.last_answers / 100).await;
     }
-}
-
-/// Starts a task that ends at `end`. It is boxed, so that all such tasks share one copy of tokio's code.
-fn spawn_until(tasks: &TaskTracker, end: &CancellationToken, task: impl Future + Send + 'static) {
-    tasks.spawn(end.clone().run_until_cancelled_owned(task.map(drop).boxed()));
 }

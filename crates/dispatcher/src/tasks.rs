@@ -1,6 +1,7 @@
 //! A task for each connection. It passes what it reads to the `Receiver`, and writes what the queue of the connection holds.
 
 pub mod hop_link;
+pub mod listener;
 pub mod manager_link;
 pub mod outbound;
 pub mod phone;

@@ -9,11 +9,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use proxy::branch;
 use proxy::managers::Pong;
+use runtime::Supervisor;
 use sip::control::{FOUNDED_AT_4, RequestOrigin};
 use sip::{Edit, Message, MessageLimits, Method};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, info};
 use verdict::ProcessContact;
 
@@ -117,11 +117,18 @@ async fn serve(link: &Arc<Link>, stream: tls::Stream, address: SocketAddr, recei
     receiver.proxy.lock().manager_connected(link.id);
     *link.outbox.lock() = Some(outbox.clone());
 
-    // In a task of its own a message polls none of the events that end the connection.
-    let exchanging = exchange(link.clone(), stream, receiver.clone(), outbox.clone());
-    let exchanging = AbortOnDropHandle::new(runtime::spawn(runtime::movable(exchanging)));
+    // Exchange messages in a task of its own. In this task each message would also poll all the events that end the connection. The
+    // supervisor drops that task, and so closes the connection, when this function returns or is dropped.
+    let supervisor = Supervisor::default();
+    let ended = CancellationToken::new();
+    let end_guard = ended.clone().drop_guard();
+    let exchanging = runtime::movable(exchange(link.clone(), stream, receiver.clone(), outbox.clone()));
+    supervisor.phase("connection to a manager").spawn("messages of a manager", async move {
+        exchanging.await;
+        drop(end_guard);
+    });
     let failure = tokio::select! {
-        _ = exchanging => "the connection broke",
+        () = ended.cancelled() => "the connection broke",
         () = ping(link, address, receiver, &outbox) => "no answer to pings",
     };
     link.record_failure(failure);

@@ -1,12 +1,10 @@
-//! Connections of phones: accepts, reads, writes and closes them, for all transports.
+//! The connection of a phone: its handshake, its reading and writing, and its end, for all transports.
 //!
 //! Each connection is a flow, and the only path for the phone's NOTIFYs. It counts from accept on, so the limits include
 //! handshakes.
 
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
-use std::os::fd::AsRawFd;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,34 +12,23 @@ use http_client::{HeaderMap, forwarded};
 use proxy::local_addresses::Flow;
 use sip::{Frame, Transport};
 use tls::LogLimit;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
 use crate::config::DispatcherConfig;
 use crate::metrics::CloseReason;
 use crate::receiver::Receiver;
-use crate::tasks::{tcp, websocket};
 use crate::transport::connections::Connection;
 use crate::transport::proxy_protocol::{self, ConnectionSource, HeaderError};
 use crate::transport::read_timeouts::ReadTimeouts;
 use crate::transport::stream::{PONG, ReadEnd};
 
-/// Pause after a failed accept, usually for lack of file descriptors.
-const PAUSE: Duration = Duration::from_millis(100);
 /// Time for which a half-closed connection waits for pending responses: longer than a request waits while no manager serves.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Time to write waiting messages before a connection is closed, and again for its closing handshake.
 pub const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A public listener for connections.
-pub struct PhoneListener {
-    pub listener: TcpListener,
-    /// Position among the public listeners.
-    pub position: usize,
-}
 
 /// A phone's connection, which counts until this is dropped.
 pub struct Phone {
@@ -49,51 +36,6 @@ pub struct Phone {
     pub connection: Connection,
     pub receiver: Arc<Receiver>,
     closing: CancellationToken,
-}
-
-impl PhoneListener {
-    /// Accepts connections without end.
-    pub async fn serve(self, receiver: Arc<Receiver>, tasks: TaskTracker, closing: CancellationToken) {
-        let transport = receiver.local.stream(self.position);
-        loop {
-            let (socket, remote) = accept(&self.listener).await;
-            if !receiver.descriptors.admits(socket.as_raw_fd()) {
-                receiver.metrics.closed(transport, CloseReason::NoDescriptor);
-                continue;
-            }
-            let Some(connection) = receiver.connections.open(remote.ip()) else {
-                receiver.metrics.closed(transport, CloseReason::TooMany);
-                continue;
-            };
-            let flow = Flow { transport, listener: self.position, remote, connection: connection.number };
-            let phone = Phone::new(flow, connection, receiver.clone(), closing.clone());
-            if !receiver.is_proxy(remote.ip()) {
-                tasks.spawn(runtime::movable(phone.serve(socket)));
-                continue;
-            }
-            tasks.spawn(async move {
-                if let Some((socket, phone)) = phone.behind_proxy(socket).await {
-                    runtime::movable(phone.serve(socket)).await;
-                }
-            });
-        }
-    }
-}
-
-async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
-    loop {
-        match listener.accept().await {
-            Ok((socket, remote)) => {
-                // Messages are written as a whole, so waiting for more data only delays them.
-                let _ = socket.set_nodelay(true);
-                return (socket, remote);
-            }
-            Err(error) => {
-                warn!(%error, "Cannot accept a connection");
-                tokio::time::sleep(PAUSE).await;
-            }
-        }
-    }
 }
 
 impl Phone {
@@ -105,21 +47,6 @@ impl Phone {
     ) -> Phone {
         receiver.metrics.connections(flow.transport).increment(1);
         Phone { flow, connection, receiver, closing }
-    }
-
-    /// Boxes each future separately: one enum of all would use the memory of the largest for each phone.
-    fn serve(self, socket: TcpStream) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        match (self.flow.transport, &self.receiver.config.phone_tls) {
-            (Transport::Tcp, _) => Box::pin(tcp::serve(socket, self)),
-            (Transport::Ws, _) => Box::pin(websocket::serve(async { Ok(socket) }, self)),
-            (Transport::Tls, Some(tls)) if !self.receiver.config.peers.is_empty() => {
-                Box::pin(tcp::serve_peer_or_phone(tls.clone(), socket, self))
-            }
-            (Transport::Tls, Some(tls)) => Box::pin(tcp::serve_tls(tls.accept(socket), self)),
-            (Transport::Wss, Some(tls)) => Box::pin(websocket::serve(tls.accept(socket), self)),
-            // A dispatcher does not start with a listener for TLS and without a certificate.
-            _ => Box::pin(async {}),
-        }
     }
 
     /// Runs a handshake with a time-out. Its large state is freed afterwards.
@@ -141,7 +68,7 @@ impl Phone {
     }
 
     /// Reads the PROXY protocol header and uses the phone's address in it.
-    async fn behind_proxy(mut self, mut socket: TcpStream) -> Option<(TcpStream, Phone)> {
+    pub async fn behind_proxy(mut self, mut socket: TcpStream) -> Option<(TcpStream, Phone)> {
         let proxy = self.flow.remote;
         let read =
             async { proxy_protocol::read(&mut socket).await.inspect_err(|error| complain(proxy, error)) };
