@@ -10,6 +10,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use placement::PresentityKey;
 use proto::v1::{AuthoriseRequest, AuthoriseResponse, Decision, Health, InvalidatedAccounts, Proof};
+use runtime::Phase;
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
@@ -52,6 +53,8 @@ pub struct Authoriser {
     rules: Rules,
     state: Mutex<State>,
     invalidations: broadcast::Sender<InvalidatedAccounts>,
+    /// Runs each call in a task of its own. Inside its first request, a call would end with that request while equal ones still wait.
+    calls: Phase,
     unstarted_calls: watch::Sender<usize>,
     started: Instant,
 }
@@ -94,7 +97,7 @@ enum Lookup {
 }
 
 impl Authoriser {
-    pub fn new(backend: Arc<dyn Backend>, rules: Rules) -> Authoriser {
+    pub fn new(backend: Arc<dyn Backend>, rules: Rules, calls: Phase) -> Authoriser {
         let open = rules.when_down.open();
         if !open.is_empty() {
             warn!(
@@ -120,6 +123,7 @@ impl Authoriser {
             rules,
             state: Mutex::new(state),
             invalidations,
+            calls,
             unstarted_calls: watch::Sender::new(0),
             started: Instant::now(),
         }
@@ -254,7 +258,7 @@ impl Authoriser {
         state.update_metrics();
         let guard = CallGuard { authoriser: self.clone(), key, permit: Some(permit) };
         self.unstarted_calls.send_modify(|count| *count += 1);
-        runtime::spawn(guard.run(request.clone(), result_sender));
+        self.calls.spawn("call to billing", guard.run(request.clone(), result_sender));
         Lookup::Pending(result)
     }
 

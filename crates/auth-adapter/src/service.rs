@@ -18,6 +18,7 @@ use rpc::v1::auth_server::{Auth, AuthServer};
 use rpc::v1::auth_stream_server::{AuthStream, AuthStreamServer};
 use rpc::v1::billing_health_server::{BillingHealth, BillingHealthServer};
 use rpc::v1::support_server::{Support, SupportServer};
+use runtime::{Phase, Supervisor};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_stream::wrappers::BroadcastStream;
@@ -53,6 +54,9 @@ pub struct AuthAdapter {
     reporter: Option<SupportReporter>,
     /// Why the role is not ready.
     waiting: watch::Sender<Option<String>>,
+    supervisor: Supervisor,
+    /// The tasks that call billing or follow its accounts.
+    billing: Phase,
 }
 
 /// Why the role does not start.
@@ -70,28 +74,29 @@ pub enum AdapterStartError {
 
 impl AuthAdapter {
     pub async fn bind(config: AdapterConfig) -> Result<AuthAdapter, AdapterStartError> {
-        let backend = backend(config.source, &config.rules, config.domains)?;
-        let bound = async {
-            let listener = TcpListener::bind(config.listen).await?;
-            let address = listener.local_addr()?;
-            let authoriser = Arc::new(Authoriser::new(backend.clone(), config.rules));
-            let waiting = watch::Sender::new(Some("billing was not reached yet".to_owned()));
-            Ok(AuthAdapter {
-                listener,
-                address,
-                internal_tls: config.internal_tls,
-                authoriser,
-                backend,
-                reporter: None,
-                waiting,
-            })
-        };
-        bound.await.map_err(|error| AdapterStartError::Bind { address: config.listen, error })
+        let supervisor = Supervisor::default();
+        let billing = supervisor.phase("billing");
+        let backend = backend(config.source, &config.rules, config.domains, &billing)?;
+        let not_bound = |error| AdapterStartError::Bind { address: config.listen, error };
+        let listener = TcpListener::bind(config.listen).await.map_err(not_bound)?;
+        let address = listener.local_addr().map_err(not_bound)?;
+        Ok(AuthAdapter {
+            listener,
+            address,
+            internal_tls: config.internal_tls,
+            authoriser: Arc::new(Authoriser::new(backend.clone(), config.rules, billing.clone())),
+            backend,
+            reporter: None,
+            waiting: watch::Sender::new(Some("billing was not reached yet".to_owned())),
+            supervisor,
+            billing,
+        })
     }
 
     /// Reads and checks the settings and files as at a start, without opening a port.
     pub fn check(config: AdapterConfig) -> Result<(), AdapterStartError> {
-        backend(config.source, &config.rules, config.domains).map(drop)
+        let unused = Supervisor::default().phase("check");
+        backend(config.source, &config.rules, config.domains, &unused).map(drop)
     }
 
     /// Returns the listening address, with the actual port if the configured one was 0.
@@ -110,60 +115,81 @@ impl AuthAdapter {
         self.reporter = Some(reporter);
     }
 
-    /// Serves until `shutdown`.
-    pub fn serve(
-        self,
-        shutdown: CancellationToken,
-    ) -> BoxFuture<'static, Result<(), tonic::transport::Error>> {
+    /// Serves until `shutdown`, and then for at most two seconds while requests are open.
+    pub fn serve(self, shutdown: CancellationToken) -> BoxFuture<'static, anyhow::Result<()>> {
         Box::pin(self.run(shutdown))
     }
 
-    async fn run(self, shutdown: CancellationToken) -> Result<(), tonic::transport::Error> {
-        let service = Service { authoriser: self.authoriser.clone(), shutdown: shutdown.clone() };
-        let serving = Server::builder()
-            .max_concurrent_streams(MAX_OPEN)
-            .http2_keepalive_interval(Some(PING_EVERY))
-            .http2_max_pending_accept_reset_streams(Some(tls::MAX_PENDING_RESETS))
-            .add_service(BillingHealthServer::new(service.clone()))
-            .add_service(SupportServer::new(OwnReport(self.reporter)))
-            .add_service(AccountListServer::new(Lister(self.backend)))
-            .add_service(AuthStreamServer::new(service.clone()).max_decoding_message_size(MAX_QUESTION))
-            .add_service(AuthServer::new(service).max_decoding_message_size(MAX_QUESTION))
-            .serve_with_incoming_shutdown(
-                self.internal_tls.accept(self.listener, tls::Protocol::Grpc),
-                shutdown.clone().cancelled_owned(),
-            );
-        let following = async {
-            // Comparing two versions of a large accounts file would delay the answers.
-            let authoriser = self.authoriser.clone();
-            let changes = runtime::in_pool(async move { authoriser.follow().await });
-            tokio::join!(self.authoriser.reach(&self.waiting), changes);
-        };
-        let overdue = async {
-            shutdown.cancelled().await;
-            tokio::time::sleep(DRAIN_TIME).await;
-        };
-        tokio::select! {
-            served = serving => served,
-            () = following => Ok(()),
-            () = overdue => {
-                warn!("Connections of managers did not end in time and were closed");
-                Ok(())
-            }
-        }
+    async fn run(self, shutdown: CancellationToken) -> anyhow::Result<()> {
+        let AuthAdapter { supervisor, billing, authoriser, waiting, .. } = self;
+        let serving = supervisor.phase("serving");
+
+        let service = Service { authoriser: authoriser.clone(), shutdown: serving.stopping() };
+        let incoming = self.internal_tls.accept(self.listener, tls::Protocol::Grpc);
+        let server = serve_grpc(incoming, service, Lister(self.backend), OwnReport(self.reporter));
+        serving.spawn_vital("the gRPC server", server);
+        billing
+            .spawn_vital("following the accounts", follow_accounts(authoriser.clone(), billing.stopping()));
+        billing.spawn("reaching billing", async move { authoriser.reach(&waiting).await });
+
+        supervisor.until(&shutdown).await;
+        // The server stops first, because its open requests still need their calls to billing.
+        serving.stop().await;
+        billing.stop().await;
+        supervisor.outcome()
     }
+}
+
+/// Serves until the shutdown of `service`, and then until the open requests are answered or [`DRAIN_TIME`] has passed.
+async fn serve_grpc(
+    incoming: tls::Incoming,
+    service: Service,
+    lister: Lister,
+    report: OwnReport,
+) -> anyhow::Result<()> {
+    let shutdown = service.shutdown.clone();
+    let serving = Server::builder()
+        .max_concurrent_streams(MAX_OPEN)
+        .http2_keepalive_interval(Some(PING_EVERY))
+        .http2_max_pending_accept_reset_streams(Some(tls::MAX_PENDING_RESETS))
+        .add_service(BillingHealthServer::new(service.clone()))
+        .add_service(SupportServer::new(report))
+        .add_service(AccountListServer::new(lister))
+        .add_service(AuthStreamServer::new(service.clone()).max_decoding_message_size(MAX_QUESTION))
+        .add_service(AuthServer::new(service).max_decoding_message_size(MAX_QUESTION))
+        .serve_with_incoming_shutdown(incoming, shutdown.clone().cancelled_owned());
+    let overdue = async {
+        shutdown.cancelled().await;
+        tokio::time::sleep(DRAIN_TIME).await;
+    };
+    tokio::select! {
+        served = serving => served?,
+        () = overdue => warn!("Connections of managers did not end in time and were closed"),
+    }
+    Ok(())
+}
+
+/// Applies the changes of accounts until `stopping`. Without this task the cache would go on admitting a blocked account.
+async fn follow_accounts(authoriser: Arc<Authoriser>, stopping: CancellationToken) -> anyhow::Result<()> {
+    // Run in the pool, because comparing two versions of a large accounts file would delay the answers.
+    let following = runtime::in_pool(async move { authoriser.follow().await });
+    stopping.run_until_cancelled(following).await;
+    Ok(())
 }
 
 fn backend(
     source: AccountSource,
     rules: &Rules,
     served: Vec<String>,
+    billing: &Phase,
 ) -> Result<Arc<dyn Backend>, AdapterStartError> {
     Ok(match source {
         AccountSource::Fixed { accounts, life } => Arc::new(AccountsFile::fixed(accounts, life)),
         AccountSource::File { path, life } => Arc::new(AccountsFile::open(path, life, served)?),
         AccountSource::Billing { url, files } => Arc::new(Billing::new(&url, files, rules.deadline)?),
-        AccountSource::Http { config, files, life } => Arc::new(HttpJson::new(*config, files, life)?),
+        AccountSource::Http { config, files, life } => {
+            Arc::new(HttpJson::new(*config, files, life, billing.clone())?)
+        }
     })
 }
 

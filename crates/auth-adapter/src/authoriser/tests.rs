@@ -5,6 +5,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use proto::v1::Digest;
+use runtime::Supervisor;
 
 use super::*;
 use crate::accounts::Accounts;
@@ -63,13 +64,16 @@ impl Backend for Scripted {
 struct Tested {
     authoriser: Arc<Authoriser>,
     backend: Arc<Scripted>,
+    _supervisor: Supervisor,
 }
 
 impl Tested {
     fn with(rules: Rules, script: impl IntoIterator<Item = Step>) -> Tested {
         let script = Mutex::new(script.into_iter().collect());
         let backend = Arc::new(Scripted { script, calls: Mutex::default() });
-        Tested { authoriser: Arc::new(Authoriser::new(backend.clone(), rules)), backend }
+        let supervisor = Supervisor::default();
+        let authoriser = Arc::new(Authoriser::new(backend.clone(), rules, supervisor.phase("calls")));
+        Tested { authoriser, backend, _supervisor: supervisor }
     }
 
     fn new(script: impl IntoIterator<Item = Step>) -> Tested {
@@ -397,7 +401,8 @@ async fn a_slow_call_does_not_block_the_cache_and_calls_are_limited() {
 async fn a_burst_above_the_limit_of_calls_is_answered_from_an_accounts_file() {
     let accounts = Accounts::from_pairs([("sip:alice@lab.test", "alicepw")]).unwrap();
     let file = Arc::new(AccountsFile::fixed(accounts, Duration::from_secs(60)));
-    let authoriser = Arc::new(Authoriser::new(file, Rules::default()));
+    let supervisor = Supervisor::default();
+    let authoriser = Arc::new(Authoriser::new(file, Rules::default(), supervisor.phase("calls")));
 
     let burst = (0..900).map(|number| authoriser.authorise(message(&format!("u{number}"))));
     let answers = futures_util::future::join_all(burst).await;

@@ -37,6 +37,7 @@ use http_client::http::{self, Request};
 use http_client::{BadProxy, Bytes, HttpClient, HttpProxy, HttpRequest, Method, StatusCode, Timeouts, Uri};
 pub use mapping::{Deny, Mapping};
 use proto::v1::AuthoriseResponse;
+use runtime::Phase;
 use serde::Deserialize;
 use serde_json::Value;
 pub use session::Login;
@@ -149,6 +150,8 @@ pub struct HttpJson {
 struct JsonClient {
     client: HttpClient,
     outlasting: Arc<Semaphore>,
+    /// Runs the exchanges that may outlast their request.
+    exchanges: Phase,
     /// JSON pointer to the fault code.
     fault: String,
     /// Whether a 2xx response may contain a fault.
@@ -171,6 +174,7 @@ impl HttpJson {
         config: HttpBillingConfig,
         files: ExternalTlsFiles,
         life: Duration,
+        exchanges: Phase,
     ) -> Result<HttpJson, BadBackend> {
         // The files apply to both URLs, and are an error only if neither uses TLS.
         let login_url =
@@ -199,6 +203,7 @@ impl HttpJson {
             client: JsonClient {
                 client,
                 outlasting: Arc::new(Semaphore::new(OUTLASTING)),
+                exchanges,
                 fault,
                 has_faults_in_success,
             },
@@ -295,9 +300,10 @@ impl JsonClient {
         let Ok(place) = self.outlasting.clone().try_acquire_owned() else {
             return self.exchange(http_request).await;
         };
-        let (client, (sender, reply)) = (self.clone(), oneshot::channel());
-        runtime::spawn(async move {
-            let (_place, mut sender) = (place, sender);
+        let client = self.clone();
+        let (mut sender, reply) = oneshot::channel();
+        self.exchanges.spawn("HTTP exchange with billing", async move {
+            let _place = place;
             let mut exchange = std::pin::pin!(client.exchange(http_request));
             tokio::select! {
                 reply = &mut exchange => drop(sender.send(reply)),
@@ -448,7 +454,13 @@ mod tests {
 
     fn refusal(url: &str, rest: &str) -> String {
         let text = format!("url = \"{url}\"\n{rest}\n[answer]\npassword = \"/pw\"");
-        let made = HttpJson::new(config(&text), ExternalTlsFiles::default(), Duration::ZERO);
+        let supervisor = runtime::Supervisor::default();
+        let made = HttpJson::new(
+            config(&text),
+            ExternalTlsFiles::default(),
+            Duration::ZERO,
+            supervisor.phase("exchanges"),
+        );
         made.err().map(|bad| bad.to_string()).unwrap_or_default()
     }
 
@@ -458,7 +470,11 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/", listener.local_addr().unwrap());
         let http = config(&format!("url = \"{url}\"\n[answer]\npassword = \"/pw\""));
-        let client = HttpJson::new(http, ExternalTlsFiles::default(), Duration::ZERO).unwrap().client;
+        let supervisor = runtime::Supervisor::default();
+        let client =
+            HttpJson::new(http, ExternalTlsFiles::default(), Duration::ZERO, supervisor.phase("exchanges"))
+                .unwrap()
+                .client;
         let send = || client.send(Request::get(&url).body(Bytes::new()).unwrap());
         let (answer, mut request) = (b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}", [0; 1_024]);
         let asked = async {
@@ -516,7 +532,14 @@ mod tests {
         });
         let url = format!("http://{address}/account");
         let text = format!("url = \"{url}\"\nproxy = \"{address}\"\n[answer]\npassword = \"/pw\"");
-        let http = HttpJson::new(config(&text), ExternalTlsFiles::default(), Duration::ZERO).unwrap();
+        let supervisor = runtime::Supervisor::default();
+        let http = HttpJson::new(
+            config(&text),
+            ExternalTlsFiles::default(),
+            Duration::ZERO,
+            supervisor.phase("exchanges"),
+        )
+        .unwrap();
 
         let reached = http.reach().await.unwrap_err().to_string();
         let sent = http.client.send(Request::get(url).body(Bytes::new()).unwrap()).await;
