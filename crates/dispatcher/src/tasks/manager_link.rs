@@ -157,8 +157,9 @@ fn handle_pong(link: &Link, answer: &Message, receiver: &Receiver) {
     if let (Pong::Declines, Some(status)) = (pong, answer.status()) {
         link.record_failure(format_args!("a ping was answered {status} {}", answer.reason()));
     }
+    // A cluster that was founded earlier keeps its default, so that an upgrade refuses no phone that it admitted before.
     if answer.extension(FOUNDED_AT_4).is_some() {
-        receiver.proxy.lock().set_founded_at_4();
+        receiver.proxy.lock().limit_wrong_passwords_by_default();
     }
     receiver.manager_answered(link.id, pong);
 }

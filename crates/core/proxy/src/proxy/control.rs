@@ -113,7 +113,7 @@ impl Proxy {
     }
 
     /// Limits wrong passwords unless the settings decide. That is the default of a cluster that was founded at level 4 or later.
-    pub fn set_founded_at_4(&mut self) {
+    pub fn limit_wrong_passwords_by_default(&mut self) {
         self.pbxs.limits_wrong_passwords_by_default = true;
     }
 

@@ -347,7 +347,7 @@ fn wrong_passwords_for_an_upstream_are_limited_in_a_new_cluster_or_by_the_settin
         let mut lab = Lab::new(1, ProxySettings { limit_wrong_passwords, ..ProxySettings::default() });
         lab.set_entries(&[entry(PBX)]);
         if is_new {
-            lab.proxy.set_founded_at_4();
+            lab.proxy.limit_wrong_passwords_by_default();
         }
 
         let relayed = (0..30).filter(|number| lab.tries_password("alice", PHONE, *number, 401)).count();
@@ -359,7 +359,7 @@ fn wrong_passwords_for_an_upstream_are_limited_in_a_new_cluster_or_by_the_settin
 #[test]
 fn wrong_passwords_lock_out_no_registered_phone_no_other_account_and_no_other_source() {
     let mut lab = Lab::with_entry(1, entry(PBX));
-    lab.proxy.set_founded_at_4();
+    lab.proxy.limit_wrong_passwords_by_default();
     let neighbour = "198.51.100.7:40001";
     assert!(lab.tries_password("alice", PHONE, 100, 200));
 
@@ -376,7 +376,7 @@ fn wrong_passwords_lock_out_no_registered_phone_no_other_account_and_no_other_so
 #[test]
 fn passwords_without_a_response_count_until_the_upstream_accepts_them() {
     let mut lab = Lab::with_entry(1, entry(PBX));
-    lab.proxy.set_founded_at_4();
+    lab.proxy.limit_wrong_passwords_by_default();
 
     for number in 0..30 {
         lab.receive(&with_password("alice", number), udp(PHONE));
@@ -393,7 +393,7 @@ fn passwords_without_a_response_count_until_the_upstream_accepts_them() {
 fn a_retransmission_counts_as_another_password_only_with_another_digest() {
     for (step, expected) in [(0, 20), (1, 10)] {
         let mut lab = Lab::with_entry(1, entry(PBX));
-        lab.proxy.set_founded_at_4();
+        lab.proxy.limit_wrong_passwords_by_default();
         let mut relayed = 0;
 
         for number in 0..20 {
@@ -419,7 +419,7 @@ fn a_retransmission_counts_as_another_password_only_with_another_digest() {
 #[test]
 fn a_phone_subscribes_to_30_keys_at_once_over_a_connection() {
     let mut lab = Lab::with_entry(1, entry(PBX));
-    lab.proxy.set_founded_at_4();
+    lab.proxy.limit_wrong_passwords_by_default();
     let headers = "Event: call-info\r\nAuthorization: Digest username=\"alice\"\r\n";
     let subscribe = request("SUBSCRIBE", "sip:701@lab.test", "alice@lab.test", headers);
 
