@@ -11,18 +11,18 @@ mod call;
 pub mod listing;
 pub mod phones;
 mod removals;
+mod report;
 mod sdp;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use bytes::Bytes;
 use call::{Call, CallKey, OtherParty};
 use limits::Cache;
 use phones::{Phone, Phones};
 use placement::PresentityKey;
 use presence::format::dialog_info::Direction;
-use sip::control::{BindingFinding, PbxVouch};
+pub use report::{ObservedChange, ObserverReport};
 use sip::{Instant, Message, Method, Name};
 
 use crate::branch::Key;
@@ -49,39 +49,6 @@ pub struct Observer {
     reports: VecDeque<ObserverReport>,
     next_report: u64,
     refused: u64,
-}
-
-/// What managers must record.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ObserverReport {
-    /// Identifies the request.
-    pub key: Key,
-    pub user: PresentityKey,
-    pub change: ObservedChange,
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub enum ObservedChange {
-    /// Set the state of a call, for at most this time; without a document the call has ended.
-    Call { source: String, document: Option<Bytes>, expires: Duration },
-    /// The upstream has registered this contact of a phone, or removed it: 0. `*` removes all contacts.
-    Binding {
-        contact: String,
-        expires: Duration,
-        call_id: String,
-        cseq: u32,
-        phone: Flow,
-        /// The phone has asked for the removal. Otherwise the binding has expired here, and may have been renewed elsewhere.
-        is_log_out: bool,
-        /// `None` unless the operator lets the upstream vouch.
-        vouch: Option<PbxVouch>,
-        /// The realm for which the phone has its password at that upstream.
-        realm: Option<Box<str>>,
-        /// The parameters of the Contact that name one of several flows (RFC 5626).
-        outbound: Option<Box<str>>,
-    },
-    /// What has become of the binding that this REGISTER has made.
-    Finding { contact: String, cseq: u32, phone: Flow, finding: BindingFinding },
 }
 
 /// Offers within calls that wait for a response at most.

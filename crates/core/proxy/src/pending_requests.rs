@@ -18,10 +18,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use sip::{Instant, Message};
+use sip::Instant;
 
 use crate::branch::Key;
-use crate::local_addresses::Flow;
 use crate::managers::{ManagerHealths, ManagerId, Order};
 use crate::settings::{ProxyLimits, ProxyTimings};
 
@@ -30,6 +29,7 @@ mod pending_request;
 
 use answered::Answered;
 use pending_request::PendingRequest;
+pub use pending_request::Relayed;
 
 /// For so long after a 503 a retransmission may have crossed it. A later retransmission shows that the 503 was lost.
 const CROSSING: Duration = Duration::from_secs(2);
@@ -309,13 +309,6 @@ impl PendingRequests {
         self.bytes -= entry.request.len();
         Some(entry)
     }
-}
-
-/// A request as a phone sent it.
-#[derive(Clone)]
-pub struct Relayed {
-    pub request: Message,
-    pub from: Flow,
 }
 
 #[cfg(test)]

@@ -6,8 +6,8 @@ use placement::PresentityKey;
 use presence::format::dialog_info::{self, CallDialog, DialogState, Direction, Identifiers, RemoteParty};
 use sip::{Instant, Message, Name};
 
-use super::ObservedChange;
 use super::phones::Phone;
+use super::report::ObservedChange;
 use crate::branch::Key;
 
 /// Identifies the dialog of one phone.

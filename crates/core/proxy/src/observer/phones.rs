@@ -15,7 +15,7 @@ use sip::{Instant, Message, digest};
 use self::findings::FlowState;
 use super::listing::ListedContacts;
 use super::removals::Removals;
-use super::{ObservedChange, ObserverReport};
+use super::report::{ObservedChange, ObserverReport};
 use crate::branch::Key;
 use crate::contact::{is_same, push_id};
 use crate::local_addresses::Flow;

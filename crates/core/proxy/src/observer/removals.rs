@@ -7,7 +7,7 @@ use std::time::Duration;
 use placement::PresentityKey;
 use sip::Instant;
 
-use super::{ObservedChange, ObserverReport};
+use super::report::{ObservedChange, ObserverReport};
 use crate::branch::Key;
 
 #[derive(Default)]

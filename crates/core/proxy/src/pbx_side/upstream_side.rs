@@ -23,11 +23,11 @@ use crate::throttle::{Excess, ThrottledSource};
 use crate::upstream::PROBE;
 use crate::upstream::acknowledge::acknowledgement;
 use crate::upstream::branch::{self, RelayBranch, Towards};
-use crate::upstream::failover::{Cost, FailoverOutput, NextHop, Response, ResponseAction};
+use crate::upstream::failover::{FailoverOutput, NextHop, Response, ResponseAction};
 use crate::upstream::health::UpstreamMessage;
 use crate::upstream::relay::{self, UpstreamProfile};
 use crate::upstream::routing_policy::{Route, Side};
-use crate::upstream::shares::NoRoom;
+use crate::upstream::shares::{Cost, NoRoom};
 
 impl PbxSide {
     /// A connection that the network opened has ended. `unsent`: its messages, if it could not be opened.

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use sip::Instant;
+use sip::{Instant, Message};
 
 use crate::branch::{self, Key};
+use crate::local_addresses::Flow;
 use crate::managers::{ManagerHealth, ManagerHealths, ManagerId, Order};
-use crate::pending_requests::Relayed;
 use crate::settings::ProxyTimings;
 
 pub(super) struct PendingRequest {
@@ -37,6 +37,13 @@ pub(super) struct PendingRequest {
     rounds: u32,
     /// Since when all available managers have refused it.
     refused_since: Option<Instant>,
+}
+
+/// A request as a phone sent it.
+#[derive(Clone)]
+pub struct Relayed {
+    pub request: Message,
+    pub from: Flow,
 }
 
 /// A copy of the request and its destination.

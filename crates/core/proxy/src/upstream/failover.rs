@@ -17,11 +17,10 @@ use std::time::Duration;
 use sip::Instant;
 
 use super::servers::Targets;
-use super::shares::{NoRoom, Shares};
+use super::shares::{Cost, NoRoom, Shares};
 use crate::branch::Key;
 use crate::network::ServerAddress;
 use crate::settings::{ProxyLimits, ProxyTimings};
-use crate::throttle::ThrottledSource;
 
 pub struct Failover<R> {
     timings: ProxyTimings,
@@ -104,14 +103,6 @@ enum State<R> {
     },
     /// Answered 504 because the upstream is silent; a retransmission gets the same response. Later responses are not forwarded.
     Refused,
-}
-
-/// The room that an unanswered request takes, and whose share it reduces; `None` for trusted peers, which send the requests of many
-/// users.
-#[derive(Clone, Copy, Debug)]
-pub struct Cost {
-    pub bytes: usize,
-    pub source: Option<ThrottledSource>,
 }
 
 /// T1 and T2 of RFC 3261 17.1.2.2.

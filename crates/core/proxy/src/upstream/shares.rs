@@ -2,8 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use super::failover::Cost;
 use crate::throttle::ThrottledSource;
+
+/// The room that an unanswered request takes, and whose share it reduces; `None` for trusted peers, which send the requests of many
+/// users.
+#[derive(Clone, Copy, Debug)]
+pub struct Cost {
+    pub bytes: usize,
+    pub source: Option<ThrottledSource>,
+}
 
 pub struct Shares {
     max: Share,

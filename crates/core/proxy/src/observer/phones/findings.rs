@@ -9,7 +9,7 @@ use sip::control::{BindingFinding, StoredBinding};
 use super::{BindingKey, Phone, Phones};
 use crate::branch::Key;
 use crate::local_addresses::Flow;
-use crate::observer::ObservedChange;
+use crate::observer::report::ObservedChange;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FlowState {
