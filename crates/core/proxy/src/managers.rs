@@ -21,7 +21,7 @@ use smallvec::SmallVec;
 #[derive(Default)]
 pub struct Managers {
     ranking: Ranking,
-    known: Vec<Known>,
+    members: Vec<Member>,
     /// Leads all groups, according to its last answer to a ping.
     leader: Option<ManagerId>,
     placement: Option<Placement>,
@@ -35,7 +35,7 @@ pub struct Placement {
     pub holders: BTreeMap<GroupId, Vec<NodeId>>,
 }
 
-struct Known {
+struct Member {
     manager: ManagerId,
     liveness: Liveness,
     /// Whether the manager was live at the last call of [`Managers::take_newly_live`].
@@ -47,10 +47,14 @@ impl Managers {
     pub fn replace<'a>(&mut self, managers: impl IntoIterator<Item = (&'a str, ManagerId)>) {
         let managers: Vec<_> = managers.into_iter().take(ManagerId::MAX).collect();
         let is_member = |manager| managers.iter().any(|(_, member)| *member == manager);
-        self.known.retain(|known| is_member(known.manager));
+        self.members.retain(|member| is_member(member.manager));
         for (_, manager) in &managers {
-            if self.known.iter().all(|known| known.manager != *manager) {
-                self.known.push(Known { manager: *manager, liveness: Liveness::default(), was_live: false });
+            if self.members.iter().all(|member| member.manager != *manager) {
+                self.members.push(Member {
+                    manager: *manager,
+                    liveness: Liveness::default(),
+                    was_live: false,
+                });
             }
         }
         self.ranking = Ranking::new(managers);
@@ -84,21 +88,21 @@ impl Managers {
     /// Returns the manager that has subscribed for this NOTIFY, if it is connected.
     pub fn subscriber(&self, request: &Message) -> Option<ManagerId> {
         let manager = self.ranking.manager(NodeId(SubscriberTag::of(request)?.manager))?;
-        self.known
+        self.members
             .iter()
-            .any(|known| known.manager == manager && known.liveness.is_connected)
+            .any(|member| member.manager == manager && member.liveness.is_connected)
             .then_some(manager)
     }
 
     /// A manager whose last answer is older than `limit` is not live.
     pub fn healths(&self, limit: Duration, now: Instant) -> ManagerHealths {
-        self.known.iter().map(|known| (known.manager, known.liveness.health(limit, now))).collect()
+        self.members.iter().map(|member| (member.manager, member.liveness.health(limit, now))).collect()
     }
 
     /// Returns when a manager last answered a ping on its present connection.
     pub fn last_answer(&self, manager: ManagerId) -> Option<Instant> {
-        let known = self.known.iter().find(|known| known.manager == manager)?;
-        known.liveness.last_answer.map(|(at, _)| at)
+        let member = self.members.iter().find(|member| member.manager == manager)?;
+        member.liveness.last_answer.map(|(at, _)| at)
     }
 
     pub fn connected(&mut self, manager: ManagerId) {
@@ -120,17 +124,17 @@ impl Managers {
 
     /// Returns the managers that have become live since the last call.
     pub fn take_newly_live(&mut self, limit: Duration, now: Instant) -> Order {
-        let newly_live = self.known.iter_mut().filter_map(|known| {
-            let is_live = known.liveness.health(limit, now) == ManagerHealth::Live;
-            let was_live = std::mem::replace(&mut known.was_live, is_live);
-            (is_live && !was_live).then_some(known.manager)
+        let newly_live = self.members.iter_mut().filter_map(|member| {
+            let is_live = member.liveness.health(limit, now) == ManagerHealth::Live;
+            let was_live = std::mem::replace(&mut member.was_live, is_live);
+            (is_live && !was_live).then_some(member.manager)
         });
         newly_live.collect()
     }
 
     fn set(&mut self, manager: ManagerId, change: impl FnOnce(&mut Liveness)) {
-        if let Some(known) = self.known.iter_mut().find(|known| known.manager == manager) {
-            change(&mut known.liveness);
+        if let Some(member) = self.members.iter_mut().find(|member| member.manager == manager) {
+            change(&mut member.liveness);
         }
     }
 }

@@ -166,8 +166,8 @@ impl PendingRequests {
     }
 
     /// Returns how many keys of answered requests were removed early since the last call.
-    pub fn take_crowded_out(&mut self) -> u64 {
-        self.answered.take_crowded_out()
+    pub fn take_evictions(&mut self) -> u64 {
+        self.answered.take_evictions()
     }
 
     /// Returns whether the request was last sent with this branch. A 503 with an older one does not count: the manager may still
@@ -179,8 +179,8 @@ impl PendingRequests {
     /// The manager answered 503 to the latest branch, so it has not processed the request.
     pub fn refused(&mut self, key: Key, manager: ManagerId, healths: &ManagerHealths, now: Instant) {
         let Some(entry) = self.entries.get_mut(&key) else { return };
-        let had_it = entry.record_refusal(manager);
-        if had_it || (entry.is_resting() && entry.is_refused()) {
+        let had_request = entry.record_refusal(manager);
+        if had_request || (entry.is_waiting() && entry.is_refused()) {
             self.advance(key, healths, now);
         }
     }
@@ -282,7 +282,7 @@ impl PendingRequests {
                 self.outputs.push_back(RequestAction::Send { key, manager, request, retry });
                 self.timings.manager_timeout
             }
-            None if !entry.is_refused() => entry.rest(self.timings.manager_timeout),
+            None if !entry.is_refused() => entry.end_round(self.timings.manager_timeout),
             None => match entry.wait(healths, &self.timings, now) {
                 Some(wait) => wait,
                 None => return self.refuse(key, now),

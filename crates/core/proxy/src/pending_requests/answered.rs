@@ -14,30 +14,30 @@ pub(super) struct Answered {
     keys: BTreeSet<Key>,
     oldest_first: VecDeque<(Instant, Key)>,
     capacity: usize,
-    lasts: Duration,
+    lifetime: Duration,
     /// Keys removed early for lack of room.
-    crowded_out: u64,
+    evictions: u64,
 }
 
 impl Answered {
-    pub fn new(capacity: usize, lasts: Duration) -> Answered {
-        Answered { keys: BTreeSet::new(), oldest_first: VecDeque::new(), capacity, lasts, crowded_out: 0 }
+    pub fn new(capacity: usize, lifetime: Duration) -> Answered {
+        Answered { keys: BTreeSet::new(), oldest_first: VecDeque::new(), capacity, lifetime, evictions: 0 }
     }
 
     pub fn add(&mut self, key: Key, now: Instant) {
         self.forget(now);
         if self.keys.insert(key) {
-            self.oldest_first.push_back((now + self.lasts, key));
+            self.oldest_first.push_back((now + self.lifetime, key));
         }
         if self.oldest_first.len() > self.capacity {
             self.forget_oldest();
-            self.crowded_out += 1;
+            self.evictions += 1;
         }
     }
 
     /// Returns how many keys were removed early since the last call.
-    pub fn take_crowded_out(&mut self) -> u64 {
-        std::mem::take(&mut self.crowded_out)
+    pub fn take_evictions(&mut self) -> u64 {
+        std::mem::take(&mut self.evictions)
     }
 
     pub fn holds(&mut self, key: Key, now: Instant) -> bool {
@@ -79,6 +79,6 @@ mod tests {
         }
 
         assert_eq!([1, 2, 3].map(|key| answered.holds(Key(key), Instant(0))), [false, true, true]);
-        assert_eq!([answered.take_crowded_out(), answered.take_crowded_out()], [1, 0]);
+        assert_eq!([answered.take_evictions(), answered.take_evictions()], [1, 0]);
     }
 }

@@ -33,7 +33,7 @@ pub(super) struct PendingRequest {
     refused: Positions,
     /// A copy may have been processed: its connection broke, or the request was answered before. Refusals of other copies then do
     /// not allow a 503.
-    taken: bool,
+    may_be_processed: bool,
     rounds: u32,
     /// Since when all available managers have refused it.
     refused_since: Option<Instant>,
@@ -73,7 +73,7 @@ impl PendingRequest {
             silent: Positions::default(),
             silent_before: Positions::default(),
             refused: Positions::default(),
-            taken: answered,
+            may_be_processed: answered,
             rounds: 0,
             refused_since: None,
         }
@@ -110,7 +110,7 @@ impl PendingRequest {
     }
 
     /// Ends a round. The wait before the next one doubles from round to round.
-    pub fn rest(&mut self, response_timeout: Duration) -> Duration {
+    pub fn end_round(&mut self, response_timeout: Duration) -> Duration {
         self.at = None;
         let wait = response_timeout * (1 << self.rounds.min(4));
         self.rounds += 1;
@@ -130,7 +130,7 @@ impl PendingRequest {
 
     /// Allows all managers to be tried again after a wait, except if all have refused: those are not asked twice.
     pub fn begin_round(&mut self) {
-        if self.is_resting() && !self.is_refused() {
+        if self.is_waiting() && !self.is_refused() {
             self.tried = Positions::default();
         }
     }
@@ -144,16 +144,16 @@ impl PendingRequest {
     ) -> Option<Duration> {
         self.at = None;
         let since = *self.refused_since.get_or_insert(now);
-        let (age, at_rest) = (now - self.arrived_at, now - since);
+        let (age, refused_for) = (now - self.arrived_at, now - since);
         // The 503 of a manager that stops does not count; after `pause` it has declined a ping.
-        let is_final = at_rest >= timings.pause && self.was_refused_by_live_manager(healths);
+        let is_final = refused_for >= timings.pause && self.was_refused_by_live_manager(healths);
         (age < timings.max_wait_for_manager && !is_final)
             .then(|| timings.pause.min(timings.max_wait_for_manager - age))
     }
 
     /// Forgets an earlier refusal of a manager that serves again. Returns whether the request waits for a manager.
     pub fn reopen_for(&mut self, manager: ManagerId) -> bool {
-        let concerned = self.is_resting();
+        let concerned = self.is_waiting();
         if concerned && let Some(position) = self.position(manager) {
             self.tried.remove(position);
         }
@@ -183,7 +183,7 @@ impl PendingRequest {
     pub fn record_lost_connection(&mut self, manager: ManagerId) -> bool {
         let Some(position) = self.position(manager) else { return false };
         let had_copy = self.silent.remove(position);
-        self.taken |= had_copy;
+        self.may_be_processed |= had_copy;
         had_copy && self.at == Some(position)
     }
 
@@ -195,13 +195,13 @@ impl PendingRequest {
         !self.tried.any() && self.rounds == 0
     }
 
-    pub fn is_resting(&self) -> bool {
+    pub fn is_waiting(&self) -> bool {
         self.at.is_none()
     }
 
     /// Whether every manager that got a copy has refused it.
     pub fn is_refused(&self) -> bool {
-        !self.silent.any() && !self.taken
+        !self.silent.any() && !self.may_be_processed
     }
 
     fn was_refused_by_live_manager(&self, healths: &ManagerHealths) -> bool {
