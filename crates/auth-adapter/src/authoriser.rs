@@ -80,7 +80,7 @@ struct State {
 struct PendingCall {
     /// The response; the sender is dropped if the call failed.
     result: watch::Receiver<Option<CheckedResponse>>,
-    /// The account changed since the call began.
+    /// The account changed since the call began, so its answer may be from before the change and the call is repeated.
     outdated: bool,
 }
 
@@ -129,6 +129,7 @@ impl Authoriser {
         }
     }
 
+    /// Answers from the cache, else by a call to billing, else from a stale answer or by `auth.when_down`.
     pub async fn authorise(
         self: &Arc<Self>,
         message: AuthoriseRequest,
@@ -198,7 +199,7 @@ impl Authoriser {
         reached.map_err(|error| error.to_string())
     }
 
-    /// Updates the cache before it notifies managers, because they may send requests at once.
+    /// Updates the cache before it notifies managers. They may ask again at once, and would otherwise get the old answer and keep it.
     fn apply_change(&self, change: AccountChange) {
         self.state.lock().apply_change(&change);
         let invalidations = match change {
@@ -214,7 +215,7 @@ impl Authoriser {
                 InvalidatedAccounts { accounts, ..InvalidatedAccounts::default() }
             }
         };
-        // Fails if no manager is connected.
+        // This fails only if no manager is connected, and then no manager waits for the change.
         let _ = self.invalidations.send(invalidations);
     }
 
@@ -223,7 +224,7 @@ impl Authoriser {
     async fn let_calls_start(&self) {
         let max = self.rules.in_flight.clamp(1, MAX_UNSTARTED);
         let mut unstarted = self.unstarted_calls.subscribe();
-        // The sender lives as long as `self`.
+        // The wait cannot fail, because the sender lives as long as `self`.
         drop(unstarted.wait_for(|count| *count < max).await);
     }
 
@@ -240,6 +241,8 @@ impl Authoriser {
             return Lookup::Cached(answer.repeated(left));
         }
         metrics::cache("miss");
+        // If billing checks digests, only requests with the same digest share a call. Otherwise the answer for the right password would
+        // admit a wrong one.
         let key = match self.backend.digests() {
             Digests::Read => request.key_with_digest().unwrap_or_else(|| request.key()),
             Digests::Ignored => request.key(),
@@ -286,12 +289,13 @@ impl Authoriser {
             None => return self.when_down(request),
         };
         metrics::cache("stale");
+        // Give a stale answer no lifetime. Otherwise the manager would keep it after billing has returned.
         Ok(answer.repeated(std::time::Duration::ZERO))
     }
 
     fn when_down(&self, request: &AuthorisationRequest) -> Result<AuthoriseResponse, Unavailable> {
-        // `Open` applies only if billing is down, not if it is busy or has invalid data for one account; and not
-        // within a dialog, where a watcher may be waiting for approval.
+        // `Open` applies only if billing is down. If it also applied while billing is busy or has invalid data for one account, a flood of
+        // requests would switch passwords off. Nor does it apply within a dialog, where it would admit a watcher that waits for approval.
         let is_down = self.state.lock().breaker.is_down(self.now());
         match self.rules.when_down.of(request.method) {
             Fallback::Open if is_down && request.proof() != Proof::Dialog => {
@@ -311,7 +315,8 @@ impl Authoriser {
     }
 }
 
-/// A call in progress. Dropping it, also by a panic, removes the call from the list.
+/// A call in progress. Dropping it, also by a panic, removes the call from the list; otherwise all later equal requests would join a call
+/// that has ended.
 struct CallGuard {
     authoriser: Arc<Authoriser>,
     key: CacheKey,
@@ -333,14 +338,15 @@ impl CallGuard {
             if let Some(permit) = self.permit.take() {
                 state.report(permit, &request.account, &called, now);
             }
-            let outdated =
-                state.pending_calls.get_mut(&self.key).is_some_and(|call| std::mem::take(&mut call.outdated));
+            let call = state.pending_calls.get_mut(&self.key);
+            let outdated = call.is_some_and(|call| std::mem::take(&mut call.outdated));
             match called {
                 Ok(answer) if !outdated => {
                     state.cache.put(&request, &answer, now);
                     result_sender.send_replace(Some(answer));
                     return;
                 }
+                // The account changed during the call. Ask again, or the answer from before the change would be cached.
                 Ok(_) => {}
                 // The account may be blocked now, so its cached answers must not be used.
                 Err(BillingFailure::Unclear(_)) => return state.cache.forget(&request.account),
@@ -436,7 +442,7 @@ impl State {
         now: sip::Instant,
     ) {
         match called {
-            // Data of one account that cannot be interpreted do not count as a failure.
+            // Unreadable data of one account are no failure. Otherwise that account could open the breaker for all others.
             Ok(_) | Err(BillingFailure::Unclear(_)) => self.breaker.answered(permit),
             Err(BillingFailure::Bad(_)) => {
                 let known = Some(account).filter(|account| self.cache.has_granted(account));
@@ -453,9 +459,11 @@ impl State {
         let is_down = self.breaker.is_down(now);
         self.report_health(account, called, is_down);
         if !matches!(called, Err(BillingFailure::Unanswered(_))) {
-            (self.tried_at, self.is_unreached) = (Some(now), false);
+            self.tried_at = Some(now);
+            self.is_unreached = false;
         }
-        if std::mem::replace(&mut self.is_down, is_down) == is_down {
+        let was_down = std::mem::replace(&mut self.is_down, is_down);
+        if was_down == is_down {
             return;
         }
         match called {

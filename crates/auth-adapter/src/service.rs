@@ -252,6 +252,7 @@ impl Auth for Service {
         let open_stream = metrics::OpenStream::new();
         let changes = changes.map(move |change| {
             let _counted = &open_stream;
+            // A manager that lags has missed changes, and would keep answers that are outdated. So it drops all answers.
             change.unwrap_or_else(|_lagged| {
                 metrics::lagged();
                 InvalidatedAccounts { all: true, ..InvalidatedAccounts::default() }
@@ -273,7 +274,7 @@ impl AuthStream for Service {
         let authoriser = self.authoriser.clone();
         let requests = requests.into_inner().take_until(self.shutdown.clone().cancelled_owned());
         let responses = requests.map(move |received| authorise_numbered(authoriser.clone(), received));
-        // A request that waits for billing must not delay those that the cache answers.
+        // Answer in any order. Otherwise a request that waits for billing would delay those that the cache answers.
         Ok(Response::new(Box::pin(responses.buffer_unordered(MAX_OPEN as usize))))
     }
 }

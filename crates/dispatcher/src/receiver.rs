@@ -1,6 +1,7 @@
 //! Passes messages from the sockets to the [`Proxy`], which sends through a [`Sender`].
 //!
-//! No method waits. The socket determines whether a message is from a phone or a manager, never its content.
+//! No method waits while it has the proxy, because all other messages would wait too. The socket determines whether a message is from a
+//! phone or a manager, never its content; otherwise a phone could pose as a manager.
 
 pub mod sender;
 
@@ -38,11 +39,12 @@ use crate::transport::{stream, stun};
 use crate::upstream::UpstreamLinks;
 use crate::upstream::port_check::PortCheck;
 
+/// The state that all tasks of a dispatcher share: the proxy, and the queues of the sockets.
 pub struct Receiver {
     /// Locked for one message at a time, so messages are sent in the order of their arrival.
     pub proxy: Mutex<Proxy>,
     pub local: Arc<LocalAddresses>,
-    /// As at the start.
+    /// The configuration at the start.
     pub config: DispatcherConfig,
     /// The latest configuration. Read only the settings from it that a reload changes.
     pub reloaded: watch::Sender<Arc<DispatcherConfig>>,
@@ -66,12 +68,12 @@ pub struct Receiver {
     pub started: tokio::time::Instant,
 }
 
-/// Flows that became silent at the same time are handled in at least this many rounds.
+/// Flows that became silent at the same time are handled in at least this many rounds, so that their keep-alives leave in no burst.
 const ROUNDS: usize = 20;
 /// Flows that are always handled in one round.
 const FEW: usize = 16;
 
-/// Collects datagrams; dropping it sends them.
+/// Collects datagrams, so that many share one system call; dropping it sends them.
 pub struct Batch<'a>(&'a [Option<UdpPort>]);
 
 impl Drop for Batch<'_> {
@@ -131,13 +133,19 @@ impl Receiver {
         outbox: &Outbox,
         mut take: impl FnMut(Message),
     ) {
-        let ((reading, writing), limits) = (stream.into_split(), &self.config.proxy.limits.inner_message);
+        let (reading, writing) = stream.into_split();
+        let limits = &self.config.proxy.limits.inner_message;
         let take = |frame| match frame {
-            Frame::Message(framed) => framed
-                .parse(limits)
-                .map(&mut take)
-                .inspect_err(|_| self.metrics.dropped(DropReason::NotSip))
-                .is_ok(),
+            Frame::Message(framed) => match framed.parse(limits) {
+                Ok(message) => {
+                    take(message);
+                    true
+                }
+                Err(_) => {
+                    self.metrics.dropped(DropReason::NotSip);
+                    false
+                }
+            },
             Frame::KeepAlive => {
                 let _ = outbox.push(stream::PONG);
                 true
@@ -183,7 +191,7 @@ impl Receiver {
         Batch(&self.ports)
     }
 
-    /// Probes now report that the dispatcher is not ready.
+    /// Makes the probes report that the dispatcher is not ready.
     pub fn leave(&self) {
         self.leaving.store(true, Ordering::Relaxed);
     }
@@ -213,18 +221,19 @@ impl Receiver {
         change.joined
     }
 
-    /// A connection from this address reached the inner listener, so a manager there accepts connections again.
+    /// Connects at once to a manager at this address. It has reached the inner listener, so it runs, and would otherwise get no requests until
+    /// the pause between two attempts has passed.
     pub fn retry_connection(&self, ip: IpAddr) {
         self.members.load().links().for_each(|link| link.retry_connection(ip));
     }
 
-    /// The connection to a manager broke: its requests go to others.
+    /// Sends the requests of a manager to other managers, because its connection broke.
     pub fn manager_disconnected(&self, manager: ManagerId) {
         self.with_proxy(|proxy, now, sender| proxy.manager_disconnected(manager, now, sender));
         self.update_health();
     }
 
-    /// A manager answered a ping.
+    /// Records the answer of a manager to a ping.
     pub fn manager_answered(&self, manager: ManagerId, pong: Pong) {
         self.with_proxy(|proxy, now, sender| proxy.manager_answered(manager, pong, now, sender));
         self.update_health();
@@ -236,16 +245,16 @@ impl Receiver {
         self.health.update(&self.members, || self.proxy.lock().live_managers(now), now, &self.metrics);
     }
 
-    /// These envelopes could not be sent to another dispatcher.
+    /// Returns to the proxy the envelopes that could not be sent to another dispatcher.
     pub fn hops_unsent(&self, envelopes: Vec<Bytes>) {
         for envelope in envelopes {
             self.with_proxy(|proxy, now, sender| proxy.handle_unsent_hop(envelope, now, sender));
         }
     }
 
-    /// A connection that this dispatcher opened has ended. `unsent`: its messages, if it could not be opened.
+    /// Handles the end of a connection that this dispatcher opened. `unsent` has its messages if it could not be opened.
     pub fn connection_ended(&self, target: ServerAddress, number: u64, unsent: Option<Vec<Bytes>>) {
-        // Otherwise a newer one has replaced it and has the requests.
+        // Ignore a connection that a newer one has replaced. The proxy would count the requests on the newer connection as lost.
         if self.outbound_connections.ended(target, number) {
             self.with_proxy(|proxy, now, sender| {
                 proxy.handle_connection_ended(target, unsent, now, sender);
@@ -259,7 +268,7 @@ impl Receiver {
             proxy.handle_timeout(now, sender);
             (proxy.poll_timeout(), proxy.pending_at_managers())
         });
-        // Without any connection to a manager there is no other update.
+        // Pings update the health too, but without a connection to any manager there is no ping, and the health would go stale.
         self.update_health();
         self.metrics.in_flight.set(at_managers as f64);
         self.metrics.queued.set(self.connections.queued() as f64);
@@ -269,7 +278,7 @@ impl Receiver {
     /// Sends one round of empty datagrams to silent phones. Phones that became silent at the same time are all handled within a
     /// fifth of `Settings::keep_alive`.
     pub fn keep_flows_open(&self) {
-        // Load balancers have moved its phones to other dispatchers, which learn the flows from their NOTIFYs.
+        // Send none while leaving: load balancers have moved the phones to other dispatchers, which learn the flows from their NOTIFYs.
         if self.is_leaving() && !self.config.timings.drain.is_zero() {
             return;
         }
@@ -287,7 +296,9 @@ impl Receiver {
     }
 
     fn with_proxy<T>(&self, act: impl FnOnce(&mut Proxy, Instant, &mut Sender<'_>) -> T) -> T {
-        let (mut proxy, now) = (self.proxy.lock(), self.now());
+        let mut proxy = self.proxy.lock();
+        // Read the clock under the lock. Otherwise a thread that has waited for the lock would set the time of the proxy back.
+        let now = self.now();
         act(&mut proxy, now, &mut Sender(self))
     }
 }

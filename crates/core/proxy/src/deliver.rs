@@ -7,6 +7,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
+use sip::remote::RemoteServer;
 use sip::{Edit, FlowToken, Message, Method, Name, NameAddr, Params, Secret, Uri, Via, uri};
 
 use crate::branch::{ManagerVia, OuterBranches};
@@ -14,7 +15,6 @@ use crate::forward;
 use crate::local_addresses::{self, Flow, LocalAddresses};
 use crate::network::DropReason;
 use crate::refusal::ProxyRefusal;
-use sip::remote::RemoteServer;
 
 /// The largest UDP payload over IPv4, in bytes.
 const LARGEST_DATAGRAM: usize = 65_507;
@@ -36,6 +36,7 @@ struct Routes<'a> {
     next: Option<&'a [u8]>,
 }
 
+/// Edits the requests of managers for phones, and the responses of phones for managers.
 pub struct Deliverer {
     flow_key: Secret,
     remote_key: Secret,
@@ -51,32 +52,35 @@ impl Deliverer {
         }
     }
 
-    /// `manager` has the address and the branch of the manager's Via if the phone must not see that Via. Otherwise the Via stays in the
-    /// request.
+    /// Returns the request as the phone gets it, and the phone's flow. `manager` has the address and the branch of the manager's Via if
+    /// the phone must not see that Via. Otherwise the Via stays in the request.
     pub fn request(
         &self,
         request: &Message,
         manager: Option<(SocketAddr, &str)>,
         local: &LocalAddresses,
     ) -> Result<PhoneDelivery, ProxyRefusal> {
-        request.fault().map_or(Ok(()), Err)?;
+        if let Some(fault) = request.fault() {
+            return Err(fault.into());
+        }
         let hops = forward::hops_left(request)?;
         let Routes { token, own, next } = self.routes(request, local)?;
         let to = flow_of(&token, local)?;
-        let of = match manager {
+        let inner_branch = match manager {
             Some((_, branch)) => branch,
             None => manager_branch(request)?,
         };
-        let sealed = manager.and_then(|(address, _)| self.branches.seal(address, of));
+        let sealed = manager.and_then(|(address, _)| self.branches.seal(address, inner_branch));
         let edit = Edit::new(request).max_forwards(hops).pop_routes(own);
         let edit = if sealed.is_some() { edit.pop_via() } else { edit };
-        let branch = sealed.unwrap_or_else(|| self.branches.of(of));
+        let branch = sealed.unwrap_or_else(|| self.branches.of(inner_branch));
         let edit = edit.push_via(&[local.public_via(to.listener, to.transport), branch.as_str()]);
         let edit = match next.and_then(strict_router) {
             Some(router) => through_strict_router(request, router, edit),
             None => edit,
         };
         let bytes = record_route(request, &to, local, edit).finish();
+        // No socket can send such a datagram. Without the refusal the manager would retransmit it until its time-out.
         if !to.transport.reliable() && bytes.len() > LARGEST_DATAGRAM {
             return Err(ProxyRefusal::TooLarge);
         }
@@ -108,6 +112,7 @@ impl Deliverer {
             return Ok((address, Edit::new(response).pop_via().push_via(&via).finish()));
         }
         let manager = vias.next().and_then(Via::parse).ok_or(DropReason::NotOurs)?;
+        // Verify the branch. Otherwise a third party could write the Via of a manager, and end a subscription with a 481.
         if !manager.branch.is_some_and(|made_of| self.branches.is_ours(branch, made_of)) {
             return Err(DropReason::NotOurs);
         }
@@ -118,7 +123,8 @@ impl Deliverer {
 
     fn routes<'a>(&self, request: &'a Message, local: &LocalAddresses) -> Result<Routes<'a>, ProxyRefusal> {
         let mut flow = None;
-        let (mut own, mut next) = (0, None);
+        let mut own = 0;
+        let mut next = None;
         for route in request.values(Name::Route) {
             // The Routes after the flow token were written by this proxy and need no parsing.
             if flow.is_some() && local.is_public_record_route(route) {
@@ -138,7 +144,7 @@ impl Deliverer {
     /// Returns the flow token of a Route to this proxy, if it has one; `None` for a Route to another element.
     fn own_route(&self, route: &[u8], local: &LocalAddresses) -> Option<Option<FlowToken>> {
         let open = |token| FlowToken::open(token, &self.flow_key);
-        // Most phones and managers return a Route unchanged.
+        // Most phones and managers return a Route unchanged, so try that form first and save parsing it.
         if let Some(flow) = local.inner_token(route).and_then(open) {
             return Some(Some(flow));
         }
@@ -172,6 +178,7 @@ fn through_strict_router<'a>(request: &Message, router: &str, edit: Edit<'a>) ->
     edit.request_uri(&uri::in_request(router)).pop_routes(1).append("Route", target)
 }
 
+/// Returns the flow of a token. Fails if this dispatcher lacks its listener or transport, as after a change of the settings.
 pub(crate) fn flow_of(token: &FlowToken, local: &LocalAddresses) -> Result<Flow, ProxyRefusal> {
     let listener = local.listener(token.listener).ok_or(ProxyRefusal::FlowFailed)?;
     if !local.speaks(listener, token.transport) {

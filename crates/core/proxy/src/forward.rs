@@ -45,6 +45,7 @@ pub struct ReturnPath {
     pub to: Flow,
 }
 
+/// Checks the requests of phones, and edits them for the managers.
 pub struct Forwarder {
     flow_key: Secret,
     trusted_peers: Vec<IpNet>,
@@ -176,7 +177,7 @@ impl Forwarder {
         route_uri(route).and_then(|uri| FlowToken::open(uri.user?, &self.flow_key)).is_some()
     }
 
-    /// Removes P-Asserted-Identity unless the sender is a trusted peer (RFC 3325).
+    /// Removes P-Asserted-Identity unless the sender is a trusted peer (RFC 3325). Otherwise a phone could assert any identity.
     pub(crate) fn strip_claims<'a>(&self, request: &Message, from: &Flow, edit: Edit<'a>) -> Edit<'a> {
         match request.header(Name::PAssertedIdentity) {
             Some(_) if !self.is_trusted(from.remote.ip()) => edit.strip(Name::PAssertedIdentity),
@@ -193,14 +194,15 @@ impl Forwarder {
 
     /// Returns the address from which a trusted peer or a reverse proxy has received a request.
     pub(crate) fn reported_source(&self, request: &Message, from: &Flow) -> Option<ReportedSource> {
-        // A reverse proxy writes no Via, so all Vias are the phone's own.
+        // Ignore the Vias of a WebSocket. A reverse proxy writes none, so the phone could name any source in them.
         if matches!(from.transport, Transport::Ws | Transport::Wss) {
             return self.clients.get(&from.connection).copied().map(ReportedSource);
         }
         if !self.is_trusted(from.remote.ip()) {
             return None;
         }
-        // Each proxy writes its source into the Via below its own (RFC 3261 18.2.1). The first sender that is not trusted wrote the rest.
+        // Each proxy writes its source into the Via below its own (RFC 3261 18.2.1). Stop at the first sender that is not trusted,
+        // because that sender wrote the remaining Vias and could name any source in them.
         let mut sources = request.vias().skip(1).map_while(|via| sender(&via.ok()?));
         let mut source = sources.next()?;
         while self.is_trusted(source.ip())
@@ -212,7 +214,7 @@ impl Forwarder {
     }
 
     pub fn is_trusted(&self, source: IpAddr) -> bool {
-        // A dual-stack socket reports IPv4 sources as mapped addresses.
+        // A dual-stack socket reports an IPv4 source as a mapped address, which no IPv4 network would contain.
         self.trusted_peers.iter().any(|network| network.contains(&source.to_canonical()))
     }
 
@@ -277,8 +279,12 @@ pub(crate) fn answered_at(request: &Message, from: &Flow) -> Flow {
 /// Returns the destination of a response to a forwarded request. The caller ensures that a manager sent it.
 pub fn return_path(response: &Message, local: &LocalAddresses) -> Result<ReturnPath, DropReason> {
     let mut vias = response.values(Name::Via);
-    let branch = vias.next().and_then(|via| local.inner_branch(via)).and_then(InnerBranch::parse);
-    let branch = branch.filter(|branch| branch.listener < local.listeners()).ok_or(DropReason::NotOurs)?;
+    let branch = vias.next().and_then(|via| local.inner_branch(via));
+    let branch = branch.and_then(InnerBranch::parse).ok_or(DropReason::NotOurs)?;
+    // The branch may be from an earlier process with more listeners.
+    if branch.listener >= local.listeners() {
+        return Err(DropReason::NotOurs);
+    }
     let phone = vias.next().and_then(Via::parse).ok_or(DropReason::NotOurs)?;
     let remote = sender(&phone).ok_or(DropReason::Unanswerable)?;
     let transport = if branch.connection == 0 { Transport::Udp } else { local.stream(branch.listener) };
@@ -294,7 +300,7 @@ pub fn response_for_phone(response: &Message, local: &LocalAddresses) -> Bytes {
     if shown.iter().all(Option::is_none) {
         return edit.finish();
     }
-    // `push_record_route` adds at the top.
+    // `push_record_route` adds at the top, so begin with the last value. Otherwise the phone would get its route set reversed.
     let values = recorded.iter().zip(shown).rev();
     let edit = values.fold(edit.strip(Name::RecordRoute), |edit, (value, shown)| match shown {
         Some(shown) => edit.push_record_route(&shown),

@@ -64,19 +64,16 @@ impl Managers {
         self.placement = placement;
     }
 
+    /// Returns all managers in the order in which a request tries them.
     pub fn order(&self, request: &Message) -> Order {
         let mut order = self.ranking.order(request);
-        let holders = self
-            .placement
-            .as_ref()
-            .and_then(|placement| placement.holders.get(&placement.slots.group_of(slot_of(request)?)));
-        let holders: Order =
-            holders.into_iter().flatten().filter_map(|rank| self.ranking.manager(*rank)).collect();
-        if !holders.is_empty() {
-            order.sort_by_key(|manager| !holders.contains(manager));
+        let replicas = self.replicas_for(request).unwrap_or_default();
+        if !replicas.is_empty() {
+            // The sort is stable, so the replicas keep their ranking and a dialog stays at one of them.
+            order.sort_by_key(|manager| !replicas.contains(manager));
         }
         let first = match request.method() {
-            Method::Publish | Method::Register => holders.first().copied().or(self.leader),
+            Method::Publish | Method::Register => replicas.first().copied().or(self.leader),
             _ => self.subscriber(request),
         };
         if let Some(first) = order.iter().position(|manager| Some(*manager) == first) {
@@ -94,7 +91,7 @@ impl Managers {
             .then_some(manager)
     }
 
-    /// A manager whose last answer is older than `limit` is not live.
+    /// Returns the health of each manager. A manager whose last answer is older than `limit` is not live.
     pub fn healths(&self, limit: Duration, now: Instant) -> ManagerHealths {
         self.members.iter().map(|member| (member.manager, member.liveness.health(limit, now))).collect()
     }
@@ -132,6 +129,14 @@ impl Managers {
         newly_live.collect()
     }
 
+    /// Returns the replicas of the request's group, its planned leader first; `None` if every manager is a replica or the group is unknown.
+    fn replicas_for(&self, request: &Message) -> Option<Order> {
+        let placement = self.placement.as_ref()?;
+        let group = placement.slots.group_of(slot_of(request)?);
+        let ranks = placement.holders.get(&group)?;
+        Some(ranks.iter().filter_map(|rank| self.ranking.manager(*rank)).collect())
+    }
+
     fn set(&mut self, manager: ManagerId, change: impl FnOnce(&mut Liveness)) {
         if let Some(member) = self.members.iter_mut().find(|member| member.manager == manager) {
             change(&mut member.liveness);
@@ -139,7 +144,7 @@ impl Managers {
     }
 }
 
-/// Returns the slot that a request most likely concerns. Only managers know aliases.
+/// Returns the slot that a request most likely concerns. Only managers know aliases, so the slot may be wrong; that costs one more hop.
 fn slot_of(request: &Message) -> Option<Slot> {
     let uri = match request.method() {
         Method::Subscribe if let Some(tag) = request.to().ok()?.tag() => return Slot::from_prefix(tag),
@@ -201,7 +206,7 @@ struct Ranking {
 }
 
 impl Ranking {
-    /// Uses the names, which are the same at every dispatcher.
+    /// Ranks by the names, which are the same at every dispatcher. By the numbers, each dispatcher would send a dialog to another manager.
     fn new<'a>(managers: impl IntoIterator<Item = (&'a str, ManagerId)>) -> Ranking {
         Ranking {
             nodes: managers.into_iter().map(|(name, manager)| (rendezvous::rank_of(name), manager)).collect(),

@@ -57,8 +57,8 @@ mod vouches;
 
 /// The state of all that concerns calls and PBXs.
 ///
-/// A PUBLISH or a SUBSCRIBE and its NOTIFY meet this half at five calls. Without an upstream, and once the start has shown that there is
-/// none, these calls take nothing and change nothing.
+/// A PUBLISH or a SUBSCRIBE and its NOTIFY meet this half at five calls. Once the start has shown that there is no upstream, these calls
+/// leave the messages of presence as they are.
 ///
 /// | message | call | does |
 /// |---|---|---|

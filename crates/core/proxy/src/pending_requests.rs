@@ -34,13 +34,16 @@ pub use pending_request::Relayed;
 /// For so long after a 503 a retransmission may have crossed it. A later retransmission shows that the 503 was lost.
 const CROSSING: Duration = Duration::from_secs(2);
 
+/// The requests that wait for a manager, each with its timer.
 pub struct PendingRequests {
     limits: ProxyLimits,
     /// The highest limits since the start, for requests and for bytes. A lowered limit removes no request.
     widest_window: (usize, usize),
     timings: ProxyTimings,
     entries: BTreeMap<Key, PendingRequest>,
+    /// The requests that got a final response. A retransmission of such a request never gets 503.
     answered: Answered,
+    /// The requests that got 503 within [`CROSSING`].
     just_refused: Answered,
     bytes: usize,
     admitted: u64,
@@ -59,7 +62,8 @@ pub enum RequestAction {
     GaveUp { request: Bytes },
 }
 
-/// A tenth of the room is reserved for requests within dialogs.
+/// A tenth of the room is reserved for requests within dialogs. Otherwise a flood of new requests would keep refreshes out, and existing
+/// subscriptions would expire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestPriority {
     InDialog,
@@ -78,7 +82,8 @@ impl PendingRequests {
     pub fn new(limits: &ProxyLimits, timings: &ProxyTimings) -> PendingRequests {
         // Pauses of 0 would repeat rounds without end.
         let at_least = |wait: Duration| wait.max(Duration::from_millis(1));
-        let (manager_timeout, pause) = (at_least(timings.manager_timeout), at_least(timings.pause));
+        let manager_timeout = at_least(timings.manager_timeout);
+        let pause = at_least(timings.pause);
         PendingRequests {
             limits: *limits,
             widest_window: (limits.window, limits.window_bytes),
@@ -104,7 +109,7 @@ impl PendingRequests {
         healths: &ManagerHealths,
         now: Instant,
     ) -> Result<(), TooManyRequests> {
-        let full = self.is_full_for(priority, request.len());
+        let is_full = self.is_full_for(priority, request.len());
         match self.entries.entry(key) {
             Entry::Occupied(mut entry) => match entry.get_mut().repeat(healths) {
                 Some((manager, request)) => {
@@ -112,24 +117,26 @@ impl PendingRequests {
                 }
                 None => self.advance(key, healths, now),
             },
-            Entry::Vacant(_) if full => return Err(TooManyRequests),
+            Entry::Vacant(_) if is_full => return Err(TooManyRequests),
             Entry::Vacant(vacant) => {
                 self.bytes += request.len();
                 self.admitted += 1;
                 let answered = self.answered.holds(key, now);
-                let entry =
-                    vacant.insert(PendingRequest::new(key, request, self.admitted, order, answered, now));
+                let mut entry = PendingRequest::new(key, request, self.admitted, order, answered, now);
                 entry.stays_with_first = priority == RequestPriority::InLocalDialog;
+                vacant.insert(entry);
                 self.advance(key, healths, now);
             }
         }
         Ok(())
     }
 
+    /// Returns whether the request is pending.
     pub fn holds(&self, key: Key) -> bool {
         self.entries.contains_key(&key)
     }
 
+    /// Returns whether the request got 503 so recently that a retransmission may have crossed that response.
     pub fn was_just_refused(&mut self, key: Key, now: Instant) -> bool {
         self.just_refused.holds(key, now)
     }
@@ -146,7 +153,7 @@ impl PendingRequests {
     }
 
     /// Sends a request again after a pause, unless the request is `max_age` old. Returns whether the request waits. Such requests are
-    /// not authenticated, so they wait only while half of the room is free.
+    /// not authenticated, so they wait only while half of the room is free; otherwise any sender could fill the room with them.
     pub fn postpone(&mut self, key: Key, max_age: Duration, now: Instant) -> bool {
         if self.entries.len() > self.limits.window / 2 || self.bytes > self.limits.window_bytes / 2 {
             return false;
@@ -176,16 +183,18 @@ impl PendingRequests {
         self.entries.get(&key).is_some_and(|entry| entry.has_branch(branch))
     }
 
-    /// The manager answered 503 to the latest branch, so it has not processed the request.
+    /// Records that the manager answered 503 to the latest branch, and so has not processed the request.
     pub fn refused(&mut self, key: Key, manager: ManagerId, healths: &ManagerHealths, now: Instant) {
         let Some(entry) = self.entries.get_mut(&key) else { return };
         let had_request = entry.record_refusal(manager);
+        // The late 503 of an earlier manager must not move the request away from the manager that has it. But if the request only waits,
+        // and this was the last copy without a response, then it is known to be unprocessed and need not wait out its pause.
         if had_request || (entry.is_waiting() && entry.is_refused()) {
             self.advance(key, healths, now);
         }
     }
 
-    /// The request could not be sent to the manager of an output.
+    /// Tries the next manager, because the request could not be sent to the manager of an output.
     pub fn unsent(&mut self, key: Key, manager: ManagerId, healths: &ManagerHealths, now: Instant) {
         let Some(entry) = self.entries.get_mut(&key) else { return };
         if entry.undo_send(manager) {
@@ -193,12 +202,12 @@ impl PendingRequests {
         }
     }
 
-    /// The connection to a manager broke: its requests go to others.
+    /// Sends the requests of a manager to other managers, because its connection broke.
     pub fn lost(&mut self, manager: ManagerId, healths: &ManagerHealths, now: Instant) {
         self.advance_all(|entry| entry.record_lost_connection(manager), healths, now);
     }
 
-    /// The manager has begun to serve: it gets the requests that wait for one.
+    /// Sends the waiting requests to a manager that has begun to serve.
     pub fn serving(&mut self, manager: ManagerId, healths: &ManagerHealths, now: Instant) {
         self.advance_all(|entry| entry.reopen_for(manager), healths, now);
     }
@@ -266,7 +275,7 @@ impl PendingRequests {
             concerns(entry).then_some((number, *key))
         });
         let mut moving: Vec<_> = concerned.collect();
-        // The order of arrival.
+        // Send in the order of arrival. In the order of the keys, a later PUBLISH of a phone could overtake an earlier one.
         moving.sort_unstable();
         for (_, key) in moving {
             self.advance(key, healths, now);
@@ -282,6 +291,7 @@ impl PendingRequests {
                 self.outputs.push_back(RequestAction::Send { key, manager, request, retry });
                 self.timings.manager_timeout
             }
+            // A manager may have processed a copy, so a 503 could be untrue. Try all managers again after a pause.
             None if !entry.is_refused() => entry.end_round(self.timings.manager_timeout),
             None => match entry.wait(healths, &self.timings, now) {
                 Some(wait) => wait,
@@ -289,7 +299,8 @@ impl PendingRequests {
             },
         };
         self.timers.remove(&(entry.due, key));
-        entry.due = (now + wait).min(entry.gives_up_at(&self.timings).max(now));
+        let gives_up_at = entry.gives_up_at(&self.timings).max(now);
+        entry.due = (now + wait).min(gives_up_at);
         self.timers.insert((entry.due, key));
         debug_assert!(self.entries.len() <= self.widest_window.0, "the pending requests have a limit");
         debug_assert!(self.bytes <= self.widest_window.1, "their bytes have a limit");

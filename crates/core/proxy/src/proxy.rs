@@ -257,7 +257,7 @@ impl Proxy {
         if SubscriberTag::of(request).is_some() {
             return self.request_managers(request, from, &Sender::Unverified, now, network);
         }
-        // The SUBSCRIBE of a peer never goes to a PBX, which could send it back to the peer.
+        // The SUBSCRIBE of a peer never goes to a PBX, so it cannot come back in a loop.
         if let Some(watcher) = self.presence.watcher_of_peer(request, from) {
             return match watcher {
                 Ok(watcher) => self.request_managers(request, from, &Sender::OfPeer(watcher), now, network),

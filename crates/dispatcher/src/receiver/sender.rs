@@ -13,6 +13,7 @@ use tracing::{debug, info, warn};
 
 use crate::receiver::Receiver;
 
+/// The [`Network`] of the proxy. No method waits: a message is queued, or the method says why it is not.
 pub(crate) struct Sender<'a>(pub &'a Receiver);
 
 impl Network for Sender<'_> {
@@ -59,8 +60,9 @@ impl Network for Sender<'_> {
     }
 
     fn respond_to_manager(&mut self, to: SocketAddr, response: Bytes) {
-        let ours = self.0.members.load().at(to).and_then(|link| link.connected());
-        let connection = ours.or_else(|| self.0.inbound_links.outbox_for(to));
+        let outbound = self.0.members.load().at(to).and_then(|link| link.connected());
+        // A manager that has just started sends its NOTIFYs over a connection of its own, before this dispatcher has connected to it.
+        let connection = outbound.or_else(|| self.0.inbound_links.outbox_for(to));
         let sent = match connection {
             None => Err(Unsent::Gone),
             Some(connection) => connection.push(response),
@@ -98,7 +100,7 @@ impl Network for Sender<'_> {
 
     fn check_port(&mut self, server: SocketAddr, options: &[u8]) -> Option<bool> {
         let mut checks = self.0.port_checks.lock();
-        // An upstream has moved.
+        // More checks than upstreams mean that an upstream has another address. Without clearing, the old checks would stay for ever.
         if !checks.contains_key(&server) && checks.len() >= self.0.upstreams.len() {
             checks.clear();
         }
@@ -109,7 +111,7 @@ impl Network for Sender<'_> {
     }
 
     fn keep_open(&mut self, flow: &Flow) {
-        // A failure counts as a lost datagram.
+        // A failure needs no handling: it is like a lost datagram, and the next keep-alive follows.
         if self.datagram(flow.listener, keep_alive::EMPTY, flow.remote).is_ok() {
             self.0.metrics.keep_alives.increment(1);
         }
@@ -220,7 +222,8 @@ impl Sender<'_> {
         }
     }
 
-    /// If the queue is full the datagram counts as lost, and its sender retransmits it.
+    /// Never fails. If the queue is full the datagram counts as lost, and its sender retransmits it; an error would report the flow of the
+    /// phone as failed.
     fn to_phone_by_datagram(&self, to: &Flow, bytes: Bytes) -> Result<(), Unsent> {
         if self.datagram(to.listener, bytes, to.remote) == Err(Unsent::Full) {
             self.0.metrics.unsent(Unsent::Full, Queue::Udp);

@@ -53,10 +53,11 @@ pub async fn announce_stop(receiver: &Receiver) {
             outbox.drained().await;
         }
     };
-    // One manager that gets the ping is enough.
+    // One manager that gets the ping is enough, so a manager that does not read must not delay the stop.
     let _ = timeout(LAST_PINGS, written).await;
 }
 
+/// Keeps a connection to the present address of the manager.
 async fn keep(link: &Arc<Link>, receiver: &Arc<Receiver>) {
     let mut address = link.address.subscribe();
     loop {
@@ -71,6 +72,7 @@ async fn keep(link: &Arc<Link>, receiver: &Arc<Receiver>) {
     }
 }
 
+/// Connects to one address again and again, with growing pauses.
 async fn keep_at(link: &Arc<Link>, address: SocketAddr, receiver: &Arc<Receiver>) {
     let (shortest, longest) = receiver.config.timings.reconnect;
     let mut wait = shortest;
@@ -108,10 +110,11 @@ async fn connect(link: &Link, address: SocketAddr, receiver: &Receiver) -> io::R
 
 fn not_reached(link: &Link, why: impl ToString, receiver: &Receiver) {
     link.record_failure(why);
-    // The host may have another address now.
+    // Ask the DNS again. A restarted manager may have another address, and the attempts at the old one would fail for ever.
     receiver.config.cluster.look_up_again(&link.name);
 }
 
+/// Exchanges messages and pings until the connection breaks or the manager does not answer.
 async fn serve(link: &Arc<Link>, stream: tls::Stream, address: SocketAddr, receiver: &Arc<Receiver>) {
     let outbox = Arc::new(Outbox::new(link.queue));
     receiver.proxy.lock().manager_connected(link.id);
@@ -164,7 +167,8 @@ fn handle_pong(link: &Link, answer: &Message, receiver: &Receiver) {
     receiver.manager_answered(link.id, pong);
 }
 
-/// Sends pings; returns when the manager has not answered for too long.
+/// Sends pings; returns when the manager has not answered for too long. A lost host closes no connection, so without this limit the link
+/// would stay with a dead one.
 async fn ping(link: &Link, address: SocketAddr, receiver: &Receiver, outbox: &Outbox) {
     let connected = receiver.now();
     loop {

@@ -49,7 +49,7 @@ impl Phone {
         Phone { flow, connection, receiver, closing }
     }
 
-    /// Runs a handshake with a time-out. Its large state is freed afterwards.
+    /// Runs a handshake with a time-out. The handshake is boxed, because its large state would otherwise stay in the task of each phone.
     pub async fn handshake<T, E: Display>(&self, shake: impl Future<Output = Result<T, E>>) -> Option<T> {
         let shake = Box::pin(shake);
         let reason = tokio::select! {
@@ -135,8 +135,8 @@ impl Phone {
                 () = self.connection.pending_responses.dismissed() => Some(CloseReason::Draining),
                 () = self.closing.cancelled() => None,
             };
-            // From now on a NOTIFY to this phone fails instead of being lost. Waiting messages are still written, such as the
-            // response that explains the end.
+            // Close before the last write, so that a NOTIFY to this phone fails instead of being lost in the queue. Waiting messages are
+            // still written, such as the response that explains the end.
             self.receiver.connections.close(self.connection.number);
             let _ = timeout(CLOSE_TIMEOUT, self.connection.outbox.drained()).await;
             reason

@@ -10,24 +10,26 @@ use crate::local_addresses::Flow;
 use crate::managers::{ManagerHealth, ManagerHealths, ManagerId, Order};
 use crate::settings::ProxyTimings;
 
+/// A request that waits for a manager. In each round every manager gets at most one copy, apart from the retransmissions of the sender.
 pub(super) struct PendingRequest {
     key: Key,
     pub request: Bytes,
     /// The request as the phone sent it, if it has an offer.
     pub original: Option<Box<Relayed>>,
-    /// Increases from request to request.
+    /// Increases from request to request, so that requests move to another manager in the order of their arrival.
     pub number: u64,
     pub due: Instant,
-    /// See [`Priority::InLocalDialog`](super::Priority::InLocalDialog).
+    /// See [`RequestPriority::InLocalDialog`](super::RequestPriority::InLocalDialog).
     pub stays_with_first: bool,
     arrived_at: Instant,
     order: Order,
     /// Position in `order` of the manager that has the request; `None` while it waits.
     at: Option<usize>,
+    /// Managers that were tried in this round.
     tried: Positions,
     /// Managers that got a copy and have not responded.
     silent: Positions,
-    /// `silent` before the last copy was sent.
+    /// `silent` before the last copy was sent. A failed send restores it, because that manager may still have an earlier copy.
     silent_before: Positions,
     /// Managers that refused the present transaction.
     refused: Positions,
@@ -82,8 +84,12 @@ impl PendingRequest {
     /// Returns a copy for the first untried manager that is live, or else for the first whose answer to a ping is overdue: this
     /// process may have been paused itself. A request that stays with the first manager gets one copy in each round.
     pub fn next(&mut self, healths: &ManagerHealths) -> Option<Transmission> {
-        // The first manager has no copy after its refusal, a failed send or a lost connection.
-        self.stays_with_first &= !self.order.is_empty() && (self.is_new() || self.silent.holds(0));
+        // After its refusal, a failed send or a lost connection the first manager has no copy. Staying with it would leave the request
+        // without a response.
+        let may_first_answer = !self.order.is_empty() && (self.is_new() || self.silent.holds(0));
+        if !may_first_answer {
+            self.stays_with_first = false;
+        }
         if self.stays_with_first {
             return (!self.tried.holds(0)).then(|| self.copy_for(0));
         }
@@ -144,11 +150,15 @@ impl PendingRequest {
     ) -> Option<Duration> {
         self.at = None;
         let since = *self.refused_since.get_or_insert(now);
-        let (age, refused_for) = (now - self.arrived_at, now - since);
-        // The 503 of a manager that stops does not count; after `pause` it has declined a ping.
+        let age = now - self.arrived_at;
+        let refused_for = now - since;
+        // A manager that stops also answers 503, and its successor would serve the request. After `pause` such a manager has declined a
+        // ping; only a manager that is still live then is overloaded.
         let is_final = refused_for >= timings.pause && self.was_refused_by_live_manager(healths);
-        (age < timings.max_wait_for_manager && !is_final)
-            .then(|| timings.pause.min(timings.max_wait_for_manager - age))
+        if is_final || age >= timings.max_wait_for_manager {
+            return None;
+        }
+        Some(timings.pause.min(timings.max_wait_for_manager - age))
     }
 
     /// Forgets an earlier refusal of a manager that serves again. Returns whether the request waits for a manager.
@@ -165,7 +175,7 @@ impl PendingRequest {
         self.request.split(|byte| b"=;\r".contains(byte)).any(|part| part == branch.as_bytes())
     }
 
-    /// Returns whether this manager has the request.
+    /// Records a 503. Returns whether this manager had the request.
     pub fn record_refusal(&mut self, manager: ManagerId) -> bool {
         let Some(position) = self.position(manager) else { return false };
         self.silent.remove(position);
@@ -173,13 +183,13 @@ impl PendingRequest {
         self.at == Some(position)
     }
 
-    /// The last copy was not sent. Returns whether it was for this manager.
+    /// Records that the last copy was not sent. Returns whether it was for this manager.
     pub fn undo_send(&mut self, manager: ManagerId) -> bool {
         self.silent = self.silent_before;
         self.at.is_some() && self.at == self.position(manager)
     }
 
-    /// Returns whether this manager has the request.
+    /// Records that a copy may have been processed and will get no response. Returns whether this manager had the request.
     pub fn record_lost_connection(&mut self, manager: ManagerId) -> bool {
         let Some(position) = self.position(manager) else { return false };
         let had_copy = self.silent.remove(position);
@@ -195,6 +205,7 @@ impl PendingRequest {
         !self.tried.any() && self.rounds == 0
     }
 
+    /// Returns whether no manager has the request at present.
     pub fn is_waiting(&self) -> bool {
         self.at.is_none()
     }
@@ -209,7 +220,7 @@ impl PendingRequest {
         managers.any(|(n, manager)| self.tried.holds(n) && healths.of(*manager) == ManagerHealth::Live)
     }
 
-    /// Appends managers that joined after the request arrived.
+    /// Appends managers that joined after the request arrived. Otherwise the request would never reach the successor of the last manager.
     fn add_new_managers(&mut self, healths: &ManagerHealths) {
         for manager in healths.managers() {
             if self.order.len() < ManagerId::MAX && !self.order.contains(&manager) {
@@ -226,6 +237,7 @@ impl PendingRequest {
 
     fn copy_for(&mut self, position: usize) -> Transmission {
         if self.refused.holds(position) {
+            // Use a new branch. With the old one, a late 503 for the earlier copy would count as the refusal of this copy.
             self.request = branch::attempted_again(&self.request, self.key);
             self.refused = Positions::default();
         }
