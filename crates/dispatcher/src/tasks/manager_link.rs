@@ -9,11 +9,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use proxy::branch;
 use proxy::managers::Pong;
+use runtime::Supervisor;
 use sip::control::{FOUNDED_AT_4, RequestOrigin};
 use sip::{Edit, Message, MessageLimits, Method};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, info};
 use verdict::ProcessContact;
 
@@ -53,10 +53,11 @@ pub async fn announce_stop(receiver: &Receiver) {
             outbox.drained().await;
         }
     };
-    // One manager that gets the ping is enough.
+    // One manager that gets the ping is enough, so a manager that does not read must not delay the stop.
     let _ = timeout(LAST_PINGS, written).await;
 }
 
+/// Keeps a connection to the present address of the manager.
 async fn keep(link: &Arc<Link>, receiver: &Arc<Receiver>) {
     let mut address = link.address.subscribe();
     loop {
@@ -71,6 +72,7 @@ async fn keep(link: &Arc<Link>, receiver: &Arc<Receiver>) {
     }
 }
 
+/// Connects to one address again and again, with growing pauses.
 async fn keep_at(link: &Arc<Link>, address: SocketAddr, receiver: &Arc<Receiver>) {
     let (shortest, longest) = receiver.config.timings.reconnect;
     let mut wait = shortest;
@@ -108,20 +110,28 @@ async fn connect(link: &Link, address: SocketAddr, receiver: &Receiver) -> io::R
 
 fn not_reached(link: &Link, why: impl ToString, receiver: &Receiver) {
     link.record_failure(why);
-    // The host may have another address now.
+    // Ask the DNS again. A restarted manager may have another address, and the attempts at the old one would fail for ever.
     receiver.config.cluster.look_up_again(&link.name);
 }
 
+/// Exchanges messages and pings until the connection breaks or the manager does not answer.
 async fn serve(link: &Arc<Link>, stream: tls::Stream, address: SocketAddr, receiver: &Arc<Receiver>) {
     let outbox = Arc::new(Outbox::new(link.queue));
     receiver.proxy.lock().manager_connected(link.id);
     *link.outbox.lock() = Some(outbox.clone());
 
-    // In a task of its own a message polls none of the events that end the connection.
-    let exchanging = exchange(link.clone(), stream, receiver.clone(), outbox.clone());
-    let exchanging = AbortOnDropHandle::new(runtime::spawn(runtime::movable(exchanging)));
+    // Exchange messages in a task of its own. In this task each message would also poll all the events that end the connection. The
+    // supervisor drops that task, and so closes the connection, when this function returns or is dropped.
+    let supervisor = Supervisor::default();
+    let ended = CancellationToken::new();
+    let end_guard = ended.clone().drop_guard();
+    let exchanging = runtime::movable(exchange(link.clone(), stream, receiver.clone(), outbox.clone()));
+    supervisor.phase("connection to a manager").spawn("messages of a manager", async move {
+        exchanging.await;
+        drop(end_guard);
+    });
     let failure = tokio::select! {
-        _ = exchanging => "the connection broke",
+        () = ended.cancelled() => "the connection broke",
         () = ping(link, address, receiver, &outbox) => "no answer to pings",
     };
     link.record_failure(failure);
@@ -150,13 +160,15 @@ fn handle_pong(link: &Link, answer: &Message, receiver: &Receiver) {
     if let (Pong::Declines, Some(status)) = (pong, answer.status()) {
         link.record_failure(format_args!("a ping was answered {status} {}", answer.reason()));
     }
+    // A cluster that was founded earlier keeps its default, so that an upgrade refuses no phone that it admitted before.
     if answer.extension(FOUNDED_AT_4).is_some() {
-        receiver.proxy.lock().set_founded_at_4();
+        receiver.proxy.lock().limit_wrong_passwords_by_default();
     }
     receiver.manager_answered(link.id, pong);
 }
 
-/// Sends pings; returns when the manager has not answered for too long.
+/// Sends pings; returns when the manager has not answered for too long. A lost host closes no connection, so without this limit the link
+/// would stay with a dead one.
 async fn ping(link: &Link, address: SocketAddr, receiver: &Receiver, outbox: &Outbox) {
     let connected = receiver.now();
     loop {

@@ -3,40 +3,49 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use sip::Instant;
+use sip::{Instant, Message};
 
 use crate::branch::{self, Key};
+use crate::local_addresses::Flow;
 use crate::managers::{ManagerHealth, ManagerHealths, ManagerId, Order};
-use crate::pending_requests::Relayed;
 use crate::settings::ProxyTimings;
 
+/// A request that waits for a manager. In each round every manager gets at most one copy, apart from the retransmissions of the sender.
 pub(super) struct PendingRequest {
     key: Key,
     pub request: Bytes,
     /// The request as the phone sent it, if it has an offer.
     pub original: Option<Box<Relayed>>,
-    /// Increases from request to request.
+    /// Increases from request to request, so that requests move to another manager in the order of their arrival.
     pub number: u64,
     pub due: Instant,
-    /// See [`Priority::InLocalDialog`](super::Priority::InLocalDialog).
+    /// See [`RequestPriority::InLocalDialog`](super::RequestPriority::InLocalDialog).
     pub stays_with_first: bool,
     arrived_at: Instant,
     order: Order,
     /// Position in `order` of the manager that has the request; `None` while it waits.
     at: Option<usize>,
+    /// Managers that were tried in this round.
     tried: Positions,
     /// Managers that got a copy and have not responded.
     silent: Positions,
-    /// `silent` before the last copy was sent.
+    /// `silent` before the last copy was sent. A failed send restores it, because that manager may still have an earlier copy.
     silent_before: Positions,
     /// Managers that refused the present transaction.
     refused: Positions,
     /// A copy may have been processed: its connection broke, or the request was answered before. Refusals of other copies then do
     /// not allow a 503.
-    taken: bool,
+    may_be_processed: bool,
     rounds: u32,
     /// Since when all available managers have refused it.
     refused_since: Option<Instant>,
+}
+
+/// A request as a phone sent it.
+#[derive(Clone)]
+pub struct Relayed {
+    pub request: Message,
+    pub from: Flow,
 }
 
 /// A copy of the request and its destination.
@@ -66,7 +75,7 @@ impl PendingRequest {
             silent: Positions::default(),
             silent_before: Positions::default(),
             refused: Positions::default(),
-            taken: answered,
+            may_be_processed: answered,
             rounds: 0,
             refused_since: None,
         }
@@ -75,8 +84,12 @@ impl PendingRequest {
     /// Returns a copy for the first untried manager that is live, or else for the first whose answer to a ping is overdue: this
     /// process may have been paused itself. A request that stays with the first manager gets one copy in each round.
     pub fn next(&mut self, healths: &ManagerHealths) -> Option<Transmission> {
-        // The first manager has no copy after its refusal, a failed send or a lost connection.
-        self.stays_with_first &= !self.order.is_empty() && (self.is_new() || self.silent.holds(0));
+        // After its refusal, a failed send or a lost connection the first manager has no copy. Staying with it would leave the request
+        // without a response.
+        let may_first_answer = !self.order.is_empty() && (self.is_new() || self.silent.holds(0));
+        if !may_first_answer {
+            self.stays_with_first = false;
+        }
         if self.stays_with_first {
             return (!self.tried.holds(0)).then(|| self.copy_for(0));
         }
@@ -103,7 +116,7 @@ impl PendingRequest {
     }
 
     /// Ends a round. The wait before the next one doubles from round to round.
-    pub fn rest(&mut self, response_timeout: Duration) -> Duration {
+    pub fn end_round(&mut self, response_timeout: Duration) -> Duration {
         self.at = None;
         let wait = response_timeout * (1 << self.rounds.min(4));
         self.rounds += 1;
@@ -123,7 +136,7 @@ impl PendingRequest {
 
     /// Allows all managers to be tried again after a wait, except if all have refused: those are not asked twice.
     pub fn begin_round(&mut self) {
-        if self.is_resting() && !self.is_refused() {
+        if self.is_waiting() && !self.is_refused() {
             self.tried = Positions::default();
         }
     }
@@ -137,16 +150,20 @@ impl PendingRequest {
     ) -> Option<Duration> {
         self.at = None;
         let since = *self.refused_since.get_or_insert(now);
-        let (age, at_rest) = (now - self.arrived_at, now - since);
-        // The 503 of a manager that stops does not count; after `pause` it has declined a ping.
-        let is_final = at_rest >= timings.pause && self.was_refused_by_live_manager(healths);
-        (age < timings.max_wait_for_manager && !is_final)
-            .then(|| timings.pause.min(timings.max_wait_for_manager - age))
+        let age = now - self.arrived_at;
+        let refused_for = now - since;
+        // A manager that stops also answers 503, and its successor would serve the request. After `pause` such a manager has declined a
+        // ping; only a manager that is still live then is overloaded.
+        let is_final = refused_for >= timings.pause && self.was_refused_by_live_manager(healths);
+        if is_final || age >= timings.max_wait_for_manager {
+            return None;
+        }
+        Some(timings.pause.min(timings.max_wait_for_manager - age))
     }
 
     /// Forgets an earlier refusal of a manager that serves again. Returns whether the request waits for a manager.
     pub fn reopen_for(&mut self, manager: ManagerId) -> bool {
-        let concerned = self.is_resting();
+        let concerned = self.is_waiting();
         if concerned && let Some(position) = self.position(manager) {
             self.tried.remove(position);
         }
@@ -158,7 +175,7 @@ impl PendingRequest {
         self.request.split(|byte| b"=;\r".contains(byte)).any(|part| part == branch.as_bytes())
     }
 
-    /// Returns whether this manager has the request.
+    /// Records a 503. Returns whether this manager had the request.
     pub fn record_refusal(&mut self, manager: ManagerId) -> bool {
         let Some(position) = self.position(manager) else { return false };
         self.silent.remove(position);
@@ -166,17 +183,17 @@ impl PendingRequest {
         self.at == Some(position)
     }
 
-    /// The last copy was not sent. Returns whether it was for this manager.
+    /// Records that the last copy was not sent. Returns whether it was for this manager.
     pub fn undo_send(&mut self, manager: ManagerId) -> bool {
         self.silent = self.silent_before;
         self.at.is_some() && self.at == self.position(manager)
     }
 
-    /// Returns whether this manager has the request.
+    /// Records that a copy may have been processed and will get no response. Returns whether this manager had the request.
     pub fn record_lost_connection(&mut self, manager: ManagerId) -> bool {
         let Some(position) = self.position(manager) else { return false };
         let had_copy = self.silent.remove(position);
-        self.taken |= had_copy;
+        self.may_be_processed |= had_copy;
         had_copy && self.at == Some(position)
     }
 
@@ -188,13 +205,14 @@ impl PendingRequest {
         !self.tried.any() && self.rounds == 0
     }
 
-    pub fn is_resting(&self) -> bool {
+    /// Returns whether no manager has the request at present.
+    pub fn is_waiting(&self) -> bool {
         self.at.is_none()
     }
 
     /// Whether every manager that got a copy has refused it.
     pub fn is_refused(&self) -> bool {
-        !self.silent.any() && !self.taken
+        !self.silent.any() && !self.may_be_processed
     }
 
     fn was_refused_by_live_manager(&self, healths: &ManagerHealths) -> bool {
@@ -202,7 +220,7 @@ impl PendingRequest {
         managers.any(|(n, manager)| self.tried.holds(n) && healths.of(*manager) == ManagerHealth::Live)
     }
 
-    /// Appends managers that joined after the request arrived.
+    /// Appends managers that joined after the request arrived. Otherwise the request would never reach the successor of the last manager.
     fn add_new_managers(&mut self, healths: &ManagerHealths) {
         for manager in healths.managers() {
             if self.order.len() < ManagerId::MAX && !self.order.contains(&manager) {
@@ -219,6 +237,7 @@ impl PendingRequest {
 
     fn copy_for(&mut self, position: usize) -> Transmission {
         if self.refused.holds(position) {
+            // Use a new branch. With the old one, a late 503 for the earlier copy would count as the refusal of this copy.
             self.request = branch::attempted_again(&self.request, self.key);
             self.refused = Positions::default();
         }
