@@ -1,7 +1,8 @@
 //! Nodes with advertised addresses, while name servers still return an earlier address.
 
+use test_kit::free_address;
+
 use crate::harness::{Cluster, GROUP, patient, until};
-use crate::ports::free_address;
 
 /// Moves the node to a new address; its name still leads to the old one.
 fn move_away(cluster: &mut Cluster, at: usize) {

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use cluster::{DeclaredMember, StartError};
 use placement::GroupId;
+use test_kit::free_address;
 
 use crate::harness::{Cluster, GROUP, patient, until};
-use crate::ports::free_address;
 
 #[test]
 fn three_empty_nodes_found_one_cluster_in_whatever_order_they_start() {

@@ -18,6 +18,7 @@ use placement::{GroupId, NodeId, Topology};
 use proto::v1::{Ballot, Envelope, VoteReply, VoteRequest};
 use rpc::v1::raft_client::RaftClient;
 use tempfile::TempDir;
+use test_kit::free_address;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
@@ -26,7 +27,6 @@ use tonic::Status;
 use tonic::transport::Endpoint;
 
 use crate::ledger::{Ledger, record_events};
-use crate::ports::free_address;
 use crate::relays::Relays;
 
 /// Generous, since these tests share their machine.

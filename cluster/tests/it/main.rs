@@ -2,7 +2,6 @@
 
 mod harness;
 mod ledger;
-mod ports;
 mod relays;
 
 mod advertised;

@@ -2,10 +2,10 @@
 
 use cluster::NodeLimits;
 use placement::GroupId;
+use test_kit::free_address;
 use tonic::Code;
 
 use crate::harness::{Cluster, GROUP, patient, until};
-use crate::ports::free_address;
 
 #[test]
 fn a_node_with_an_empty_disk_replaces_its_old_id_and_commands_continue() {

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::doors::{self, USAGES};
 use crate::http::Request;
 use crate::office::Office;
-use crate::phone::Phone;
+use crate::phone::RecordedPhone;
 use crate::readers::{OWNER, Reader};
 use crate::things::{FACTS, RIGHTS};
 use crate::{between, phone};
@@ -126,7 +126,7 @@ fn grpc_methods(office: &Office) -> BTreeSet<String> {
         let response = call.send(office.http);
         let is_unimplemented =
             response.header("grpc-status") == (tonic::Code::Unimplemented as i32).to_string();
-        response.status != 404 && !is_unimplemented
+        response.status() != 404 && !is_unimplemented
     });
     methods
 }
@@ -134,7 +134,8 @@ fn grpc_methods(office: &Office) -> BTreeSet<String> {
 fn event_packages(office: &Office) -> BTreeSet<String> {
     let sink = office.record.sink(Reader::Owner, "");
     let request = phone::Request { from: OWNER.into(), ..doors::subscribe("unknown", OWNER, "", "") };
-    let refusal = Phone::connect(office.sip, Reader::Owner.account(), sink.clone()).begin(&request, &sink);
+    let refusal =
+        RecordedPhone::connect(office.sip, Reader::Owner.account(), sink.clone()).begin(&request, &sink);
     refusal.values(sip::Name::AllowEvents).map(|name| String::from_utf8_lossy(name).into()).collect()
 }
 

@@ -9,11 +9,12 @@ use rpc::v1::call_policy_client::CallPolicyClient;
 use rpc::v1::presence_client::PresenceClient;
 use rpc::v1::states_client::StatesClient;
 use rpc::v1::usage_client::UsageClient;
+use test_kit::DOMAIN;
 use tokio::runtime::Runtime;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::doors::INTRUSION;
-use crate::readers::{DOMAIN, Reader};
+use crate::readers::Reader;
 use crate::record::{MAX_WAIT, Sink};
 
 static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().expect("threads can start"));

@@ -1,8 +1,10 @@
 //! An HTTP client that passes every response to the record, and the web server that has the calendar and receives the webhooks.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
+
+use test_kit::http::{self, HttpMessage};
 
 use crate::between;
 use crate::doors::WEBHOOK;
@@ -17,11 +19,10 @@ pub struct Request {
     pub body: String,
 }
 
-#[derive(Debug)]
-pub struct Response {
-    pub status: u16,
-    pub head: String,
-    pub body: String,
+/// A response that can be passed to the record.
+pub trait Recordable {
+    /// Returns whether the request was accepted. An accepted form leads to a page that says what is done.
+    fn record(&self, sink: &Sink) -> bool;
 }
 
 /// The parts of pages that name all statuses for every visitor.
@@ -58,12 +59,11 @@ impl Request {
     }
 
     /// Repeats the request while the manager is too busy to answer, as a client does. That 503 must not pass for a refusal of the right.
-    pub fn send(&self, server: SocketAddr) -> Response {
+    pub fn send(&self, server: SocketAddr) -> HttpMessage {
         let deadline = Instant::now() + MAX_WAIT;
         loop {
-            let (response, input) = self.begin(server);
-            let response = response.completed(input);
-            if response.status != 503 || !BUSY_REASONS.iter().any(|reason| response.body.contains(reason)) {
+            let response = http::send(server, self.method, &self.path, &self.headers, &self.body);
+            if response.status() != 503 || !BUSY_REASONS.iter().any(|reason| response.body.contains(reason)) {
                 return response;
             }
             assert!(Instant::now() < deadline, "{self:?}: {response:?}");
@@ -73,9 +73,13 @@ impl Request {
 
     /// Opens an event stream, and waits for its first event. If the stream `lasts`, a thread records the later events.
     pub fn follow(&self, server: SocketAddr, lasts: bool, sink: &Sink) -> bool {
-        let (response, input) = self.begin(server);
-        if response.status != 200 {
-            return response.completed(input).record(sink);
+        let mut input =
+            http::open(server, self.method, &self.path, &self.headers, &self.body).expect("the API listens");
+        let mut response =
+            HttpMessage::read_head(&mut input).unwrap_or_else(|error| panic!("{self:?}: {error}"));
+        if response.status() != 200 {
+            response.read_body(&mut input).expect("the response ends");
+            return response.record(sink);
         }
         input.get_ref().set_read_timeout(None).expect("a socket has time-outs");
         let (events, (sender, first)) = (sink.clone(), std::sync::mpsc::channel());
@@ -95,27 +99,10 @@ impl Request {
         assert!(first.recv_timeout(MAX_WAIT).is_ok(), "{sink} waits for the first event");
         response.record(sink)
     }
-
-    fn begin(&self, server: SocketAddr) -> (Response, BufReader<TcpStream>) {
-        let Request { method, path, headers, body } = self;
-        let mut stream = TcpStream::connect(server).expect("the API listens");
-        stream.set_read_timeout(Some(MAX_WAIT)).expect("a socket has time-outs");
-        // With HTTP/1.0 no response has chunks.
-        let length = body.len();
-        let text = format!(
-            "{method} {path} HTTP/1.0\r\nHost: {server}\r\n{headers}Content-Length: {length}\r\n\r\n{body}"
-        );
-        stream.write_all(text.as_bytes()).expect("the API reads");
-        let mut input = BufReader::new(stream);
-        let head = read_head(&mut input).unwrap_or_else(|| panic!("{method} {path} gets no response"));
-        let status = between(&head, " ", " ").parse().expect("a status code");
-        (Response { status, head, body: String::new() }, input)
-    }
 }
 
-impl Response {
-    /// Returns whether the request was accepted. An accepted form leads to a page that says what is done.
-    pub fn record(&self, sink: &Sink) -> bool {
+impl Recordable for HttpMessage {
+    fn record(&self, sink: &Sink) -> bool {
         let mut body = self.body.clone();
         for (begin, end) in FIXED_PARTS.into_iter().filter(|_| self.header("content-type").contains("html")) {
             let mut parts = body.split(begin);
@@ -125,19 +112,8 @@ impl Response {
             });
         }
         sink.add(format!("{}{body}", self.head).as_bytes());
-        let is_served = (200..300).contains(&self.status) || self.header("location").contains("done=");
-        sink.answered(is_served, &format!("{} {body}", self.status))
-    }
-
-    /// Returns an empty text for a missing header. The server writes names in lower case.
-    pub fn header(&self, name: &str) -> &str {
-        between(&self.head, &format!("\n{name}: "), "\r")
-    }
-
-    fn completed(self, mut input: BufReader<TcpStream>) -> Response {
-        let mut body = Vec::new();
-        input.read_to_end(&mut body).expect("the response ends");
-        Response { body: String::from_utf8_lossy(&body).into(), ..self }
+        let is_served = (200..300).contains(&self.status()) || self.header("location").contains("done=");
+        sink.answered(is_served, &format!("{} {body}", self.status()))
     }
 }
 
@@ -155,9 +131,7 @@ pub fn serve(record: Record) -> SocketAddr {
 }
 
 fn answer(mut input: BufReader<TcpStream>, record: &Record) -> Option<()> {
-    let mut request = read_head(&mut input)?;
-    let length = between(&request.to_lowercase(), "\ncontent-length: ", "\r").parse().unwrap_or(0);
-    input.by_ref().take(length).read_to_string(&mut request).ok()?;
+    let request = HttpMessage::read(&mut input).ok()?.to_string();
     let body = if request.starts_with("GET ") { CALENDAR } else { "" };
     if body.is_empty() {
         let is_other = between(&request, " ", " ") == OTHER_TENANTS_PATH;
@@ -169,12 +143,4 @@ fn answer(mut input: BufReader<TcpStream>, record: &Record) -> Option<()> {
     let response =
         format!("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len());
     input.get_mut().write_all(response.as_bytes()).ok()
-}
-
-fn read_head(input: &mut BufReader<TcpStream>) -> Option<String> {
-    let mut head = String::new();
-    while !head.ends_with("\r\n\r\n") {
-        input.read_line(&mut head).ok().filter(|length| *length > 0)?;
-    }
-    Some(head)
 }

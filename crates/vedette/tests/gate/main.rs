@@ -14,10 +14,6 @@
 //! | `record` | the search for markers |
 //! | `vouching` | the doors of phones at a server whose PBX vouches for them |
 
-// The office needs only the address.
-#[allow(dead_code)]
-#[path = "../up/asterisk.rs"]
-mod asterisk;
 mod completeness;
 mod documents;
 mod doors;
@@ -25,14 +21,8 @@ mod grpc;
 mod http;
 mod office;
 mod phone;
-#[path = "../../../../cluster/tests/it/ports.rs"]
-mod ports;
 mod readers;
 mod record;
-// `Office` starts the server itself, because it needs the log.
-#[allow(dead_code)]
-#[path = "../up/server.rs"]
-mod server;
 mod things;
 mod visitor;
 mod vouching;
@@ -45,8 +35,11 @@ use office::Office;
 use placement::{PresentityKey, Slot, SlotTable};
 use readers::Reader::{self, *};
 use readers::{OWNER, OWNERS_NUMBER, PROGRAMS, USERS};
+use test_kit::Binary;
 use things::includes;
 use visitor::Visitor;
+
+static VEDETTE: Binary = Binary::new(env!("CARGO_BIN_EXE_vedette"));
 
 /// With all visitors at once, a read on a slow machine waits for longer than the API waits for a manager.
 const VISITORS_AT_A_TIME: usize = 3;
@@ -74,7 +67,7 @@ fn the_support_archive_has_nothing_private_at_level_debug() {
     let office = Office::start_with_log(1, "debug,h2=error,sled=warn");
     let sink = office.record.sink(Owner, "");
     let refused = phone::Request { from: OWNER.into(), ..doors::subscribe("unknown", OWNER, "", "") };
-    phone::Phone::connect(office.sip, Owner.account(), sink.clone()).begin(&refused, &sink);
+    phone::RecordedPhone::connect(office.sip, Owner.account(), sink.clone()).begin(&refused, &sink);
     for path in ["/v1/presence/marker-name@marker-location.test", "/v1/marker-name"] {
         http::Request::new("GET", path, "").send(office.http);
     }

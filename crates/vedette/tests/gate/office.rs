@@ -1,27 +1,24 @@
 //! The server under test, and the steps by which the owner and the operator put the markers into it.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{BufRead, BufReader};
 use std::net::{SocketAddr, UdpSocket};
-use std::process::{Child, Stdio};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use document_kinds::DocumentKind;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use test_kit::http::HttpMessage;
+use test_kit::{Account, Asterisk, Server};
 
-use crate::asterisk::Asterisk;
 use crate::doors::{self, ALL, LOG, MY_LIST, OWNERS_LIST, PARTNERS, TEAM};
-use crate::http::{self, OTHER_TENANTS_PATH, Request, Response};
-use crate::phone::{self, Phone};
-use crate::ports::free_address;
+use crate::http::{self, OTHER_TENANTS_PATH, Request};
+use crate::phone::{self, RecordedPhone};
 use crate::readers::Reader::{self, *};
-use crate::readers::{self, Account, BLOCKED_NUMBER, OWNER, OWNERS_NUMBER, STORED_TOKENS};
+use crate::readers::{self, BLOCKED_NUMBER, OWNER, OWNERS_NUMBER, STORED_TOKENS};
 use crate::record::{MAX_WAIT, Record};
 use crate::things::{WEBHOOK_SECRET, without_words};
-use crate::{between, documents, grpc, server};
+use crate::{VEDETTE, between, documents, grpc};
 
 pub struct Office {
     pub sip: SocketAddr,
@@ -32,20 +29,19 @@ pub struct Office {
     /// The operator's client.
     pub grpc: grpc::Client,
     /// The phones with which the markers are put in.
-    owner: Phone,
-    watcher: Phone,
-    sender: Phone,
+    owner: RecordedPhone,
+    watcher: RecordedPhone,
+    sender: RecordedPhone,
     /// The SIP port of the PBX, which answers nothing.
     pbx: UdpSocket,
     stored_tokens: BTreeMap<Reader, String>,
     /// The id of the owner's session.
     session: OnceLock<String>,
     scim_user: OnceLock<String>,
-    process: Process,
+    /// Declared before the folder, so that the server ends before its files are removed.
+    server: Server,
     folder: TempDir,
 }
-
-struct Process(Child);
 
 /// The default level of the roles, which includes that of `vedette up`.
 const LOG_LEVEL: &str = "info,openraft=off,sled=warn,h2=error";
@@ -59,22 +55,15 @@ impl Office {
 
     pub fn start_with_log(groups: u32, level: &str) -> Office {
         let (folder, record) = (tempfile::tempdir().expect("a folder"), Record::default());
-        let (sip, http, web) = (free_address(), free_address(), http::serve(record.clone()));
+        let web = http::serve(record.clone());
         let file = |name| folder.path().join(name);
         std::fs::write(file("accounts.toml"), readers::accounts_file(true)).expect("room for a file");
         std::fs::write(file("vedette.toml"), settings(groups)).expect("room for a file");
-        let mut command = server::vedette();
-        command.args(["up", "--managers", "1", "--accounts", "accounts.toml", "--config", "vedette.toml"]);
-        command.args(["--sip", &sip.to_string(), "--http", &http.to_string()]).current_dir(folder.path());
-        command.env("TMPDIR", folder.path()).env("XDG_RUNTIME_DIR", folder.path()).env("VEDETTE_LOG", level);
-        command.stdout(Stdio::piped()).stderr(File::create(file("log")).expect("room for a file"));
-        let mut process = Process(command.spawn().expect("the binary starts"));
-        let mut lines = BufReader::new(process.0.stdout.take().expect("stdout is piped")).lines();
-        let is_ready = lines.any(|line| line.is_ok_and(|line| line.contains("Vedette is ready")));
-        assert!(is_ready, "the server ended: {:?}", std::fs::read_to_string(file("log")));
-        std::thread::spawn(move || lines.for_each(drop));
+        let flags = ["--managers", "1", "--accounts", "accounts.toml", "--config", "vedette.toml"];
+        let server = VEDETTE.up_in(folder.path(), &[("VEDETTE_LOG", level)], &flags);
+        let (sip, http) = (server.sip, server.http);
 
-        let phone = |account| Phone::connect(sip, Some(account), Record::default().sink(Owner, ""));
+        let phone = |account| RecordedPhone::connect(sip, Some(account), Record::default().sink(Owner, ""));
         let [watcher, sender] = readers::bystanders().map(phone);
         let (owner, grpc) = (phone(owner()), grpc::Client::connect(http, Operator, Operator.token()));
         let pbx = UdpSocket::bind("127.0.0.1:0").expect("loopback has free ports");
@@ -92,7 +81,7 @@ impl Office {
             stored_tokens,
             session,
             scim_user: OnceLock::new(),
-            process,
+            server,
             folder,
         }
     }
@@ -284,10 +273,10 @@ let token = json!({ "name": format!("{reader:?}"), "role": role, "scope": scope,
 
     /// Passes the log so far to the record.
     pub fn read_log(&self) {
-        let log = std::fs::read(self.folder.path().join("log")).expect("the log exists");
+        let log = self.server.process.log();
         let sink = self.record.sink(Log, LOG);
-        sink.add(&log);
-        sink.answered(String::from_utf8_lossy(&log).contains("refusals"), "");
+        sink.add(log.as_bytes());
+        sink.answered(log.contains("refusals"), "");
     }
 
     /// Searches the support archive. The operator passes it on, so it may have no more than the log, and no address of a user.
@@ -354,30 +343,30 @@ let token = json!({ "name": format!("{reader:?}"), "role": role, "scope": scope,
         self.write("PUT", path, body);
     }
 
-    fn write(&self, method: &'static str, path: &str, body: Value) -> Response {
+    fn write(&self, method: &'static str, path: &str, body: Value) -> HttpMessage {
         self.accepted(Operator, &Request::new(method, path, &body.to_string()))
     }
 
-    fn accepted(&self, reader: Reader, request: &Request) -> Response {
+    fn accepted(&self, reader: Reader, request: &Request) -> HttpMessage {
         let token = reader.token().expect("the reader has a token");
         let send = || request.with(&format!("Authorization: Bearer {token}\r\n")).send(self.http);
         let deadline = Instant::now() + MAX_WAIT;
         let mut response = send();
         // After a 504 the write may be stored, and a second POST would conflict with it.
-        while (response.status == 503 || (response.status == 504 && request.method != "POST"))
+        while (response.status() == 503 || (response.status() == 504 && request.method != "POST"))
             && Instant::now() < deadline
         {
             std::thread::sleep(POLL);
             response = send();
-            if request.method == "DELETE" && response.status == 404 {
+            if request.method == "DELETE" && response.status() == 404 {
                 return response;
             }
         }
-        assert!((200..300).contains(&response.status), "{request:?}: {response:?}");
+        assert!((200..300).contains(&response.status()), "{request:?}: {response:?}");
         response
     }
 
-    fn send(&self, phone: &Phone, from: &str, request: phone::Request) {
+    fn send(&self, phone: &RecordedPhone, from: &str, request: phone::Request) {
         let (record, request) = (Record::default(), phone::Request { from: from.into(), ..request });
         assert!(
             phone.send(&request, &record.sink(Owner, "")),
@@ -392,25 +381,6 @@ let token = json!({ "name": format!("{reader:?}"), "role": role, "scope": scope,
             assert!(Instant::now() < deadline, "{path} has no {text}: {}", self.get(path));
             std::thread::sleep(POLL);
         }
-    }
-}
-
-impl Drop for Office {
-    fn drop(&mut self) {
-        // The server must not write to the folder while that is removed.
-        self.process.stop();
-    }
-}
-
-impl Process {
-    fn stop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        self.stop();
     }
 }
 

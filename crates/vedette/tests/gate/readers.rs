@@ -3,6 +3,7 @@
 //! All private things belong to alice@vedette.test, of the tenant `acme`. Her alias is 201@vedette.test.
 
 use Reader::*;
+use test_kit::Account;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reader {
@@ -122,18 +123,10 @@ pub const WITHOUT_PAGES: &[Reader] = &[PbxToken, ScimToken, UsageToken];
 
 pub const SEE_COLLEAGUES: &[Reader] = &[ColleaguesToken, AvailabilityToken];
 
-pub const DOMAIN: &str = "vedette.test";
 pub const OWNER: &str = "alice@vedette.test";
 pub const OWNERS_NUMBER: &str = "201@vedette.test";
 /// The alias of [`BlockedByNumber`].
 pub const BLOCKED_NUMBER: &str = "209@vedette.test";
-
-#[derive(Clone, Debug)]
-pub struct Account {
-    pub user: String,
-    pub domain: &'static str,
-    pub password: String,
-}
 
 impl Reader {
     pub fn account(self) -> Option<Account> {
@@ -159,16 +152,6 @@ impl Reader {
     pub fn token(self) -> Option<String> {
         let kind = if self == Operator { "marker-token" } else { "the-token" };
         (![Anonymous, LocalProgram].contains(&self)).then(|| format!("{kind}-of-{self:?}"))
-    }
-}
-
-impl Account {
-    pub fn of(user: &str) -> Account {
-        Account { user: user.into(), domain: DOMAIN, password: format!("{user}pw") }
-    }
-
-    pub fn address(&self) -> String {
-        format!("{}@{}", self.user, self.domain)
     }
 }
 

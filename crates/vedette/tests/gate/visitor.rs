@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
+use test_kit::http::HttpMessage;
 
 use crate::doors::{self, DELIVERY, Door, LOG_IN, LOG_OUT, Way};
+use crate::http::Recordable;
 use crate::office::Office;
-use crate::phone::{self, Dialog, Phone};
+use crate::phone::{self, RecordedPhone, Subscription};
 use crate::readers::Reader;
 use crate::record::Sink;
 use crate::{between, grpc, http};
@@ -18,12 +20,12 @@ pub struct Visitor<'o> {
     pub reader: Reader,
     office: &'o Office,
     /// A reader with a token has no phone.
-    phone: Option<Phone>,
+    phone: Option<RecordedPhone>,
     grpc: grpc::Client,
     cookie: String,
     form_token: String,
     /// By the name of the door.
-    dialogs: Vec<(String, Dialog)>,
+    dialogs: Vec<(String, Subscription)>,
     /// The names of the doors that the reader has tried.
     tried: BTreeSet<String>,
 }
@@ -34,7 +36,7 @@ impl<'o> Visitor<'o> {
         let account = reader.account();
         let has_phone = account.is_some() || reader == Reader::Anonymous;
         let other = office.record.sink(reader, DELIVERY);
-        let phone = has_phone.then(|| Phone::connect(office.sip, account.clone(), other));
+        let phone = has_phone.then(|| RecordedPhone::connect(office.sip, account.clone(), other));
         let (grpc, (cookie, form_token, dialogs, tried)) =
             (grpc::Client::connect(office.http, reader, office.token(reader)), Default::default());
         let mut visitor = Visitor { reader, office, phone, grpc, cookie, form_token, dialogs, tried };
@@ -60,7 +62,7 @@ impl<'o> Visitor<'o> {
         self.go(&door.way, is_first, &self.office.record.sink(self.reader, &door.name))
     }
 
-    pub fn phone(&self) -> &Phone {
+    pub fn phone(&self) -> &RecordedPhone {
         self.phone.as_ref().expect("the reader has a phone")
     }
 
@@ -83,7 +85,7 @@ impl<'o> Visitor<'o> {
         let response = self.as_form(&http::Request::new("POST", "/logout", "")).send(self.office.http);
         let sink = self.office.record.sink(self.reader, LOG_OUT);
         response.record(&sink);
-        sink.answered(response.status == 303, &response.body);
+        sink.answered(response.status() == 303, &response.body);
     }
 
     fn log_in(&mut self) {
@@ -95,17 +97,17 @@ impl<'o> Visitor<'o> {
         };
         let response = self.open_page(&self.as_form(&http::Request::new("POST", "/login", &fields)));
         if crate::readers::WITHOUT_PAGES.contains(&self.reader) {
-            assert_ne!(response.status, 303, "{:?} can log in", self.reader);
+            assert_ne!(response.status(), 303, "{:?} can log in", self.reader);
             return;
         }
-        assert_eq!(response.status, 303, "{:?} cannot log in: {response:?}", self.reader);
+        assert_eq!(response.status(), 303, "{:?} cannot log in: {response:?}", self.reader);
         self.office.record.sink(self.reader, LOG_IN).answered(true, "");
         self.open_page(&self.with_session(&http::Request::new("GET", "/wall", "")));
         assert!(!self.form_token.is_empty(), "{:?} gets no form", self.reader);
     }
 
     /// Keeps the cookie and the token of the forms, as a browser does.
-    fn open_page(&mut self, request: &http::Request) -> http::Response {
+    fn open_page(&mut self, request: &http::Request) -> HttpMessage {
         let response = request.send(self.office.http);
         response.record(&self.office.record.sink(self.reader, "GET /login"));
         if let Some((cookie, _)) = response.header("set-cookie").split_once(';') {
@@ -133,7 +135,7 @@ impl<'o> Visitor<'o> {
             Way::Http(request) => self.with_token(request).send(server).record(sink),
             Way::FixedText(request) => {
                 let response = self.with_token(request).send(server);
-                http::Response { body: crate::things::without_words(&response.body), ..response }.record(sink)
+                HttpMessage { body: crate::things::without_words(&response.body), ..response }.record(sink)
             }
             Way::Stream(request) => self.with_token(request).follow(server, lasts, sink),
             Way::Form(request) => self.as_form(request).send(server).record(sink),
@@ -159,7 +161,7 @@ impl<'o> Visitor<'o> {
         let challenge =
             response.head.lines().find(|line| line.starts_with("www-authenticate") && line.contains("MD5"));
         let Some((account, challenge)) = self.reader.account().zip(challenge) else { return is_served };
-        let authorization = phone::authorization(&account, challenge, request.method, &request.path);
+        let authorization = account.authorization(challenge, request.method, &request.path);
         request.with(&authorization).send(self.office.http).record(sink)
     }
 

@@ -5,15 +5,14 @@ use std::net::{SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
 
 use sip::{Message, MessageLimits, Method, Name, ResponseWriter};
+use test_kit::{Account, DOMAIN, free_address, until};
 
 use crate::doors::{self, DELIVERY, PARTNERS, Way};
-use crate::phone::{self, Phone, Request};
-use crate::ports::free_address;
+use crate::phone::{RecordedPhone, Request};
 use crate::readers::Reader::{self, *};
-use crate::readers::{Account, DOMAIN, OWNER, OWNERS_NUMBER};
+use crate::readers::{OWNER, OWNERS_NUMBER};
 use crate::record::{MAX_WAIT, Record};
-use crate::server::Server;
-use crate::{between, documents};
+use crate::{VEDETTE, between, documents};
 
 /// The limits are so high that no refusal of a rate hides the check of a right.
 const SETTINGS: &str = r#"
@@ -37,11 +36,11 @@ fn only_a_flow_for_which_the_pbx_vouches_has_the_rights_of_a_phone() {
     let flags =
         ["--managers", "1", "--config", &config, "--data", &data, "--pbx", &pbx, "--pbx-kind", "other"];
     let sip = free_address();
-    let mut server = Server::up_at(sip, free_address(), &flags);
+    let mut server = VEDETTE.up_at(sip, free_address(), &flags);
     let record = Record::default();
-    let over_tcp = |reader| Phone::connect(sip, Owner.account(), record.sink(reader, DELIVERY));
+    let over_tcp = |reader| RecordedPhone::connect(sip, Owner.account(), record.sink(reader, DELIVERY));
 
-    let desk = Phone::bind(sip, Owner.account(), record.sink(Owner, DELIVERY));
+    let desk = RecordedPhone::bind(sip, Owner.account(), record.sink(Owner, DELIVERY));
     register(&desk, OWNER, "");
     let headers = "Event: presence\r\nContent-Type: application/pidf+xml\r\n";
     send_until_served(
@@ -50,11 +49,12 @@ fn only_a_flow_for_which_the_pbx_vouches_has_the_rights_of_a_phone() {
         doors::request("PUBLISH", OWNER, headers, &documents::pidf_with_location()),
     );
     assert_sees_note(&desk, OWNER);
-    let colleague = Phone::connect(sip, Colleague.account(), record.sink(Colleague, DELIVERY));
+    let colleague = RecordedPhone::connect(sip, Colleague.account(), record.sink(Colleague, DELIVERY));
     register(&colleague, &Colleague.address(), "");
     assert_sees_note(&colleague, &Colleague.address());
 
-    let neighbour = Phone::bind(sip, Some(Account::of("neighbour")), record.sink(Neighbour, DELIVERY));
+    let neighbour =
+        RecordedPhone::bind(sip, Some(Account::of("neighbour")), record.sink(Neighbour, DELIVERY));
     let [edge, namesake, inventor, laptop] =
         [BehindEdgeProxy, SameExtensionElsewhere, MadeUpDigest, Unregistered].map(over_tcp);
     register(&edge, OWNER, EDGE);
@@ -76,7 +76,7 @@ fn only_a_flow_for_which_the_pbx_vouches_has_the_rights_of_a_phone() {
     // A phone loses the owner's rights with the number under which it has registered.
     server.ctl(&["people", "set", OWNER, "--addresses", "209"]);
     let number = Account::of("209").address();
-    let passed_on = Phone::connect(sip, Some(Account::of("209")), record.sink(Owner, DELIVERY));
+    let passed_on = RecordedPhone::connect(sip, Some(Account::of("209")), record.sink(Owner, DELIVERY));
     register(&passed_on, &number, "");
     let subscriptions = assert_sees_note(&passed_on, OWNER);
     server.ctl(&["people", "set", OWNER, "--addresses", "210"]);
@@ -84,7 +84,7 @@ fn only_a_flow_for_which_the_pbx_vouches_has_the_rights_of_a_phone() {
 
     // The next dispatcher has seen neither a REGISTER nor a challenge.
     server.stop();
-    let _next = Server::up_at(sip, server.http, &flags);
+    let _next = VEDETTE.up_at(sip, server.http, &flags);
     assert_sees_note(&desk, OWNER);
     let laptop = over_tcp(Unregistered);
     assert_refused_everywhere(&record, &[(Unregistered, &laptop, "")]);
@@ -104,23 +104,21 @@ fn a_registration_beyond_the_limit_of_a_tenant_does_not_count_as_a_full_director
     let pbx = start_pbx().to_string();
     let sip = free_address();
     let flags = ["--managers", "1", "--config", &config, "--pbx", &pbx, "--pbx-kind", "other"];
-    let server = Server::up_at(sip, free_address(), &flags);
+    let server = VEDETTE.up_at(sip, free_address(), &flags);
     server.ctl(&["people", "add", &Colleague.address(), "--name", "First"]);
     server.ctl(&["tenant", "set", "acme", "--max-people", "1"]);
-    let desk = Phone::bind(sip, Owner.account(), Record::default().sink(Owner, DELIVERY));
+    let desk = RecordedPhone::bind(sip, Owner.account(), Record::default().sink(Owner, DELIVERY));
 
     register(&desk, OWNER, "");
 
-    let deadline = Instant::now() + MAX_WAIT;
-    while !server.get("/metrics").contains("bound=\"people_of_tenant\"") {
-        assert!(Instant::now() < deadline, "the limit of the tenant is not counted");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    until("the limit of the tenant to be counted", || {
+        server.get("/metrics").contains("bound=\"people_of_tenant\"")
+    });
     assert!(!server.get("/metrics").contains("bound=\"people\""));
 }
 
 /// Lets each reader try all doors of phones in the owner's name, with further headers. Each request waits for a REGISTER, so all run at once.
-fn assert_refused_everywhere(record: &Record, readers: &[(Reader, &Phone, &str)]) {
+fn assert_refused_everywhere(record: &Record, readers: &[(Reader, &RecordedPhone, &str)]) {
     let doors = doors::all();
     std::thread::scope(|scope| {
         for door in doors.iter().filter(|door| !door.name.contains(OWNERS_NUMBER)) {
@@ -150,7 +148,7 @@ fn assert_refused_everywhere(record: &Record, readers: &[(Reader, &Phone, &str)]
 }
 
 /// Subscribes to the owner. Returns the record, which has the phone as a reader without rights, so that it lists the markers.
-fn assert_sees_note(phone: &Phone, from: &str) -> Record {
+fn assert_sees_note(phone: &RecordedPhone, from: &str) -> Record {
     let record = send_until_served(phone, from, doors::subscribe("presence", OWNER, "", ""));
     let missing = record.wait(|found| {
         let has_note = found.leaks().iter().any(|leak| leak.contains("got Note"));
@@ -165,7 +163,7 @@ fn assert_sees_note(phone: &Phone, from: &str) -> Record {
 }
 
 /// On a busy machine a vouch may take longer than a request waits for it.
-fn send_until_served(phone: &Phone, from: &str, request: Request) -> Record {
+fn send_until_served(phone: &RecordedPhone, from: &str, request: Request) -> Record {
     let record = Record::default();
     let request = Request { from: from.into(), ..request };
     let deadline = Instant::now() + MAX_WAIT;
@@ -180,12 +178,12 @@ fn send_until_served(phone: &Phone, from: &str, request: Request) -> Record {
     }
 }
 
-fn register(phone: &Phone, user: &str, headers: &str) {
+fn register(phone: &RecordedPhone, user: &str, headers: &str) {
     send_until_served(phone, user, doors::request("REGISTER", user, headers, ""));
 }
 
 /// Registers the namesake, who has the rights of the other tenant, and then the owner with the same credentials.
-fn register_namesake(phone: &Phone) {
+fn register_namesake(phone: &RecordedPhone) {
     let sink = Record::default().sink(SameExtensionElsewhere, "");
     let credentials = digest("other.test", "other.test");
     // The first REGISTER gets the challenge.
@@ -199,7 +197,7 @@ fn register_namesake(phone: &Phone) {
 }
 
 /// Registers a phone under its own name, and returns the nonce that the server then sends to it.
-fn nonce_for(phone: &Phone) -> String {
+fn nonce_for(phone: &RecordedPhone) -> String {
     let user = Account::of("neighbour").address();
     register(phone, &user, "");
     send_until_served(phone, &user, doors::subscribe("dialog", &user, "", ""));
@@ -210,7 +208,7 @@ fn nonce_for(phone: &Phone) -> String {
 
 fn digest(realm: &'static str, nonce: &str) -> String {
     let account = Account { domain: realm, ..Account::of("alice") };
-    phone::authorization(&account, &format!("realm=\"{realm}\", nonce=\"{nonce}\""), "REGISTER", "sip:pbx")
+    account.authorization(&format!("realm=\"{realm}\", nonce=\"{nonce}\""), "REGISTER", "sip:pbx")
 }
 
 /// Starts a PBX that accepts every digest. The realm and the nonce of its challenges are the domain.

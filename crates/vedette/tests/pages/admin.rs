@@ -1,10 +1,11 @@
 //! The pages of administrators and operators in headless Chromium, with the real binary and its demo company.
 
 use serde_json::json;
+use test_kit::Server;
 
 use crate::TOKEN;
+use crate::VEDETTE;
 use crate::browser::{self, Browser};
-use crate::server::Server;
 
 #[test]
 fn an_administrator_imports_invites_and_erases_a_person() {
@@ -102,7 +103,7 @@ fn start() -> Option<(Browser, Server)> {
     let program = browser::program()?;
     let config = tempfile::Builder::new().suffix(".toml").tempfile().expect("a file");
     std::fs::write(&config, format!("[http]\ntoken = \"{TOKEN}\"\n")).expect("room for a file");
-    let server = Server::up(&["--managers", "1", "--config", config.path().to_str().expect("a plain path")]);
+    let server = VEDETTE.up(&["--managers", "1", "--config", config.path().to_str().expect("a plain path")]);
     Some((Browser::start(program, &format!("http://{}", server.http)), server))
 }
 

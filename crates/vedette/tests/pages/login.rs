@@ -3,11 +3,11 @@
 //!     npm install --prefix /tmp/oidc oidc-provider
 //!     OIDC_PROVIDER=/tmp/oidc cargo test -p vedette --test pages login:: -- --include-ignored
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
+use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
+use test_kit::http;
 
 use crate::{Site, TOKEN};
 
@@ -168,17 +168,10 @@ impl Site {
     #[track_caller]
     fn request(&self, method: &str, path: &str, body: Value) -> Value {
         let body = if body.is_null() { String::new() } else { body.to_string() };
-        let mut stream = TcpStream::connect(self.server.http).unwrap();
-        let head = format!(
-            "Host: {}\r\nAuthorization: Bearer {TOKEN}\r\nContent-Type: application/json",
-            self.server.http
-        );
-        let request =
-            format!("{method} /v1/{path} HTTP/1.0\r\n{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-        let mut answer = String::new();
-        stream.write_all(request.as_bytes()).and_then(|()| stream.read_to_string(&mut answer)).unwrap();
-        assert!(answer[9..].starts_with('2'), "{method} {path}: {answer}");
-        serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap_or_default()
+        let headers = http::bearer(TOKEN) + "Content-Type: application/json\r\n";
+        let response = http::send(self.server.http, method, &format!("/v1/{path}"), &headers, &body);
+        assert!((200..300).contains(&response.status()), "{method} {path}: {response}");
+        serde_json::from_str(&response.body).unwrap_or_default()
     }
 
     fn invitation(&self, address: &str) -> String {

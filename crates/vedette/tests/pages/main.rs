@@ -3,33 +3,20 @@
 //!     PICTURES=/tmp/pictures cargo test -p vedette --test pages      # also takes pictures of every page
 
 mod admin;
-// These tests do not use all of the PBX.
-#[allow(dead_code)]
-#[path = "../up/asterisk.rs"]
-mod asterisk;
 mod browser;
 mod login;
-// These tests do not use all methods of the phone and the server.
-#[allow(dead_code)]
-#[path = "../up/phone.rs"]
-mod phone;
-#[path = "../../../../cluster/tests/it/ports.rs"]
-mod ports;
 mod reception;
-#[allow(dead_code)]
-#[path = "../up/server.rs"]
-mod server;
 
 use std::net::SocketAddr;
 use std::path::Path;
 
 use browser::Browser;
-use phone::{Phone, pidf, tag};
-use ports::free_address;
 use serde_json::{Value, json};
-use server::Server;
 use sip::Name;
 use tempfile::TempDir;
+use test_kit::{Binary, Phone, Server, free_address, pidf, tag};
+
+static VEDETTE: Binary = Binary::new(env!("CARGO_BIN_EXE_vedette"));
 
 const TOKEN: &str = "the-token-of-the-operator";
 /// A name that does not fit into a column.
@@ -110,7 +97,7 @@ fn serve(folder: &Path, sip: SocketAddr, http: SocketAddr) -> Server {
     let files = ["accounts.toml", "sip.toml", "data"].map(|name| folder.join(name));
     let [accounts, config, data] = files.each_ref().map(|file| file.to_str().expect("a plain path"));
     let flags = ["--managers", "1", "--accounts", accounts, "--config", config, "--data", data];
-    Server::up_at(sip, http, &flags)
+    VEDETTE.up_at(sip, http, &flags)
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! The reception, "My status" and many open tabs, with a directory of people.
 
 use serde_json::{Value, json};
+use test_kit::Asterisk;
 
-use crate::asterisk::Asterisk;
 use crate::{LONG, Site, TOKEN};
 
 /// A name that is longer than a tile, with markup.

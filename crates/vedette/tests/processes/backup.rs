@@ -1,8 +1,9 @@
 //! A new cluster from the backup of one that lost all its disks.
 
-use crate::cluster::{Cluster, until};
+use test_kit::{Phone, pidf, tag, until};
+
+use crate::cluster::Cluster;
 use crate::kill::number;
-use crate::phone::{Phone, pidf, tag};
 
 #[test]
 fn after_a_restore_dialogs_continue_and_no_entity_tag_or_cseq_is_reused() {

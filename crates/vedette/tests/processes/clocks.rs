@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
+use test_kit::until;
 
-use crate::cluster::{Cluster, until};
+use crate::cluster::Cluster;
 
 const RIGHT: &str = "+0";
 const AHEAD: &str = "+730d";

@@ -1,28 +1,28 @@
 //! Runs three managers and a dispatcher as separate processes until the end of the test.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::Write;
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
 
 use proto::v1::StatusRequest;
 use rpc::v1::admin_client::AdminClient;
 use serde_json::Value;
 use tempfile::TempDir;
 use test_authority::Authority;
+use test_kit::{Process, free_address, http, until};
 use tonic::transport::Endpoint;
 
-use crate::ports::free_address;
+use crate::VEDETTE;
 
 /// Counted from 1, as in `manager-1`.
 pub type Number = usize;
 
 pub struct Cluster {
+    /// By name. The first field, so that the processes end before their folder is removed.
+    processes: Vec<(String, Process)>,
     folder: TempDir,
     ports: Ports,
     /// The CA of the certificates, with TLS between the processes.
@@ -33,7 +33,6 @@ pub struct Cluster {
     manager_keys: String,
     /// The managers in `manager.members`.
     declared: usize,
-    processes: Vec<(String, Child)>,
     /// More environment variables for the next start of a process, by its name.
     pub environments: BTreeMap<String, Vec<(&'static str, String)>>,
     /// Makes other tests wait for [`MANY_GROUPS`].
@@ -54,8 +53,6 @@ struct ManagerPorts {
 }
 
 const MANAGERS: usize = 3;
-/// The longest time for any step on a busy machine; after it a test fails.
-const STEP_TIME: Duration = Duration::from_secs(60);
 /// Lets one cluster with many groups run at a time. Unoptimised, the heartbeats of four such clusters need more than two cores, so that
 /// their groups lose their leaders.
 static MANY_GROUPS: Mutex<()> = Mutex::new(());
@@ -189,7 +186,7 @@ impl Cluster {
     pub fn kill_role(&mut self, name: &str) {
         let at = self.processes.iter().position(|(running, _)| running == name).expect("it runs");
         let (_, mut process) = self.processes.remove(at);
-        process.kill().and_then(|()| process.wait()).expect("a child can be killed");
+        process.kill();
     }
 
     /// Sends SIGTERM.
@@ -204,15 +201,13 @@ impl Cluster {
 
     pub fn signal(&self, name: &str, signal: &str) {
         let (_, process) = self.processes.iter().find(|(running, _)| running == name).expect("it runs");
-        let sent = Command::new("sh").args(["-c", &format!("kill -{signal} {}", process.id())]).status();
-        assert!(sent.expect("sh starts").success());
+        process.signal(signal);
     }
 
     /// Waits until a process has ended, and returns whether it succeeded.
     pub fn ends_well(&mut self, name: &str) -> bool {
         let (_, process) = self.processes.iter_mut().find(|(running, _)| running == name).expect("it ran");
-        until("a process to end", || process.try_wait().expect("it is a child").is_some());
-        process.wait().expect("it is a child").success()
+        process.wait().success()
     }
 
     /// Waits until a manager has ended without a signal, and returns its log.
@@ -220,8 +215,8 @@ impl Cluster {
         let name = format!("manager-{manager}");
         let at = self.processes.iter().position(|(running, _)| *running == name).expect("it was started");
         let (_, mut process) = self.processes.remove(at);
-        until("a manager to end", || process.try_wait().expect("it is a child").is_some());
-        std::fs::read_to_string(self.log(&name)).expect("it has a log")
+        process.wait();
+        process.log()
     }
 
     /// Restarts a killed manager and waits until it has applied all entries that were committed before.
@@ -246,7 +241,7 @@ impl Cluster {
 
     pub fn kill_all(&mut self) {
         for (_, mut process) in self.processes.drain(..) {
-            process.kill().and_then(|()| process.wait()).expect("a child can be killed");
+            process.kill();
         }
     }
 
@@ -266,7 +261,8 @@ impl Cluster {
 
     /// Runs `vedette restore` for the data folder of a manager. Returns its report or its error.
     pub fn run_restore(&self, source: &Path, manager: Number) -> Result<String, String> {
-        let done = vedette().arg("restore").arg(source).arg("--data").arg(self.data(manager)).output();
+        let done =
+            VEDETTE.command().arg("restore").arg(source).arg("--data").arg(self.data(manager)).output();
         let done = done.expect("restore starts");
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
         if done.status.success() { Ok(text(&done.stdout)) } else { Err(text(&done.stderr)) }
@@ -398,15 +394,14 @@ impl Cluster {
 
     /// Returns what `vedette ctl --json status` prints, without the cost of a process; null if there is no answer.
     fn status(&self) -> Value {
-        let response = get(self.ports.http, "/v1/status", &format!("Authorization: Bearer {TOKEN}\r\n"));
-        let body = response.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-        serde_json::from_str(body).unwrap_or(Value::Null)
+        let response = http::try_send(self.ports.http, "GET", "/v1/status", &http::bearer(TOKEN), "");
+        response.ok().and_then(|response| serde_json::from_str(&response.body).ok()).unwrap_or(Value::Null)
     }
 
     /// Runs `vedette ctl --json` with the settings file of a role.
     pub fn ctl_as(&self, role: &str, words: &[&str]) -> Value {
         let config = self.folder.path().join(format!("{role}.toml"));
-        let output = vedette().args(["ctl", "--json", "--config"]).arg(config).args(words).output();
+        let output = VEDETTE.command().args(["ctl", "--json", "--config"]).arg(config).args(words).output();
         let output = output.expect("ctl starts");
         serde_json::from_slice(&output.stdout)
             .unwrap_or_else(|_| panic!("{role}: {}", String::from_utf8_lossy(&output.stderr)))
@@ -447,7 +442,7 @@ impl Cluster {
 
     /// Returns whether the dispatcher has a manager that accepts requests. Without such a manager it is ready too, with a warning.
     fn serves(&self) -> bool {
-        readiness(self.ports.http).ends_with("\r\n\r\nready\n")
+        readiness(self.ports.http).is_some_and(|response| response.body == "ready\n")
     }
 
     /// Runs `vedette ctl --json`; returns null if there is no answer.
@@ -458,7 +453,7 @@ impl Cluster {
 
     /// Returns a `vedette ctl` command with the operator's token.
     pub fn asking(&self, api: SocketAddr) -> Command {
-        let mut command = vedette();
+        let mut command = VEDETTE.command();
         command.env("VEDETTE_TOKEN", TOKEN).args(["ctl", "--json", "--api", &format!("http://{api}")]);
         command
     }
@@ -476,19 +471,11 @@ impl Cluster {
         let file = self.folder.path().join(format!("{name}.toml"));
         std::fs::write(&file, format!("{config}{}{}", self.tls_config(name), self.also))
             .expect("the folder takes files");
-        let log =
-            File::options().create(true).append(true).open(self.log(name)).expect("the folder takes files");
-        let mut command = vedette();
-        let process = command
-            .env("NO_COLOR", "1")
-            .envs(self.environments.remove(name).unwrap_or_default())
-            .arg(role)
-            .arg("--config")
-            .arg(file)
-            .stderr(log)
-            .stdout(Stdio::null())
-            .spawn();
-        self.processes.push((name.to_owned(), process.expect("the binary starts")));
+        let mut command = VEDETTE.command();
+        command.arg(role).arg("--config").arg(file).stdout(Stdio::null());
+        command.envs(self.environments.remove(name).unwrap_or_default());
+        let process = Process::start(&mut command, self.log(name));
+        self.processes.push((name.to_owned(), process));
     }
 
     pub fn log(&self, name: &str) -> PathBuf {
@@ -542,19 +529,6 @@ impl Cluster {
     }
 }
 
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for (name, process) in &mut self.processes {
-            // The process may have ended already.
-            let _ = process.kill().and_then(|()| process.wait());
-            if std::thread::panicking() {
-                let log = std::fs::read_to_string(self.folder.path().join(format!("{name}.log")));
-                eprintln!("--- {name}\n{}", log.unwrap_or_default());
-            }
-        }
-    }
-}
-
 impl Ports {
     fn choose(managers: usize) -> Ports {
         let manager = || ManagerPorts { sip: free_address(), grpc: free_address() };
@@ -571,25 +545,13 @@ impl Ports {
 const TOKEN: &str = "the-operator-of-these-tests";
 const COMMON: &str = "domains = [\"vedette.test\"]\nsecret = \"the secret of these tests\"\n";
 
-pub fn is_ready(http: SocketAddr) -> bool {
-    readiness(http).lines().next().is_some_and(|line| line.contains(" 200 "))
+pub fn is_ready(address: SocketAddr) -> bool {
+    readiness(address).is_some_and(|response| response.status() == 200)
 }
 
-fn readiness(http: SocketAddr) -> String {
-    get(http, "/readyz", "")
-}
-
-/// Returns the whole response; it is empty if the process does not answer.
-fn get(http: SocketAddr, path: &str, headers: &str) -> String {
-    let asked = TcpStream::connect(http).and_then(|mut http| {
-        http.write_all(format!("GET {path} HTTP/1.0\r\n{headers}\r\n").as_bytes())?;
-        std::io::read_to_string(http)
-    });
-    asked.unwrap_or_default()
-}
-
-fn vedette() -> Command {
-    Command::new(env!("CARGO_BIN_EXE_vedette"))
+/// Returns `None` if the process does not answer.
+fn readiness(address: SocketAddr) -> Option<http::HttpMessage> {
+    http::try_send(address, "GET", "/readyz", "", "").ok()
 }
 
 /// Returns the managers that answered.
@@ -608,15 +570,4 @@ fn groups(status: &Value) -> impl Iterator<Item = (Number, &Value)> {
 
 fn number(manager: &Value) -> Option<Number> {
     manager["name"].as_str()?.strip_prefix("manager-")?.parse().ok()
-}
-
-pub fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + STEP_TIME;
-    let mut pause = Duration::from_millis(50);
-    while !done() {
-        assert!(Instant::now() < deadline, "waited for {what}");
-        std::thread::sleep(pause);
-        // Most checks start a process, which takes the cores from the cluster.
-        pause = (pause * 3 / 2).min(Duration::from_millis(500));
-    }
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use proto::v1::FollowBoardRequest;
 use rpc::v1::readers_client::ReadersClient;
+use test_kit::{Dialog, Phone, pidf, tag, until};
 
-use crate::cluster::{Cluster, Number, is_ready, until};
+use crate::cluster::{Cluster, Number, is_ready};
 use crate::kill::number;
 use crate::office::Office;
-use crate::phone::{Dialog, Phone, pidf, tag};
 
 /// They are in several groups.
 const USERS: [&str; 8] = ["carol", "dave", "erin", "frank", "grace", "heidi", "ivan", "judy"];

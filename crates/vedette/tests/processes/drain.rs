@@ -3,8 +3,9 @@
 use std::io::Write;
 use std::net::TcpStream;
 
-use crate::cluster::{Cluster, is_ready, until};
-use crate::phone::Phone;
+use test_kit::{Phone, until};
+
+use crate::cluster::{Cluster, is_ready};
 
 #[test]
 fn the_api_answers_while_it_drains_and_closes_each_connection_after_a_response() {

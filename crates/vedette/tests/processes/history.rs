@@ -5,9 +5,10 @@ use std::path::Path;
 
 use proto::v1::{Change, HistoryRequest};
 use rpc::v1::presence_client::PresenceClient;
+use test_kit::until;
 use tonic::transport::Endpoint;
 
-use crate::cluster::{Cluster, until};
+use crate::cluster::Cluster;
 
 /// More than a manager has in memory.
 const CHANGES: usize = 40;

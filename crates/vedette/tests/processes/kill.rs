@@ -1,9 +1,9 @@
 //! kill -9 of the leader and of a follower.
 
 use sip::Message;
+use test_kit::{Dialog, Phone, pidf, tag};
 
 use crate::cluster::{Cluster, Number};
-use crate::phone::{Dialog, Phone, pidf, tag};
 
 const ALICE: &str = "alice@vedette.test";
 

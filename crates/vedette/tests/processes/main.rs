@@ -11,12 +11,6 @@ mod history;
 mod kill;
 mod members;
 mod office;
-// These tests do not use all methods of the phone.
-#[allow(dead_code)]
-#[path = "../up/phone.rs"]
-mod phone;
-#[path = "../../../../cluster/tests/it/ports.rs"]
-mod ports;
 mod roles;
 mod secrecy;
 mod sites;
@@ -25,3 +19,7 @@ mod support;
 mod survivor;
 mod traces;
 mod verdicts;
+
+use test_kit::Binary;
+
+static VEDETTE: Binary = Binary::new(env!("CARGO_BIN_EXE_vedette"));

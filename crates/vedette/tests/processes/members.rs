@@ -1,7 +1,8 @@
 //! Removing a manager and adding it again.
 
-use crate::cluster::{Cluster, until};
-use crate::phone::{Phone, pidf, tag};
+use test_kit::{Phone, pidf, tag, until};
+
+use crate::cluster::Cluster;
 
 #[test]
 fn a_removed_manager_exits_with_the_remedy_and_can_be_added_again() {

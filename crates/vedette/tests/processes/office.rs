@@ -1,8 +1,9 @@
 //! State that must outlast the loss of a cluster.
 
-use crate::cluster::{Cluster, until};
+use test_kit::{Dialog, Phone, pidf, tag, until};
+
+use crate::cluster::Cluster;
 use crate::kill::number;
-use crate::phone::{Dialog, Phone, pidf, tag};
 
 /// In several groups, if there are several.
 const USERS: [&str; 6] = ["carol", "dave", "erin", "frank", "grace", "heidi"];

@@ -1,9 +1,9 @@
 //! Several auth-adapters, and `vedette ctl` with the settings of a role.
 
 use serde_json::Value;
+use test_kit::{Phone, pidf, tag};
 
 use crate::cluster::Cluster;
-use crate::phone::{Phone, pidf, tag};
 
 #[test]
 fn one_of_two_auth_adapters_may_fail_and_ctl_works_with_the_settings_of_any_role() {

@@ -1,7 +1,8 @@
 //! Mutual TLS between the processes.
 
+use test_kit::{Phone, pidf, tag};
+
 use crate::cluster::Cluster;
-use crate::phone::{Phone, pidf, tag};
 
 #[test]
 fn over_tls_phones_are_served_also_after_a_restart_of_the_leader() {

@@ -1,6 +1,8 @@
 //! A second site that follows the first one and replaces it.
 
-use crate::cluster::{Cluster, until};
+use test_kit::until;
+
+use crate::cluster::Cluster;
 use crate::office::Office;
 
 #[test]

@@ -1,11 +1,11 @@
 //! Groups that are split while they serve.
 
 use serde_json::Value;
+use test_kit::{Phone, pidf, tag, until};
 
-use crate::cluster::{Cluster, until};
+use crate::cluster::Cluster;
 use crate::kill::number;
 use crate::office::Office;
-use crate::phone::{Phone, pidf, tag};
 
 /// Some of them are in each half of a group.
 const USERS: [&str; 8] = ["carol", "dave", "erin", "frank", "grace", "heidi", "ivan", "judy"];

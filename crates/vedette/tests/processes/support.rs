@@ -1,8 +1,10 @@
 //! Every role reloads on SIGHUP, and sends its part of a support archive.
 
 use serde_json::{Value, json};
+use test_kit::until;
 
-use crate::cluster::{Cluster, until};
+use crate::VEDETTE;
+use crate::cluster::Cluster;
 
 #[test]
 fn every_role_survives_sighup_and_is_in_the_support_archive_or_is_named_as_missing() {
@@ -12,7 +14,7 @@ fn every_role_survives_sighup_and_is_in_the_support_archive_or_is_named_as_missi
     // With `--config` no running process adds its own report, so all reports come through the managers.
     let config = cluster.settings_file("dispatcher");
     let take = || {
-        let mut ctl = std::process::Command::new(env!("CARGO_BIN_EXE_vedette"));
+        let mut ctl = VEDETTE.command();
         ctl.args(["ctl", "--json", "--config"]).arg(&config).arg("support").arg(&file);
         serde_json::from_slice(&ctl.output().unwrap().stdout).unwrap_or(Value::Null)
     };

@@ -4,8 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+use test_kit::until;
 
-use crate::cluster::{Cluster, until};
+use crate::cluster::Cluster;
 use crate::office::Office;
 
 #[test]

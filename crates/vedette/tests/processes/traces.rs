@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex};
 use proto::otlp::any_value::Value;
 use proto::otlp::{ExportTraceServiceRequest, ExportTraceServiceResponse, Resource, Span};
 use rpc::otlp::trace_service_server::{TraceService, TraceServiceServer};
+use test_kit::{Phone, pidf, tag, until};
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Response, Status};
 
-use crate::cluster::{Cluster, until};
-use crate::phone::{Phone, pidf, tag};
+use crate::cluster::Cluster;
 
 /// Stores each span with its source, such as "vedette-manager manager-2".
 #[derive(Clone, Default)]

@@ -1,8 +1,9 @@
 //! The verdict follows processes that fail and return.
 
 use serde_json::Value;
+use test_kit::until;
 
-use crate::cluster::{Cluster, until};
+use crate::cluster::Cluster;
 
 #[test]
 fn the_check_names_killed_processes_and_passes_after_their_return() {

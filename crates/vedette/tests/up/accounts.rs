@@ -3,10 +3,10 @@
 use std::io::Write;
 
 use sip::header::Name;
+use test_kit::{Phone, pidf, tag};
 
+use crate::VEDETTE;
 use crate::command_line::assert_refused;
-use crate::phone::{Phone, pidf, tag};
-use crate::server::Server;
 
 fn file(text: &str) -> tempfile::TempPath {
     let mut file = tempfile::NamedTempFile::new().expect("a file");
@@ -19,7 +19,7 @@ fn accounts_are_read_from_the_source_in_the_settings() {
     let accounts = file("[[account]]\nuri = \"sip:zoe@vedette.test\"\npassword = \"zoepw\"\n");
     let config = file(&format!("[auth]\naccounts = {:?}\n", accounts.to_str().unwrap()));
 
-    let server = Server::up(&["--managers", "1", "--config", config.to_str().unwrap()]);
+    let server = VEDETTE.up(&["--managers", "1", "--config", config.to_str().unwrap()]);
 
     let mut zoe = Phone::new("zoe", server.sip);
     assert!(!tag(&zoe.publish("", 600, &pidf("zoe", "open", "here"))).is_empty());
@@ -32,7 +32,7 @@ fn the_domains_of_an_accounts_csv_are_served() {
     std::fs::write(&accounts, "user;password;domain\r\nzoe;zoepw;vedette.test\r\n101;0123;lab.test\r\n")
         .unwrap();
 
-    let server = Server::up(&["--managers", "1", "--accounts", accounts.to_str().unwrap()]);
+    let server = VEDETTE.up(&["--managers", "1", "--accounts", accounts.to_str().unwrap()]);
 
     let mut zoe = Phone::new("zoe", server.sip);
     assert!(!tag(&zoe.publish("", 600, &pidf("zoe", "open", "here"))).is_empty());
@@ -43,7 +43,7 @@ fn the_domains_of_an_accounts_csv_are_served() {
 fn blocking_a_customer_in_the_accounts_file_ends_the_subscriptions() {
     let account = |name| format!("[[account]]\nuri = \"sip:{name}@vedette.test\"\npassword = \"{name}pw\"\n");
     let accounts = file(&(account("alice") + &account("bob")));
-    let server = Server::up(&["--managers", "1", "--accounts", accounts.to_str().unwrap()]);
+    let server = VEDETTE.up(&["--managers", "1", "--accounts", accounts.to_str().unwrap()]);
     let (mut alice, mut bob) = (Phone::new("alice", server.sip), Phone::new("bob", server.sip));
     bob.subscribe("alice");
     assert_eq!(bob.notified().text(Name::SubscriptionState).map(|state| &state[..6]), Some("active"));
@@ -59,12 +59,12 @@ fn blocking_a_customer_in_the_accounts_file_ends_the_subscriptions() {
 #[test]
 fn the_status_shows_an_accounts_file_that_cannot_be_read() {
     let accounts = file("[[account]]\nuri = \"sip:zoe@vedette.test\"\npassword = \"zoepw\"\n");
-    let server = Server::up(&["--managers", "1", "--accounts", accounts.to_str().unwrap()]);
+    let server = VEDETTE.up(&["--managers", "1", "--accounts", accounts.to_str().unwrap()]);
     assert!(!server.ctl(&["status"]).contains("failing"));
 
     std::fs::write(&accounts, "[[account]]\nuri = 7\n").unwrap();
 
-    crate::pbx::until("billing fails", || server.ctl(&["status"]).contains("failing: billing"));
+    test_kit::until("billing fails", || server.ctl(&["status"]).contains("failing: billing"));
     assert!(server.ctl(&["status"]).contains("the previous accounts stay"));
 }
 

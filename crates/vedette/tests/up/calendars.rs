@@ -1,12 +1,13 @@
 //! Calendars through the API, with a local server that publishes them.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::io::{BufRead, BufReader, Write};
+use std::net::{SocketAddr, TcpListener};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use test_kit::{Server, http};
 
-use crate::server::Server;
+use crate::VEDETTE;
 
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 const LIMIT: usize = 6 << 20;
@@ -19,7 +20,7 @@ fn a_large_calendar_is_read_by_url_and_as_a_file_and_each_failure_is_shown() {
         "http.token = '{TOKEN}'\nlimits.calendar = {LIMIT}\nmanager.calendar_networks = ['127.0.0.1/32']"
     );
     std::fs::write(&config, settings).unwrap();
-    let server = Server::up(&["--config", config.to_str().unwrap()]);
+    let server = VEDETTE.up(&["--config", config.to_str().unwrap()]);
     let path = |user: usize| format!("/v1/calendars/{user}@vedette.test");
 
     for (user, (name, status, reason)) in
@@ -90,10 +91,6 @@ fn once(server: &Server, path: &str, is_wanted: impl Fn(&Value) -> bool) -> Valu
 }
 
 fn request(server: &Server, method: &str, path: &str, body: &str) -> (u16, Value) {
-    let (mut stream, mut answer) = (TcpStream::connect(server.http).unwrap(), String::new());
-    let head = format!("{method} {path} HTTP/1.0\r\nHost: api\r\nAuthorization: Bearer {TOKEN}\r\n");
-    write!(stream, "{head}Content-Length: {}\r\n\r\n{body}", body.len()).unwrap();
-    stream.read_to_string(&mut answer).unwrap();
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-    (head.split(' ').nth(1).unwrap().parse().unwrap(), serde_json::from_str(body).unwrap())
+    let response = http::send(server.http, method, path, &http::bearer(TOKEN), body);
+    (response.status(), response.json())
 }

@@ -5,10 +5,10 @@ use std::io::{Seek, Write};
 use std::net::TcpListener;
 use std::process::{Command, Output};
 
-use crate::server::{Server, vedette};
+use crate::VEDETTE;
 
 fn run(args: &[&str]) -> Output {
-    vedette().args(args).output().expect("the binary starts")
+    VEDETTE.command().args(args).output().expect("the binary starts")
 }
 
 /// Expects exit status 2 and one line on standard error that contains `text`.
@@ -21,7 +21,7 @@ pub fn assert_refused(args: &[&str], text: &str) {
 
 #[test]
 fn ctrl_c_ends_the_server_with_status_0() {
-    let server = Server::up(&["--managers", "1"]);
+    let server = VEDETTE.up(&["--managers", "1"]);
 
     assert_eq!(server.interrupt().code(), Some(0));
 }
@@ -48,7 +48,7 @@ fn wrong_flags_and_unreadable_files_are_reported_by_name() {
 
 #[test]
 fn status_lists_every_member_and_one_leader() {
-    let server = Server::up(&[]);
+    let server = VEDETTE.up(&[]);
 
     let status = server.ctl(&["status"]);
 
@@ -60,7 +60,7 @@ fn status_lists_every_member_and_one_leader() {
 
 #[test]
 fn the_version_and_the_metric_name_the_same_build() {
-    let server = Server::up(&["--managers", "1"]);
+    let server = VEDETTE.up(&["--managers", "1"]);
 
     let (name, metrics) = (printed(&["--version"]), server.get("/metrics"));
 

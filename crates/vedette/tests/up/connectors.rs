@@ -14,8 +14,9 @@ use hmac::{Hmac, KeyInit, Mac};
 use placement::{GroupId, PresentityKey, Slot, SlotTable};
 use serde_json::{Value, json};
 use sha2::Sha256;
+use test_kit::Server;
 
-use crate::server::{Server, vedette};
+use crate::VEDETTE;
 
 const KEY: &[u8] = b"the key of the helpdesk's webhook";
 const TENANT: &str = "the-token-of-lab.test";
@@ -133,7 +134,7 @@ fn users() -> Vec<String> {
 /// `ctl` with the token of a tenant.
 fn ctl_of_tenant(server: &Server, args: &[&str]) -> Output {
     let api = format!("http://{}", server.http);
-    let mut command = vedette();
+    let mut command = VEDETTE.command();
     command.env("VEDETTE_TOKEN", TENANT).args(["ctl", "--json", "--api", &api]).args(args);
     command.output().expect("ctl starts")
 }
@@ -142,7 +143,7 @@ fn ctl_of_tenant(server: &Server, args: &[&str]) -> Output {
 fn a_connector_reports_the_presentities_of_all_groups_until_it_is_removed() {
     let (folder, receiver, users) = (tempfile::tempdir().unwrap(), Receiver::start(), users());
     let settings = "[manager]\ngroups = 2\nconnector_networks = [\"127.0.0.1/32\"]\n";
-    let server = Server::up(&["--config", &write(folder.path(), "vedette.toml", settings)]);
+    let server = VEDETTE.up(&["--config", &write(folder.path(), "vedette.toml", settings)]);
     let set = |name: &str| {
         let (url, secret) = (format!("http://{}/{name}", receiver.address), STANDARD.encode(KEY));
         let sent = json!({ "kind": "webhook", "url": url, "secret": format!("whsec_{secret}") });
@@ -188,7 +189,7 @@ fn stored_connectors_run_after_a_restart() {
     let settings = write(folder.path(), "vedette.toml", settings);
     let data = folder.path().join("data");
     let flags = ["--config", &settings, "--managers", "1", "--data", data.to_str().unwrap()];
-    let server = Server::up(&flags);
+    let server = VEDETTE.up(&flags);
     let sent = json!({
         "kind": "webhook",
         "url": format!("http://{}/helpdesk", receiver.address),
@@ -197,7 +198,7 @@ fn stored_connectors_run_after_a_restart() {
     server.ctl(&["connectors", "helpdesk", "--set", &write(folder.path(), "a.json", &sent.to_string())]);
     server.kill();
 
-    let server = Server::up(&flags);
+    let server = VEDETTE.up(&flags);
     users.iter().for_each(|user| drop(server.ctl(&["publish", user, "away", "--note", "again"])));
 
     receiver.until_noted("/helpdesk", &users, "again");
@@ -211,7 +212,7 @@ fn a_tenant_manages_its_own_connectors_and_reaches_no_inner_server() {
          [http]\ntokens = [{{ token = \"{TENANT}\", domain = \"lab.test\" }}]\n"
     );
     let settings = write(folder.path(), "vedette.toml", &settings);
-    let server = Server::up(&["--managers", "1", "--config", &settings]);
+    let server = VEDETTE.up(&["--managers", "1", "--config", &settings]);
     let file = |url: &str, domains: Value| {
         let sent = json!({ "kind": "http", "url": url, "domains": domains });
         write(folder.path(), "connector.json", &sent.to_string())

@@ -3,18 +3,16 @@
 use std::net::{SocketAddr, UdpSocket};
 
 use sip::Name;
+use test_kit::{Phone, Server, free_address, until};
 
-use crate::pbx::until;
-use crate::phone::Phone;
-use crate::ports::free_address;
-use crate::server::{Server, vedette};
+use crate::VEDETTE;
 
 #[test]
 fn a_later_domain_of_a_data_folder_gets_no_roles_and_no_extensions_of_the_demo() {
     let data = tempfile::tempdir().unwrap();
     let people_of = |domain| {
         let flags = ["--managers", "1", "--data", data.path().to_str().unwrap(), "--domain", domain];
-        Server::up(&flags).ctl(&["--json", "people", "list"])
+        VEDETTE.up(&flags).ctl(&["--json", "people", "list"])
     };
 
     let first = people_of("first.test");
@@ -27,7 +25,7 @@ fn a_later_domain_of_a_data_folder_gets_no_roles_and_no_extensions_of_the_demo()
 
 #[test]
 fn a_pbx_ends_the_demo_accounts_and_their_subscriptions_until_they_have_other_passwords() {
-    let server = Server::up(&["--managers", "1"]);
+    let server = VEDETTE.up(&["--managers", "1"]);
     let pbx = silent_pbx();
     let mut alice = Phone::new("alice", server.sip).keeping_requests();
     assert_eq!(alice.subscribe("bob").0.status(), Some(200));
@@ -60,7 +58,7 @@ fn a_pbx_of_the_settings_ends_the_demo_accounts_of_the_directory_and_of_an_older
         }
 
         let [data, config] = [&data, &config].map(|path| path.to_str().unwrap());
-        let server = Server::up(&["--managers", "1", "--data", data, "--config", config]);
+        let server = VEDETTE.up(&["--managers", "1", "--data", data, "--config", config]);
 
         assert_is_off("alice", server.sip);
         if is_older {
@@ -78,7 +76,7 @@ fn a_pbx_that_is_added_to_the_settings_ends_the_subscriptions_of_the_demo_at_the
     let paths = ["data", "vedette.toml"].map(|name| folder.path().join(name));
     let [data, config] = paths.each_ref().map(|path| path.to_str().unwrap());
     let start =
-        || Server::up_at(sip, free_address(), &["--managers", "1", "--data", data, "--config", config]);
+        || VEDETTE.up_at(sip, free_address(), &["--managers", "1", "--data", data, "--config", config]);
     std::fs::write(config, "").unwrap();
     let server = start();
     let mut alice = Phone::new("alice", sip).keeping_requests();
@@ -101,7 +99,7 @@ fn the_verdict_names_demo_accounts_beyond_loopback_until_a_pbx_is_added() {
     // As behind a NAT that forwards the port.
     std::fs::write(&config, format!("[dispatcher]\nlisten = ['{sip}']\nadvertise = '192.0.2.1:5060'\n"))
         .unwrap();
-    let server = Server::configured(sip, &config);
+    let server = VEDETTE.up_with_listeners(sip, &config);
     let is_named = || server.try_ctl(&["status"]).map(|status| status.contains("work at 192.0.2.1:5060"));
 
     until("the verdict names the demo accounts", || is_named() == Ok(true));
@@ -117,7 +115,7 @@ fn the_check_names_demo_accounts_beyond_loopback() {
         ("dispatcher.listen=192.0.2.1:5060", true),
         ("http.listen=0.0.0.0:8080", true),
     ] {
-        let output = vedette().args(["check", "--role", "up", "--set", setting]).output().unwrap();
+        let output = VEDETTE.command().args(["check", "--role", "up", "--set", setting]).output().unwrap();
 
         let report = String::from_utf8_lossy(&output.stderr);
         assert_eq!(report.contains("the demo accounts"), is_named, "{setting}: {report}");

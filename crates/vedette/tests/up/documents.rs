@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use crate::server::Server;
+use crate::VEDETTE;
 
 const TOKEN: &str = "the-token-of-vedette.test";
 /// One of them would reach a manager that is behind.
@@ -16,7 +16,7 @@ fn a_changed_list_is_read_at_once_through_every_manager() {
     let settings = folder.path().join("vedette.toml");
     let tokens = format!("[http]\ntokens = [{{ token = \"{TOKEN}\", domain = \"vedette.test\" }}]\n");
     std::fs::write(&settings, tokens).unwrap();
-    let server = Server::up(&["--config", settings.to_str().expect("a plain path")]);
+    let server = VEDETTE.up(&["--config", settings.to_str().expect("a plain path")]);
     let mut api = BufReader::new(TcpStream::connect(server.http).unwrap());
 
     for number in 0..CHANGES {

@@ -3,10 +3,11 @@
 use std::net::{TcpListener, UdpSocket};
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::phone::Phone;
-use crate::server::{Server, vedette};
+use test_kit::{Phone, Server, until_within};
+
+use crate::VEDETTE;
 
 /// A key pair for tests only.
 const PUBLIC: &str = "age14l23nejgtfk6t78e4r83qdgp3m0q9ytlkqdggz9gd6un36vn3q9s36l7j3";
@@ -39,26 +40,26 @@ fn a_drill_or_a_restore_without_a_source_of_accounts_has_the_real_people_and_no_
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
     let has_dora = |server: &Server| done(server, &["--json", "people", "search", "dora"]).contains("dora@");
     std::fs::write(path("accounts.csv"), "user,password,domain\ndora,secret,vedette.test\n").unwrap();
-    let production = Server::up(&["--managers", "1", "--accounts", &path("accounts.csv")]);
+    let production = VEDETTE.up(&["--managers", "1", "--accounts", &path("accounts.csv")]);
     until("the person", || has_dora(&production));
     done(&production, &["backup", &path("backup")]);
     run(folder.path(), &["restore", "backup", "--drill", "--data", "drill/manager-1"]);
     std::fs::write(path("manager.toml"), "[tls]\ncert = 'tls.crt'\nkey = 'tls.key'\nca = 'ca.crt'\n")
         .unwrap();
 
-    let drill = Server::up(&["--managers", "1", "--data", &path("drill"), "--config", &path("manager.toml")]);
+    let drill = VEDETTE.up(&["--managers", "1", "--data", &path("drill"), "--config", &path("manager.toml")]);
 
     assert_eq!(Phone::new("bob", drill.sip).register(3600).status(), Some(403));
     assert!(has_dora(&drill));
 
     drop((production, drill));
     // The package starts a demo before the operator restores.
-    drop(Server::up(&["--managers", "1", "--data", &path("former-demo")]));
+    drop(VEDETTE.up(&["--managers", "1", "--data", &path("former-demo")]));
     for name in ["new", "former-demo"] {
         run(folder.path(), &["restore", "backup", "--replace", "--data", &format!("{name}/manager-1")]);
 
         let restored =
-            Server::up(&["--managers", "1", "--data", &path(name), "--domain", "empty.test,vedette.test"]);
+            VEDETTE.up(&["--managers", "1", "--data", &path(name), "--domain", "empty.test,vedette.test"]);
 
         assert_eq!(Phone::new("bob", restored.sip).register(3600).status(), Some(403), "{name}");
         assert!(has_dora(&restored), "{name}");
@@ -69,7 +70,7 @@ fn a_drill_or_a_restore_without_a_source_of_accounts_has_the_real_people_and_no_
 /// Revokes a token, suspends a tenant and erases a person after the backup.
 fn back_up_production(folder: &Path) {
     std::fs::write(folder.join("key"), PRIVATE).unwrap();
-    let production = Server::up(&["--managers", "1", "--data", folder.join("production").to_str().unwrap()]);
+    let production = VEDETTE.up(&["--managers", "1", "--data", folder.join("production").to_str().unwrap()]);
     let mut bob = Phone::new("bob", production.sip);
     assert_eq!(bob.register(3600).status(), Some(200));
     bob.subscribe("alice");
@@ -110,7 +111,7 @@ fn try_drill(folder: &Path) {
     tester.notified_of("rehearsed");
 
     until("the refusal", || {
-        ctl(&drill, &["hold", "release"]).is_err_and(|error| error.contains("never released"))
+        drill.try_ctl(&["hold", "release"]).is_err_and(|error| error.contains("never released"))
     });
     pbx.set_nonblocking(true).unwrap();
     assert!(pbx.recv(&mut [0; 16]).is_err(), "the upstream got a request");
@@ -136,7 +137,7 @@ fn restore(folder: &Path, name: &str, flags: &[&str]) -> String {
 
 /// Starts a restored folder, for which `vedette up` draws a new secret.
 fn start_with_webhook(folder: &Path, name: &str, flags: &[&str]) -> (Server, TcpListener) {
-    let webhook = TcpListener::bind(crate::ports::free_address()).unwrap();
+    let webhook = TcpListener::bind(test_kit::free_address()).unwrap();
     webhook.set_nonblocking(true).unwrap();
     let address = webhook.local_addr().unwrap();
     let config = folder.join("vedette.toml");
@@ -147,31 +148,26 @@ fn start_with_webhook(folder: &Path, name: &str, flags: &[&str]) -> (Server, Tcp
     .unwrap();
     let data = folder.join(name);
     let paths = ["--config", config.to_str().unwrap(), "--data", data.to_str().unwrap()];
-    (Server::up(&[flags, &["--managers", "1", "--auth", "directory"], &paths].concat()), webhook)
+    (VEDETTE.up(&[flags, &["--managers", "1", "--auth", "directory"], &paths].concat()), webhook)
 }
 
 /// Repeats a change until a list shows it, because the repetition of a change that has timed out may be refused.
 fn change_until(server: &Server, change: &[&str], list: &[&str], shows: impl Fn(&str) -> bool) {
-    until(&change.join(" "), || ctl(server, change).is_ok() || shows(&done(server, list)));
+    until(&change.join(" "), || server.try_ctl(change).is_ok() || shows(&done(server, list)));
 }
 
 /// Repeats a command until it succeeds, and returns its output.
 fn done(server: &Server, words: &[&str]) -> String {
     let mut output = None;
     until(&words.join(" "), || {
-        output = ctl(server, words).inspect_err(|error| eprint!("{error}")).ok();
+        output = server.try_ctl(words).inspect_err(|error| eprint!("{error}")).ok();
         output.is_some()
     });
     output.unwrap()
 }
 
-fn ctl(server: &Server, words: &[&str]) -> Result<String, String> {
-    let api = format!("http://{}", server.http);
-    output_of(vedette().args(["ctl", "--api", &api]).args(words).env("XDG_RUNTIME_DIR", server.folder.path()))
-}
-
 fn run(folder: &Path, words: &[&str]) -> String {
-    output_of(vedette().current_dir(folder).args(words)).unwrap()
+    output_of(VEDETTE.command().current_dir(folder).args(words)).unwrap()
 }
 
 fn output_of(command: &mut Command) -> Result<String, String> {
@@ -180,10 +176,6 @@ fn output_of(command: &mut Command) -> Result<String, String> {
     if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
 }
 
-fn until(what: &str, mut is_done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(120);
-    while !is_done() {
-        assert!(Instant::now() < deadline, "timed out: {what}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+fn until(what: &str, is_done: impl FnMut() -> bool) {
+    until_within(Duration::from_secs(120), what, is_done);
 }

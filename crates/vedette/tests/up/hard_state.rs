@@ -5,10 +5,10 @@ use std::path::Path;
 use proto::v1;
 use rpc::v1::admin_client::AdminClient;
 use rpc::v1::presence_client::PresenceClient;
+use test_kit::{Phone, pidf, tag};
 use tonic::transport::{Channel, Endpoint};
 
-use crate::phone::{Phone, pidf, tag};
-use crate::server::Server;
+use crate::VEDETTE;
 
 const ALICE: &str = "sip:alice@vedette.test";
 
@@ -20,7 +20,7 @@ fn a_status_without_expiry_survives_kill_9_and_a_snapshot_until_it_is_removed() 
     let flags =
         ["--managers", "1", "--data", path(data.path()), "--config", path(&config)].map(ToOwned::to_owned);
     let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-    let server = Server::up(&flags);
+    let server = VEDETTE.up(&flags);
     let (sip, http) = (server.sip, server.http);
     let manager = Manager::of(data.path());
     server.ctl(&["publish", ALICE, "away", "--note", "On leave", "--expires", "0"]);
@@ -30,7 +30,7 @@ fn a_status_without_expiry_survives_kill_9_and_a_snapshot_until_it_is_removed() 
     manager.log_until_snapshot(Phone::new("bob", sip));
 
     server.kill();
-    let server = Server::up_at(sip, http, &flags);
+    let server = VEDETTE.up_at(sip, http, &flags);
 
     assert!(server.ctl(&["presence", ALICE]).contains("On leave"));
     assert_eq!(manager.history(), said);

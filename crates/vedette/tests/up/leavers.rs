@@ -1,14 +1,12 @@
 //! What ends when an account is blocked or removed, and when an administrator or a token loses its rights.
 
 use std::collections::BTreeMap;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 
 use serde_json::{Value, json};
+use test_kit::{Phone, Server, http, until};
 
-use crate::pbx::{send, until};
-use crate::phone::Phone;
-use crate::server::Server;
+use crate::VEDETTE;
+use crate::pbx::send;
 
 const OPERATOR: &str = "the-token-of-the-operator";
 const ALICE: &str = "/v1/people/alice@vedette.test";
@@ -168,7 +166,7 @@ impl Office {
         std::fs::write(&accounts, staff() + &account("alice") + &account("carol")).unwrap();
         std::fs::write(&config, format!("http.token = '{OPERATOR}'\nauth.accounts = {:?}", accounts.path()))
             .unwrap();
-        let server = Server::up(&["--managers", "1", "--config", config.path().to_str().unwrap()]);
+        let server = VEDETTE.up(&["--managers", "1", "--config", config.path().to_str().unwrap()]);
         until("the directory has the people", || {
             send(&server, OPERATOR, "GET", "/v1/people", "").1.contains("carol")
         });
@@ -180,7 +178,7 @@ impl Office {
         let [accounts, config] = [(); 2].map(|()| tempfile::NamedTempFile::new().unwrap());
         std::fs::write(&config, format!("http.token = '{OPERATOR}'")).unwrap();
         let path = config.path().to_str().unwrap();
-        let server = Server::up(&["--managers", "1", "--auth", "directory", "--config", path]);
+        let server = VEDETTE.up(&["--managers", "1", "--auth", "directory", "--config", path]);
         let office = Office { server, accounts };
         for user in ["alice", "bob"] {
             let person =
@@ -256,14 +254,9 @@ impl Browser<'_> {
 
     fn send(&self, method: &str, path: &str, body: &str) -> String {
         let cookies: Vec<_> = self.cookies.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        let head = format!("Host: {}\r\nCookie: {}\r\n", self.server.http, cookies.join("; "));
-        let content =
-            format!("Content-Type: application/x-www-form-urlencoded\r\nContent-Length: {}", body.len());
-        let mut stream = TcpStream::connect(self.server.http).unwrap();
-        write!(stream, "{method} {path} HTTP/1.0\r\n{head}{content}\r\n\r\n{body}").unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).unwrap();
-        response
+        let headers =
+            format!("Cookie: {}\r\nContent-Type: application/x-www-form-urlencoded\r\n", cookies.join("; "));
+        http::send(self.server.http, method, path, &headers, body).to_string()
     }
 
     fn keep_cookies(&mut self, response: &str) {

@@ -3,9 +3,9 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use crate::phone::{Phone, pidf, tag};
-use crate::ports::free_address;
-use crate::server::Server;
+use test_kit::{Phone, free_address, pidf, tag};
+
+use crate::VEDETTE;
 
 #[test]
 fn phones_can_use_every_configured_listener() {
@@ -16,7 +16,7 @@ fn phones_can_use_every_configured_listener() {
     std::fs::write(&config, format!("[dispatcher]\nlisten = [\"{one}\", \"{other}\"]\n{listeners}\n"))
         .unwrap();
 
-    let _server = Server::configured(one, &config);
+    let _server = VEDETTE.up_with_listeners(one, &config);
 
     for address in [one, other] {
         let mut alice = Phone::new("alice", address);
@@ -39,7 +39,7 @@ fn asked_for_a_websocket(at: std::net::SocketAddr) -> String {
 
 #[test]
 fn probe_tests_the_service_over_udp_and_tcp() {
-    let server = Server::up(&["--managers", "1"]);
+    let server = VEDETTE.up(&["--managers", "1"]);
 
     for transport in ["", ";transport=tcp"] {
         let uri = format!("sip:{}{transport}", server.sip);

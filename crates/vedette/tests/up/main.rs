@@ -1,7 +1,6 @@
 //! Tests of `vedette up` with the real binary and SIP phones over sockets.
 
 mod accounts;
-mod asterisk;
 mod auth_check;
 mod calendars;
 mod command_line;
@@ -15,13 +14,13 @@ mod listeners;
 mod pbx;
 mod pbx_entry;
 mod people_ctl;
-mod phone;
-#[path = "../../../../cluster/tests/it/ports.rs"]
-mod ports;
 mod released;
 mod reload;
 mod restart;
-mod server;
 mod start;
 mod typed;
 mod watching;
+
+use test_kit::Binary;
+
+static VEDETTE: Binary = Binary::new(env!("CARGO_BIN_EXE_vedette"));

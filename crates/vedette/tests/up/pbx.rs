@@ -1,22 +1,15 @@
 //! A PBX that comes through the API, with three managers and several groups.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
-use std::time::{Duration, Instant};
-
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use test_kit::{Asterisk, Server, http, until};
 
-use crate::asterisk::Asterisk;
-use crate::server::Server;
+use crate::VEDETTE;
 
 const OPERATOR: &str = "the-token-of-the-operator";
 const TENANT: &str = "the-token-of-the-tenant";
 const ALICE: &str = "the-token-of-alice";
 const PBX: &str = "/v1/pbxs/vedette.test";
-const SOON: Duration = Duration::from_secs(60);
-/// The interval at which a state is read that has no event.
-const POLL: Duration = Duration::from_millis(50);
 
 #[test]
 fn states_and_lamps_follow_the_pbx_until_it_is_lost_also_after_a_restart() {
@@ -27,11 +20,11 @@ fn states_and_lamps_follow_the_pbx_until_it_is_lost_also_after_a_restart() {
 
     asterisk.state().set_device("PJSIP/201", "NOT_INUSE");
     until_status(&server, "available");
-    server.ctl_as_operator(&["publish", "alice@vedette.test", "donotdisturb"]);
+    ctl_as_operator(&server, &["publish", "alice@vedette.test", "donotdisturb"]);
     until("the lamp is lit", || lamp() == "INUSE");
     server.kill();
     let server = start(&folder, "[\"127.0.0.1\"]");
-    server.ctl_as_operator(&["publish", "alice@vedette.test", "--remove"]);
+    ctl_as_operator(&server, &["publish", "alice@vedette.test", "--remove"]);
     until("the lamp is dark", || lamp() == "UNAVAILABLE");
     until_status(&server, "available");
 
@@ -57,7 +50,7 @@ fn states_and_lamps_follow_the_pbx_until_it_is_lost_also_after_a_restart() {
     });
     let metric = r#"vedette_pbx_down{pbx="(tenants)",link="ami"} 3"#;
     until("a metric shows the loss", || send(&server, OPERATOR, "GET", "/metrics", "").1.contains(metric));
-    assert!(server.ctl_as_operator(&["status"]).contains("vedette.test, AMI: "));
+    assert!(ctl_as_operator(&server, &["status"]).contains("vedette.test, AMI: "));
     until("the status shows the loss", || {
         of_pbx()["status"] == "failing" && of_pbx()["last_success"].is_string()
     });
@@ -139,7 +132,7 @@ fn start(folder: &TempDir, networks: &str) -> Server {
     std::fs::write(path("vedette.toml"), settings)
         .and(std::fs::write(path("accounts.toml"), account))
         .unwrap();
-    Server::up(&[
+    VEDETTE.up(&[
         "--config",
         &path("vedette.toml"),
         "--accounts",
@@ -176,34 +169,15 @@ fn until_status(server: &Server, status: &str) {
     until(status, || serde_json::from_str::<Value>(&state()).is_ok_and(|state| state["status"] == status));
 }
 
-pub fn until(what: &str, is_true: impl Fn() -> bool) {
-    let deadline = Instant::now() + SOON;
-    while !is_true() {
-        assert!(Instant::now() < deadline, "not in time: {what}");
-        std::thread::sleep(POLL);
-    }
-}
-
 /// Returns the status and the body.
 pub fn send(server: &Server, token: &str, method: &str, path: &str, body: &str) -> (u16, String) {
-    let (mut stream, mut response) = (TcpStream::connect(server.http).unwrap(), String::new());
-    let authorization =
-        if token.is_empty() { String::new() } else { format!("Authorization: Bearer {token}\r\n") };
-    let head = format!("Host: {}\r\n{authorization}Content-Length: {}", server.http, body.len());
-    stream.write_all(format!("{method} {path} HTTP/1.0\r\n{head}\r\n\r\n{body}").as_bytes()).unwrap();
-    stream.read_to_string(&mut response).unwrap();
-    (response[9..12].parse().unwrap(), response.split_once("\r\n\r\n").unwrap().1.to_owned())
+    let authorization = if token.is_empty() { String::new() } else { http::bearer(token) };
+    let response = http::send(server.http, method, path, &authorization, body);
+    (response.status(), response.body)
 }
 
-impl Server {
-    fn ctl_as_operator(&self, args: &[&str]) -> String {
-        let mut command = crate::server::vedette();
-        command
-            .env("VEDETTE_TOKEN", OPERATOR)
-            .args(["ctl", "--api", &format!("http://{}", self.http)])
-            .args(args);
-        let output = command.output().expect("ctl starts");
-        assert!(output.status.success(), "ctl {args:?}: {}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8_lossy(&output.stdout).into_owned()
-    }
+fn ctl_as_operator(server: &Server, args: &[&str]) -> String {
+    let output = server.ctl_command().env("VEDETTE_TOKEN", OPERATOR).args(args).output().expect("ctl starts");
+    assert!(output.status.success(), "ctl {args:?}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8_lossy(&output.stdout).into_owned()
 }

@@ -6,15 +6,15 @@ use std::sync::mpsc;
 
 use serde_json::Value;
 use sip::{Message, MessageLimits, Method, Name, ResponseWriter};
+use test_kit::until;
 
-use crate::pbx::until;
-use crate::server::Server;
+use crate::VEDETTE;
 
 #[test]
 fn the_pbx_of_the_flag_is_recognised_checked_and_completed_with_few_failed_log_ins() {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let address = socket.local_addr().unwrap().to_string();
-    let server = Server::up(&["--managers", "1", "--pbx", &address]);
+    let server = VEDETTE.up(&["--managers", "1", "--pbx", &address]);
     let entry = || serde_json::from_str::<Value>(&server.ctl(&["pbx", "vedette.test"])).unwrap();
     assert!(entry()["vouches"] == true && entry()["state"]["kind"].is_null(), "{}", entry());
     assert!(!server.ctl(&["people", "search", "a"]).contains("alice"));
@@ -52,7 +52,7 @@ fn the_pbx_of_the_flag_is_recognised_checked_and_completed_with_few_failed_log_i
 #[test]
 fn an_import_copies_no_password_of_a_pbx_that_vouches() {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let server = Server::up(&["--managers", "1", "--pbx", &socket.local_addr().unwrap().to_string()]);
+    let server = VEDETTE.up(&["--managers", "1", "--pbx", &socket.local_addr().unwrap().to_string()]);
     let export = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&export, "extension,name,secret\n101,Anna Berg,a-long-secret\n").unwrap();
 

@@ -4,14 +4,15 @@ use std::io::Write;
 use std::process::{Output, Stdio};
 
 use serde_json::Value;
+use test_kit::Server;
 
-use crate::server::{Server, vedette};
+use crate::VEDETTE;
 
 const STAFF: &str = "Number,FirstName,LastName,Department,Role,VMEnable\n910,Zoë,Quandt,Legal,admin,1\n911,Yan,Xu,Legal,users,1\n";
 
 #[test]
 fn people_are_imported_found_by_name_and_erased() {
-    let server = Server::up(&["--managers", "1"]);
+    let server = VEDETTE.up(&["--managers", "1"]);
 
     let refused = run(&server, &["people", "import", "-"], &format!("{STAFF}912,One,Cell,Too,Many,1,1\n"));
     assert_eq!(refused.status.code(), Some(1));
@@ -47,7 +48,7 @@ fn people_are_imported_found_by_name_and_erased() {
 
 #[test]
 fn a_repeated_erasure_spares_the_colleague_who_has_got_the_number() {
-    let server = Server::up(&["--managers", "1", "--auth", "directory"]);
+    let server = VEDETTE.up(&["--managers", "1", "--auth", "directory"]);
     let ctl = |line: &str| run(&server, &line.split(' ').collect::<Vec<_>>(), "");
     for line in
         ["people add 903", "people add 904", "people erase 904 --yes", "people set 903 --addresses 904"]
@@ -73,7 +74,7 @@ fn a_number_that_billing_gives_to_another_account_names_nobody_in_the_directory(
     let numbers = r#"addresses = ["sip:101@vedette.test", "sip:102@vedette.test"]"#;
     std::fs::write(&accounts, account("anna", "") + &account("bob", numbers)).unwrap();
     std::fs::write(&config, "[manager]\npeople_from_accounts = false\n").unwrap();
-    let server = Server::up(&["--managers", "1", "--accounts", &accounts, "--config", &config]);
+    let server = VEDETTE.up(&["--managers", "1", "--accounts", &accounts, "--config", &config]);
 
     let imported =
         run(&server, &["people", "import", "-"], "user,addresses,name\nanna,101,Anna Berg\n102,,Other Guy\n");
@@ -95,7 +96,7 @@ fn a_number_that_billing_gives_to_another_account_names_nobody_in_the_directory(
 
 #[test]
 fn a_forward_that_was_forbidden_later_hides_no_other_one() {
-    let server = Server::up(&["--managers", "1"]);
+    let server = VEDETTE.up(&["--managers", "1"]);
     let is_warned = |second: &str| {
         let rules = format!(
             r#"{{"forward": {{"default": {{"always": [{{"to": "+4930123"}}, {{"to": "{second}"}}]}}}}}}"#
@@ -115,7 +116,7 @@ fn a_forward_that_was_forbidden_later_hides_no_other_one() {
 
 #[test]
 fn a_person_cannot_take_the_address_of_a_list_and_an_erasure_spares_it() {
-    let server = Server::up(&["--managers", "1", "--auth", "directory"]);
+    let server = VEDETTE.up(&["--managers", "1", "--auth", "directory"]);
     server.ctl(&["list", "600@vedette.test", "alice@vedette.test"]);
 
     for (line, input) in [
@@ -132,7 +133,7 @@ fn a_person_cannot_take_the_address_of_a_list_and_an_erasure_spares_it() {
 
 #[test]
 fn the_erasure_and_the_export_of_a_mistyped_address_have_a_warning() {
-    let server = Server::up(&["--managers", "1", "--auth", "directory"]);
+    let server = VEDETTE.up(&["--managers", "1", "--auth", "directory"]);
     server.ctl(&["people", "add", "anna"]);
     let is_warned = |line: &str| {
         let done = run(&server, &line.split(' ').collect::<Vec<_>>(), "");
@@ -150,7 +151,7 @@ fn the_erasure_and_the_export_of_a_mistyped_address_have_a_warning() {
 
 #[test]
 fn a_token_works_until_it_is_revoked_and_the_audit_log_names_it() {
-    let server = Server::up(&["--managers", "1"]);
+    let server = VEDETTE.up(&["--managers", "1"]);
     server.ctl(&["tenant", "set", "acme", "--domains", "acme.test"]);
     let token = server.ctl(&["token", "add", "helpdesk", "--role", "administrator", "--scope", "acme"]);
     let add = |user| run(&server, &["--token-file", "-", "people", "add", user], &token);
@@ -166,7 +167,7 @@ fn a_token_works_until_it_is_revoked_and_the_audit_log_names_it() {
 
 #[test]
 fn the_audit_log_tells_the_removal_of_a_replaced_status_from_that_of_the_present_one() {
-    let server = Server::up(&["--managers", "1"]);
+    let server = VEDETTE.up(&["--managers", "1"]);
     server.ctl(&["publish", "alice", "away", "--source", "portal"]);
     server.ctl(&["publish", "alice", "busy"]);
 
@@ -180,7 +181,7 @@ fn the_audit_log_tells_the_removal_of_a_replaced_status_from_that_of_the_present
 
 #[test]
 fn a_reception_and_a_screen_see_the_statuses_of_their_tenant_only() {
-    let server = Server::up(&["--managers", "1"]);
+    let server = VEDETTE.up(&["--managers", "1"]);
     server.ctl(&["tenant", "add", "acme", "--domains", "acme.test"]);
     for user in ["anna@acme.test", "alice@vedette.test"] {
         server.ctl(&["publish", user, "away", "--note", "At court"]);
@@ -199,7 +200,7 @@ fn a_reception_and_a_screen_see_the_statuses_of_their_tenant_only() {
 
 #[test]
 fn the_next_tenant_of_a_domain_gets_nothing_of_the_former_one() {
-    let server = Server::up(&["--managers", "1"]);
+    let server = VEDETTE.up(&["--managers", "1"]);
     let ctl = |line: &str| server.ctl(&line.split(' ').collect::<Vec<_>>());
     ctl("tenant add old --domains used.test");
     ctl("list team@used.test anna@used.test");
@@ -225,7 +226,7 @@ fn the_next_tenant_of_a_domain_gets_nothing_of_the_former_one() {
 
 #[test]
 fn a_calendar_is_set_from_a_file_shown_and_removed() {
-    let server = Server::up(&["--managers", "1"]);
+    let server = VEDETTE.up(&["--managers", "1"]);
 
     let set = run(
         &server,
@@ -242,7 +243,7 @@ fn a_calendar_is_set_from_a_file_shown_and_removed() {
 
 #[test]
 fn a_removal_of_nothing_and_a_date_that_is_a_position_are_reported() {
-    let server = Server::up(&["--managers", "1"]);
+    let server = VEDETTE.up(&["--managers", "1"]);
     server.ctl(&["publish", "alice", "away", "--source", "Calendar"]);
 
     for (line, expected) in [
@@ -260,7 +261,7 @@ fn a_removal_of_nothing_and_a_date_that_is_a_position_are_reported() {
 
 #[test]
 fn wrong_usage_is_json_too() {
-    let output = vedette().args(["ctl", "--json", "poeple"]).output().unwrap();
+    let output = VEDETTE.command().args(["ctl", "--json", "poeple"]).output().unwrap();
 
     let error = json(&text(&output.stderr));
     assert!(
@@ -271,9 +272,8 @@ fn wrong_usage_is_json_too() {
 
 /// Runs `vedette ctl` with this standard input.
 fn run(server: &Server, args: &[&str], input: &str) -> Output {
-    let mut command = vedette();
-    command.args(["ctl", "--api", &format!("http://{}", server.http)]).args(args);
-    command.env("XDG_RUNTIME_DIR", server.folder.path());
+    let mut command = server.ctl_command();
+    command.args(args);
     let mut process =
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     // The command may end without reading.

@@ -11,7 +11,9 @@ mod office;
 use std::path::Path;
 use std::process::Command;
 
-use crate::server::{Server, vedette};
+use test_kit::Server;
+
+use crate::VEDETTE;
 
 fn unpack(archive: &str, folder: &Path) {
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(archive);
@@ -54,7 +56,7 @@ fn restore_in_place(data: &Path) {
 }
 
 fn run_restore(source: &Path, manager: &Path) {
-    let output = vedette().arg("restore").arg(source).arg("--data").arg(manager).output();
+    let output = VEDETTE.command().arg("restore").arg(source).arg("--data").arg(manager).output();
     let output = output.expect("the binary starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }

@@ -2,11 +2,10 @@
 
 use std::net::UdpSocket;
 use std::os::unix::fs::symlink;
-use std::time::{Duration, Instant};
 
-use crate::server::Server;
+use test_kit::{MAX_WAIT, until};
 
-const MAX_WAIT: Duration = Duration::from_secs(60);
+use crate::VEDETTE;
 
 #[test]
 fn a_changed_config_map_reaches_every_role_and_a_wrong_file_changes_nothing() {
@@ -21,7 +20,7 @@ fn a_changed_config_map_reaches_every_role_and_a_wrong_file_changes_nothing() {
         std::fs::rename(folder.path().join("..data_tmp"), folder.path().join("..data")).unwrap();
     };
     save("");
-    let server = Server::up(&["--managers", "1", "--config", file.to_str().unwrap()]);
+    let server = VEDETTE.up(&["--managers", "1", "--config", file.to_str().unwrap()]);
     let shows = |metric: &str| server.get("/metrics").lines().any(|line| line == metric);
     let is_throttled = || server.get("/v1/members").split(' ').nth(1) == Some("429");
     let pbx = UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -46,12 +45,4 @@ fn a_changed_config_map_reaches_every_role_and_a_wrong_file_changes_nothing() {
     save("# Only defaults.\n");
 
     until("the defaults", || shows("vedette_settings_refused 0") && !is_throttled());
-}
-
-fn until(what: &str, is_done: impl Fn() -> bool) {
-    let deadline = Instant::now() + MAX_WAIT;
-    while !is_done() {
-        assert!(Instant::now() < deadline, "waited for {what}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
 }

@@ -5,13 +5,14 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::phone::{Phone, pidf, tag};
-use crate::server::{Server, vedette};
+use test_kit::{Phone, Server, pidf, tag};
+
+use crate::VEDETTE;
 
 #[test]
 fn entity_tags_dialogs_and_bindings_survive_kill_9() {
     let data = tempfile::tempdir().expect("a folder");
-    let server = Server::kept_in(data.path());
+    let server = VEDETTE.up(&["--data", data.path().to_str().expect("a plain path")]);
     let sip = server.sip;
     let http = server.http;
     let mut alice = Phone::new("alice", sip);
@@ -27,7 +28,7 @@ fn entity_tags_dialogs_and_bindings_survive_kill_9() {
     drop(bob);
 
     server.kill();
-    let _server = Server::up_at(sip, http, &["--data", data.path().to_str().expect("a plain path")]);
+    let _server = VEDETTE.up_at(sip, http, &["--data", data.path().to_str().expect("a plain path")]);
 
     let mut bob = Phone::at(address, "bob", sip).with_cseq(cseq);
     // A server that reports to be ready serves at once.
@@ -92,13 +93,14 @@ fn a_manager_that_is_killed_at_any_write_of_a_start_starts_again_with_its_data()
 
 /// Starts a server as the package does. A manager that has no other manager cannot get its data again.
 fn one_manager(data: &Path) -> Server {
-    Server::up(&["--managers", "1", "--data", data.to_str().unwrap()])
+    VEDETTE.up(&["--managers", "1", "--data", data.to_str().unwrap()])
 }
 
 /// Starts a server that is killed before its write with this number. Returns false if the server gets ready with fewer writes.
 fn is_killed_at(write: u32, library: &Path, data: &Path) -> bool {
     let runtime = tempfile::tempdir().unwrap();
-    let mut process = vedette()
+    let mut process = VEDETTE
+        .command()
         .args(["up", "--managers", "1", "--sip", "127.0.0.1:0", "--http", "127.0.0.1:0", "--data"])
         .arg(data)
         .envs([("LD_PRELOAD", library), ("XDG_RUNTIME_DIR", runtime.path())])

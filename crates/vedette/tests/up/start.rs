@@ -1,15 +1,18 @@
 //! What the log of a service says at its start.
 
 use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
-use crate::ports::free_address;
+use test_kit::free_address;
+
+use crate::VEDETTE;
 
 #[test]
 fn the_log_names_doubtful_settings_and_the_addresses_but_no_token() {
     let (sip, http, folder) =
         (free_address().to_string(), free_address().to_string(), tempfile::tempdir().unwrap());
-    let mut process = Command::new(env!("CARGO_BIN_EXE_vedette"))
+    let mut process = VEDETTE
+        .command()
         .args(["up", "--managers", "1", "--sip", &sip, "--http", &http, "--upstream", &sip])
         .env("VEDETTE_HTTP__TRUSTED_PROXIES", "127.0.0.77/24")
         .env("VEDETTE_HTTP__TOKEN", "the-operator-of-this-test")
@@ -36,7 +39,8 @@ fn the_log_names_doubtful_settings_and_the_addresses_but_no_token() {
 #[test]
 fn the_banner_has_the_ports_that_the_system_has_chosen() {
     let folder = tempfile::tempdir().unwrap();
-    let mut process = Command::new(env!("CARGO_BIN_EXE_vedette"))
+    let mut process = VEDETTE
+        .command()
         .args(["up", "--managers", "1", "--sip", "127.0.0.1:0", "--http", "127.0.0.1:0"])
         .envs([("TMPDIR", folder.path()), ("XDG_RUNTIME_DIR", folder.path())])
         .stdout(Stdio::piped())

@@ -1,6 +1,6 @@
 //! What people type into `vedette ctl` is understood or refused, with the help of the accounts.
 
-use crate::server::{Server, vedette};
+use crate::VEDETTE;
 
 const ALICE: &str = "alice@vedette.test";
 
@@ -10,9 +10,9 @@ fn a_typed_value_works_or_gets_a_message_with_its_cause() {
     let accounts = folder.path().join("accounts.toml");
     let account = |user| format!("[[account]]\nuri = \"sip:{user}@vedette.test\"\npassword = \"pw\"\n");
     std::fs::write(&accounts, ["alice", "bob", "anna.li"].map(account).concat()).unwrap();
-    let server = Server::up(&["--managers", "1", "--accounts", accounts.to_str().unwrap()]);
+    let server = VEDETTE.up(&["--managers", "1", "--accounts", accounts.to_str().unwrap()]);
     let errors = |args: &[&str]| {
-        let mut command = vedette();
+        let mut command = VEDETTE.command();
         command.args(["ctl", "--api", &format!("http://{}", server.http)]).args(args);
         let output = command.env("XDG_RUNTIME_DIR", server.folder.path()).output().unwrap();
         (output.status.success(), String::from_utf8(output.stderr).unwrap())
@@ -67,7 +67,7 @@ fn a_typed_value_works_or_gets_a_message_with_its_cause() {
 
 #[test]
 fn a_block_holds_outside_the_time_for_which_the_watcher_is_allowed() {
-    let server = Server::up(&["--managers", "1"]);
+    let server = VEDETTE.up(&["--managers", "1"]);
     let handling = || server.ctl(&["explain", "bob@vedette.test", ALICE]);
     server.ctl(&["policy", ALICE, "block", "bob", "carol"]);
 
@@ -85,7 +85,7 @@ fn a_block_holds_outside_the_time_for_which_the_watcher_is_allowed() {
 
 #[test]
 fn an_exception_names_a_user_by_any_address() {
-    let server = Server::up(&["--managers", "1", "--auth", "directory"]);
+    let server = VEDETTE.up(&["--managers", "1", "--auth", "directory"]);
     server.ctl(&["people", "add", "bob", "--addresses", "902"]);
 
     server.ctl(&["policy", ALICE, "block", "901..905,carol", "--except", "bob"]);
@@ -96,7 +96,7 @@ fn an_exception_names_a_user_by_any_address() {
 
 #[test]
 fn the_number_of_a_colleague_calls_as_a_user_of_the_domain() {
-    let server = Server::up(&["--managers", "1", "--auth", "directory"]);
+    let server = VEDETTE.up(&["--managers", "1", "--auth", "directory"]);
     let rules = server.folder.path().join("calls.json");
     std::fs::write(
         &rules,
@@ -115,7 +115,7 @@ fn the_number_of_a_colleague_calls_as_a_user_of_the_domain() {
 
 #[test]
 fn a_history_without_a_range_says_when_it_leaves_changes_out() {
-    let server = Server::up(&["--managers", "1"]);
+    let server = VEDETTE.up(&["--managers", "1"]);
     let publish =
         |note: u32| server.ctl(&["publish", "900@vedette.test", "away", "--note", &note.to_string()]);
     let rows = || {

@@ -1,11 +1,12 @@
 //! Subscriptions to the state of phones, programs and registrations.
 
-use crate::phone::{Phone, pidf, tag};
-use crate::server::Server;
+use test_kit::{Phone, pidf, tag};
+
+use crate::VEDETTE;
 
 #[test]
 fn a_watcher_is_notified_of_publications_api_sources_and_registrations() {
-    let server = Server::up(&[]);
+    let server = VEDETTE.up(&[]);
     let (mut alice, mut bob) = (Phone::new("alice", server.sip), Phone::new("bob", server.sip));
 
     let (subscribed, dialog) = bob.subscribe("alice");
@@ -33,7 +34,7 @@ fn a_watcher_is_notified_of_publications_api_sources_and_registrations() {
 
 #[test]
 fn a_publish_of_an_unknown_account_is_refused_and_changes_nothing() {
-    let server = Server::up(&[]);
+    let server = VEDETTE.up(&[]);
     let mut mallory = Phone::new("mallory", server.sip);
 
     let refused = mallory.publish("", 120, &pidf("mallory", "open", "me"));

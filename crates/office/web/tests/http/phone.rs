@@ -1,8 +1,6 @@
 //! SIP requests that reach a manager as those of a trusted peer do through a dispatcher.
 
-use sip::{Message, MessageLimits};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
+use test_kit::{Phone, SipRequest};
 
 use crate::manager::TestManager;
 
@@ -14,46 +12,29 @@ impl TestManager {
 
     /// Sends a request of a user about alice, and waits until it is accepted. The phone then accepts every NOTIFY.
     pub async fn send_sip(&self, method: &str, user: &str, headers: &str, body: &[u8]) {
-        let mut stream = BufReader::new(TcpStream::connect(self.sip).await.unwrap());
-        let own = stream.get_ref().local_addr().unwrap();
-        let id = own.port();
-        let head = format!(
-            "{method} sip:alice@vedette.test SIP/2.0\r\nVia: SIP/2.0/TCP {own};branch=z9hG4bK{id}\r\nMax-Forwards: 69\r\n\
-             Record-Route: <sip:{own};transport=tcp;lr>\r\nContact: <sip:{user}@{own};transport=tcp>\r\n\
-             From: <sip:{user}@vedette.test>;tag={id}\r\nP-Asserted-Identity: <sip:{user}@vedette.test>\r\n\
-             To: <sip:alice@vedette.test>\r\nCall-ID: {method}-of-{user}\r\nCSeq: 1 {method}\r\n\
-             {headers}Content-Length: {}\r\n\r\n",
-            body.len()
-        );
-        stream.write_all(&[head.as_bytes(), body].concat()).await.unwrap();
-        let response = next_response(&mut stream).await.expect("the manager answers");
+        let phone = Phone::over_tcp("peer", self.sip).with_account(None);
+        let phone = phone.accepting(|request| request.method_text() == "NOTIFY");
+        let own = phone.address();
+        let request = SipRequest {
+            method: method.into(),
+            uri: "sip:alice@vedette.test".into(),
+            from: format!("<sip:{user}@vedette.test>;tag={}", own.port()),
+            to: "<sip:alice@vedette.test>".into(),
+            call_id: format!("{method}-of-{user}"),
+            headers: format!(
+                "Record-Route: <sip:{own};transport=tcp;lr>\r\nContact: <sip:{user}@{own};transport=tcp>\r\n\
+                 P-Asserted-Identity: <sip:{user}@vedette.test>\r\n{headers}"
+            ),
+            body: body.into(),
+        };
+        // The phone blocks its thread, and the manager may need the test's thread to answer.
+        let sending = tokio::task::spawn_blocking(move || (phone.request(&request), phone));
+        let (response, phone) = sending.await.unwrap();
         assert!(matches!(response.status(), Some(200..300)), "{method}: {}", response.reason());
-        tokio::spawn(async move { next_response(&mut stream).await });
-    }
-}
-
-/// Accepts NOTIFYs until a response arrives; `None` at the end of the connection.
-async fn next_response(stream: &mut BufReader<TcpStream>) -> Option<Message> {
-    loop {
-        let mut head = String::new();
-        while !head.ends_with("\r\n\r\n") {
-            stream.read_line(&mut head).await.ok().filter(|length| *length > 0)?;
-        }
-        let length = head.lines().find_map(|line| line.strip_prefix("Content-Length: "))?;
-        let mut body = vec![0; length.trim().parse().unwrap()];
-        stream.read_exact(&mut body).await.ok()?;
-        if head.starts_with("SIP/2.0") {
-            return Message::parse([head.as_bytes(), &body].concat().into(), &MessageLimits::default()).ok();
-        }
-        if head.starts_with("NOTIFY") {
-            let is_copied = |line: &&str| {
-                ["Via:", "From:", "To:", "Call-ID:", "CSeq:"].iter().any(|name| line.starts_with(name))
-            };
-            let copied: String = head.split_inclusive('\n').filter(is_copied).collect();
-            stream
-                .write_all(format!("SIP/2.0 200 OK\r\n{copied}Content-Length: 0\r\n\r\n").as_bytes())
-                .await
-                .ok()?;
-        }
+        // The task keeps the phone until the end of the test.
+        tokio::spawn(async move {
+            let _phone = phone;
+            std::future::pending::<()>().await;
+        });
     }
 }

@@ -2,13 +2,14 @@
 
 use std::ffi::OsStr;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 use std::sync::Arc;
 
 use serde_json::Value;
 use tokio::net::TcpListener;
 
 use super::billing::{Billing, Customers, Faults, Secrets, serve};
+use crate::VEDETTE;
 
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../auth-adapter/examples/billing");
 pub const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../auth-adapter/examples/billing/check.toml");
@@ -28,7 +29,7 @@ pub async fn start(secrets: Secrets, faults: Faults) -> (Arc<Billing>, String) {
 
 /// Runs `vedette ctl auth check` with these arguments.
 pub async fn check<W: AsRef<OsStr>>(words: &[W]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_vedette"));
+    let mut command = VEDETTE.command();
     command.args(["ctl", "auth", "check"]).args(words);
     // The server under test runs in this process.
     tokio::task::spawn_blocking(move || command.output()).await.unwrap().expect("the binary starts")

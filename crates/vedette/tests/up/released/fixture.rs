@@ -9,12 +9,12 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 use tempfile::TempDir;
+use test_kit::{Server, free_address};
 
 use super::http::{TOKEN, WebServer};
 use super::office::Office;
 use super::unpack;
-use crate::ports::free_address;
-use crate::server::Server;
+use crate::VEDETTE;
 
 /// The unpacked archive, and the phones and the web server at the addresses that its data contains.
 pub struct Fixture {
@@ -54,7 +54,7 @@ impl Fixture {
         let entries: String = self.offices.iter().map(Office::accounts).collect();
         std::fs::write(&accounts, entries).expect("the folder takes files");
         let flags = ["--managers", "1", "--data", &data, "--accounts", &accounts, "--config", &config];
-        Server::up_at(self.sip, free_address(), &flags)
+        VEDETTE.up_at(self.sip, free_address(), &flags)
     }
 
     pub fn assert_contents(&self, server: &Server) {

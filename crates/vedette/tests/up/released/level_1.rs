@@ -2,12 +2,11 @@
 
 use std::path::Path;
 
+use test_kit::{Dialog, Phone, Server, free_address, tag};
 use toml::Table;
 
 use super::{assert_upgrade_unfinished, back_up, finish_upgrade, restore, restore_in_place, unpack};
-use crate::phone::{Dialog, Phone, tag};
-use crate::ports::free_address;
-use crate::server::Server;
+use crate::VEDETTE;
 
 #[test]
 fn data_of_the_first_release_is_complete_before_and_after_the_upgrade_is_finished() {
@@ -17,7 +16,7 @@ fn data_of_the_first_release_is_complete_before_and_after_the_upgrade_is_finishe
     let sip = known.sip.parse().expect("an address");
     let flags = ["--managers", "1", "--data", data.path().to_str().expect("a plain path")];
 
-    let server = Server::up_at(sip, free_address(), &flags);
+    let server = VEDETTE.up_at(sip, free_address(), &flags);
 
     let (mut alice, mut bob) =
         (Phone::new("alice", sip).with_cseq(100), Phone::new("bob", sip).with_cseq(100));
@@ -40,13 +39,13 @@ fn data_of_the_first_release_is_complete_in_a_backup_taken_before_the_upgrade_is
     let sip = known.sip.parse().expect("an address");
     let flags = ["--managers", "1", "--data", data.path().to_str().expect("a plain path")];
     let backup = backups.path().join("vedette.backup");
-    back_up(&Server::up_at(sip, free_address(), &flags), &backup);
+    back_up(&VEDETTE.up_at(sip, free_address(), &flags), &backup);
 
     restore(&backup, data.path());
     // The phones have the demo accounts, which a restored cluster gets only by this step of the manual.
     std::fs::remove_file(data.path().join("manager-1").join(cluster::RESTORE_MARK))
         .expect("the restore has marked the folder");
-    let server = Server::up_at(sip, free_address(), &flags);
+    let server = VEDETTE.up_at(sip, free_address(), &flags);
 
     let (mut alice, mut bob) =
         (Phone::new("alice", sip).with_cseq(100), Phone::new("bob", sip).with_cseq(100));
@@ -64,7 +63,7 @@ fn data_of_the_first_release_is_restored_from_its_folder_and_its_history_is_in_t
 
     restore_in_place(data.path());
     let server =
-        Server::up_at(sip, free_address(), &["--managers", "1", "--data", path, "--config", &config]);
+        VEDETTE.up_at(sip, free_address(), &["--managers", "1", "--data", path, "--config", &config]);
 
     assert!(server.ctl(&["presence", "alice@vedette.test"]).contains("At work 11"));
     let export = server.ctl(&["history", "--from", "2020-01-01"]);

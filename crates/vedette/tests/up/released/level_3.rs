@@ -3,16 +3,15 @@
 //! The offices are spread over three groups, and each has a tenant with people, credentials, a PBX and an audit log.
 
 use std::net::UdpSocket;
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use serde_json::json;
 use sip::{Message, MessageLimits, Name, ResponseWriter, digest};
+use test_kit::{MAX_WAIT, Server, until};
 
 use super::fixture::{Fixture, address};
 use super::office::{Office, list, text};
 use super::{assert_upgrade_unfinished, back_up, finish_upgrade, http, restore, restore_in_place};
-use crate::server::Server;
 
 #[test]
 fn the_data_folder_is_complete_before_the_upgrade_is_finished() {
@@ -82,19 +81,17 @@ fn the_rules_of_a_domain_can_be_changed_by_their_etag_as_soon_as_the_cluster_ser
 
     let changed = block("sip:eve2@vedette.test");
 
-    assert_eq!(changed.status(), "200", "{changed:?}");
+    assert_eq!(changed.status(), 200, "{changed:?}");
     for user in ["alice1", "bob1", "bob2", "carol1"] {
         assert_eq!([handling("grace1", user), handling("eve2", user)], ["allow", "block"], "{user}");
     }
-    assert_eq!(block("sip:eve1@vedette.test").status(), "412");
+    assert_eq!(block("sip:eve1@vedette.test").status(), 412);
 }
 
 fn wait_for_the_move(server: &Server) {
-    let deadline = Instant::now() + http::MAX_WAIT;
-    while !http::get(server, "/metrics").body.contains("vedette_manager_catalogue_unmoved_slots 0") {
-        assert!(Instant::now() < deadline, "the documents do not move to the catalogue");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    until("the documents to move to the catalogue", || {
+        http::get(server, "/metrics").body.contains("vedette_manager_catalogue_unmoved_slots 0")
+    });
 }
 
 fn unpack() -> Fixture {
@@ -125,7 +122,7 @@ pub fn assert_contents(fixture: &Fixture, server: &Server) {
 fn assert_pbx_gets_its_password(office: &Office) {
     let pbx = UdpSocket::bind(address(&office.known["pbx"]))
         .expect("no other program uses the address in the data");
-    pbx.set_read_timeout(Some(http::MAX_WAIT)).expect("the time is not zero");
+    pbx.set_read_timeout(Some(MAX_WAIT)).expect("the time is not zero");
     let mut buffer = [0; 65_535];
     loop {
         let (length, dispatcher) = pbx.recv_from(&mut buffer).expect("the server subscribes at the PBX");
@@ -163,7 +160,7 @@ fn assert_tokens_and_audit_log(office: &Office, server: &Server) {
         let header = format!("Authorization: Bearer {}\r\n", text(&office.known[token]));
         http::send(server, "GET", path, &header, "")
     };
-    assert_eq!(get("revoked", "/v1/tenants").status(), "401");
+    assert_eq!(get("revoked", "/v1/tenants").status(), 401);
 
     let tenants = get("portal", "/v1/tenants").json();
     let [tenant] = list(&tenants["tenants"]) else { panic!("the token covers one tenant: {tenants}") };
@@ -186,6 +183,6 @@ fn assert_password_opens_the_pages(office: &Office, server: &Server) {
 
     let answer = http::send(server, "POST", "/login", &headers, &format!("form={form}&{fields}"));
 
-    assert_eq!(answer.status(), "303", "{answer:?}");
+    assert_eq!(answer.status(), 303, "{answer:?}");
     assert!(!answer.header("Location").contains("login"), "{answer:?}");
 }

@@ -3,11 +3,11 @@
 //! The offices are those of level 3. Each also has a customer with a limit and a renumbered person, and a suspended customer.
 
 use serde_json::json;
+use test_kit::Server;
 
 use super::fixture::Fixture;
 use super::office::{Office, text};
 use super::{assert_upgrade_unfinished, back_up, finish_upgrade, http, level_3, restore, restore_in_place};
-use crate::server::Server;
 
 #[test]
 fn the_data_folder_is_complete_before_the_upgrade_is_finished() {
@@ -70,7 +70,7 @@ fn assert_contents(fixture: &Fixture, server: &Server) {
 fn assert_customers(office: &Office, server: &Server) {
     let status = |token: &str, path: &str| {
         let header = format!("Authorization: Bearer {}\r\n", text(&office.known[token]));
-        http::send(server, "GET", &office.fill(path), &header, "").status().to_owned()
+        http::send(server, "GET", &office.fill(path), &header, "").status()
     };
 
     office.assert_has(
@@ -80,7 +80,7 @@ fn assert_customers(office: &Office, server: &Server) {
     );
     office.assert_has(server, "/v1/tenants/initech#", json!({ "state": "suspended" }));
     office.assert_has(server, "/v1/people/205@globex#.test", json!({ "name": "Mia Roth" }));
-    assert_eq!([status("usage", "/v1/usage"), status("usage", "/v1/people")], ["200", "403"]);
+    assert_eq!([status("usage", "/v1/usage"), status("usage", "/v1/people")], [200, 403]);
     let tokens = server.ctl(&["token", "list"]);
     let crm = tokens.lines().find(|line| line.contains(&office.fill("crm#")));
     assert!(crm.is_some_and(|line| line.contains("colleagues")), "{tokens}");

@@ -9,11 +9,10 @@ use hmac::{Hmac, KeyInit, Mac};
 use serde_json::{Value, json};
 use sha2::Sha256;
 use sip::{Message, Name};
+use test_kit::{Dialog, Phone, Server, pidf, tag};
 
 use super::fixture::address;
 use super::http::{self, WebServer};
-use crate::phone::{Dialog, Phone, pidf, tag};
-use crate::server::Server;
 
 pub struct Office {
     number: u8,
@@ -255,7 +254,7 @@ impl Office {
         let entries = r#"{"entries": ["grace#@vedette.test"]}"#;
         let put =
             http::request(server, "PUT", &self.fill("/v1/lists/team#@vedette.test"), "", &self.fill(entries));
-        assert_eq!(put.status(), "200", "{put:?}");
+        assert_eq!(put.status(), 200, "{put:?}");
         self.edit_xcap(server, "resource-lists", "resource-lists", "sip:carol", "sip:grace");
 
         self.notified_in_dialog("team-watcher", &["sip:grace#@", "Do not disturb"]);
@@ -267,7 +266,7 @@ impl Office {
         let (path, note) =
             (self.fill("/v1/presence/ivan#@vedette.test/sources/portal"), self.fill("Reported #"));
         let source = json!({ "status": "away", "note": note }).to_string();
-        assert_eq!(http::request(server, "PUT", &path, "", &source).status(), "200");
+        assert_eq!(http::request(server, "PUT", &path, "", &source).status(), 200);
 
         let webhook = web.received(&self.fill("POST /helpdesk#"), &note);
         let mut mac = Hmac::<Sha256>::new_from_slice(WEBHOOK_KEY).expect("HMAC takes any key");
@@ -391,7 +390,7 @@ impl Office {
             &headers,
             &text(&known["document"]).replace(old, new),
         );
-        assert_eq!(put.status(), "200", "{put:?}");
+        assert_eq!(put.status(), 200, "{put:?}");
     }
 
     fn xcap(&self, usage: &str) -> &Value {

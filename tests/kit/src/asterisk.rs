@@ -5,14 +5,16 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+/// The AMI server. Clones share its state.
 #[derive(Clone)]
 pub struct Asterisk {
     pub address: SocketAddr,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<AsteriskState>>,
 }
 
+/// What the Asterisk has received, and how it behaves.
 #[derive(Default)]
-pub struct State {
+pub struct AsteriskState {
     pub devices: BTreeMap<String, String>,
     /// The channel and the number of each Originate.
     pub calls: Vec<String>,
@@ -38,7 +40,7 @@ impl Asterisk {
         asterisk
     }
 
-    pub fn state(&self) -> MutexGuard<'_, State> {
+    pub fn state(&self) -> MutexGuard<'_, AsteriskState> {
         self.state.lock().expect("no thread has panicked")
     }
 
@@ -87,7 +89,7 @@ impl Asterisk {
     }
 }
 
-impl State {
+impl AsteriskState {
     pub fn set_device(&mut self, name: &str, value: &str) {
         self.devices.insert(name.into(), value.into());
         self.connections.retain_mut(|stream| stream.write_all(device_event(name, value).as_bytes()).is_ok());
