@@ -197,7 +197,8 @@ impl Phone {
                 return response;
             }
             let seconds = response.retry_after().expect("every 503 has a Retry-After");
-            std::thread::sleep(Duration::from_secs(seconds.into()));
+            // After a shortage the server asks for 30 s or more, which would leave no time for further attempts.
+            std::thread::sleep(Duration::from_secs(seconds.into()).min(T2));
         }
     }
 
