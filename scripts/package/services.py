@@ -15,8 +15,8 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "edge"))
-from phone import Phone, Refused, says
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from kit.phone import Phone, Refused, says
 
 # The longest wait for any event, on a busy machine.
 PATIENCE = 90

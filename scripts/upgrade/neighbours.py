@@ -2,14 +2,13 @@
 
 import asyncio
 import re
-from typing import Any
 
 import sip
-from installation import expect
+from kit.checks import expect
+from kit.phone import Address, Phone, Watch
 
 # Every note that a test sets has this form.
 NOTE = re.compile(r"note-(\w+)-(\d+)")
-Address = tuple[str, int]
 
 
 class Notes:
@@ -22,50 +21,34 @@ class Notes:
         self.latest.update((user, int(number)) for user, number in NOTE.findall(text))
 
 
-class Phone:
+class ListPhone(Phone):
+    """Collects the notes in the NOTIFYs of its latest subscription to a list."""
+
     def __init__(self, user: str, domain: str) -> None:
-        self.user = user
-        self.uri = f"sip:{user}@{domain}"
+        super().__init__(user, domain)
+        self.expires = 3600
+        # A request must outlast the restart of a manager.
+        self.pauses = sip.TIMER_E
         self.notes = Notes()
-        self.transactions = sip.Transactions()
-        self.publication = sip.Dialog(self.uri, self.uri)
-        self.entity_tag: str | None = None
         self.list_call_id = ""
         self.last_notify = -1
 
-    async def connect(self, dispatcher: Address) -> None:
-        self.socket = await sip.Datagrams.open(self.receive, dispatcher)
-
-    async def publish(self, number: int) -> None:
-        lines, body = sip.publication(self.uri, f"note-{self.user}-{number}", self.entity_tag)
-        response = await self.request("PUBLISH", self.publication, lines, body)
-        self.entity_tag = response.value("SIP-ETag")
-
     async def subscribe_to_list(self, address: str) -> None:
-        lines = [
-            "Event: presence",
-            "Supported: eventlist",
-            "Accept: application/pidf+xml, application/rlmi+xml, multipart/related",
-            f"Contact: <sip:{self.user}@{self.socket.me}>",
-        ]
-        dialog = sip.Dialog(self.uri, f"sip:{address}")
-        self.list_call_id = dialog.call_id
+        watch = Watch(self, f"sip:{address}", "", "presence", "application/pidf+xml, application/rlmi+xml, multipart/related")
+        watch.lines.append("Supported: eventlist")
+        self.list_call_id = watch.dialog.call_id
         self.last_notify = -1
-        response = await self.request("SUBSCRIBE", dialog, lines)
+        response = await watch.begin()
         expect(response.value("Require") == "eventlist", f"{address} is not served as a list")
 
-    async def request(self, method: str, dialog: sip.Dialog, lines: list[str], body: str = "") -> Any:
-        response = await self.transactions.ask(self.socket, method, dialog.target, [*dialog.lines(method), "Expires: 3600", *lines], body)
-        status = response.status if response else "no answer"
-        expect(status == 200, f"the {method} of {self.user} got {status}")
+    async def request(self, method: str, uri: str, dialog: sip.Dialog, extra: list[str], body: str = "") -> sip.Message:
+        response = await super().request(method, uri, dialog, extra, body)
+        expect(response.status == 200, f"the {method} of {self.user} got {response.status}")
         return response
 
-    def receive(self, message: sip.Message, _: Address) -> None:
-        if message.status:
-            self.transactions.answered(message)
-            return
-        self.socket.send(message.answer())
-        if message.value("Call-ID") == self.list_call_id and message.cseq() > self.last_notify:
+    def take(self, message: sip.Message, source: Address) -> None:
+        super().take(message, source)
+        if not message.status and message.value("Call-ID") == self.list_call_id and message.cseq() > self.last_notify:
             self.last_notify = message.cseq()
             self.notes.read(message.body)
 

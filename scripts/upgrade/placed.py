@@ -21,8 +21,9 @@ import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 
-from installation import API_SERVERS, MANAGERS, PROCESSES, STANDBY, Failure, Installation, eventually, expect
-from neighbours import Notes, Pbx, Phone, Webhook
+from installation import API_SERVERS, MANAGERS, STANDBY, Installation
+from kit.checks import Failure, eventually, expect
+from neighbours import ListPhone, Notes, Pbx, Webhook
 
 DOMAIN = "vedette.test"
 PBX_DOMAIN = "pbx.test"
@@ -44,10 +45,10 @@ class Rehearsal:
         self.new = new
         # The number in the notes of the present step.
         self.step = 0
-        self.phones = [Phone(f"phone{number}", DOMAIN) for number in range(8)]
+        self.phones = [ListPhone(f"phone{number}", DOMAIN) for number in range(8)]
         self.users = [phone.user for phone in self.phones] + API_USERS
         # A rule of the domain hides everybody from this watcher.
-        self.eve = Phone("eve", DOMAIN)
+        self.eve = ListPhone("eve", DOMAIN)
         self.pbx = Pbx()
         self.webhook = Webhook()
         # By domain, the watchers of the acknowledged rules.
@@ -59,7 +60,7 @@ class Rehearsal:
             await self.check("the older release runs")
         backup = await self.cluster.request("http-1", "GET", "/v1/backup")
         blocked_in_backup = {domain: list(watchers) for domain, watchers in self.blocked.items()}
-        tags_in_backup = {phone: phone.entity_tag for phone in self.phones}
+        tags_in_backup = {phone: phone.tag for phone in self.phones}
 
         async with self.publishing():
             await self.replace(self.new, "manager-1", "manager-2", "http-2")
@@ -77,12 +78,12 @@ class Rehearsal:
         await self.restore(backup)
         self.blocked = blocked_in_backup
         for phone, tag in tags_in_backup.items():
-            phone.entity_tag = tag
+            phone.tag = tag
         async with self.publishing():
             await self.check("a backup of the older release is restored")
 
     async def set_up(self) -> None:
-        await self.cluster.start(self.old, *PROCESSES)
+        await self.cluster.start(self.old, *self.cluster.processes)
         await eventually(self.cluster.settled, timeout=PLACEMENT_TIMEOUT, pause=1)
         for domain in DOMAINS:
             await self.block("http-1", domain, self.eve.user)
@@ -95,15 +96,15 @@ class Rehearsal:
         for phone in [*self.phones, self.eve]:
             address = f"keys-{phone.user}@{DOMAIN}"
             await self.put("http-2", f"/v1/lists/{address}", {"entries": [f"all@{DOMAIN}"]})
-            await phone.connect(("127.0.0.1", self.cluster.port("dispatcher", "sip")))
+            await phone.connect("udp", self.cluster.sip)
             # A manager that has not applied the list yet serves its address as a user, until the refresh.
             await eventually(phone.subscribe_to_list, address)
 
     @contextlib.asynccontextmanager
     async def publishing(self) -> AsyncIterator[None]:
-        async def publish(phone: Phone) -> None:
+        async def publish(phone: ListPhone) -> None:
             while not ended.is_set():
-                await phone.publish(self.step)
+                await phone.publish(f"note-{phone.user}-{self.step}")
                 await asyncio.sleep(1)
 
         ended = asyncio.Event()
@@ -143,10 +144,10 @@ class Rehearsal:
         await eventually(self.cluster.settled)
 
     async def restore(self, backup: bytes) -> None:
-        self.cluster.kill(*PROCESSES)
+        self.cluster.kill(*self.cluster.processes)
         for name in [*MANAGERS, STANDBY]:
             shutil.rmtree(self.cluster.folder / name)
-        first, *others = PROCESSES
+        first, *others = self.cluster.processes
         command = [self.new, "restore", "-", "--data", str(self.cluster.folder / first), "--name", first]
         restored = subprocess.run(command, input=backup, capture_output=True)
         expect(restored.returncode == 0, f"the restore failed: {restored.stderr.decode()}")

@@ -17,7 +17,8 @@ from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 
-from installation import API_SERVERS, MANAGERS, STANDBY, Failure, Installation
+from installation import API_SERVERS, MANAGERS, STANDBY, Installation
+from kit.checks import Failure
 from placed import DOMAIN, DOMAINS, Rehearsal
 
 HTTP2_PREFACE = 24
