@@ -50,13 +50,14 @@ main() {
   install -Dm644 "$own/vedette.toml" "$root/etc/vedette/vedette.toml"
   install -Dm644 -t "$root/usr/share/doc/vedette" README.md ARCHITECTURE.md
   install -Dm644 -t "$root/usr/share/doc/vedette/docs" docs/*.md
-  install -Dm644 -t "$root/usr/share/doc/vedette/docs/decisions" docs/decisions/*.md
+  install -Dm644 -t "$root/usr/share/doc/vedette/docs/reference" docs/reference/*.md
   install -Dm644 -t "$root/usr/share/doc/vedette/docs/pictures" docs/pictures/*
   install -Dm644 crates/vedette/vedette.toml "$root/usr/share/doc/vedette/every-setting.toml"
   # The other files that the manual links to, at the linked paths.
   local file
   for file in {CONTRIBUTING,SECURITY,helm/README}.md helm/{values.yaml,ci/*.yaml,files/*} proto/vedette/v1/*.proto \
     crates/vedette/vedette.toml crates/auth-adapter/examples/{README.md,billing/*} crates/office/http-api/openapi.json \
+    {cluster,crates,crates/*,crates/*/*}/DESIGN.md crates/FLOWS.md {crates/tools,scripts}/load/README.md \
     tests/{rules/list.txt,features/Cargo.toml} .cargo/deny.toml .github/workflows/release.yml; do
     install -Dm644 "$file" "$root/usr/share/doc/vedette/$file"
   done

@@ -18,7 +18,7 @@ from phones import DOMAIN, Network, Publisher, Watcher
 from service import PATIENCE_SECONDS, PHONES, Cluster, until
 
 CHECKED_USERS, PAUSE_SECONDS = 10, 1
-# Faults may delay or refuse requests, but cause none of these losses of docs/load.md.
+# Faults may delay or refuse requests, but cause none of these losses of crates/tools/load/README.md.
 FORBIDDEN_LOSSES = ("lost_publications", "watchers_lost_final_state", "wrong_states", "terminated_subscriptions", "malformed_messages")
 
 

@@ -1,4 +1,4 @@
-//! Lets commands with [`Urgency::Deferred`] wait for the entry of the next urgent command (decision 33).
+//! Lets commands with [`Urgency::Deferred`] wait for the entry of the next urgent command (cluster/DESIGN.md).
 //!
 //! They wait only shortly after an urgent command, when the next urgent command is likely to follow soon.
 //!

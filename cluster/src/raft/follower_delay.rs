@@ -1,4 +1,4 @@
-//! Saves an append and a sync for each entry that only one follower waits for (decision 33).
+//! Saves an append and a sync for each entry that only one follower waits for (cluster/DESIGN.md).
 //!
 //! Of three voters, the leader and one follower are a majority. So a busy leader sends such an entry at once only to that follower. The
 //! other follower gets it with the next entry that is not delayed for it, or after [`NodeLimits::follower_delay`].

@@ -1,4 +1,4 @@
-//! What this crate needs of openraft beyond its documentation (decision 31). Another version of openraft must pass these tests.
+//! What this crate needs of openraft beyond its documentation (cluster/DESIGN.md). Another version of openraft must pass these tests.
 //!
 //! One node runs with the configuration and the log of a server. The test plays the other nodes, and the clock is paused.
 

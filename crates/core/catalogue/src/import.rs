@@ -1,4 +1,4 @@
-//! The reconciliation: what the rows of a file, of SCIM, of the accounts or of a PBX would change (decision 34).
+//! The reconciliation: what the rows of a file, of SCIM, of the accounts or of a PBX would change (crates/office/DESIGN.md).
 //!
 //! [`Editor::plan`] reads the rows (`rows`), finds the person of each row (`matching`), lists the people without an active row
 //! (`absence`), and makes the records (`marks`, `records`).

@@ -1,4 +1,4 @@
-//! `vedette-load`: phones by the thousand, to measure and size a SIP presence server. docs/load.md is its manual.
+//! `vedette-load`: phones by the thousand, to measure and size a SIP presence server. README.md is its manual.
 //!
 //! | module | what | I/O |
 //! |---|---|---|

@@ -1,4 +1,4 @@
-//! The changes of main addresses that the groups have not completed (decision 35).
+//! The changes of main addresses that the groups have not completed (this crate's DESIGN.md).
 //!
 //! One command moves the records and the credentials. The documents follow in stages. Like an erasure, a stage begins with a version of
 //! the catalogue, and ends when all groups have reported that version.

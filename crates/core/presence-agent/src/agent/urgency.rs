@@ -1,4 +1,4 @@
-//! Decides which managers wait for a command (decision 33).
+//! Decides which managers wait for a command (cluster/DESIGN.md).
 //!
 //! A phone's next request may reach any manager, which reads bindings, vouches, lists and rules from its own replica. So every command
 //! is urgent everywhere, except refreshes and the changes that only cause NOTIFYs.

@@ -1,4 +1,4 @@
-//! Decides which requests may wait for the log entry of another command (decision 33).
+//! Decides which requests may wait for the log entry of another command (cluster/DESIGN.md).
 //!
 //! Most requests of an office only extend the lifetime of a subscription, a binding or a publication. No watcher waits for such a
 //! refresh, and no later request depends on it.

@@ -1,7 +1,7 @@
 //! The functions of `axum::routing`, with the type of each handler erased.
 //!
 //! axum wraps a handler in several generic services. For each of them rustc would compile a copy, and prove again that the handler's state
-//! is `Send` (decision 38). So join two methods of one path with `merge`, and not with `MethodRouter::post`.
+//! is `Send` (crates/DESIGN.md). So join two methods of one path with `merge`, and not with `MethodRouter::post`.
 
 use std::sync::Arc;
 
