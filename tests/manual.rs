@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// The pages in `docs` that messages and settings files of released builds name.
-const RELEASED_PAGES: &str = "calendars calls connectors ctl federation limits operations pbx sites";
+const RELEASED_PAGES: &str = "api calendars calls connectors ctl federation import languages limits \
+    monitoring operations pbx pbx-asterisk pbx-freeswitch pbx-kamailio pbx-opensips pbx-reference \
+    recovery sites";
 
 /// The alerts of released charts, which link to their names in the page `operations`.
 const RELEASED_ALERTS: &str = "AddManagers BackupOld BillingDown BillingFailing CalendarsFailing \
@@ -78,6 +80,16 @@ fn the_table_of_contents_has_every_page() {
 }
 
 #[test]
+fn the_table_of_contents_has_every_design_note() {
+    let listed = linked_pages(&root().join("docs/SUMMARY.md"));
+
+    let mut missing = files();
+    missing.retain(|file| file.ends_with("DESIGN.md") && !listed.contains(file));
+
+    assert!(missing.is_empty(), "add to docs/SUMMARY.md, or the site shows them as source: {missing:#?}");
+}
+
+#[test]
 fn every_page_is_within_two_links_of_the_readme_without_the_table_of_contents() {
     let mut reached = linked_pages(&readme());
     for page in reached.clone() {
@@ -86,10 +98,10 @@ fn every_page_is_within_two_links_of_the_readme_without_the_table_of_contents() 
         }
     }
 
-    let mut missing = entries(&root().join("docs"));
+    let mut missing = files_below(&root().join("docs"));
     missing.retain(|file| is_page(file) && !reached.contains(file));
 
-    assert!(missing.is_empty(), "link from one of the four pages in the README's table: {missing:#?}");
+    assert!(missing.is_empty(), "link from the first page of its part: {missing:#?}");
 }
 
 #[test]
