@@ -4,30 +4,23 @@ use std::fs;
 use std::sync::LazyLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use metrics::{counter, describe_counter, describe_gauge, gauge};
+use metrics::{counter, gauge};
 use nix::sys::resource::{UsageWho, getrusage};
+use runtime::metric_list;
 
 use crate::{build_info, descriptors};
 
-/// Always 1. `level`: the highest feature level that this build supports.
-const BUILD_INFO: &str = "vedette_build_info";
-pub const RELOADS: &str = "vedette_settings_reloads_total";
-pub const SETTINGS_REFUSED: &str = "vedette_settings_refused";
-pub const AWAITING_RESTART: &str = "vedette_settings_awaiting_restart";
-pub const LOG_DROPPED: &str = "vedette_log_lines_dropped_total";
-
-pub fn describe() {
-    describe_counter!(LOG_DROPPED, "Lines of the log that were dropped because standard error was not read.");
-    describe_counter!(
-        RELOADS,
-        "Readings of the settings after the start, by `outcome`: applied, unchanged or refused."
-    );
-    describe_gauge!(SETTINGS_REFUSED, "1 if the last reload was refused, so that older values are in force.");
-    describe_gauge!(AWAITING_RESTART, "Changed settings that take effect only at the next start.");
-    describe_gauge!(
-        BUILD_INFO,
-        "Always 1. The `version` and `commit` of this build, and the highest cluster `level` that it supports."
-    );
+metric_list! {
+    gauge BUILD_INFO = "vedette_build_info"
+        "Always 1. The `version` and `commit` of this build, and the highest cluster `level` that it supports.";
+    counter RELOADS = "vedette_settings_reloads_total"
+        "Readings of the settings after the start, by `outcome`: applied, unchanged or refused.";
+    gauge SETTINGS_REFUSED = "vedette_settings_refused"
+        "1 if the last reload was refused, so that older values are in force.";
+    gauge AWAITING_RESTART = "vedette_settings_awaiting_restart"
+        "Changed settings that take effect only at the next start.";
+    counter LOG_DROPPED = "vedette_log_lines_dropped_total"
+        "Lines of the log that were dropped because standard error was not read.";
 }
 
 /// Records the start time of the process.

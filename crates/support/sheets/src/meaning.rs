@@ -8,37 +8,60 @@ pub const MAX_CHOICES: usize = 200;
 const MAX_KEY: usize = 40;
 
 /// What is read from a column.
+///
+/// `scripts/reference.py` prints these comments in the manual. It replaces the path of a list of column names by the names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ColumnMeaning {
+    /// All other columns.
     Ignored,
-    /// The main address.
+    /// The main address. Guessed from `guess::USER`, `guess::EXTENSION`, `address`, `number`, `nummer`, `guess::EXPORTED_EXTENSION`.
     Extension,
-    /// The number in an address book: the main address of a new person, if the file has no extensions.
+    /// The number in an address book: the main address of a new person, if the file has no extensions. Guessed from `guess::PHONE`.
     Phone,
+    /// With commas between them. Guessed from `guess::ALIASES`, and from `extension` beside `user`.
     Aliases,
+    /// Guessed from `holder::NAME`.
     Name,
+    /// Guessed from `holder::FIRST_NAME`.
     FirstName,
+    /// Guessed from `holder::LAST_NAME`.
     LastName,
+    /// A caller id such as `"Anna" <101>`. Guessed from `holder::CALLER_ID`, and from the `description` of a PBX.
     CallerId,
+    /// Guessed from `holder::DEPARTMENT`.
     Department,
+    /// Guessed from `holder::EMAIL`, `proxyaddresses`.
     Email,
+    /// Guessed from `holder::VOICEMAIL_EMAIL`.
     VoicemailEmail,
+    /// Guessed from `holder::IMPORTED_ID`, and from Entra's `id`.
     PersonId,
+    /// Guessed from `vedetterole`, and from `role` if the main address is under `address`, `uri` or `user`.
     Role,
-    /// Gives only `user` and `reception`, because in a staff list "Administrator" may be a job title.
+    /// In a staff list "Administrator" may be a job title. Guessed from `role` and `rolle`, except in an export.
     LimitedRole,
-    /// The account in the company's directory. A room has a disabled account and a phone, so this is no block.
+    /// The account in the company's directory. A room has a disabled account and a phone, so this is no block. Guessed from
+    /// `accountenabled` and Google's `Status`, and from `enabled` in a file without extensions.
     AccountEnabled,
+    /// Guessed from `accountdisabled`, `blockcredential`, `blocksignin`, and from `disabled` or `suspended` in a file without extensions.
     AccountDisabled,
+    /// Guessed from Entra's `usertype`.
     UserType,
+    /// Guessed from `domain`, `domainname`.
     Domain,
-    /// FusionPBX's context of the dial plan, which is usually named after the domain.
+    /// FusionPBX's context of the dial plan, which is usually named after the domain. Guessed from `usercontext`.
     Context,
+    /// Guessed from `password`, `sippassword`, and from the name in the export of a PBX, such as `secret`.
     SipPassword,
+    /// Guessed from `ha1`.
     Ha1,
+    /// Guessed from `login`, and from the name in the export of a PBX, such as `authid`. Only beside a password.
     Login,
+    /// Guessed from `blocked`, `disabled`, `disablethisextension`.
     Blocked,
+    /// Guessed from `enabled`.
     Enabled,
+    /// Guessed from `publishesfordomain`, beside a password.
     PublishesForDomain,
     /// A [`crate::TextColumn`] with this name.
     Text(&'static str),

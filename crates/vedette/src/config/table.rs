@@ -1,7 +1,8 @@
 //! The table of all settings, by section.
 //!
 //! A new setting needs a row here and a field in the struct of its role; the tests fail if the two disagree.
-//! `UPDATE_SETTINGS=1 cargo test --workspace --bin vedette` then writes `vedette.toml` and `vedette.schema.json`.
+//! `UPDATE_SETTINGS=1 cargo test --workspace --bin vedette` then writes `vedette.toml` and `vedette.schema.json`,
+//! from which `scripts/reference.py` writes the manual's pages of settings and limits.
 
 mod auth;
 mod common;
@@ -56,7 +57,7 @@ pub const SECTIONS: &[Section] = &[
     Section { name: "log", help: "Logs go to standard error.", settings: common::LOG },
     Section {
         name: "limits",
-        help: "docs/limits.md lists all limits, with their metrics and what happens at each.",
+        help: "Each limit, with what happens at it and its metric. docs/limits.md has the fixed limits.",
         settings: limits::SETTINGS,
     },
 ];

@@ -26,15 +26,18 @@ pub const SETTINGS: &[Setting] = rows! {
     "auth.billing_cert": Path, example(r#""/etc/vedette/billing.crt""#);
     /// The key of `billing_cert`.
     "auth.billing_key": Path, example(r#""/etc/vedette/billing.key""#);
-    /// The longest time for an answer.
+    /// The longest time for an answer; after it a request is answered as if billing were down.
+    /// Metric: vedette_auth_calls_failed_total.
     "auth.deadline_ms": Time(TimeUnit::Milliseconds), floor(10), not_zero(), default("300");
     /// Cached answers; beyond it the least recently used are removed.
+    /// Metric: vedette_auth_cache_entries.
     "auth.cache_entries": Count, not_zero(), default("100000");
     /// How long answers of `accounts` and `http` are valid; `billing` sets its own time.
     "auth.cache_seconds": Time(TimeUnit::Seconds), default("60");
     /// How long expired answers are used while billing fails.
     "auth.stale_seconds": Time(TimeUnit::Seconds), default("3600");
     /// Simultaneous calls; beyond it a request is answered as if billing were down.
+    /// Metric: vedette_auth_calls_full_total.
     "auth.in_flight": Count, not_zero(), default("256");
     /// After so many failed calls in a row, billing gets no calls for `open_ms`.
     "auth.breaker.failures": Count, not_zero(), default("5");

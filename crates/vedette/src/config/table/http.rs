@@ -24,11 +24,14 @@ pub const SETTINGS: &[Setting] = rows! {
     /// Whether reads need no token [default: only for clients on this machine, and if `listen` is on loopback].
     "http.open_reads": Switch, example("true");
     /// Reads per source address and per token; beyond it 429.
+    /// Metric: vedette_http_refused_total{why="rate"}.
     "http.rate.reads": Table(RATE), default("{ per_second = 1000.0, burst = 2000 }"), reloadable();
     /// Writes per source address and per token; beyond it 429.
+    /// Metric: vedette_http_refused_total{why="rate"}.
     "http.rate.writes": Table(RATE), default("{ per_second = 500.0, burst = 1000 }"), reloadable();
     /// Wrong tokens of a source and wrong passwords of an account; beyond it 429. The limit for wrong passwords of a source is ten times
     /// as high.
+    /// Metric: vedette_http_refused_total{why="rate"}.
     "http.rate.failures": Table(RATE), default("{ per_second = 0.1, burst = 10 }"), reloadable();
     /// Reverse proxies in front of this port, as addresses or networks, whose X-Forwarded-For, -Proto and -Prefix, or Forwarded, are used.
     /// Without them all clients behind a proxy share its limits.
@@ -45,6 +48,7 @@ pub const SETTINGS: &[Setting] = rows! {
     /// Whether watchers see the number of a call reported to /call_state.htm.
     "http.expose_remote": Switch, default("false");
     /// The most presentities in event streams; the next one is answered 503.
+    /// Metric: vedette_http_event_streams.
     "http.event_streams": Count, default("1024");
     /// Files with further languages of the web pages, each named by its language (docs/languages.md). Read at the start.
     "http.languages": List(&Path), example(r#"["/etc/vedette/fr.ftl"]"#);
