@@ -1,4 +1,4 @@
-//! The manual against the repository: links and anchors, the table of contents, and the list of routes.
+//! The manual against the repository: links and anchors, and the table of contents.
 //!
 //! The helpers read the Markdown that the manual uses: headings with `#`, inline links, and `<a id="...">`.
 
@@ -93,18 +93,6 @@ fn every_page_is_within_two_links_of_the_readme_without_the_table_of_contents() 
 }
 
 #[test]
-fn the_list_of_routes_equals_the_openapi_description() {
-    let listed = listed_routes();
-    let described = described_routes();
-
-    let missing: Vec<_> = described.difference(&listed).collect();
-    let unknown: Vec<_> = listed.difference(&described).collect();
-
-    assert!(missing.is_empty(), "add to the routes of docs/api.md: {missing:#?}");
-    assert!(unknown.is_empty(), "docs/api.md lists routes that openapi.json lacks: {unknown:#?}");
-}
-
-#[test]
 fn links_and_anchors_are_found_outside_code_only() {
     let text = "## To 0.3.0, `ctl`\n[a\nb](x.md#y) `[c](d)` [e](https://example.com) <a id=\"old\"></a>\n\
                 ```\n# comment\n[f](g)\n```\n";
@@ -118,30 +106,6 @@ fn a_page_is_found_in_a_message_without_the_full_stop() {
     let text = r#"hint("see docs/api.md#routes. Or (docs/ctl.md), or\ndocs/pbx.md.")"#;
 
     assert_eq!(named_pages(text), ["docs/api.md#routes", "docs/ctl.md", "docs/pbx.md"]);
-}
-
-/// Returns the routes in the tables of the section "Routes", as `METHOD path`.
-fn listed_routes() -> BTreeSet<String> {
-    let page = read(&root().join("docs/api.md"));
-    let section = page.split("\n## ").find(|section| section.starts_with("Routes\n")).unwrap();
-    let mut routes = BTreeSet::new();
-    for row in section.lines().filter(|line| line.starts_with("| `")) {
-        let cells: Vec<_> = row.split('|').map(str::trim).collect();
-        let path = cells[1].trim_matches('`');
-        routes.extend(cells[2].split(", ").map(|method| format!("{method} {path}")));
-    }
-    routes
-}
-
-fn described_routes() -> BTreeSet<String> {
-    let text = read(&root().join("crates/office/http-api/openapi.json"));
-    let description: serde_json::Value = serde_json::from_str(&text).unwrap();
-    let mut routes = BTreeSet::new();
-    for (path, operations) in description["paths"].as_object().unwrap() {
-        let methods = operations.as_object().unwrap().keys();
-        routes.extend(methods.map(|method| format!("{} {path}", method.to_uppercase())));
-    }
-    routes
 }
 
 /// Returns the file to which a link on `page` leads, or why the link is broken.

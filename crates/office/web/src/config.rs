@@ -76,7 +76,7 @@ pub struct ApiConfig {
     pub draining: CancellationToken,
 }
 
-/// The limits that `[limits]` sets. `docs/limits.md` says what happens at each.
+/// The limits that `[limits]` sets. `docs/reference/limits.md` says what happens at each.
 #[derive(Clone, Copy, Debug)]
 pub struct HttpLimits {
     /// Changes in the answer about the history of one user.

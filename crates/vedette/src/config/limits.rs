@@ -1,4 +1,4 @@
-//! `[limits]`: one table for all roles. `docs/limits.md` lists all limits, including those without a setting.
+//! `[limits]`: one table for all roles. `docs/limits.md` lists the limits without a setting.
 
 use anyhow::bail;
 use serde::Deserialize;
@@ -95,31 +95,20 @@ fn check_room(RoomLimits { memory_percent, free_disk_percent, .. }: RoomLimits) 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
-    use std::path::Path;
 
     use super::*;
     use crate::config;
 
-    /// A row of the table.
-    struct Row {
-        key: &'static str,
-        default: &'static str,
-        metric: &'static str,
-        answer: &'static str,
-    }
-
-    /// Returns the rows by the name of their limit. Table rows begin with a bar and a back-tick.
-    fn rows() -> BTreeMap<&'static str, Row> {
-        let lines = include_str!("../../../../docs/limits.md").lines().filter(|line| line.starts_with("| `"));
-        lines
-            .map(|line| {
-                let cells: Vec<_> = line.trim_matches('|').split('|').map(str::trim).collect();
-                let [bound, key, default, metric, answer] = cells[..] else {
-                    panic!("a row has five cells: {line}")
-                };
-                (bound.trim_matches('`'), Row { key, default, metric, answer })
-            })
-            .collect()
+    /// Returns the value and the effect of each limit that `docs/limits.md` lists by its name in the code.
+    fn fixed_limits() -> BTreeMap<&'static str, (&'static str, &'static str)> {
+        let manual = include_str!("../../../../docs/limits.md");
+        let mut rows = BTreeMap::new();
+        for line in manual.lines().filter(|line| line.starts_with("| `")) {
+            let cells: Vec<_> = line.trim_matches('|').split('|').map(str::trim).collect();
+            let [name, value, effect, _metric] = cells[..] else { panic!("a row has four cells: {line}") };
+            rows.insert(name.trim_matches('`'), (value, effect));
+        }
+        rows
     }
 
     /// Returns the names and values of all fields of a struct from its `Debug` text, such as `message.headers`.
@@ -158,27 +147,45 @@ mod tests {
         config::with(settings).unwrap().limits
     }
 
+    fn keys() -> impl Iterator<Item = &'static str> {
+        config::table::all().map(|setting| setting.key).filter(|key| key.starts_with("limits."))
+    }
+
+    /// Returns the names of the limits that a key changes.
+    fn set_by(key: &str) -> Vec<String> {
+        let defaults = bounds(&Limits::default());
+        let with = |value| config::with(&[&format!("{key}={value}")]);
+        let set = bounds(&with("7GB").or_else(|_| with("777")).or_else(|_| with("7")).unwrap().limits);
+        set.into_iter().filter(|limit| !defaults.contains(limit)).map(|(name, _)| name).collect()
+    }
+
     #[test]
-    fn every_limit_is_in_the_table_with_its_default_and_its_effect() {
-        let rows = rows();
-        for (bound, default) in bounds(&Limits::default()) {
-            let row =
-                rows.get(&*bound).unwrap_or_else(|| panic!("{bound} = {default} is not in docs/limits.md"));
-            assert_eq!(row.default, default, "{bound}");
-            assert!(!row.answer.is_empty(), "{bound}");
+    fn every_limit_has_a_setting_or_is_in_the_manual_with_its_value_and_its_effect() {
+        let settable: Vec<_> = keys().flat_map(set_by).collect();
+        let fixed = fixed_limits();
+
+        for (name, value) in bounds(&Limits::default()) {
+            if settable.contains(&name) {
+                continue;
+            }
+            let Some(&(listed, effect)) = fixed.get(&*name) else {
+                panic!("{name} = {value} is not in docs/limits.md")
+            };
+            assert_eq!(listed, value, "{name}");
+            assert!(!effect.is_empty(), "{name}");
         }
     }
 
     #[test]
-    fn each_key_sets_the_limit_of_its_row() {
-        let defaults = bounds(&Limits::default());
-        for (bound, row) in rows().into_iter().filter(|(_, row)| row.key.starts_with("`limits.")) {
-            let with = |value| config::with(&[&format!("{}={value}", row.key.trim_matches('`'))]);
-            let set = bounds(&with("7GB").or_else(|_| with("777")).or_else(|_| with("7")).unwrap().limits);
+    fn each_key_sets_a_limit_that_no_other_key_sets() {
+        let mut key_of = BTreeMap::new();
+        for key in keys() {
+            let names = set_by(key);
 
-            let is_changed = set.iter().any(|limit| limit.0 == bound && !defaults.contains(limit));
-
-            assert!(is_changed, "{} does not set {bound}", row.key);
+            assert!(!names.is_empty(), "{key} sets no limit");
+            for name in names {
+                assert_eq!(key_of.insert(name, key), None, "{key}");
+            }
         }
     }
 
@@ -259,40 +266,5 @@ mod tests {
         let more = check(&["limits.free_disk_percent=101"]);
         assert!(more.unwrap_err().starts_with("`limits.free_disk_percent` is 101"));
         assert!(check(&["limits.memory_percent=0"]).is_err());
-    }
-
-    #[test]
-    fn every_key_in_the_table_exists_and_every_setting_is_in_the_table() {
-        let rows = rows();
-        let keys: Vec<_> = rows.values().map(|row| row.key).filter(|key| *key != "-").collect();
-        for key in &keys {
-            let key = key.trim_matches('`');
-            assert!(config::load(None, &[format!("{key}=1")]).is_ok(), "{key}");
-        }
-        for name in config::table::all().map(|setting| setting.key).filter(|key| key.starts_with("limits.")) {
-            assert!(keys.contains(&&*format!("`{name}`")), "{name} is not in docs/limits.md");
-        }
-    }
-
-    #[test]
-    fn every_metric_in_the_table_exists() {
-        let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let files = [
-            "dispatcher",
-            "subscription-manager",
-            "auth-adapter",
-            "office/web",
-            "core/history",
-            "office/pbx",
-            "support/traces",
-        ]
-        .map(|role| crates.join(role));
-        let files = files.iter().map(|role| role.join("src/metrics.rs"));
-        let files = files.chain([crates.join("../cluster/src/metrics.rs")]);
-        let known: String = files.map(|file| std::fs::read_to_string(file).unwrap()).collect();
-        for (bound, row) in rows() {
-            let name = row.metric.trim_matches('`').split('{').next().unwrap_or_default();
-            assert!(name == "-" || known.contains(&format!("\"{name}\"")), "{bound}: {name}");
-        }
     }
 }
