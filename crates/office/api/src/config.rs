@@ -84,7 +84,7 @@ pub struct BrandConfig {
     pub colour: Option<String>,
 }
 
-/// The limits that `[limits]` sets. `docs/limits.md` says what happens at each.
+/// The limits that `[limits]` sets. `docs/reference/limits.md` says what happens at each.
 #[derive(Clone, Copy, Debug)]
 pub struct HttpLimits {
     /// Changes in the answer about the history of one user.
