@@ -231,7 +231,7 @@ fn stop_after(
     (http, stop)
 }
 
-fn without_warning(ready: impl Fn() -> Result<(), String> + Send + Sync + 'static) -> Ready {
+pub fn without_warning(ready: impl Fn() -> Result<(), String> + Send + Sync + 'static) -> Ready {
     Arc::new(move || ready().map(|()| None))
 }
 

@@ -1,6 +1,8 @@
 //! `vedette up`: a whole cluster in one process. The roles use the same code as in separate processes and connect over
 //! loopback sockets.
 
+mod running;
+
 use std::ffi::OsString;
 use std::io::{IsTerminal, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
@@ -13,15 +15,13 @@ use clap::FromArgMatches;
 use dispatcher::ListenerProtocol;
 use serde_json::json;
 use tempfile::TempPath;
-use tokio::task::JoinSet;
-use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use self::running::{BoundRoles, member};
 use crate::config::{self, DIRECTORY, PbxFlags, Problems, Settings, domain, home};
-use crate::own_upstreams::warn_of_own_upstreams;
 use crate::ports::{self, Inner, ManagerPorts, write_private};
 use crate::process::Process;
-use crate::{build_info, demo, roles, shutdown, systemd};
+use crate::{build_info, demo, shutdown, systemd};
 
 #[derive(Clone, clap::Args)]
 pub struct Args {
@@ -133,8 +133,6 @@ impl Default for Args {
 const SIP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5060);
 /// The default address of the API, which `vedette ctl` uses too.
 const HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
-/// The longest time until the cluster has elected its leaders and serves.
-const START: Duration = Duration::from_secs(30);
 /// Logs refused requests, which show new users what is wrong with the settings of a phone or a program.
 const LOG: &str = "warn,openraft=off,sled=error,h2=error,subscription_manager::links::refusals=info,\
     subscription_manager::links::billing=info,api::refusals=info,vedette::up=info,vedette::reload=info";
@@ -147,14 +145,56 @@ pub async fn run(mut args: Args) -> anyhow::Result<()> {
     let folder = Folder::of(args.data.as_deref())?;
     let _lock = ports::lock(folder.path())?;
     let (inner, _reserved) = Inner::of(folder.path(), usize::from(args.managers))?;
-    let mut accounts = accounts(&args, &mut settings)?;
+    let (accounts, has_company) = complete_settings(&mut args, &mut settings, &inner, folder.path())?;
+    let is_minted = settings.http.token.is_none();
+    let token = settings.http.token.take().map_or_else(|| ports::token(folder.path()), Ok)?;
+    settings.http.token = Some(token.clone());
+
+    let roles =
+        BoundRoles::bind(&mut process, &mut settings, args.is_drill(), accounts, &inner, folder.path())
+            .await?;
+    let (manager, office) = &roles.managers[0];
+    let demo_api = (office.people(), manager.presence());
+    let flags = args.clone();
+    let domains = settings.domains.clone();
+    process.follow_settings(&settings, move || flags.load_again(&domains));
+    let running = roles.start();
+
+    // By default a drain is useless here, because no other process takes over.
+    let drained =
+        shutdown::after_drain(&shutdown, Duration::from_secs(settings.http.drain_seconds.unwrap_or(0)));
+    let token_file = token_file(settings.http.listen.unwrap_or(HTTP), &token);
+    if running.becomes_ready(&shutdown).await? {
+        if has_company {
+            let filled = demo::fill(&demo_api, folder.path(), &settings.domains, args.config.is_none()).await;
+            filled.context("cannot store the demo company")?;
+        }
+        let banner = banner(&args, &settings, is_minted.then_some(&token), &folder, token_file.is_some());
+        // A terminal that is not read would block the main thread. Phones are served also if the banner cannot be written.
+        std::thread::spawn(move || std::io::stdout().write_all(banner.as_bytes()));
+        log_start(&args, &settings, &folder);
+        systemd::report_ready();
+        running.supervisor.until(&drained).await;
+    }
+    running.stop().await
+}
+
+/// Applies the flags and what the data folder holds to the settings. Returns the source for the auth-adapter if one is needed, and
+/// whether the catalogue has the demo company.
+fn complete_settings(
+    args: &mut Args,
+    settings: &mut Settings,
+    inner: &Inner,
+    folder: &Path,
+) -> anyhow::Result<(Option<AccountSource>, bool)> {
+    let mut accounts = accounts(args, settings)?;
     settings.auth.check_rules()?;
-    fill(&mut settings, &args, &inner);
+    fill(settings, args, inner);
     let is_demo = |source: &mut AccountSource| matches!(source, AccountSource::Fixed { .. });
-    let has_accounts = args.has_accounts(&settings);
-    args.pbx.apply(&mut settings, has_accounts);
-    if args.has_only_vouches(&settings) {
-        demo::refuse_company(folder.path())?;
+    let has_accounts = args.has_accounts(settings);
+    args.pbx.apply(settings, has_accounts);
+    if args.has_only_vouches(settings) {
+        demo::refuse_company(folder)?;
         accounts = None;
         settings.manager.auth = vec![DIRECTORY.to_owned()];
     }
@@ -163,103 +203,17 @@ pub async fn run(mut args: Args) -> anyhow::Result<()> {
         args.auth = Some(DIRECTORY.to_owned());
         settings.manager.auth = vec![DIRECTORY.to_owned()];
     }
-    let has_company =
-        accounts.take_if(|source| is_demo(source) && demo::is_in_directory(folder.path())).is_some();
+    let has_company = accounts.take_if(|source| is_demo(source) && demo::is_in_directory(folder)).is_some();
     if has_company {
-        demo::mark(folder.path(), first_domain(&settings))?;
+        demo::mark(folder, first_domain(settings))?;
         settings.manager.auth = vec![DIRECTORY.to_owned()];
     }
-    if source_of_accounts(&args, &settings).is_none()
-        && let Some(warning) = open_demo(&settings)
+    if source_of_accounts(args, settings).is_none()
+        && let Some(warning) = open_demo(settings)
     {
         warn!("{warning}");
     }
-    let http = settings.http.listen.unwrap_or(HTTP);
-    let minted = settings.http.token.is_none();
-    let token = settings.http.token.take().map_or_else(|| ports::token(folder.path()), Ok)?;
-    settings.http.token = Some(token.clone());
-
-    let (managers, edge) = (CancellationToken::new(), CancellationToken::new());
-    let (mut tasks, auth) = (JoinSet::new(), CancellationToken::new());
-    let mut config = settings.connect_dispatcher().await?;
-    config.starts_held = args.is_drill();
-    warn_of_own_upstreams(&settings, &config.listeners);
-    let dispatcher = process.bind_dispatcher(config).await?;
-    let ready = shutdown::ready_until(&shutdown, roles::cluster_ready(&dispatcher));
-    let config = web::ApiConfig { ready: ready.clone(), ..settings.web_config(http)? };
-    let web = process.bind_api(config).await?;
-    let http = web.address();
-    set_bound_addresses(&mut settings, http, dispatcher.listeners());
-    // By default a drain is useless here, because no other process takes over.
-    let drain_time = Duration::from_secs(settings.http.drain_seconds.unwrap_or(0));
-    let drained = shutdown::after_drain(&shutdown, drain_time);
-    if let Some(source) = accounts {
-        let config = auth_adapter::AdapterConfig {
-            domains: settings.domains.clone(),
-            ..settings.auth_config_with(inner.auth, source)
-        };
-        let adapter = process.bind_auth(config).await?;
-        let stop = auth.clone();
-        tasks.spawn(async move { adapter.serve(stop).await.context("auth-adapter") });
-    }
-    let (mut all_ready, mut apis) = (Vec::new(), Vec::new());
-    for (index, ports) in inner.managers.iter().enumerate() {
-        let (config, office) = member(&settings, index, ports, folder.path()).manager_config()?;
-        let (manager, office) = process.bind_manager(config, office).await?;
-        all_ready.push(manager.ready());
-        apis.push((office.people(), manager.presence()));
-        let stop = managers.clone();
-        tasks.spawn(manager.serve(office, stop));
-    }
-    let flags = args.clone();
-    let domains = settings.domains.clone();
-    process.follow_settings(&settings, move || flags.load_again(&domains));
-    let mut serving = runtime::spawn(dispatcher.serve_until(CancellationToken::new(), edge.clone()));
-    let api = CancellationToken::new();
-    let web = runtime::spawn_in_pool(web.serve(api.clone()));
-
-    let token_file = token_file(http, &token);
-    tokio::select! {
-        started = until(|| all_ready.iter().all(|ready| ready().is_ok()) && ready().is_ok()) => {
-            if !started {
-                let reason = all_ready.iter().find_map(|ready| ready().err()).unwrap_or_default();
-                bail!("the cluster did not get ready within {} s: {reason}", START.as_secs());
-            }
-            if has_company {
-                demo::fill(&apis[0], folder.path(), &settings.domains, args.config.is_none()).await.context("cannot store the demo company")?;
-            }
-            let banner = banner(&args, &settings, minted.then_some(&token), &folder, token_file.is_some());
-            // A terminal that is not read would block the main thread. Phones are served also if the banner cannot be written.
-            std::thread::spawn(move || std::io::stdout().write_all(banner.as_bytes()));
-            log_start(&args, &settings, &folder);
-            systemd::report_ready();
-            tokio::select! {
-                () = drained.cancelled() => {}
-                ended = &mut serving => ended.context("dispatcher")?,
-                Some(ended) = tasks.join_next() => { ended??; bail!("a role ended by itself"); }
-            }
-        }
-        Some(ended) = tasks.join_next() => { ended??; bail!("a role ended before the cluster was ready"); }
-        () = shutdown.cancelled() => {}
-    }
-
-    // The dispatcher and the API stop first, while the managers can still answer pending requests. A download may delay the end of
-    // the API, so phones are served until then.
-    api.cancel();
-    web.await.context("HTTP")?;
-    edge.cancel();
-    if !serving.is_finished() {
-        serving.await.context("dispatcher")?;
-    }
-    managers.cancel();
-    while let Some(ended) = tasks.join_next().await {
-        ended??;
-        // The auth-adapter stops last, because the managers would log its loss.
-        if tasks.len() == 1 {
-            auth.cancel();
-        }
-    }
-    Ok(())
+    Ok((accounts, has_company))
 }
 
 /// Completes settings that are only checked with the values that `up` chooses at its start. Opens no port and writes nothing.
@@ -311,18 +265,6 @@ fn refuse_tls(settings: &Settings) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits until the condition holds; returns false after [`START`]. There is no event for the readiness of all roles.
-async fn until(condition: impl Fn() -> bool) -> bool {
-    let deadline = tokio::time::Instant::now() + START;
-    while tokio::time::Instant::now() < deadline {
-        if condition() {
-            return true;
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    false
-}
-
 /// Returns the source of the accounts, or `None` if `--auth` names another auth-adapter. Flags override `[auth]`. Without
 /// `domains` the domains of the accounts file are served.
 fn accounts(args: &Args, settings: &mut Settings) -> anyhow::Result<Option<AccountSource>> {
@@ -365,24 +307,6 @@ fn fill(settings: &mut Settings, args: &Args, inner: &Inner) {
         .collect();
     settings.http.managers = inner.managers.iter().map(|ports| ports.grpc.to_string()).collect();
     settings.manager.auth = vec![args.auth.clone().unwrap_or_else(|| format!("http://{}", inner.auth))];
-}
-
-/// Replaces each port 0 by the port that the system has chosen. `sip` is in the order of the settings.
-fn set_bound_addresses(settings: &mut Settings, http: SocketAddr, sip: &[SocketAddr]) {
-    settings.http.listen = Some(http);
-    let others = settings.dispatcher.listeners.iter_mut().map(|listener| &mut listener.bind);
-    for (configured, bound) in settings.dispatcher.listen.iter_mut().chain(others).zip(sip) {
-        configured.set_port(bound.port());
-    }
-}
-
-fn member(settings: &Settings, index: usize, ports: &ManagerPorts, data: &Path) -> Settings {
-    let mut settings = settings.clone();
-    settings.manager.name = format!("manager-{}", index + 1);
-    settings.manager.sip = Some(ports.sip);
-    settings.manager.grpc = Some(ports.grpc);
-    settings.manager.data = Some(data.join(&settings.manager.name));
-    settings
 }
 
 /// `minted`: the token, if it is not from the settings.

@@ -26,6 +26,7 @@ use futures_util::future::BoxFuture;
 use pages::brand::{self, Brand};
 use pages::language::{self, Languages};
 use parking_lot::RwLock;
+use runtime::Supervisor;
 use tokio_util::sync::CancellationToken;
 
 pub use crate::reload::ApiReloader;
@@ -134,12 +135,17 @@ impl Web {
             .merge(health::router(ready, config.metrics, &grpc::SERVICES, shutdown.clone()))
             .layer(from_fn_with_state(config.draining, server::close_while_draining));
         let name = announcement::server_name(config.listen);
-        tokio::select! {
-            () = server.serve(config.base_path.serve(router), shutdown) => {}
-            () = managers.probe(name.as_deref()) => {}
-            () = reloader.follow(&service, &trusted_proxies) => {}
-            () = service.addresses.domains.follow(&managers) => {}
-        }
+
+        let supervisor = Supervisor::default();
+        let background = supervisor.phase("background");
+        let (probed, announced) = (managers.clone(), name.clone());
+        background.spawn("probes of managers", async move { probed.probe(announced.as_deref()).await });
+        let reloaded = service.clone();
+        background.spawn("reloads", async move { reloader.follow(&reloaded, &trusted_proxies).await });
+        background.spawn("domains", async move { service.addresses.domains.follow(&service.managers).await });
+        server.serve(config.base_path.serve(router), shutdown).await;
+        // A probe after the announcement would list this server as running again.
+        background.stop().await;
         if let Some(name) = name {
             managers.announce_stop(&name).await;
         }

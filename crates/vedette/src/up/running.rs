@@ -1,0 +1,152 @@
+//! Starts and stops all roles of `vedette up`.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use auth_adapter::{AccountSource, AuthAdapter};
+use dispatcher::Dispatcher;
+use futures_util::FutureExt;
+use office_services::ManagerOffice;
+use runtime::{Phase, Supervisor};
+use subscription_manager::Manager;
+use tokio_util::sync::CancellationToken;
+use web::Web;
+use web::health::Ready;
+
+use crate::config::Settings;
+use crate::own_upstreams::warn_of_own_upstreams;
+use crate::ports::{Inner, ManagerPorts};
+use crate::process::Process;
+use crate::{roles, shutdown};
+
+/// The longest time until the cluster has elected its leaders and serves.
+const START: Duration = Duration::from_secs(30);
+
+/// The roles of the cluster, with open ports.
+pub struct BoundRoles {
+    dispatcher: Dispatcher,
+    web: Web,
+    adapter: Option<AuthAdapter>,
+    pub managers: Vec<(Manager, Arc<ManagerOffice>)>,
+    /// Whether the dispatcher reaches a manager that serves.
+    ready: Ready,
+}
+
+pub struct RunningCluster {
+    pub supervisor: Supervisor,
+    /// In the order of the shutdown.
+    phases: [Phase; 4],
+    checks: Vec<Ready>,
+}
+
+impl BoundRoles {
+    /// Replaces each port 0 of the settings by the bound port.
+    pub async fn bind(
+        process: &mut Process,
+        settings: &mut Settings,
+        is_drill: bool,
+        accounts: Option<AccountSource>,
+        inner: &Inner,
+        folder: &Path,
+    ) -> anyhow::Result<BoundRoles> {
+        let mut config = settings.connect_dispatcher().await?;
+        config.starts_held = is_drill;
+        warn_of_own_upstreams(settings, &config.listeners);
+        let dispatcher = process.bind_dispatcher(config).await?;
+        let ready = shutdown::ready_until(&process.shutdown, roles::cluster_ready(&dispatcher));
+        let config = settings.web_config(settings.http.listen.context("`http.listen` is missing")?)?;
+        let web = process.bind_api(web::ApiConfig { ready: ready.clone(), ..config }).await?;
+        set_bound_addresses(settings, web.address(), dispatcher.listeners());
+        let mut adapter = None;
+        if let Some(source) = accounts {
+            let config = settings.auth_config_with(inner.auth, source);
+            let config = auth_adapter::AdapterConfig { domains: settings.domains.clone(), ..config };
+            adapter = Some(process.bind_auth(config).await?);
+        }
+        let mut managers = Vec::new();
+        for (index, ports) in inner.managers.iter().enumerate() {
+            let (config, office) = member(settings, index, ports, folder).manager_config()?;
+            managers.push(process.bind_manager(config, office).await?);
+        }
+        Ok(BoundRoles { dispatcher, web, adapter, managers, ready })
+    }
+
+    pub fn start(self) -> RunningCluster {
+        let supervisor = Supervisor::default();
+        // The API and the dispatcher stop first, while the managers can still answer pending requests. A download may delay the end of
+        // the API, so phones are served until then. The auth-adapter stops last, because the managers would log its loss.
+        let phases = ["API", "dispatcher", "managers", "auth-adapter"].map(|name| supervisor.phase(name));
+        let [api, phones, managers, auth] = &phases;
+        if let Some(adapter) = self.adapter {
+            let serving = adapter.serve(auth.stopping());
+            auth.spawn_vital("the auth-adapter", async { serving.await.context("auth-adapter") });
+        }
+        let mut checks = Vec::new();
+        for (manager, office) in self.managers {
+            checks.push(roles::without_warning(manager.ready()));
+            managers.spawn_vital("a manager", manager.serve(office, managers.stopping()));
+        }
+        checks.push(self.ready);
+        let never_drained = CancellationToken::new();
+        phones.spawn_vital(
+            "the dispatcher",
+            self.dispatcher.serve_until(never_drained, phones.stopping()).map(Ok),
+        );
+        api.spawn_vital("the API", runtime::in_pool(self.web.serve(api.stopping())).map(Ok));
+        RunningCluster { supervisor, phases, checks }
+    }
+}
+
+impl RunningCluster {
+    /// Returns false if `shutdown` or the failure of a role comes first.
+    pub async fn becomes_ready(&self, shutdown: &CancellationToken) -> anyhow::Result<bool> {
+        let obstacle = || self.checks.iter().find_map(|ready| ready().err());
+        tokio::select! {
+            () = self.supervisor.until(shutdown) => Ok(false),
+            is_ready = until(|| obstacle().is_none()) => {
+                ensure!(is_ready, "the cluster did not get ready within {} s: {}", START.as_secs(), obstacle().unwrap_or_default());
+                Ok(true)
+            }
+        }
+    }
+
+    pub async fn stop(self) -> anyhow::Result<()> {
+        for phase in &self.phases {
+            phase.stop().await;
+        }
+        self.supervisor.outcome()
+    }
+}
+
+/// Waits until the condition holds; returns false after [`START`]. There is no event for the readiness of all roles.
+async fn until(condition: impl Fn() -> bool) -> bool {
+    let deadline = tokio::time::Instant::now() + START;
+    while tokio::time::Instant::now() < deadline {
+        if condition() {
+            return true;
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    false
+}
+
+/// Replaces each port 0 by the port that the system has chosen. `sip` is in the order of the settings.
+fn set_bound_addresses(settings: &mut Settings, http: SocketAddr, sip: &[SocketAddr]) {
+    settings.http.listen = Some(http);
+    let others = settings.dispatcher.listeners.iter_mut().map(|listener| &mut listener.bind);
+    for (configured, bound) in settings.dispatcher.listen.iter_mut().chain(others).zip(sip) {
+        configured.set_port(bound.port());
+    }
+}
+
+pub fn member(settings: &Settings, index: usize, ports: &ManagerPorts, data: &Path) -> Settings {
+    let mut settings = settings.clone();
+    settings.manager.name = format!("manager-{}", index + 1);
+    settings.manager.sip = Some(ports.sip);
+    settings.manager.grpc = Some(ports.grpc);
+    settings.manager.data = Some(data.join(&settings.manager.name));
+    settings
+}
