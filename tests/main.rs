@@ -4,6 +4,7 @@ mod exports;
 mod imports;
 mod ladders;
 mod layers;
+mod log_messages;
 mod manual;
 mod mutations;
 mod rules;

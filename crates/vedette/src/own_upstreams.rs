@@ -16,9 +16,10 @@ pub fn warn_of_own_upstreams(settings: &Settings, listeners: &[Listener]) {
         let (uri, listeners) = (uri.clone(), listeners.to_vec());
         runtime::spawn(async move {
             if let Some(address) = own_address(&uri, &listeners).await {
-                warn!(
+                let message = format!(
                     "`{key}` is {uri:?}, and {address} is this dispatcher's own address, so calls and registrations reach no PBX: write the address and the port of the PBX"
                 );
+                warn!(message);
             }
         });
     }

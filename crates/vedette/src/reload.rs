@@ -92,7 +92,7 @@ impl Reloader {
             self.level.set(&next.log);
         }
         for warning in next.warnings.iter().filter(|warning| !self.running.warnings.contains(warning)) {
-            warn!("{warning}");
+            warn!(message = warning.as_str());
         }
         self.report.set_listing(&next.listing);
         self.running = next;

@@ -1,7 +1,6 @@
 //! Logs on standard error, as text or as JSON, and metrics for Prometheus.
 
 mod json;
-mod masking;
 mod output;
 mod recent;
 
@@ -75,7 +74,7 @@ pub fn start(default: &'static str, settings: &mut Settings) -> anyhow::Result<T
         LogFormat::Json => layers.with(log.event_format(Json)).init(),
     }
     let _ = IS_JSON.set(settings.log.format == LogFormat::Json);
-    settings.warnings.iter().for_each(|warning| warn!("{warning}"));
+    settings.warnings.iter().for_each(|warning| warn!(message = warning.as_str()));
     settings.traces = settings.log.collector(settings.limits.traces)?;
     let _ = TRACES.set(settings.traces.clone());
     let handle = PrometheusBuilder::new()
@@ -106,7 +105,7 @@ pub async fn finish() {
 pub fn fail(error: &anyhow::Error) {
     for line in format!("{error:#}").lines() {
         match IS_JSON.get() {
-            Some(true) => error!("{line}"),
+            Some(true) => error!(message = line),
             _ => eprintln!("vedette: {line}"),
         }
     }

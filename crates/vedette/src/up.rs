@@ -211,7 +211,7 @@ fn complete_settings(
     if source_of_accounts(args, settings).is_none()
         && let Some(warning) = open_demo(settings)
     {
-        warn!("{warning}");
+        warn!(message = warning.as_str());
     }
     Ok((accounts, has_company))
 }

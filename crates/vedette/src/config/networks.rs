@@ -20,9 +20,10 @@ pub fn networks(key: &str, texts: &[String]) -> anyhow::Result<Vec<IpNet>> {
         })?;
         let (address, whole) = (network.addr(), network.trunc());
         if network != whole {
-            warn!(
+            let message = format!(
                 "`{key}`: {text:?} has host bits and means the whole network {whole}: write that, or {address} for this address alone"
             );
+            warn!(message);
         }
         Ok(whole)
     };

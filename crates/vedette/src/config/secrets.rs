@@ -58,10 +58,11 @@ pub fn lines(key: &str, file: &Path) -> anyhow::Result<Vec<String>> {
     let text =
         std::fs::read_to_string(file).with_context(|| format!("`{key}`: cannot read {}", file.display()))?;
     if text.lines().any(placeholder::is_in) {
-        warn!(
+        let message = format!(
             "`{key}`: {} has a placeholder that nothing has replaced: write the value itself",
             file.display()
         );
+        warn!(message);
     }
     Ok(text.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect())
 }

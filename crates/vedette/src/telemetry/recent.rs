@@ -1,4 +1,13 @@
 //! The latest lines of the log, for a support archive. Values are masked before a line is stored.
+//!
+//! The type of a value decides, so a log statement that is added later is private unless it says otherwise:
+//!
+//! | value | in the archive |
+//! |---|---|
+//! | a number or a boolean | stays |
+//! | the format string of a statement in our crates | stays; it has no arguments, which `tests/log_messages.rs` checks |
+//! | a message that is a `String`, or the message of a library | masked |
+//! | any other text | masked, unless its field names a part of the service |
 
 use std::collections::VecDeque;
 use std::fmt::{self, Debug};
@@ -12,9 +21,9 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::layer::Context;
 
-use super::masking::masked;
 use crate::config::OWN_MODULES;
 
+const MASK: &str = "…";
 /// For each level, so that refused requests and debug lines displace no warning.
 const MAX_LINES: usize = 500;
 const MAX_LINE_BYTES: usize = 600;
@@ -53,6 +62,7 @@ pub struct RecentLog(Arc<Mutex<[VecDeque<String>; LEVELS.len()]>>);
 struct Line {
     text: String,
     target: &'static str,
+    is_own: bool,
 }
 
 impl RecentLog {
@@ -71,7 +81,8 @@ impl<S: Subscriber> Layer<S> for RecentLog {
         let Some(level) = LEVELS.iter().position(|level| level == metadata.level()) else { return };
         // The debug lines of HTTP/2 alone would displace all others within a second.
         let module = metadata.target().split(':').next().unwrap_or_default();
-        if *metadata.level() == Level::DEBUG && !OWN_MODULES.contains(&module) {
+        let is_own = OWN_MODULES.contains(&module);
+        if *metadata.level() == Level::DEBUG && !is_own {
             return;
         }
         let mut time = String::new();
@@ -80,6 +91,7 @@ impl<S: Subscriber> Layer<S> for RecentLog {
         let mut line = Line {
             text: format!("{time} {} {}:", metadata.level(), metadata.target()),
             target: metadata.target(),
+            is_own,
         };
         event.record(&mut line);
         let kept = line.text.char_indices().take_while(|(at, _)| *at < MAX_LINE_BYTES);
@@ -98,9 +110,15 @@ impl Line {
         let is_public = self.target.starts_with(PUBLIC_TARGET)
             || PUBLIC_IN_MODULE.contains(&(self.target, field.name()))
             || PUBLIC_FIELDS.contains(&field.name());
+        let text = value.to_string();
         // The URI of a server may have a user and a password.
-        let public = is_public.then(|| value.to_string()).filter(|text| !text.contains('@'));
-        self.add(field, public.unwrap_or_else(|| masked(value)));
+        if is_public && !text.contains('@') {
+            self.add(field, text);
+        } else if let Some(error) = system_error(&text) {
+            self.add(field, format_args!("{MASK} {error}"));
+        } else {
+            self.add(field, MASK);
+        }
     }
 
     fn add(&mut self, field: &Field, value: impl fmt::Display) {
@@ -113,7 +131,11 @@ impl Line {
 
 impl Visit for Line {
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
-        self.add_text(field, format_args!("{value:?}"));
+        if field.name() == "message" && self.is_own {
+            self.add(field, format_args!("{value:?}"));
+        } else {
+            self.add_text(field, format_args!("{value:?}"));
+        }
     }
 
     fn record_str(&mut self, field: &Field, value: &str) {
@@ -137,6 +159,12 @@ impl Visit for Line {
     }
 }
 
+/// Returns the error of the system with which a text ends, such as a full disk. Only its number is taken from the text.
+fn system_error(text: &str) -> Option<std::io::Error> {
+    let (_, number) = text.strip_suffix(')')?.rsplit_once("(os error ")?;
+    Some(std::io::Error::from_raw_os_error(number.parse::<u8>().ok()?.into()))
+}
+
 #[cfg(test)]
 mod tests {
     use tracing::{debug, warn};
@@ -149,9 +177,30 @@ mod tests {
         let [user, manager, upstream] =
             std::hint::black_box(["alice", "m2", "trunk:pw@pbx.test"].map(String::from));
 
-        let text = logged(|| debug!(user, manager, upstream, status = 403, "Refused {user}"));
+        let text = logged(|| debug!(user, manager, upstream, status = 403, "Refused"));
 
-        assert!(text.ends_with(": Refused … user=… manager=m2 upstream=… status=403\n"), "{text}");
+        assert!(text.ends_with(": Refused user=… manager=m2 upstream=… status=403\n"), "{text}");
+    }
+
+    #[test]
+    fn a_message_that_is_data_or_comes_from_a_library_is_masked() {
+        let user = String::from("alice");
+
+        let text = logged(|| {
+            warn!(message = format!("Refused {user}"));
+            warn!(target: "h2::codec", "A header of alice");
+        });
+
+        assert_eq!(text.lines().filter(|line| line.ends_with(": …")).count(), 2, "{text}");
+    }
+
+    #[test]
+    fn an_error_keeps_only_the_error_of_the_system() {
+        let error = format!("cannot write alice.xml: {}", std::io::Error::from_raw_os_error(28));
+
+        let text = logged(|| warn!(%error, "Not stored"));
+
+        assert!(text.ends_with(": Not stored error=… No space left on device (os error 28)\n"), "{text}");
     }
 
     #[test]

@@ -143,7 +143,7 @@ impl AccountsFile {
             ));
         }
         for warning in &warnings {
-            warn!("The accounts file: {warning}");
+            warn!(message = format!("The accounts file: {warning}"));
         }
         self.health.lock().succeeded(unix_millis(), warnings);
     }
@@ -220,9 +220,11 @@ impl Backend for AccountsFile {
                 let Some(shrunk) = file.shrunk.as_mut().filter(|shrunk| shrunk.accounts == loaded.accounts)
                 else {
                     warn!(
-                        missing,
-                        "More than a tenth of the accounts are missing in the accounts file: it is used in {} s unless it changes",
-                        SETTLED.as_secs()
+                        message = format!(
+                            "More than a tenth of the accounts are missing in the accounts file: it is used in {} s unless it changes",
+                            SETTLED.as_secs()
+                        ),
+                        missing
                     );
                     file.shrunk = Some(Shrunk { version: found, accounts: loaded.accounts, since: now });
                     continue;
