@@ -33,6 +33,9 @@ pub struct Options {
     /// The password for digests; %u stands for the user name
     #[arg(long, global = true, value_name = "PATTERN", value_parser = password)]
     pub password: Option<Password>,
+    /// Send credentials with each outgoing call, as after the challenge of a PBX
+    #[arg(long, global = true, requires = "password")]
+    pub call_credentials: bool,
     /// The lifetime of registrations, subscriptions and publications
     #[arg(long, global = true, value_name = "SECONDS", default_value_t = 3600, value_parser = whole_seconds)]
     pub expires: u32,

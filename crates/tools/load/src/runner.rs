@@ -62,7 +62,11 @@ impl<'a> Runner<'a> {
             let flow = sockets.flow(target);
             targets::wait_until_serving(&mut sockets, flow)?;
         }
-        let login = options.password.clone().map(|password| Login { password, nonces });
+        let login = options.password.clone().map(|password| Login {
+            password,
+            nonces,
+            is_for_calls: options.call_credentials,
+        });
         let settings = Settings {
             run: rand::random(),
             login,

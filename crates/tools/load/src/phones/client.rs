@@ -10,7 +10,7 @@ use sip::transaction::{ClientOutput, ClientTransactions};
 use sip::{Message, Method, Name};
 
 use super::dialog::{Flow, Request};
-use crate::job::Job;
+use crate::job::{Direction, Job};
 use crate::tally::Tally;
 
 /// Sends the requests of jobs, and queues all other messages of the phones.
@@ -31,6 +31,8 @@ pub struct Client {
 pub struct Login {
     pub password: Password,
     pub nonces: Nonces,
+    /// Whether outgoing calls have credentials.
+    pub is_for_calls: bool,
 }
 
 /// The password of all users, in which `%u` stands for the user's name.
@@ -139,7 +141,13 @@ impl Client {
 
     fn attempt(&mut self, attempt: Attempt, now: Instant) {
         let (branch, request) = (self.next_branch(), &attempt.request);
-        let credentials = self.login.as_ref().zip(self.challenge.as_mut());
+        let is_call = matches!(attempt.job, Job::Ring(_, Direction::Outgoing));
+        let mut of_pbx = self
+            .login
+            .as_ref()
+            .filter(|login| is_call && login.is_for_calls)
+            .map(|_| Challenge::of_pbx(request));
+        let credentials = self.login.as_ref().zip(of_pbx.as_mut().or(self.challenge.as_mut()));
         let credentials = credentials.map(|(login, challenge)| challenge.answer(request, &login.password));
         if self.login.as_ref().is_some_and(|login| login.nonces == Nonces::PerRequest) {
             self.challenge = None;
@@ -177,6 +185,19 @@ impl Challenge {
             }
             407 => parse(Name::ProxyAuthorization, response.extension("Proxy-Authenticate")?),
             _ => None,
+        }
+    }
+
+    /// Returns the challenge that a PBX would have sent for a call. The generator's PBX verifies no digest, so it need not send one.
+    fn of_pbx(invite: &Request) -> Challenge {
+        Challenge {
+            header: Name::ProxyAuthorization,
+            realm: invite.user.domain.to_string(),
+            nonce: "pbx".to_owned(),
+            opaque: None,
+            algorithm: Algorithm::Md5,
+            has_qop: true,
+            count: 0,
         }
     }
 

@@ -227,7 +227,8 @@ struct Lab {
 
 impl Lab {
     fn new(nonces: Option<Nonces>) -> Lab {
-        let login = nonces.map(|nonces| Login { password: Password("%u-pw".into()), nonces });
+        let login =
+            nonces.map(|nonces| Login { password: Password("%u-pw".into()), nonces, is_for_calls: false });
         let now = Instant::now();
         let mut phones =
             Phones::new(Settings { run: 7, login, expires: 3600, notify_timeout: NOTIFY_TIMEOUT }, now);
