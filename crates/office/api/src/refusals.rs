@@ -23,10 +23,10 @@ static LOGGED: LogLimit<(Option<IpAddr>, &'static str, String)> = LogLimit::new(
 
 /// The documented path of a response, as its extension.
 #[derive(Clone, Copy)]
-pub struct Route(pub &'static str);
+pub struct RouteLabel(pub &'static str);
 
-impl Route {
-    pub const UNKNOWN: Route = Route("unknown");
+impl RouteLabel {
+    pub const UNKNOWN: RouteLabel = RouteLabel("unknown");
 }
 
 /// Logs the errors of HTTP. Labels the errors that are no [`ApiError`]: those of XCAP, of pages, and of the libraries.
@@ -52,7 +52,7 @@ pub async fn record(request: Request, next: Next) -> Response {
         };
         response.headers_mut().extend(error.labels());
         refusal.metadata_mut().as_mut().extend(error.labels());
-        grpc(Route::UNKNOWN.0, client, &refusal);
+        grpc(RouteLabel::UNKNOWN.0, client, &refusal);
     }
     response
 }
@@ -70,10 +70,10 @@ pub fn grpc(method: &'static str, client: Option<SocketAddr>, refusal: &Status) 
 }
 
 fn http(method: &Method, client: Option<SocketAddr>, response: &Response) {
-    let route = response.extensions().get::<Route>().copied();
+    let route = response.extensions().get::<RouteLabel>().copied();
     // Challenges and absent documents are part of the normal work of XCAP clients.
     let is_notable = route.is_some() || response.status().is_server_error();
-    let Route(path) = route.unwrap_or(Route::UNKNOWN);
+    let RouteLabel(path) = route.unwrap_or(RouteLabel::UNKNOWN);
     let status = response.status().as_u16();
     let code = label(response.headers(), ERROR_CODE);
     let request_id = label(response.headers(), REQUEST_ID);

@@ -6,7 +6,7 @@ use parking_lot::RwLock;
 use tokio_util::sync::CancellationToken;
 
 use crate::clients::caller::Access;
-use crate::clients::throttle::Throttle;
+use crate::clients::throttle::ClientThrottle;
 use crate::config::{ApiConfig, HttpLimits};
 use crate::features::audit::AuditApi;
 use crate::features::cluster::ClusterApi;
@@ -23,11 +23,11 @@ use crate::features::support::SupportApi;
 use crate::features::tenants::TenantApi;
 use crate::gate::ApiGate;
 use crate::gate::addresses::AddressReader;
-use crate::managers::Managers;
+use crate::managers::ManagerClient;
 use crate::managers::domains::ServedDomains;
 use crate::managers::readers::Readers;
 
-pub struct Service {
+pub struct ApiParts {
     pub statuses: StatusApi,
     pub history: HistoryApi,
     pub documents: DocumentApi,
@@ -45,19 +45,19 @@ pub struct Service {
     pub gate: Arc<ApiGate>,
     pub addresses: Arc<AddressReader>,
     pub readers: Arc<Readers>,
-    pub managers: Arc<Managers>,
+    pub managers: Arc<ManagerClient>,
     pub limits: RwLock<HttpLimits>,
     /// Cancelled when the process shuts down.
     pub closing: CancellationToken,
 }
 
-impl Service {
+impl ApiParts {
     pub fn new(
-        managers: Arc<Managers>,
+        managers: Arc<ManagerClient>,
         access: Access,
         config: &ApiConfig,
         closing: CancellationToken,
-    ) -> Service {
+    ) -> ApiParts {
         let readers = Arc::new(Readers::new(managers.clone()));
         let addresses = Arc::new(AddressReader { domains: ServedDomains::new(config.domains.clone()) });
         let gate = Arc::new(ApiGate {
@@ -65,7 +65,7 @@ impl Service {
             addresses: addresses.clone(),
             readers: readers.clone(),
             access,
-            throttle: Throttle::new(config.rates),
+            throttle: ClientThrottle::new(config.rates),
         });
         let documents = DocumentApi {
             managers: managers.clone(),
@@ -74,7 +74,7 @@ impl Service {
             readers: readers.clone(),
         };
         let credentials = CredentialApi { managers: managers.clone(), gate: gate.clone() };
-        Service {
+        ApiParts {
             statuses: StatusApi {
                 managers: managers.clone(),
                 gate: gate.clone(),

@@ -1,6 +1,6 @@
 //! Web pages for people: colleagues, "My status", screens, and the pages of administrators and operators.
 //!
-//! The pages call the same functions of `Service` as the JSON API, with the rights of who logged in. They are rendered
+//! The pages call the same functions of `ApiParts` as the JSON API, with the rights of who logged in. They are rendered
 //! here, and work without JavaScript except for what changes live. Everything is compiled into the binary.
 //!
 //! | file | what |
@@ -53,7 +53,7 @@ use api::error::ApiError;
 use api::managers::readers::Recent;
 use api::rest;
 use api::server::routing::get;
-use api::service::Service;
+use api::service::ApiParts;
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Path, Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
@@ -79,7 +79,7 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; st
 
 /// What the handlers share.
 struct Pages {
-    service: Arc<Service>,
+    service: Arc<ApiParts>,
     sessions: Sessions,
     /// The number of tenants among which single sign-on has to choose.
     issuers: Recent<(), usize>,
@@ -89,7 +89,7 @@ struct Pages {
 type Shared = State<Arc<Pages>>;
 
 impl Pages {
-    fn new(service: Arc<Service>, sessions: Sessions) -> Pages {
+    fn new(service: Arc<ApiParts>, sessions: Sessions) -> Pages {
         Pages {
             service,
             sessions,
@@ -99,7 +99,7 @@ impl Pages {
     }
 }
 
-pub fn router(service: Arc<Service>, sessions: Sessions) -> Router {
+pub fn router(service: Arc<ApiParts>, sessions: Sessions) -> Router {
     let pages = Arc::new(Pages::new(service, sessions));
     Router::new()
         .merge(login::routes())

@@ -2,7 +2,7 @@
 
 use api::clients::caller::{Access, OpenReads};
 use api::clients::tokens::Tokens;
-use api::managers::Managers;
+use api::managers::ManagerClient;
 use api::server::HttpServer;
 use http_client::{Bytes, HttpClient, Timeouts, http};
 use placement::PresentityKey;
@@ -17,14 +17,15 @@ async fn the_sender_of_an_expired_session_is_a_guest() {
     // The port is bound and does not listen, so connections are refused.
     let absent = tokio::net::TcpSocket::new_v4().unwrap();
     absent.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-    let managers = Managers::new(&[absent.local_addr().unwrap().to_string()], &InternalTls::plain()).unwrap();
+    let managers =
+        ManagerClient::new(&[absent.local_addr().unwrap().to_string()], &InternalTls::plain()).unwrap();
     let access = Access { tokens: Tokens::new(vec![]).unwrap(), open_reads: OpenReads::All };
     let config = api::config::ApiConfig {
         domains: vec!["vedette.test".to_owned()],
         ..api::config::ApiConfig::default()
     };
     let closing = CancellationToken::new();
-    let service = Service::new(Arc::new(managers), access, &config, closing.clone());
+    let service = ApiParts::new(Arc::new(managers), access, &config, closing.clone());
     let sessions = Sessions::new(&[]);
     let alice = User::Account(PresentityKey::of("sip:alice@vedette.test").unwrap(), Bytes::new());
     let expired = sessions.cookie(&sessions.begin(alice, unix_now() - LIFETIME), false);

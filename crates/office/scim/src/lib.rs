@@ -18,12 +18,12 @@ use std::sync::Arc;
 use api::error::ApiError;
 use api::managers::clock;
 use api::metrics::refused;
-use api::refusals::Route;
+use api::refusals::RouteLabel;
 use api::rest::counted;
 use api::rest::input::{Segments, Sent, body};
 use api::server::routing::{delete, get, patch, post, put};
 use api::server::{MAX_BODY, REQUEST_TIME};
-use api::service::Service;
+use api::service::ApiParts;
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{StatusCode, Uri, header};
 use axum::middleware::{Next, from_fn};
@@ -67,7 +67,7 @@ pub enum ScimType {
     Uniqueness,
 }
 
-pub fn router(service: Arc<Service>) -> Router {
+pub fn router(service: Arc<ApiParts>) -> Router {
     Router::new()
         .route("/scim/v2/Users", get(list).merge(post(create)))
         .route("/scim/v2/Users/{id}", get(read).merge(put(replace)))
@@ -90,7 +90,7 @@ pub fn router(service: Arc<Service>) -> Router {
 async fn in_time(request: Request, next: Next) -> Response {
     let response = timeout(REQUEST_TIME, next.run(request)).await;
     let response = response.map_err(|_| ScimError::from(ApiError::timed_out()));
-    (Extension(Route(ROOT)), response).into_response()
+    (Extension(RouteLabel(ROOT)), response).into_response()
 }
 
 async fn list(users: Users, uri: Uri) -> ScimAnswer {

@@ -12,12 +12,12 @@ use api::clients::tokens::Tokens;
 pub use api::clients::tokens::{BadToken, Token, TokenSecret};
 pub use api::config::*;
 use api::grpc::reflection;
-use api::managers::{Managers, announcement, writes};
+use api::managers::{ManagerClient, announcement, writes};
 pub use api::server::base_path::{BadBasePath, BasePath};
 pub use api::server::cors::{BadCorsOrigin, CorsOrigin};
 pub use api::server::health;
 use api::server::{HttpServer, cors, proxies};
-use api::service::Service;
+use api::service::ApiParts;
 use api::{grpc, refusals, rest, xcap};
 pub use api::{metrics, server};
 use axum::Router;
@@ -36,7 +36,7 @@ pub struct Web {
     /// Without the tokens.
     config: ApiConfig,
     server: HttpServer,
-    managers: Arc<Managers>,
+    managers: Arc<ManagerClient>,
     access: Access,
     sessions: pages::Sessions,
     brand: Arc<Brand>,
@@ -47,7 +47,7 @@ pub struct Web {
 impl Web {
     /// Checks the settings without opening a port.
     pub fn check(config: ApiConfig) -> Result<(), ApiStartError> {
-        Managers::new(&config.managers, &config.internal_tls)?;
+        ManagerClient::new(&config.managers, &config.internal_tls)?;
         Tokens::new(config.tokens)?;
         Brand::load(&config.brand)?;
         Languages::load(&config.languages)?;
@@ -56,7 +56,7 @@ impl Web {
 
     /// Opens the port. Connections to managers are opened by the first request, so managers may start later.
     pub async fn bind(mut config: ApiConfig) -> Result<Web, ApiStartError> {
-        let managers = Arc::new(Managers::new(&config.managers, &config.internal_tls)?);
+        let managers = Arc::new(ManagerClient::new(&config.managers, &config.internal_tls)?);
         let sessions = pages::Sessions::new(&config.tokens);
         let tokens = Tokens::new(std::mem::take(&mut config.tokens))?;
         config.rates.check()?;
@@ -108,7 +108,7 @@ impl Web {
 
     async fn run(self, shutdown: CancellationToken) {
         let Web { config, server, managers, access, sessions, brand, languages, reloader } = self;
-        let service = Arc::new(Service::new(managers.clone(), access, &config, shutdown.clone()));
+        let service = Arc::new(ApiParts::new(managers.clone(), access, &config, shutdown.clone()));
         let ready = if config.needs_manager { both(config.ready, managers.clone()) } else { config.ready };
         let trusted_proxies: proxies::TrustedProxies = Arc::new(RwLock::new(config.trusted_proxies.into()));
         // The timeout of a call begins with its first byte, not when its message is complete.
@@ -152,7 +152,7 @@ impl Web {
     }
 }
 
-fn both(ready: health::Ready, managers: Arc<Managers>) -> health::Ready {
+fn both(ready: health::Ready, managers: Arc<ManagerClient>) -> health::Ready {
     Arc::new(move || {
         let warning = ready()?;
         if managers.any_serving() {

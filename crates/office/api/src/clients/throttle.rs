@@ -52,7 +52,7 @@ pub enum RequestKind {
 
 /// Call [`Self::request`] for each request and [`Self::wrong_token`] for each wrong token. Before a password check call
 /// [`Self::attempt`], and afterwards [`Self::refund_attempt`] unless the password was wrong.
-pub struct Throttle {
+pub struct ClientThrottle {
     started: time::Instant,
     /// Accounts are identified by a keyed hash, for which clients cannot construct collisions.
     hasher: RandomState,
@@ -92,10 +92,10 @@ impl Tables {
     }
 }
 
-impl Throttle {
-    pub fn new(rates: Rates) -> Throttle {
+impl ClientThrottle {
+    pub fn new(rates: Rates) -> ClientThrottle {
         let tables = Mutex::new(Tables::new(rates));
-        Throttle { started: time::Instant::now(), hasher: RandomState::new(), tables }
+        ClientThrottle { started: time::Instant::now(), hasher: RandomState::new(), tables }
     }
 
     /// Begins all counts anew if a rate differs.
@@ -170,8 +170,8 @@ mod tests {
     /// A rate that regains nothing during a test.
     const FEW: Rate = Rate { per_second: 1e-3, burst: 3 };
 
-    fn throttle() -> Throttle {
-        Throttle::new(Rates { reads: FEW, writes: FEW, failures: FEW })
+    fn throttle() -> ClientThrottle {
+        ClientThrottle::new(Rates { reads: FEW, writes: FEW, failures: FEW })
     }
 
     fn ip(text: &str) -> IpAddr {

@@ -12,14 +12,14 @@ use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::gate::ApiGate;
 use crate::gate::checks::check_search;
-use crate::managers::Managers;
+use crate::managers::ManagerClient;
 
 const MAX_ATTEMPTS: u32 = 30;
 const PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Clone)]
 pub struct AuditApi {
-    pub managers: Arc<Managers>,
+    pub managers: Arc<ManagerClient>,
     pub gate: Arc<ApiGate>,
 }
 

@@ -15,7 +15,7 @@ use verdict::WorkArea;
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::gate::ApiGate;
-use crate::managers::Managers;
+use crate::managers::ManagerClient;
 
 /// More than a leader needs to hand a group over.
 const HANDOVER: Duration = Duration::from_millis(600);
@@ -24,7 +24,7 @@ const HANDOVER: Duration = Duration::from_millis(600);
 type ManagerAnswer = (String, Result<v1::NodeStatus, String>);
 
 pub struct ClusterApi {
-    pub managers: Arc<Managers>,
+    pub managers: Arc<ManagerClient>,
     pub gate: Arc<ApiGate>,
 }
 

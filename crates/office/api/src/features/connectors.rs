@@ -7,10 +7,10 @@ use proto::{Precondition, op, v1};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::gate::ApiGate;
-use crate::managers::Managers;
+use crate::managers::ManagerClient;
 
 pub struct ConnectorApi {
-    pub managers: Arc<Managers>,
+    pub managers: Arc<ManagerClient>,
     pub gate: Arc<ApiGate>,
 }
 

@@ -17,7 +17,7 @@ use crate::clients::caller::Caller;
 use crate::clients::tokens::{self, TOKEN_PREFIX, TokenId};
 use crate::error::ApiError;
 use crate::gate::ApiGate;
-use crate::managers::{Managers, clock};
+use crate::managers::{ManagerClient, clock};
 
 /// The tokens that a warning names.
 const MAX_NAMED: usize = 20;
@@ -31,7 +31,7 @@ pub struct NewCredential {
 
 #[derive(Clone)]
 pub struct CredentialApi {
-    pub managers: Arc<Managers>,
+    pub managers: Arc<ManagerClient>,
     pub gate: Arc<ApiGate>,
 }
 

@@ -17,7 +17,7 @@ use crate::error::ApiError;
 use crate::features::conditions;
 use crate::gate::ApiGate;
 use crate::gate::addresses::{AddressReader, address};
-use crate::managers::Managers;
+use crate::managers::ManagerClient;
 use crate::managers::readers::Readers;
 
 /// How often a change of a document is tried.
@@ -25,7 +25,7 @@ const CHANGE_ATTEMPTS: usize = 5;
 
 #[derive(Clone)]
 pub struct DocumentApi {
-    pub managers: Arc<Managers>,
+    pub managers: Arc<ManagerClient>,
     pub gate: Arc<ApiGate>,
     pub addresses: Arc<AddressReader>,
     pub readers: Arc<Readers>,

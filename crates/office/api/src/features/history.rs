@@ -9,10 +9,10 @@ use rpc::ReceivedStream;
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::gate::ApiGate;
-use crate::managers::Managers;
+use crate::managers::ManagerClient;
 
 pub struct HistoryApi {
-    pub managers: Arc<Managers>,
+    pub managers: Arc<ManagerClient>,
     pub gate: Arc<ApiGate>,
 }
 

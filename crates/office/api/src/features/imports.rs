@@ -22,7 +22,7 @@ use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::gate::ApiGate;
 use crate::gate::addresses::AddressReader;
-use crate::managers::Managers;
+use crate::managers::ManagerClient;
 use crate::metrics::refused;
 
 /// The largest file, in bytes: 100,000 rows of 300 bytes.
@@ -52,7 +52,7 @@ struct Progress {
 }
 
 pub struct ImportApi {
-    pub managers: Arc<Managers>,
+    pub managers: Arc<ManagerClient>,
     pub gate: Arc<ApiGate>,
     pub addresses: Arc<AddressReader>,
 }

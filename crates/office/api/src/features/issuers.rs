@@ -6,13 +6,13 @@ use proto::{op, v1};
 use tokio::time::timeout_at;
 use tracing::debug;
 
-use crate::managers::{Managers, writes};
+use crate::managers::{ManagerClient, writes};
 
 /// The time of a request that a test leaves for the answer.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 
 /// Tests a provider that was just saved. The result is in its health: a provider that is down for a moment must not prevent the change.
-pub async fn test(managers: &Managers, tenant: &str) {
+pub async fn test(managers: &ManagerClient, tenant: &str) {
     let request = v1::TestIssuerRequest { tenant: tenant.trim().to_owned() };
     let tested =
         timeout_at(writes::answer_by() - ANSWER_TIME, managers.read::<op::TestIssuer>(request)).await;
@@ -22,7 +22,7 @@ pub async fn test(managers: &Managers, tenant: &str) {
 }
 
 /// Adds the health to the tenants that have a provider.
-pub async fn add_health(managers: &Managers, tenants: &mut [v1::ShownTenant]) {
+pub async fn add_health(managers: &ManagerClient, tenants: &mut [v1::ShownTenant]) {
     if tenants.iter().flat_map(|shown| &shown.tenant).all(|tenant| tenant.issuer.is_none()) {
         return;
     }

@@ -10,10 +10,10 @@ use tonic::Code;
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::gate::ApiGate;
-use crate::managers::Managers;
+use crate::managers::ManagerClient;
 
 pub struct PbxApi {
-    pub managers: Arc<Managers>,
+    pub managers: Arc<ManagerClient>,
     pub gate: Arc<ApiGate>,
 }
 

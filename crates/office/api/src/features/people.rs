@@ -20,7 +20,7 @@ use crate::features::documents::DocumentApi;
 use crate::gate::addresses::AddressReader;
 use crate::gate::checks::check_search;
 use crate::gate::{ApiGate, conditional, of_domain};
-use crate::managers::Managers;
+use crate::managers::ManagerClient;
 use crate::managers::readers::Readers;
 use crate::managers::writes::answer_by;
 
@@ -47,7 +47,7 @@ pub struct Erasure {
 }
 
 pub struct PeopleApi {
-    pub managers: Arc<Managers>,
+    pub managers: Arc<ManagerClient>,
     pub gate: Arc<ApiGate>,
     pub addresses: Arc<AddressReader>,
     pub readers: Arc<Readers>,

@@ -13,10 +13,10 @@ use crate::error::ApiError;
 use crate::gate::ApiGate;
 use crate::gate::addresses::AddressReader;
 use crate::gate::checks::{calling_party, check_note, check_publication, check_source};
-use crate::managers::Managers;
+use crate::managers::ManagerClient;
 
 pub struct StatusApi {
-    pub managers: Arc<Managers>,
+    pub managers: Arc<ManagerClient>,
     pub gate: Arc<ApiGate>,
     pub addresses: Arc<AddressReader>,
 }

@@ -8,10 +8,10 @@ use proto::{SupportReporter, op, v1};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::gate::ApiGate;
-use crate::managers::Managers;
+use crate::managers::ManagerClient;
 
 pub struct SupportApi {
-    pub managers: Arc<Managers>,
+    pub managers: Arc<ManagerClient>,
     pub gate: Arc<ApiGate>,
     pub reporter: Option<SupportReporter>,
 }

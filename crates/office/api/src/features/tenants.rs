@@ -10,13 +10,13 @@ use super::issuers;
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::gate::{ApiGate, conditional};
-use crate::managers::Managers;
+use crate::managers::ManagerClient;
 
 /// The rows of usage in one answer: a month of 10,000 tenants fits.
 const MAX_USAGE_ROWS: usize = 400_000;
 
 pub struct TenantApi {
-    pub managers: Arc<Managers>,
+    pub managers: Arc<ManagerClient>,
     pub gate: Arc<ApiGate>,
 }
 

@@ -19,7 +19,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Status};
 use tracing::debug;
 
-use crate::managers::Managers;
+use crate::managers::ManagerClient;
 use crate::metrics;
 
 /// The pause after a broken stream, for the case that a manager ends every stream at once.
@@ -72,7 +72,7 @@ struct Inbox {
 
 /// The task of a feed.
 struct Receiver {
-    managers: Arc<Managers>,
+    managers: Arc<ManagerClient>,
     request: v1::FollowBoardRequest,
     /// Of each person, if the tiles have documents.
     progress: Vec<Progress>,
@@ -94,13 +94,13 @@ enum Progress {
 
 impl Feed {
     /// Returns when a manager has accepted the request.
-    pub async fn open(managers: Arc<Managers>, request: v1::FollowBoardRequest) -> Result<Feed, Status> {
+    pub async fn open(managers: Arc<ManagerClient>, request: v1::FollowBoardRequest) -> Result<Feed, Status> {
         Feed::open_with(managers, request, IfUnavailable::Refuse).await
     }
 
     /// Does the same, with a choice about unavailable documents.
     pub async fn open_with(
-        managers: Arc<Managers>,
+        managers: Arc<ManagerClient>,
         request: v1::FollowBoardRequest,
         if_unavailable: IfUnavailable,
     ) -> Result<Feed, Status> {
@@ -113,7 +113,7 @@ impl Feed {
     }
 
     /// Returns at once, and tries until a manager accepts the request.
-    pub fn start(managers: Arc<Managers>, request: v1::FollowBoardRequest) -> Feed {
+    pub fn start(managers: Arc<ManagerClient>, request: v1::FollowBoardRequest) -> Feed {
         Receiver::new(managers, request).spawn(None)
     }
 
@@ -140,7 +140,7 @@ impl TileAccess {
 }
 
 impl Receiver {
-    fn new(managers: Arc<Managers>, request: v1::FollowBoardRequest) -> Receiver {
+    fn new(managers: Arc<ManagerClient>, request: v1::FollowBoardRequest) -> Receiver {
         let documents = if request.with_states { request.presentities.len() } else { 0 };
         let after = |place: usize| request.after.get(place).and_then(|after| Position::parse(after));
         let progress = (0..documents).map(|place| Progress::new(&request, after(place))).collect();
@@ -345,7 +345,8 @@ mod tests {
 
     /// Returns a receiver that never connects.
     fn receiver(if_unavailable: IfUnavailable) -> Receiver {
-        let managers = Managers::new(&["manager.test:1".to_owned()], &tls::InternalTls::plain()).unwrap();
+        let managers =
+            ManagerClient::new(&["manager.test:1".to_owned()], &tls::InternalTls::plain()).unwrap();
         let request = v1::FollowBoardRequest {
             presentities: vec!["alice@lab.test".into(), "bob@lab.test".into()],
             with_states: true,

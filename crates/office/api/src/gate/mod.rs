@@ -20,10 +20,10 @@ use tokio::time::sleep;
 
 use crate::clients::caller::{Access, Caller, outside};
 use crate::clients::rights::Rights;
-use crate::clients::throttle::{RequestKind, Throttle};
+use crate::clients::throttle::{ClientThrottle, RequestKind};
 use crate::error::ApiError;
 use crate::gate::addresses::{AddressReader, address};
-use crate::managers::Managers;
+use crate::managers::ManagerClient;
 use crate::managers::readers::{RECHECK, Readers};
 use crate::metrics::refused;
 
@@ -39,11 +39,11 @@ pub struct Grant {
 }
 
 pub struct ApiGate {
-    pub managers: Arc<Managers>,
+    pub managers: Arc<ManagerClient>,
     pub addresses: Arc<AddressReader>,
     pub readers: Arc<Readers>,
     pub access: Access,
-    pub throttle: Throttle,
+    pub throttle: ClientThrottle,
 }
 
 impl ApiGate {

@@ -11,7 +11,7 @@ use parking_lot::RwLock;
 use proto::{op, v1};
 use tokio::time::{sleep, timeout};
 
-use crate::managers::Managers;
+use crate::managers::ManagerClient;
 
 /// The pause before the domains are requested again after a broken stream.
 const RETRY: Duration = Duration::from_secs(1);
@@ -42,7 +42,7 @@ impl ServedDomains {
     }
 
     /// Reads the list at once, so that the client of a change finds it applied at this server.
-    pub async fn refresh(&self, managers: &Managers) {
+    pub async fn refresh(&self, managers: &ManagerClient) {
         let read = async {
             managers.read::<op::FollowDomains>(v1::FollowDomainsRequest::default()).await?.message().await
         };
@@ -56,7 +56,7 @@ impl ServedDomains {
     }
 
     /// Keeps the list current. Never returns.
-    pub async fn follow(&self, managers: &Managers) {
+    pub async fn follow(&self, managers: &ManagerClient) {
         loop {
             if managers.any_serving()
                 && let Ok(mut changes) =

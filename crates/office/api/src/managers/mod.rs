@@ -36,7 +36,7 @@ use tracing::debug;
 use crate::clients::caller::Caller;
 use crate::config::ApiStartError;
 use crate::managers::outages::Outages;
-use crate::managers::writes::{LogClock, Stamp};
+use crate::managers::writes::{LogClock, WriteStamp};
 use crate::metrics;
 
 /// The timeout after which a read is repeated at the next manager.
@@ -52,7 +52,7 @@ const PING_INTERVAL: Duration = Duration::from_secs(2);
 pub const NO_ANSWER: &str = "no manager answers";
 
 /// The managers of one cluster. Run [`Self::probe`] while the others are called: it finds the serving managers and the members.
-pub struct Managers {
+pub struct ManagerClient {
     configured: Vec<Arc<Manager>>,
     /// All probed managers: the configured ones and the members.
     known: Mutex<Vec<Arc<Manager>>>,
@@ -100,8 +100,8 @@ struct Failures {
     no_answer: String,
 }
 
-impl Managers {
-    pub fn new(addresses: &[String], internal_tls: &InternalTls) -> Result<Managers, ApiStartError> {
+impl ManagerClient {
+    pub fn new(addresses: &[String], internal_tls: &InternalTls) -> Result<ManagerClient, ApiStartError> {
         // A separate set: in a process with a manager, the addresses in the status answers would replace the
         // manager's own newer ones.
         let internal_tls = internal_tls.with_own_addresses();
@@ -110,7 +110,7 @@ impl Managers {
         if configured.is_empty() {
             return Err(ApiStartError::NoManagers);
         }
-        Ok(Managers {
+        Ok(ManagerClient {
             known: Mutex::new(configured.clone()),
             used: RwLock::new(configured.clone().into()),
             configured,
@@ -250,13 +250,18 @@ impl Managers {
     }
 
     /// Returns the stamp of a write whose request has so many bytes. Refuses a write that needs a higher level.
-    async fn stamp(&self, operation: OperationInfo, bytes: usize, caller: &Caller) -> Result<Stamp, Status> {
+    async fn stamp(
+        &self,
+        operation: OperationInfo,
+        bytes: usize,
+        caller: &Caller,
+    ) -> Result<WriteStamp, Status> {
         let clock = self.log_clock().await?;
         self.check_level(operation.level).await?;
         if operation.kind == WriteSeries {
-            return Ok(Stamp::of_series(bytes, clock, caller));
+            return Ok(WriteStamp::of_series(bytes, clock, caller));
         }
-        Ok(Stamp::new(clock, caller))
+        Ok(WriteStamp::new(clock, caller))
     }
 
     async fn ask<T, F: Attempt<T>>(
@@ -285,7 +290,7 @@ impl Managers {
     async fn write<T, F: Attempt<T>>(
         &self,
         kind: OperationKind,
-        stamp: &Stamp,
+        stamp: &WriteStamp,
         attempt: impl Fn(Channel) -> F,
     ) -> Result<T, Status> {
         let mut failures = Failures::default();
@@ -369,7 +374,7 @@ impl Failures {
     }
 
     /// The reason that a manager sent explains more than a failed connection to another manager.
-    fn into_status(self, managers: &Managers) -> Status {
+    fn into_status(self, managers: &ManagerClient) -> Status {
         match (self.unsupported, self.refusal) {
             (Some(status), _) if !status.message().is_empty() => status,
             (_, Some(status)) => status,

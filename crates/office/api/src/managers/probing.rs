@@ -17,7 +17,7 @@ use tonic::Status;
 use tonic::metadata::MetadataMap;
 use tracing::{info, warn};
 
-use super::{Manager, Managers, PROBE_TIMEOUT, READ_TIMEOUT, timed_out};
+use super::{Manager, ManagerClient, PROBE_TIMEOUT, READ_TIMEOUT, timed_out};
 use crate::managers::address_selection::{ObservedAddress, select, select_cluster};
 use crate::managers::announcement;
 use crate::managers::outages::{HealthChange, ProbeResult};
@@ -30,7 +30,7 @@ const LOG_TIME_TIMEOUT: Duration = Duration::from_secs(3);
 /// The interval of status requests during that wait.
 const LOG_TIME_INTERVAL: Duration = Duration::from_millis(200);
 
-impl Managers {
+impl ManagerClient {
     /// Returns the status of every member, the configured managers first, in their order. While the members are
     /// unknown: the result of each address.
     pub async fn status(&self) -> Vec<(String, Result<NodeStatus, String>)> {

@@ -14,7 +14,7 @@ use tonic::{Code, Status};
 use crate::clients::caller::Caller;
 use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
-use crate::managers::Managers;
+use crate::managers::ManagerClient;
 
 /// The interval at which streams are authorised again.
 pub const RECHECK: Duration = Duration::from_secs(3);
@@ -25,8 +25,8 @@ const MAX_AGE: Duration = Duration::from_secs(2);
 const MAX_ANSWERS: usize = 10_000;
 
 pub struct Readers {
-    managers: Arc<Managers>,
-    users: Recent<PresentityKey, AddressUser>,
+    managers: Arc<ManagerClient>,
+    users: Recent<PresentityKey, ResolvedAddress>,
     /// By the id of the session.
     sessions: Recent<u128, SessionCheck>,
 }
@@ -40,7 +40,7 @@ pub enum SessionCheck {
 
 /// The present user of an address.
 #[derive(Clone)]
-pub struct AddressUser {
+pub struct ResolvedAddress {
     pub main: PresentityKey,
     /// The aliases.
     pub addresses: Vec<PresentityKey>,
@@ -57,7 +57,7 @@ pub struct Recent<K, V> {
     answers: Mutex<Cache<K, (Instant, V)>>,
 }
 
-impl AddressUser {
+impl ResolvedAddress {
     /// Returns the main address, and then the aliases.
     pub fn all_addresses(&self) -> impl Iterator<Item = &PresentityKey> {
         std::iter::once(&self.main).chain(&self.addresses)
@@ -65,12 +65,16 @@ impl AddressUser {
 }
 
 impl Readers {
-    pub fn new(managers: Arc<Managers>) -> Readers {
+    pub fn new(managers: Arc<ManagerClient>) -> Readers {
         Readers { managers, users: Recent::new(MAX_AGE), sessions: Recent::new(MAX_AGE) }
     }
 
-    pub async fn resolve(&self, kind: RequestKind, address: &PresentityKey) -> Result<AddressUser, ApiError> {
-        let itself = AddressUser {
+    pub async fn resolve(
+        &self,
+        kind: RequestKind,
+        address: &PresentityKey,
+    ) -> Result<ResolvedAddress, ApiError> {
+        let itself = ResolvedAddress {
             main: address.clone(),
             addresses: Vec::new(),
             email: None,
@@ -86,7 +90,7 @@ impl Readers {
                 Ok(v1::ResolveResponse { main, is_account, is_denied, addresses, email }) => {
                     let addresses =
                         addresses.iter().filter_map(|address| PresentityKey::of(address)).collect();
-                    Ok(AddressUser {
+                    Ok(ResolvedAddress {
                         main: PresentityKey::of(&main).unwrap_or(itself.main),
                         addresses,
                         email: Some(email).filter(|email| !email.is_empty()),

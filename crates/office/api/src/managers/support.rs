@@ -6,9 +6,9 @@ use proto::v1::{CollectReportsRequest, CollectedReports};
 use rpc::{EncodedRequest, OperationCodec};
 use tokio::time::{Instant, timeout_at};
 
-use super::{Managers, OPERATE_TIMEOUT};
+use super::{ManagerClient, OPERATE_TIMEOUT};
 
-impl Managers {
+impl ManagerClient {
     /// Returns the answers that arrive in time.
     pub async fn collect_reports(&self, request: CollectReportsRequest) -> Vec<CollectedReports> {
         let deadline = Instant::now() + OPERATE_TIMEOUT;

@@ -4,14 +4,14 @@ use proto::v1::NodeStatus;
 
 use super::*;
 
-fn managers(addresses: &[&str]) -> Result<Managers, ApiStartError> {
-    Managers::new(
+fn managers(addresses: &[&str]) -> Result<ManagerClient, ApiStartError> {
+    ManagerClient::new(
         &addresses.iter().map(|&address| address.to_owned()).collect::<Vec<_>>(),
         &InternalTls::plain(),
     )
 }
 
-fn order(managers: &Managers) -> Vec<String> {
+fn order(managers: &ManagerClient) -> Vec<String> {
     managers.in_turn().iter().map(|manager| manager.address.clone()).collect()
 }
 
@@ -115,7 +115,7 @@ async fn a_member_can_be_called_before_its_first_probe() {
 #[tokio::test]
 async fn the_advertised_address_of_a_manager_is_used() {
     let internal_tls = InternalTls::plain();
-    let managers = Managers::new(&["a:1".to_owned()], &internal_tls).unwrap();
+    let managers = ManagerClient::new(&["a:1".to_owned()], &internal_tls).unwrap();
     let member =
         proto::v1::Member { grpc: "a:1".into(), advertise: "10.0.0.7:1".into(), ..Default::default() };
     let groups = vec![proto::v1::GroupStatus { leader: 1, ..Default::default() }];
@@ -145,7 +145,7 @@ async fn only_an_unavailable_manager_leads_to_the_next() {
     let asked = AtomicUsize::new(0);
 
     let refused: Result<(), _> = managers
-        .write(Write, &Stamp::new(log_clock(), &guest()), async |_| {
+        .write(Write, &WriteStamp::new(log_clock(), &guest()), async |_| {
             asked.fetch_add(1, Ordering::Relaxed);
             Err(Status::invalid_argument("no such status"))
         })
@@ -153,7 +153,7 @@ async fn only_an_unavailable_manager_leads_to_the_next() {
     assert_eq!((refused.unwrap_err().code(), asked.swap(0, Ordering::Relaxed)), (Code::InvalidArgument, 1));
 
     let unavailable: Result<(), _> = managers
-        .write(Write, &Stamp::new(log_clock(), &guest()), async |_| {
+        .write(Write, &WriteStamp::new(log_clock(), &guest()), async |_| {
             asked.fetch_add(1, Ordering::Relaxed);
             Err(Status::unavailable("no leader"))
         })
@@ -193,7 +193,8 @@ async fn only_a_read_is_repeated_after_a_timeout() {
 
     assert!(managers.ask(managers.in_turn(), Read, slow_once).await.is_ok());
     asked.store(0, Ordering::Relaxed);
-    let unknown = managers.write(Write, &Stamp::new(log_clock(), &guest()), slow_once).await.unwrap_err();
+    let unknown =
+        managers.write(Write, &WriteStamp::new(log_clock(), &guest()), slow_once).await.unwrap_err();
 
     assert_eq!((unknown.code(), asked.into_inner()), (Code::DeadlineExceeded, 1));
 }
@@ -213,8 +214,11 @@ async fn after_an_unknown_result_a_write_fails_only_as_unknown_and_after_its_dea
                 _ => Err(Status::new(second, "")),
             };
 
-            let code =
-                managers.write(Write, &Stamp::new(log_clock(), &guest()), call).await.unwrap_err().code();
+            let code = managers
+                .write(Write, &WriteStamp::new(log_clock(), &guest()), call)
+                .await
+                .unwrap_err()
+                .code();
 
             assert_eq!((code, began.elapsed().as_secs()), (Code::DeadlineExceeded, 4), "{second:?}");
             assert_eq!(asked.into_inner(), 2);

@@ -31,7 +31,7 @@ tokio::task_local! {
 }
 
 /// What all attempts of one write have in common.
-pub struct Stamp {
+pub struct WriteStamp {
     pub metadata: WriteMetadata,
     /// The deadline on the clock of this process.
     pub deadline: Instant,
@@ -63,22 +63,22 @@ pub fn answer_by() -> Instant {
     REQUEST_BEGAN.try_get().unwrap_or_else(|_| Instant::now()) + REQUEST_TIME - ANSWER_TIME
 }
 
-impl Stamp {
+impl WriteStamp {
     /// Returns the stamp of a write that is settled before the present request times out.
-    pub fn new(clock: LogClock, caller: &Caller) -> Stamp {
+    pub fn new(clock: LogClock, caller: &Caller) -> WriteStamp {
         let latest = answer_by() - ANSWER_TIME - MARGIN;
-        Stamp::until(latest.min(Instant::now() + WRITE_TIME), clock, caller)
+        WriteStamp::until(latest.min(Instant::now() + WRITE_TIME), clock, caller)
     }
 
     /// Returns the stamp of a series of writes, whose request has so many bytes.
-    pub fn of_series(bytes: usize, clock: LogClock, caller: &Caller) -> Stamp {
+    pub fn of_series(bytes: usize, clock: LogClock, caller: &Caller) -> WriteStamp {
         let transfer = Duration::from_millis((bytes / BYTES_PER_MILLISECOND) as u64);
         let domain = caller.rights.as_ref().and_then(|rights| rights.domains().first().cloned());
         let affinity = Some(placement::hash(domain.unwrap_or_default().as_bytes()));
-        Stamp { affinity, ..Stamp::until(Instant::now() + WRITE_TIME + transfer, clock, caller) }
+        WriteStamp { affinity, ..WriteStamp::until(Instant::now() + WRITE_TIME + transfer, clock, caller) }
     }
 
-    fn until(deadline: Instant, clock: LogClock, caller: &Caller) -> Stamp {
+    fn until(deadline: Instant, clock: LogClock, caller: &Caller) -> WriteStamp {
         let metadata = WriteMetadata {
             idempotency_key: Some(rand::random()),
             deadline: Some(clock.at(deadline)),
@@ -86,7 +86,7 @@ impl Stamp {
             admitted_at: caller.admitted_at,
             ..WriteMetadata::default()
         };
-        Stamp { metadata, deadline, affinity: None }
+        WriteStamp { metadata, deadline, affinity: None }
     }
 
     /// Returns the moment from which the client may be told that the result is unknown.
@@ -140,7 +140,7 @@ mod tests {
         let clock = LogClock { log_time: 1_000_000, received: began };
         let stamp_after = async |pause| {
             sleep(pause).await;
-            Stamp::new(clock, &Caller::at(([127, 0, 0, 1], 1).into()))
+            WriteStamp::new(clock, &Caller::at(([127, 0, 0, 1], 1).into()))
         };
 
         let early = REQUEST_BEGAN.scope(began, stamp_after(Duration::from_millis(200))).await;

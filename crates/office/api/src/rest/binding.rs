@@ -12,23 +12,23 @@ use http_api::json::WantedPeople;
 use http_api::query::EventsQuery;
 use http_api::{HttpMethod, HttpRoute, RouteDescription};
 
-use super::input::{Parameters, Presentity, Segments, Sent, Shared};
+use super::input::{Parameters, PresentityPath, Segments, Sent, Shared};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::conditions::{Conditional, Tagged};
 use crate::server::ClientAddress;
 use crate::server::base_path::BaseUrl;
 use crate::server::routing::{PendingResponse, on};
-use crate::service::Service;
+use crate::service::ApiParts;
 
 pub struct BoundRoute {
     pub route: RouteDescription,
-    pub handler: MethodRouter<Arc<Service>>,
+    pub handler: MethodRouter<Arc<ApiParts>>,
 }
 
 pub fn bind<const SEGMENTS: usize, Query, Body, Reply, Extractors: 'static, Arguments>(
     route: HttpRoute<SEGMENTS, Query, Body, Reply>,
-    handler: impl Handler<Extractors, Arc<Service>, Future = PendingResponse>
+    handler: impl Handler<Extractors, Arc<ApiParts>, Future = PendingResponse>
     + Serves<Arguments, Query, Body, Reply>,
 ) -> BoundRoute {
     let route = route.description();
@@ -61,7 +61,7 @@ macro_rules! fit_every_route {
 }
 
 fit_every_route!(Shared, Extension<T>, Caller, ClientAddress, BaseUrl, Method, HeaderMap, Conditional);
-fit_every_route!(Presentity, Segments<T>, File);
+fit_every_route!(PresentityPath, Segments<T>, File);
 
 /// A result of a handler that has `Reply` as its body.
 pub trait Carries<Reply> {}

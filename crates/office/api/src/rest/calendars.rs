@@ -13,7 +13,7 @@ use proto::Precondition;
 use serde_json::{Map, Value};
 
 use super::calendar_uploads::CalendarUploads;
-use super::input::{Parameters, Presentity, Shared, accounts, body, parameters};
+use super::input::{Parameters, PresentityPath, Shared, accounts, body, parameters};
 use crate::clients::caller::Caller;
 use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
@@ -30,7 +30,7 @@ const MAX_JSON: usize = 1 << 20;
 pub async fn calendar(
     service: Shared,
     caller: Caller,
-    Presentity(user): Presentity,
+    PresentityPath(user): PresentityPath,
 ) -> TaggedReply<ShownCalendar> {
     let stored = service.documents.get(&caller, &user, DocumentKind::Calendar).await?;
     if stored.document.is_empty() {
@@ -49,7 +49,7 @@ pub async fn set_calendar(
     service: Shared,
     Extension(uploads): Extension<CalendarUploads>,
     caller: Caller,
-    Presentity(user): Presentity,
+    PresentityPath(user): PresentityPath,
     query: Parameters<CalendarQuery>,
     headers: HeaderMap,
     sent: Body,
@@ -92,7 +92,7 @@ pub async fn remove_calendar(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Presentity(user): Presentity,
+    PresentityPath(user): PresentityPath,
 ) -> Result<StatusCode, ApiError> {
     service.documents.overwrite(&caller, &user, DocumentKind::Calendar, Bytes::new(), &condition).await?;
     Ok(StatusCode::NO_CONTENT)

@@ -10,19 +10,19 @@ use http_api::json;
 use http_api::query::CallQuery;
 use placement::PresentityKey;
 
-use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, parameters, utf_8};
+use super::input::{JsonReply, Parameters, PresentityPath, Sent, Shared, accounts, parameters, utf_8};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::conditions::{Conditional, Tagged, TaggedReply, etag, revision};
 use crate::gate::checks::with_plus;
 use crate::managers::clock;
-use crate::service::Service;
+use crate::service::ApiParts;
 
 pub async fn decide(
     service: Shared,
     client: Caller,
     query: Parameters<CallQuery>,
-) -> Reply<json::CallDecision> {
+) -> JsonReply<json::CallDecision> {
     let hint = "ask for /v1/call-decision?called=alice@vedette.test&caller=100";
     let CallQuery { called, caller } = parameters(query, hint)?;
     let called = service.addresses.presentity(&with_plus(&called))?;
@@ -33,7 +33,7 @@ pub async fn decide(
 pub async fn rules(
     service: Shared,
     caller: Caller,
-    Presentity(user): Presentity,
+    PresentityPath(user): PresentityPath,
 ) -> Result<Response, ApiError> {
     let stored = service.documents.get(&caller, &user, DocumentKind::CallRules).await?;
     let mut reasons = Vec::from_iter(ignored(&service, &user).await);
@@ -50,7 +50,7 @@ pub async fn set_rules(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Presentity(user): Presentity,
+    PresentityPath(user): PresentityPath,
     sent: Sent<json::CallRulesDocument>,
 ) -> TaggedReply<json::CallRulesDocument> {
     let rules = checked(&utf_8(sent)?, &user)?;
@@ -66,7 +66,7 @@ pub async fn set_rules(
 }
 
 /// Returns why parts of the rules probably have no effect; empty if there is no such part.
-pub async fn warning(service: &Service, user: &PresentityKey, rules: &CallRules) -> String {
+pub async fn warning(service: &ApiParts, user: &PresentityKey, rules: &CallRules) -> String {
     let now = clock::now();
     let limits = service.people.target_limits(user).await;
     // A forward to a forbidden target has no effect, so it hides no later one.
@@ -82,7 +82,7 @@ pub async fn warning(service: &Service, user: &PresentityKey, rules: &CallRules)
 }
 
 /// Returns a warning if neither the status nor the rules of a user act on calls.
-pub async fn ignored(service: &Service, user: &PresentityKey) -> Option<String> {
+pub async fn ignored(service: &ApiParts, user: &PresentityKey) -> Option<String> {
     let details = service.people.details_or_default(user).await;
     service.people.ignored_rules(user, &details).await
 }
@@ -91,7 +91,7 @@ pub async fn remove_rules(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Presentity(user): Presentity,
+    PresentityPath(user): PresentityPath,
 ) -> Result<StatusCode, ApiError> {
     service.documents.overwrite(&caller, &user, DocumentKind::CallRules, Bytes::new(), &condition).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -103,7 +103,7 @@ pub fn checked(rules: &[u8], user: &PresentityKey) -> Result<CallRules, ApiError
 }
 
 /// Returns the stored rules; `{}` if there are none.
-fn written(document: &[u8]) -> Reply<json::CallRulesDocument> {
+fn written(document: &[u8]) -> JsonReply<json::CallRulesDocument> {
     let document = if document.is_empty() { b"{}" } else { document };
     let damaged = |error| {
         let error = format!("the stored rules cannot be read: {error}");

@@ -11,32 +11,40 @@ use placement::ClusterId;
 use proto::op;
 use proto::v1::MemberChange;
 
-use super::input::{Reply, Segments, Sent, Shared, body, time};
+use super::input::{JsonReply, Segments, Sent, Shared, body, time};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::service::Service;
+use crate::service::ApiParts;
 
 /// The default name of a downloaded backup.
 const BACKUP_FILE: &str = "attachment; filename=\"vedette.backup\"";
 
-pub async fn status(service: Shared, caller: Caller) -> Reply<json::ClusterStatus> {
+pub async fn status(service: Shared, caller: Caller) -> JsonReply<json::ClusterStatus> {
     let (verdict, managers) = service.cluster.judged_status(&caller).await?;
     Ok(Json(json::ClusterStatus::with_verdict(managers, verdict)))
 }
 
-pub async fn members(service: Shared, caller: Caller) -> Reply<json::Members> {
+pub async fn members(service: Shared, caller: Caller) -> JsonReply<json::Members> {
     Ok(Json(service.cluster.members(&caller).await?.into()))
 }
 
-pub async fn add_member(service: Shared, caller: Caller, name: Segments<String>) -> Reply<json::Members> {
+pub async fn add_member(service: Shared, caller: Caller, name: Segments<String>) -> JsonReply<json::Members> {
     change_member(&service, &caller, &name.0, MemberChange::Add).await
 }
 
-pub async fn drain_member(service: Shared, caller: Caller, name: Segments<String>) -> Reply<json::Members> {
+pub async fn drain_member(
+    service: Shared,
+    caller: Caller,
+    name: Segments<String>,
+) -> JsonReply<json::Members> {
     change_member(&service, &caller, &name.0, MemberChange::Drain).await
 }
 
-pub async fn remove_member(service: Shared, caller: Caller, name: Segments<String>) -> Reply<json::Members> {
+pub async fn remove_member(
+    service: Shared,
+    caller: Caller,
+    name: Segments<String>,
+) -> JsonReply<json::Members> {
     change_member(&service, &caller, &name.0, MemberChange::Remove).await
 }
 
@@ -52,11 +60,11 @@ pub async fn split_group(
     Ok((StatusCode::ACCEPTED, Json(split.into())))
 }
 
-pub async fn upgrade(service: Shared, caller: Caller) -> Reply<json::UpgradeStatus> {
+pub async fn upgrade(service: Shared, caller: Caller) -> JsonReply<json::UpgradeStatus> {
     Ok(Json(service.cluster.upgrade(&caller).await?.into()))
 }
 
-pub async fn finish_upgrade(service: Shared, caller: Caller) -> Reply<json::UpgradeStatus> {
+pub async fn finish_upgrade(service: Shared, caller: Caller) -> JsonReply<json::UpgradeStatus> {
     let upgrade = service.cluster.finish_upgrade(&caller).await?;
     service.audit.note_of_cluster(&caller, "upgrade finished", String::new());
     Ok(Json(upgrade.into()))
@@ -126,11 +134,11 @@ pub async fn backup(service: Shared, caller: Caller) -> Result<Response, ApiErro
 }
 
 async fn change_member(
-    service: &Service,
+    service: &ApiParts,
     caller: &Caller,
     name: &str,
     change: MemberChange,
-) -> Reply<json::Members> {
+) -> JsonReply<json::Members> {
     let members = service.cluster.change_member(caller, name, change).await?;
     let what = match change {
         MemberChange::Drain => "member drained",

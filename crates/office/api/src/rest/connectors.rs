@@ -4,12 +4,12 @@ use axum::Json;
 use axum::http::StatusCode;
 use http_api::json;
 
-use super::input::{Reply, Segments, Sent, Shared, unchecked_body};
+use super::input::{JsonReply, Segments, Sent, Shared, unchecked_body};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::conditions::{Conditional, Tagged, TaggedReply};
 
-pub async fn connectors(service: Shared, caller: Caller) -> Reply<json::Connectors> {
+pub async fn connectors(service: Shared, caller: Caller) -> JsonReply<json::Connectors> {
     let connectors = service.connectors.list(&caller).await?.into_iter().map(Into::into).collect();
     Ok(Json(json::Connectors { connectors }))
 }

@@ -14,14 +14,16 @@ use notation::DayEdge;
 use proto::{op, v1};
 
 use super::history::range;
-use super::input::{Parameters, Reply, Segments, Sent, Shared, body, parameters, time, wants_table, whole};
+use super::input::{
+    JsonReply, Parameters, Segments, Sent, Shared, body, parameters, time, wants_table, whole,
+};
 use super::{csv, warning};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::credentials::NewCredential;
 use crate::managers::clock;
 use crate::server::base_path::BaseUrl;
-use crate::service::Service;
+use crate::service::ApiParts;
 
 const DEFAULT_ENTRIES: u32 = 100;
 const AUDIT_COLUMNS: [&str; 10] =
@@ -30,7 +32,7 @@ const INVITATION_COLUMNS: [&str; 7] = ["name", "email", "extension", "department
 /// The last millisecond of the year 9998, up to which an end can be written as a date.
 const LATEST_END: u64 = 253_370_764_799_999;
 
-pub async fn tokens(service: Shared, caller: Caller) -> Reply<json::StoredTokens> {
+pub async fn tokens(service: Shared, caller: Caller) -> JsonReply<json::StoredTokens> {
     Ok(Json(json::StoredTokens {
         tokens: service.credentials.tokens(&caller).await?.into_iter().map(Into::into).collect(),
     }))
@@ -40,7 +42,7 @@ pub async fn add_token(
     service: Shared,
     caller: Caller,
     sent: Sent<json::NewToken>,
-) -> Reply<json::StoredToken> {
+) -> JsonReply<json::StoredToken> {
     service.gate.access.check::<op::AddPass>(&caller)?;
     let new = body(sent, r#"send {"name": "lobby", "role": "screen", "scope": "acme", "expires": "90d"}"#)?;
     let role = catalogue::role_of(new.role.as_str()).ok_or_else(|| {
@@ -67,7 +69,7 @@ pub async fn revoke_token(
     service: Shared,
     caller: Caller,
     Segments(id): Segments<String>,
-) -> Reply<json::StoredToken> {
+) -> JsonReply<json::StoredToken> {
     let revoked = service.credentials.revoke_token(&caller, &id).await?;
     let warning = service.credentials.tokens_left_by(&caller, catalogue::Maker::Token(&revoked.key)).await;
     Ok(Json(json::StoredToken { warning, ..revoked.into() }))
@@ -124,7 +126,7 @@ pub async fn sessions(
     service: Shared,
     caller: Caller,
     Segments(address): Segments<String>,
-) -> Reply<json::PersonSessions> {
+) -> JsonReply<json::PersonSessions> {
     Ok(listed(
         service.credentials.sessions(&caller, &service.addresses.person_address(&caller, &address)?).await?,
     ))
@@ -134,7 +136,7 @@ pub async fn end_sessions(
     service: Shared,
     caller: Caller,
     Segments(address): Segments<String>,
-) -> Reply<json::PersonSessions> {
+) -> JsonReply<json::PersonSessions> {
     Ok(listed(
         service
             .credentials
@@ -147,7 +149,7 @@ pub async fn end_session(
     service: Shared,
     caller: Caller,
     Segments((address, id)): Segments<(String, String)>,
-) -> Reply<json::PersonSessions> {
+) -> JsonReply<json::PersonSessions> {
     Ok(listed(
         service
             .credentials
@@ -189,7 +191,7 @@ pub async fn audit(
 
 /// Returns entries of the audit log as a download, and records that in the log.
 pub async fn audit_table(
-    service: &Arc<Service>,
+    service: &Arc<ApiParts>,
     caller: &Caller,
     request: v1::AuditRequest,
 ) -> Result<Response, ApiError> {

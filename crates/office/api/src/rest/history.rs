@@ -22,10 +22,10 @@ use tokio::time::timeout;
 
 use super::WARNING;
 use super::csv::{self, CSV};
-use super::input::{Parameters, Presentity, Shared, parameters, time};
+use super::input::{Parameters, PresentityPath, Shared, parameters, time};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::service::Service;
+use crate::service::ApiParts;
 
 /// The changes that a manager returns at a time.
 const PAGE: u32 = 10_000;
@@ -52,7 +52,7 @@ pub struct ExportedChange {
 pub async fn history(
     service: Shared,
     caller: Caller,
-    Presentity(presentity): Presentity,
+    PresentityPath(presentity): PresentityPath,
     query: Parameters<HistoryQuery>,
 ) -> Result<Response, ApiError> {
     let hint =
@@ -90,7 +90,7 @@ pub async fn history(
 }
 
 async fn page(
-    service: &Service,
+    service: &ApiParts,
     caller: &Caller,
     presentity: &PresentityKey,
     since: &Since,
@@ -138,7 +138,7 @@ async fn latest<F: Future<Output = Result<Vec<v1::Change>, ApiError>>>(
 pub async fn delete(
     service: Shared,
     caller: Caller,
-    Presentity(presentity): Presentity,
+    PresentityPath(presentity): PresentityPath,
 ) -> Result<StatusCode, ApiError> {
     service.history.delete(&caller, &presentity).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -178,7 +178,7 @@ pub async fn export(
 
 /// Returns a page of the changes before a change, or of the latest changes, newest first. Also returns `before` of the next page.
 pub async fn earlier_changes(
-    service: &Service,
+    service: &ApiParts,
     caller: &Caller,
     presentity: &PresentityKey,
     before: Option<v1::Change>,
@@ -204,7 +204,7 @@ pub fn domain_of(text: &str) -> Result<String, ApiError> {
 
 /// Refuses a domain that is not served, unless the record has changes from a time when it was. Returns the piece that shows this.
 async fn first_if_not_served(
-    service: &Service,
+    service: &ApiParts,
     domain: &str,
     pieces: &mut ReceivedStream<v1::ExportPiece>,
 ) -> Result<Option<v1::ExportPiece>, ApiError> {
@@ -225,7 +225,7 @@ async fn first_if_not_served(
 }
 
 async fn exported(
-    service: &Service,
+    service: &ApiParts,
     caller: &Caller,
     piece: v1::ExportPiece,
     format: ExportFormat,

@@ -46,16 +46,16 @@ use tonic::Status;
 use self::binding::BoundRoute;
 use crate::config::CallState;
 use crate::error::ApiError;
-use crate::refusals::Route;
+use crate::refusals::RouteLabel;
 use crate::server::{MAX_BODY, REQUEST_TIME};
-use crate::service::Service;
+use crate::service::ApiParts;
 use crate::{grpc, metrics};
 
 /// Has the warning of an answer whose format has no place for it.
 pub const WARNING: HeaderName = HeaderName::from_static(names::WARNING);
 
 /// Returns the API with its limits.
-pub fn router(service: Arc<Service>, call_state: CallState, calendar_bytes: usize) -> Router {
+pub fn router(service: Arc<ApiParts>, call_state: CallState, calendar_bytes: usize) -> Router {
     let mut router = Router::new();
     for BoundRoute { route, mut handler } in routes::all() {
         if let Some(bytes) = route.max_body {
@@ -69,7 +69,7 @@ pub fn router(service: Arc<Service>, call_state: CallState, calendar_bytes: usiz
         }
         // For the log, which must not contain the requested path.
         let path = route.path;
-        let named = map_response(async move |response: Response| (Extension(Route(path)), response));
+        let named = map_response(async move |response: Response| (Extension(RouteLabel(path)), response));
         router = router.route(path, handler.layer(named));
     }
     router
@@ -120,7 +120,7 @@ pub async fn in_time(request: Request, next: Next) -> Response {
 
 pub async fn counted(request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
-    response.extensions_mut().get_or_insert(Route::UNKNOWN);
+    response.extensions_mut().get_or_insert(RouteLabel::UNKNOWN);
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     ::metrics::counter!(metrics::RESPONSES, "code" => response.status().as_str().to_owned()).increment(1);
     response

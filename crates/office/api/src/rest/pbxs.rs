@@ -4,12 +4,12 @@ use axum::Json;
 use axum::http::StatusCode;
 use http_api::json;
 
-use super::input::{Presentity, Reply, Segments, Sent, Shared, body, unchecked_body};
+use super::input::{JsonReply, PresentityPath, Segments, Sent, Shared, body, unchecked_body};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::conditions::{Conditional, Tagged, TaggedReply};
 
-pub async fn pbxs(service: Shared, caller: Caller) -> Reply<json::Pbxs> {
+pub async fn pbxs(service: Shared, caller: Caller) -> JsonReply<json::Pbxs> {
     Ok(Json(service.pbxs.list(&caller, "").await?.into()))
 }
 
@@ -58,7 +58,7 @@ pub async fn check_pbx(
     caller: Caller,
     Segments(domain): Segments<String>,
     sent: Sent<json::Pbx>,
-) -> Reply<json::PbxCheck> {
+) -> JsonReply<json::PbxCheck> {
     let settings = unchecked_body(
         sent,
         r#"send {} for the present entry, or settings such as {"server": "pbx.example.com"}"#,
@@ -71,7 +71,7 @@ pub async fn check_pbx(
 pub async fn call(
     service: Shared,
     caller: Caller,
-    Presentity(user): Presentity,
+    PresentityPath(user): PresentityPath,
     sent: Sent<json::StartCall>,
 ) -> Result<StatusCode, ApiError> {
     let json::StartCall { to } = body(sent, r#"send {"to": "102"}"#)?;
@@ -82,7 +82,7 @@ pub async fn call(
 pub async fn pick_up(
     service: Shared,
     caller: Caller,
-    Presentity(user): Presentity,
+    PresentityPath(user): PresentityPath,
     sent: Sent<json::PickUp>,
 ) -> Result<StatusCode, ApiError> {
     let json::PickUp { of } = body(sent, r#"send {"of": "102"}"#)?;

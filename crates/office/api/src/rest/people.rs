@@ -11,7 +11,7 @@ use http_api::query::PeopleSearch;
 use placement::PresentityKey;
 use proto::{Precondition, op, v1};
 
-use super::input::{Parameters, Reply, Segments, Sent, Shared, body, parameters, wants_table, whole};
+use super::input::{JsonReply, Parameters, Segments, Sent, Shared, body, parameters, wants_table, whole};
 use super::{csv, warning};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
@@ -176,7 +176,7 @@ pub async fn name(
     service: Shared,
     caller: Caller,
     Segments(name): Segments<String>,
-) -> Reply<json::NamedAddress> {
+) -> JsonReply<json::NamedAddress> {
     Ok(Json(json::NamedAddress { address: service.people.find_name(&caller, &name).await?.to_string() }))
 }
 

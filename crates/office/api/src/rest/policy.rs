@@ -12,7 +12,7 @@ use notation::{BadInput, Doubt, Party, quoted};
 use placement::PresentityKey;
 use presence::format::resource_lists::{self, MAX_ENTRIES, ResourceEntry};
 
-use super::input::{Parameters, Presentity, Reply, Sent, Shared, accounts, body, parameters};
+use super::input::{JsonReply, Parameters, PresentityPath, Sent, Shared, accounts, body, parameters};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::conditions::{Conditional, Tagged, TaggedReply, revision};
@@ -25,7 +25,7 @@ pub async fn explain(
     service: Shared,
     caller: Caller,
     query: Parameters<ExplainQuery>,
-) -> Reply<json::Explanation> {
+) -> JsonReply<json::Explanation> {
     let hint = "ask for /v1/explain?watcher=bob@vedette.test&presentity=alice@vedette.test";
     let ExplainQuery { watcher, presentity, event } = parameters(query, hint)?;
     let watcher = service.addresses.presentity(&with_plus(&watcher))?;
@@ -49,7 +49,7 @@ pub async fn explain(
 pub async fn list(
     service: Shared,
     caller: Caller,
-    Presentity(address): Presentity,
+    PresentityPath(address): PresentityPath,
     query: Parameters<ListQuery>,
 ) -> TaggedReply<json::List> {
     let ListQuery { names } = parameters(query, "there is `names=true`")?;
@@ -68,7 +68,7 @@ pub async fn set_list(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Presentity(address): Presentity,
+    PresentityPath(address): PresentityPath,
     query: Parameters<SetListQuery>,
     sent: Sent<json::List>,
 ) -> TaggedReply<json::List> {
@@ -121,7 +121,7 @@ pub async fn remove_list(
     service: Shared,
     caller: Caller,
     Conditional(condition): Conditional,
-    Presentity(address): Presentity,
+    PresentityPath(address): PresentityPath,
 ) -> Result<StatusCode, ApiError> {
     service.documents.overwrite(&caller, &address, DocumentKind::List, Bytes::new(), &condition).await?;
     Ok(StatusCode::NO_CONTENT)

@@ -9,7 +9,9 @@ use presence::compositor::SourceOrigin;
 use presence::status::Status;
 use proto::v1;
 
-use super::input::{Parameters, Presentity, Reply, Segments, Sent, Shared, accounts, body, parameters};
+use super::input::{
+    JsonReply, Parameters, PresentityPath, Segments, Sent, Shared, accounts, body, parameters,
+};
 use crate::clients::caller::{Caller, Door};
 use crate::error::ApiError;
 use crate::gate::checks::lifetime;
@@ -19,7 +21,7 @@ const PIDF: &str = "application/pidf+xml";
 pub async fn presence(
     service: Shared,
     caller: Caller,
-    Presentity(presentity): Presentity,
+    PresentityPath(presentity): PresentityPath,
     query: Parameters<PresenceQuery>,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
@@ -34,8 +36,8 @@ pub async fn presence(
 pub async fn watchers(
     service: Shared,
     caller: Caller,
-    Presentity(presentity): Presentity,
-) -> Reply<json::Watchers> {
+    PresentityPath(presentity): PresentityPath,
+) -> JsonReply<json::Watchers> {
     let v1::WatchersResponse { watchers, followers } =
         service.statuses.watchers(&caller, &presentity).await?;
     Ok(Json(json::Watchers {
@@ -48,9 +50,9 @@ pub async fn watchers(
 pub async fn sources(
     service: Shared,
     caller: Caller,
-    Presentity(presentity): Presentity,
+    PresentityPath(presentity): PresentityPath,
     query: Parameters<SourcesQuery>,
-) -> Reply<json::Sources> {
+) -> JsonReply<json::Sources> {
     let SourcesQuery { consistent } = parameters(query, "there is `consistent=true`")?;
     let sources = service.statuses.read_sources(&caller, &presentity, consistent).await?.sources;
     let sources = sources.into_iter().map(Into::into).collect();
@@ -62,7 +64,7 @@ pub async fn set_source(
     caller: Caller,
     Segments((uri, source)): Segments<(String, String)>,
     sent: Sent<json::SetSource>,
-) -> Reply<json::SourceChanged> {
+) -> JsonReply<json::SourceChanged> {
     let presentity = service.addresses.presentity(&uri)?;
     let hint = r#"send {"status": "away", "note": "Lunch", "expires": 3600, "contacts": [{"uri": "tel:+4930123456", "priority": 0.8}]}; a status or contacts are needed"#;
     let set = body(sent, hint)?;
@@ -106,7 +108,7 @@ pub async fn remove_source(
     service: Shared,
     caller: Caller,
     Segments((uri, source)): Segments<(String, String)>,
-) -> Reply<json::SourceChanged> {
+) -> JsonReply<json::SourceChanged> {
     let presentity = service.addresses.presentity(&uri)?;
     let done = service.statuses.remove(&caller, &presentity, &source).await?;
     Ok(Json(json::SourceChanged {
@@ -122,7 +124,7 @@ pub async fn dial(
     caller: Caller,
     Segments(code): Segments<String>,
     sent: Sent<json::FeatureCode>,
-) -> Reply<json::Dialled> {
+) -> JsonReply<json::Dialled> {
     let hint = r#"send {"account": "alice@vedette.test", "digit": "5"} to /v1/feature-codes/%2A48, with a "note" for a custom status"#;
     let json::FeatureCode { account, digit, note } = body(sent, hint)?;
     let account = service.addresses.presentity(&account)?;

@@ -6,7 +6,7 @@ use axum::response::sse::Event;
 use futures_util::{StreamExt, stream};
 use http_api::json;
 
-use super::input::{Parameters, Reply, Sent, Shared, body, parameters};
+use super::input::{JsonReply, Parameters, Sent, Shared, body, parameters};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::follow::states;
@@ -15,7 +15,7 @@ use crate::rest::events;
 
 type Pairs = Parameters<Vec<(String, String)>>;
 
-pub async fn read(service: Shared, caller: Caller, query: Pairs) -> Reply<json::SeenStates> {
+pub async fn read(service: Shared, caller: Caller, query: Pairs) -> JsonReply<json::SeenStates> {
     Ok(Json(states::read(&service, &caller, &in_query(query)?).await?.into()))
 }
 
@@ -23,7 +23,7 @@ pub async fn read_many(
     service: Shared,
     caller: Caller,
     sent: Sent<json::WantedPeople>,
-) -> Reply<json::SeenStates> {
+) -> JsonReply<json::SeenStates> {
     Ok(Json(states::read(&service, &caller, &in_body(sent)?).await?.into()))
 }
 

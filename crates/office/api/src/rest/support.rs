@@ -3,10 +3,10 @@
 use axum::Json;
 use http_api::json;
 
-use super::input::{Reply, Shared};
+use super::input::{JsonReply, Shared};
 use crate::clients::caller::Caller;
 
-pub async fn support(service: Shared, caller: Caller) -> Reply<json::SupportArchive> {
+pub async fn support(service: Shared, caller: Caller) -> JsonReply<json::SupportArchive> {
     let archive = service.support.collect(&caller).await?;
     service.audit.note_later(&caller, "support archive taken", None);
     Ok(Json(archive))

@@ -8,12 +8,12 @@ use http_api::query::{TenantRemovalQuery, UsageQuery};
 use proto::{op, v1};
 
 use super::csv;
-use super::input::{Parameters, Reply, Segments, Sent, Shared, body, parameters, wants_table};
+use super::input::{JsonReply, Parameters, Segments, Sent, Shared, body, parameters, wants_table};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::conditions::{Conditional, Tagged, TaggedReply};
 
-pub async fn tenants(service: Shared, caller: Caller) -> Reply<json::Tenants> {
+pub async fn tenants(service: Shared, caller: Caller) -> JsonReply<json::Tenants> {
     Ok(Json(json::Tenants {
         tenants: service.tenants.list(&caller).await?.into_iter().map(Into::into).collect(),
     }))

@@ -2,7 +2,7 @@
 
 use api::error::ApiError;
 use api::features::conditions::{self, Conditional};
-use api::rest::input::Presentity;
+use api::rest::input::PresentityPath;
 use api::rest::policy::{self, PARKING};
 use askama::Template;
 use axum::extract::Query;
@@ -109,7 +109,7 @@ impl Editor for ListsEditor {
         let domain = ("domain", list.domain());
         let unchanged = Conditional::if_revision(fields.get("revision"));
         if fields.get("do") == "remove" {
-            policy::remove_list(visit.api(), caller, unchanged, Presentity(list.clone())).await?;
+            policy::remove_list(visit.api(), caller, unchanged, PresentityPath(list.clone())).await?;
             visit.pages.service.streams.lists.forget(&list);
             return Ok(Outcome::done(Done::Removed, PATH, &[domain]));
         }
@@ -125,10 +125,11 @@ impl Editor for ListsEditor {
         let sent = Ok(serde_json::json!(json::List { entries, ..json::List::default() }).to_string().into());
         let query = Query::try_from_uri(&Uri::from_static("/?warning=true"));
         let condition = if is_new { Conditional::if_new() } else { unchanged };
-        let warning = policy::set_list(visit.api(), caller, condition, Presentity(list.clone()), query, sent)
-            .await?
-            .0
-            .warning;
+        let warning =
+            policy::set_list(visit.api(), caller, condition, PresentityPath(list.clone()), query, sent)
+                .await?
+                .0
+                .warning;
         visit.pages.service.streams.lists.forget(&list);
         Ok(Outcome::saved(&warning, PATH, &[domain, ("list", list.as_str())]))
     }
