@@ -28,7 +28,7 @@ use super::Pages;
 use super::language::{Language, t};
 use super::session::unix_now;
 use super::tile::Shown;
-use super::visitor::{Answer, Fields, Visitor, lasts};
+use super::visitor::{Answer, Fields, Visitor, lasts, no_log_in};
 
 /// How long a page waits for the first statuses.
 const FIRST_TILES_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -81,7 +81,7 @@ impl Board {
     /// that names another `session` than the browser's is refused. With `pbx` the beats report an outage of the PBX.
     pub fn events(self, pages: Arc<Pages>, visitor: Visitor, query: &Fields) -> Answer {
         if !["", &visitor.session_name()].contains(&query.get("session")) {
-            return Err(super::wall::no_log_in().into());
+            return Err(no_log_in().into());
         }
         let visible = self.shown.iter().enumerate().filter(|(place, _)| !self.hidden.contains(place));
         let all = event("all", visible.map(|(_, shown)| shown));

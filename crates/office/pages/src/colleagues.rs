@@ -35,7 +35,7 @@ use super::person::{Choice, Duration, StatusChange, choices, durations};
 use super::selection::{MAX_PEOPLE, Selection, entries_of};
 use super::tile::Shown;
 use super::view::label;
-use super::visitor::{Answer, Fields, Visitor, rendered, see_other};
+use super::visitor::{Answer, Fields, Visitor, no_log_in, rendered, see_other};
 use super::{Pages, Shared, wall};
 
 /// People of one page, beside the favourites.
@@ -168,7 +168,7 @@ async fn page(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fields
 
 async fn events(pages: Shared, visitor: Visitor, headers: HeaderMap, query: Fields) -> Answer {
     let search = Search::of(&query);
-    let caller = &search.scope(visitor.logged_in().map_err(|_| wall::no_log_in())?);
+    let caller = &search.scope(visitor.logged_in().map_err(|_| no_log_in())?);
     if !search.of.is_empty() {
         return wall::events(pages, visitor, query).await;
     }

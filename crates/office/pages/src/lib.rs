@@ -9,14 +9,14 @@
 //! | `visitor` | who sent a request, and why a page is refused |
 //! | `frame`, `menu` | what surrounds every page; the pages of each role |
 //! | `login` | passwords, tokens, single sign-on, invitations, and the own account |
-//! | `person` | "My status", and the same page about others for an operator |
+//! | `person` | "My status" with its forms for forwards and the calendar, and the same page about others for an operator |
 //! | `approval` | allows and blocks single watchers |
-//! | `forwarding` | where a person's calls go |
 //! | `selection` | the people of a wallboard, from addresses and stored lists, and what the visitor sees of them |
 //! | `colleagues` | the people with their statuses, and what a visitor can do about them |
 //! | `board`, `tile` | what a visitor sees of some people, and of one person |
 //! | `pbx_outages` | the domains whose PBX is not reached |
 //! | `language` | the texts in each language |
+//! | `language_choice` | the language of a request |
 //! | `wall` | the wallboard, and the event stream of all live pages |
 //! | `operator` | subscriptions, the cluster, and why a watcher sees what it sees |
 //! | `unknown_path` | the page for a mistyped address |
@@ -27,13 +27,12 @@ mod approval;
 mod board;
 pub mod brand;
 mod colleagues;
-mod forwarding;
 mod frame;
 pub mod language;
+pub mod language_choice;
 mod login;
 mod menu;
 mod operator;
-mod own_calendar;
 mod pbx_outages;
 mod person;
 mod selection;
@@ -109,7 +108,7 @@ pub fn router(service: Arc<ApiParts>, sessions: Sessions) -> Router {
         .merge(operator::routes())
         .merge(admin::routes())
         .layer(from_fn_with_state(pages.clone(), with_session))
-        .merge(language::routes())
+        .merge(language_choice::routes())
         .layer(DefaultBodyLimit::max(MAX_FORM))
         .layer(from_fn(in_time))
         .layer(from_fn(rest::counted))

@@ -1,8 +1,10 @@
 //! "My status": a person's status, call rules, calendar, watchers, phones and history. An operator opens the same page about
 //! others.
 
+mod forwarding;
 pub mod names;
 mod next_call;
+mod own_calendar;
 mod sources;
 mod status;
 pub mod week;
@@ -26,17 +28,18 @@ use presence::policy::Handling;
 use presence::status::Status;
 use proto::v1;
 
+use self::forwarding::{BadField, CallFields};
 use self::names::ColleagueNames;
 use self::next_call::NextCall;
+use self::own_calendar::CalendarFields;
 use self::sources::{Device, Past, chosen, devices, own_note, past, shows_phone};
 pub use self::status::{Choice, Duration, StatusChange, choices, durations};
 use self::status::{ENDS, seconds_to_end};
 use super::approval::{self, Approval};
-use super::forwarding::{self, BadField, CallFields};
 use super::frame::Frame;
 use super::language::{Phrase, t};
-use super::own_calendar::{self, CalendarFields};
-use super::view::{self, Moment, Shown, Subscription, short, span};
+use super::tile::Shown;
+use super::view::{self, Moment, Subscription, short, span};
 use super::visitor::{Answer, Fields, Refusal, Visitor, explained, rendered, see_other, sentence};
 use super::wall::events_path;
 use super::{Pages, Shared, session};

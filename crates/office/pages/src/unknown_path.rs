@@ -10,6 +10,7 @@ use http_api::json::ErrorCode;
 use http_api::names::ERROR_CODE;
 
 use super::language::{Languages, t};
+use super::language_choice;
 use super::menu::is_within;
 use super::secured;
 use super::visitor::refusal_page;
@@ -28,7 +29,7 @@ pub async fn explain(
     if !wants_page || is_within(request.uri().path(), "/v1") {
         return next.run(request).await;
     }
-    let language = languages.of_request(&request);
+    let language = language_choice::of_request(&languages, &request);
     let response = next.run(request).await;
     if response.headers().get(ERROR_CODE).is_none_or(|code| code != ErrorCode::UnknownRoute.as_str()) {
         return response;

@@ -6,7 +6,6 @@ use presence::time::Timestamp;
 use proto::v1;
 
 use super::language::t;
-pub use super::tile::Shown;
 
 pub const DAY: u64 = 86_400;
 /// The statuses that a person can choose, with the digits of the voice menu in this order.

@@ -418,6 +418,11 @@ pub fn rendered(page: &impl Template) -> Html<String> {
     Html(page.render().unwrap_or_default())
 }
 
+/// Refuses a stream. A browser would follow a redirect to the log-in, whose cookie replaces the sign that a session has ended.
+pub fn no_log_in() -> ApiError {
+    ApiError::unauthorized("the stream needs a log-in")
+}
+
 /// Redirects after a form, so that reloading the page does not send it again.
 pub fn see_other(path: &str) -> Response {
     Redirect::to(&format!("{}{path}", BasePath::current())).into_response()

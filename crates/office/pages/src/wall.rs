@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use api::clients::caller::Caller;
 use api::clients::rights::Rights;
-use api::error::ApiError;
 use api::rest::policy::PARKING;
 use api::server::routing::get;
 use askama::Template;
@@ -20,7 +19,7 @@ use super::language::t;
 use super::selection::{MAX_PEOPLE, Selection};
 use super::session::{User, escape};
 use super::tile::Shown;
-use super::visitor::{Answer, Fields, Refusal, Visitor, rendered};
+use super::visitor::{Answer, Fields, Refusal, Visitor, no_log_in, rendered};
 use super::{Pages, Shared};
 
 pub(super) fn routes() -> Router<Arc<Pages>> {
@@ -219,11 +218,6 @@ pub async fn events(pages: Shared, visitor: Visitor, query: Fields) -> Answer {
     let caller = reader(&visitor.caller, query.get("domain"), &of);
     let selection = Selection::of_stream(&pages, &caller, &of).await?;
     selection.board.events(pages.0, visitor, &query)
-}
-
-/// Refuses a stream. A browser would follow a redirect to the log-in, whose cookie replaces the sign that a session has ended.
-pub fn no_log_in() -> ApiError {
-    ApiError::unauthorized("the stream needs a log-in")
 }
 
 #[cfg(test)]

@@ -24,7 +24,8 @@ use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
 use futures_util::future::BoxFuture;
 use pages::brand::{self, Brand};
-use pages::language::{self, Languages};
+use pages::language::Languages;
+use pages::language_choice;
 use parking_lot::RwLock;
 use runtime::Supervisor;
 use tokio_util::sync::CancellationToken;
@@ -123,7 +124,7 @@ impl Web {
             .layer(from_fn_with_state((brand.clone(), languages.clone()), pages::unknown_path::explain));
         let pages = pages::router(service.clone(), sessions)
             .layer(from_fn_with_state(brand, brand::scope))
-            .layer(from_fn_with_state(languages, language::select));
+            .layer(from_fn_with_state(languages, language_choice::select));
         let router = cors::share(routes.merge(documents), &config.cors_origins)
             .merge(scim::router(service.clone()))
             .merge(calls)

@@ -1,4 +1,4 @@
-//! The languages of the pages, and the choice of one for a request (docs/languages.md).
+//! The languages of the pages (docs/languages.md).
 //!
 //! The language is a value of the request's task, as the base path is: `IntoResponse` renders refusals without access to the request.
 //! A text is plain text in every language. Templates escape it together with its values.
@@ -13,33 +13,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use api::config::ApiStartError;
-use api::error::ApiError;
-use api::server::proxies::Https;
-use api::server::routing::post;
-use axum::Router;
-use axum::body::Bytes;
-use axum::extract::{Extension, Request, State};
-use axum::http::{HeaderMap, header};
-use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
 use fluent_bundle::{FluentArgs, FluentValue};
 pub use refusals::translated;
 use texts::{ENGLISH, GERMAN, Texts};
 
-use super::Pages;
-use super::menu::is_within;
-use super::session::{cookie_value, set_cookie};
-use super::visitor::{Answer, Fields, Refusal, cookies, see_other};
-
-const COOKIE: &str = "vedette_language";
-/// In seconds. Browsers keep no cookie longer.
-const COOKIE_LIFETIME: u64 = 400 * 86_400;
 const MAX_FILES: usize = 32;
-/// The entries of Accept-Language that are read.
-const MAX_ACCEPTED: usize = 32;
-/// These pages and those below them are not translated.
-const ENGLISH_PAGES: [&str; 2] = ["/admin", "/operator"];
-
 tokio::task_local! {
     static CURRENT: Language;
 }
@@ -78,43 +56,6 @@ pub fn t(id: &'static str) -> Phrase {
     Phrase { texts: Language::current().texts, id, values: Vec::new(), count: None }
 }
 
-pub(super) fn routes() -> Router<Arc<Pages>> {
-    Router::new().route("/language", post(choose))
-}
-
-/// Handles a request in its language.
-pub async fn select(State(offered): State<Languages>, request: Request, next: Next) -> Response {
-    if ENGLISH_PAGES.iter().any(|page| is_within(request.uri().path(), page)) {
-        return next.run(request).await;
-    }
-    CURRENT.scope(offered.of_request(&request), next.run(request)).await
-}
-
-/// Stores a choice in the browser. The form has no token, because the guest of an open wallboard has no session.
-async fn choose(https: Option<Extension<Https>>, headers: HeaderMap, body: Bytes) -> Answer {
-    if headers.get("sec-fetch-site").is_some_and(|site| site != "same-origin") {
-        return Err(Refusal::Forged);
-    }
-    let fields = Fields::parse(&body);
-    let Some(texts) = Language::current().offered.find(fields.get("language")) else {
-        return Err(ApiError::bad_request("this language is not offered", "load the page again").into());
-    };
-    let cookie = set_cookie(COOKIE, &texts.tag, COOKIE_LIFETIME, https.is_some());
-    Ok(([(header::SET_COOKIE, cookie)], see_other(&return_path(fields.get("back")))).into_response())
-}
-
-/// Returns a path of this site without the parameter `lang`, which would override the choice.
-fn return_path(path: &str) -> String {
-    let is_local = matches!(path.as_bytes(), [b'/', b'a'..=b'z', ..]);
-    if !is_local || !path.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return "/home".to_owned();
-    }
-    let (page, query) = path.split_once('?').unwrap_or((path, ""));
-    let kept: Vec<_> =
-        query.split('&').filter(|pair| !pair.is_empty() && !pair.starts_with("lang=")).collect();
-    if kept.is_empty() { page.to_owned() } else { format!("{page}?{}", kept.join("&")) }
-}
-
 impl Languages {
     /// Returns the built-in languages and those of the provider's files.
     pub fn load(files: &[PathBuf]) -> Result<Languages, ApiStartError> {
@@ -141,51 +82,23 @@ impl Languages {
         Ok(Languages(all.into()))
     }
 
-    pub fn of_request(self, request: &Request) -> Language {
-        let texts = self.wanted_by(request.uri().query().unwrap_or_default(), request.headers());
-        Language { texts, offered: self }
-    }
-
-    /// Returns the first offered language of: the parameter `lang`, the cookie, Accept-Language, English.
-    fn wanted_by(&self, query: &str, headers: &HeaderMap) -> Arc<Texts> {
-        let query = Fields::parse(query.as_bytes());
-        let cookies = cookies(headers);
-        let accepted = headers.get(header::ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok());
-        // The log-in has the language of the page that it leads to.
-        let next = Fields::parse(query.get("next").split_once('?').unwrap_or_default().1.as_bytes());
-        let mut wanted = vec![query.get("lang")];
-        wanted.extend(cookie_value(&cookies, COOKIE));
-        wanted.push(next.get("lang"));
-        wanted.extend(by_weight(accepted.unwrap_or_default()));
-        wanted.push("en");
-        let found = wanted.iter().find_map(|tag| self.find(tag));
-        found.unwrap_or_else(|| ENGLISH.clone())
+    /// Returns the first of these languages that is offered, or else English.
+    pub fn first_of(&self, tags: &[&str]) -> Language {
+        let found = tags.iter().chain(&["en"]).find_map(|tag| self.find(tag));
+        found.unwrap_or_else(|| Language { texts: ENGLISH.clone(), offered: self.clone() })
     }
 
     /// Returns the language with this tag, or else the same language of no region or another region.
-    fn find(&self, tag: &str) -> Option<Arc<Texts>> {
+    pub fn find(&self, tag: &str) -> Option<Language> {
         let exact = self.0.iter().find(|texts| texts.tag.eq_ignore_ascii_case(tag));
         let related = || self.0.iter().find(|texts| primary(&texts.tag).eq_ignore_ascii_case(primary(tag)));
-        exact.or_else(related).cloned()
+        let texts = exact.or_else(related)?.clone();
+        Some(Language { texts, offered: self.clone() })
     }
 }
 
 fn primary(tag: &str) -> &str {
     tag.split('-').next().unwrap_or_default()
-}
-
-/// Returns the tags of Accept-Language, the preferred tag first (RFC 9110 section 12.5.4).
-fn by_weight(accepted: &str) -> Vec<&str> {
-    let mut weighted = Vec::new();
-    for entry in accepted.split(',').take(MAX_ACCEPTED) {
-        let (tag, weight) = entry.split_once(';').unwrap_or((entry, "1"));
-        let weight: f32 = weight.trim().trim_start_matches(['q', 'Q', '=']).parse().unwrap_or(0.0);
-        if weight > 0.0 {
-            weighted.push((tag.trim(), weight));
-        }
-    }
-    weighted.sort_by(|one, other| other.1.total_cmp(&one.1));
-    weighted.into_iter().map(|(tag, _)| tag).collect()
 }
 
 impl Language {
@@ -198,6 +111,16 @@ impl Language {
     /// Calls a function with this language as the current one. The body of a response is produced after its request's scope has ended.
     pub fn within<T>(&self, work: impl FnOnce() -> T) -> T {
         CURRENT.sync_scope(self.clone(), work)
+    }
+
+    /// Handles a request with this language as the current one.
+    pub async fn during<T>(self, request: impl Future<Output = T>) -> T {
+        CURRENT.scope(self, request).await
+    }
+
+    /// Returns the languages that the visitor can choose instead.
+    pub fn offered(&self) -> &Languages {
+        &self.offered
     }
 
     pub fn tag(&self) -> &str {

@@ -64,8 +64,8 @@ fn each_refusal_of_the_translated_pages_and_of_the_parsers_of_their_fields_has_a
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut code = String::new();
     for (folder, names) in [
-        ("office/pages/src", "colleagues colleagues.rs forwarding forwarding.rs login login.rs"),
-        ("office/pages/src", "approval.rs own_calendar.rs person person.rs visitor.rs wall.rs"),
+        ("office/pages/src", "colleagues colleagues.rs login login.rs"),
+        ("office/pages/src", "approval.rs person person.rs visitor.rs wall.rs"),
         ("protocol/call-rules/src", "party.rs target.rs"),
         ("support/notation/src", "hours/read.rs number.rs party.rs range.rs tokens.rs"),
     ] {
@@ -110,35 +110,6 @@ fn a_refusal_is_translated_by_clauses_and_keeps_what_the_user_typed() {
         german(r#""ä\"; choose another target; { $x }" is not a time zone; something new"#),
         r#""ä\"; choose another target; { $x }" ist keine Zeitzone; technische Meldung für Ihren Administrator: „something new“"#
     );
-}
-
-#[test]
-fn the_address_wins_over_the_choice_and_the_choice_over_the_browser() {
-    let offered = Languages::load(&[]).unwrap();
-    for (query, cookie, accepted, expected) in [
-        ("", "", "", "en"),
-        ("next=%2Fwall%3Flang%3Dde", "", "en", "de"),
-        ("", "", "fr, DE-at;q=0.8, en;q=0.7", "de"),
-        ("", "", "en;q=0.5, de", "de"),
-        ("", "", "de;q=0, *, ;;, de;q=NaN", "en"),
-        ("", "vedette_language=en", "de", "en"),
-        ("lang=xx", "vedette_language=fr", "de", "de"),
-        ("of=team&lang=de", "vedette_language=en", "en", "de"),
-    ] {
-        let mut headers = HeaderMap::new();
-        headers.insert(header::COOKIE, cookie.parse().unwrap());
-        headers.insert(header::ACCEPT_LANGUAGE, accepted.parse().unwrap());
-
-        assert_eq!(offered.wanted_by(query, &headers).tag, expected, "{query} {cookie} {accepted}");
-    }
-}
-
-#[test]
-fn a_choice_leads_back_only_to_this_site() {
-    assert_eq!(return_path("/wall?lang=en&of=team"), "/wall?of=team");
-    for path in ["", "//other.test", "/\\other.test", "https://other.test", "/me\r\nX: y"] {
-        assert_eq!(return_path(path), "/home", "{path}");
-    }
 }
 
 #[test]

@@ -13,12 +13,12 @@ use placement::PresentityKey;
 use presence::time::Timestamp;
 use proto::v1;
 
-use super::Shared;
 use super::forwarding::{BadField, Field};
-use super::person::{Refused, back, user_of_form};
-use super::session::unix_now;
-use super::view::Moment;
-use super::visitor::{Answer, Fields, Visitor, see_other, sentence};
+use super::{Refused, back, user_of_form};
+use crate::Shared;
+use crate::session::unix_now;
+use crate::view::Moment;
+use crate::visitor::{Answer, Fields, Visitor, see_other, sentence};
 
 const URL: &str = "url";
 

@@ -24,11 +24,11 @@ pub use self::change::BadField;
 use self::change::{bad_values, changed, check};
 pub use self::fields::{CallFields, Field};
 use self::values::{DND_HOURS, OFFICE_HOURS, edit, edited_week, is_target, parsed, values};
-use super::Shared;
-use super::person::names::{ColleagueNames, is_name};
-use super::person::week::{BadDay, row_name};
-use super::person::{Refused, back, user_of_form};
-use super::visitor::{Answer, Fields, Visitor, see_other, sentence};
+use super::names::{ColleagueNames, is_name};
+use super::week::{BadDay, row_name};
+use super::{Refused, back, user_of_form};
+use crate::Shared;
+use crate::visitor::{Answer, Fields, Visitor, see_other, sentence};
 
 /// The names in one list of callers. Each costs a search.
 const MAX_NAMES: usize = 20;
