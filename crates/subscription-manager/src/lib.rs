@@ -30,3 +30,14 @@ pub use groups::inventory::BackupInventory;
 pub use groups::restore::GroupConverter;
 pub use manager::{Manager, ManagerStartError};
 pub use reload::{ManagerLimits, ManagerReloader};
+
+/// Passes a request to the agent of a group. Evaluates to the content of the expected reply; any other reply is returned as an error.
+#[macro_export]
+macro_rules! call {
+    ($link:expr, $group:expr, $request:expr, $reply:ident($($field:ident),+)) => {
+        match $link.call($group, $request).await? {
+            presence_agent::api::ApiReply::$reply($($field),+) => ($($field),+),
+            other => return Err($crate::office::failure(other)),
+        }
+    };
+}

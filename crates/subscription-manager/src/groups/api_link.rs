@@ -16,6 +16,7 @@ use presence_agent::shard::CommandRefusal;
 use tokio::sync::{oneshot, watch};
 use tonic::{Code, Status};
 
+use crate::call;
 use crate::config::LinkLimits;
 use crate::groups::addresses;
 use crate::groups::documents;
@@ -29,17 +30,6 @@ use crate::reload::ManagerLimits;
 use crate::routing::boards::Boards;
 use crate::routing::demux::Demux;
 use crate::routing::input::DriverInput;
-
-/// Passes a request to the agent of a group. Evaluates to the content of the expected reply; any other reply is returned as an error.
-#[macro_export]
-macro_rules! call {
-    ($link:expr, $group:expr, $request:expr, $reply:ident($($field:ident),+)) => {
-        match $link.call($group, $request).await? {
-            presence_agent::api::ApiReply::$reply($($field),+) => ($($field),+),
-            other => return Err($crate::office::failure(other)),
-        }
-    };
-}
 
 /// How often a change of a document is tried while others change it too.
 pub const ATTEMPTS: usize = 5;
