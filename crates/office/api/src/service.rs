@@ -27,7 +27,7 @@ use crate::managers::ManagerClient;
 use crate::managers::domains::ServedDomains;
 use crate::managers::readers::Readers;
 
-pub struct ApiParts {
+pub struct ApiService {
     pub statuses: StatusApi,
     pub history: HistoryApi,
     pub documents: DocumentApi,
@@ -51,13 +51,13 @@ pub struct ApiParts {
     pub closing: CancellationToken,
 }
 
-impl ApiParts {
+impl ApiService {
     pub fn new(
         managers: Arc<ManagerClient>,
         access: Access,
         config: &ApiConfig,
         closing: CancellationToken,
-    ) -> ApiParts {
+    ) -> ApiService {
         let readers = Arc::new(Readers::new(managers.clone()));
         let addresses = Arc::new(AddressReader { domains: ServedDomains::new(config.domains.clone()) });
         let gate = Arc::new(ApiGate {
@@ -74,7 +74,7 @@ impl ApiParts {
             readers: readers.clone(),
         };
         let credentials = CredentialApi { managers: managers.clone(), gate: gate.clone() };
-        ApiParts {
+        ApiService {
             statuses: StatusApi {
                 managers: managers.clone(),
                 gate: gate.clone(),

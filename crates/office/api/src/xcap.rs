@@ -25,13 +25,13 @@ use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
 use crate::features::conditions::etag;
 use crate::managers::readers;
-use crate::service::ApiParts;
+use crate::service::ApiService;
 
 const ROOT: &str = "/xcap-root";
 const OWN_LISTS_ATTEMPTS: usize = 60;
 const OWN_LISTS_PAUSE: Duration = Duration::from_secs(1);
 
-pub fn router(service: Arc<ApiParts>) -> Router {
+pub fn router(service: Arc<ApiService>) -> Router {
     Router::new().route(&format!("{ROOT}/{{*path}}"), any(handle)).with_state(service)
 }
 
@@ -43,7 +43,7 @@ enum Failure {
     Unauthorized(Vec<String>),
 }
 
-async fn handle(Shared(service): Shared<Arc<ApiParts>>, request: Request) -> Response {
+async fn handle(Shared(service): Shared<Arc<ApiService>>, request: Request) -> Response {
     let guest = Caller::guest(request.extensions());
     let (Parts { uri, method, headers, .. }, body) = request.into_parts();
     let mut body = Some(body);
@@ -93,7 +93,7 @@ async fn discard(body: Body) {
 }
 
 async fn identify(
-    service: &ApiParts,
+    service: &ApiService,
     guest: Caller,
     subject: &PresentityKey,
     method: &Method,
@@ -122,7 +122,7 @@ async fn identify(
 
 /// One request for a document of a user.
 struct Exchange<'r> {
-    service: &'r Arc<ApiParts>,
+    service: &'r Arc<ApiService>,
     caller: &'r Caller,
     subject: &'r PresentityKey,
     kind: DocumentKind,
@@ -247,7 +247,7 @@ impl Exchange<'_> {
 
 /// Repeats [`update_own_lists`] while the managers fail. Never answers 503, which would mean that nothing was stored.
 async fn finish_own_lists(
-    service: Arc<ApiParts>,
+    service: Arc<ApiService>,
     caller: Caller,
     user: readers::ResolvedAddress,
 ) -> Result<(), Failure> {
@@ -267,7 +267,7 @@ async fn finish_own_lists(
 
 /// Stores the lists that the user can subscribe to, which follow from both of its documents about lists.
 async fn update_own_lists(
-    service: &ApiParts,
+    service: &ApiService,
     caller: &Caller,
     user: &DocumentSubject<'_>,
 ) -> Result<(), Failure> {
@@ -298,7 +298,7 @@ async fn update_own_lists(
     }
 }
 
-async fn lists(service: &ApiParts, caller: &Caller, subject: &PresentityKey) -> Result<Lists, ApiError> {
+async fn lists(service: &ApiService, caller: &Caller, subject: &PresentityKey) -> Result<Lists, ApiError> {
     let read = async |kind: DocumentKind| service.documents.get(caller, subject, kind).await;
     Ok([read(DocumentKind::RlsServices).await?.document, read(DocumentKind::ResourceLists).await?.document])
 }

@@ -7,7 +7,7 @@ use api::clients::throttle::RequestKind;
 use api::error::ApiError;
 use api::managers::clock;
 use api::rest::rules::{change, parsed, refused};
-use api::service::ApiParts;
+use api::service::ApiService;
 use document_kinds::DocumentKind;
 use placement::PresentityKey;
 use presence::policy::{Handling, Ruleset, Watcher};
@@ -17,7 +17,7 @@ pub use presence::policy::Approval;
 
 /// Returns the watchers that rules name, each with the handling that counts.
 pub async fn named(
-    service: &ApiParts,
+    service: &ApiService,
     caller: &Caller,
     subject: &PresentityKey,
 ) -> Result<BTreeMap<PresentityKey, Handling>, ApiError> {
@@ -33,7 +33,7 @@ pub async fn named(
 }
 
 pub async fn set(
-    service: &ApiParts,
+    service: &ApiService,
     caller: &Caller,
     subject: &PresentityKey,
     watcher: &PresentityKey,

@@ -1,6 +1,6 @@
 //! Web pages for people: colleagues, "My status", screens, and the pages of administrators and operators.
 //!
-//! The pages call the same functions of `ApiParts` as the JSON API, with the rights of who logged in. They are rendered
+//! The pages call the same functions of `ApiService` as the JSON API, with the rights of who logged in. They are rendered
 //! here, and work without JavaScript except for what changes live. Everything is compiled into the binary.
 //!
 //! | file | what |
@@ -52,7 +52,7 @@ use api::error::ApiError;
 use api::managers::readers::Recent;
 use api::rest;
 use api::server::routing::get;
-use api::service::ApiParts;
+use api::service::ApiService;
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Path, Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
@@ -78,7 +78,7 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; st
 
 /// What the handlers share.
 struct Pages {
-    service: Arc<ApiParts>,
+    service: Arc<ApiService>,
     sessions: Sessions,
     /// The number of tenants among which single sign-on has to choose.
     issuers: Recent<(), usize>,
@@ -88,7 +88,7 @@ struct Pages {
 type Shared = State<Arc<Pages>>;
 
 impl Pages {
-    fn new(service: Arc<ApiParts>, sessions: Sessions) -> Pages {
+    fn new(service: Arc<ApiService>, sessions: Sessions) -> Pages {
         Pages {
             service,
             sessions,
@@ -98,7 +98,7 @@ impl Pages {
     }
 }
 
-pub fn router(service: Arc<ApiParts>, sessions: Sessions) -> Router {
+pub fn router(service: Arc<ApiService>, sessions: Sessions) -> Router {
     let pages = Arc::new(Pages::new(service, sessions));
     Router::new()
         .merge(login::routes())

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use api::clients::throttle::RequestKind;
 use api::managers::readers::Recent;
-use api::service::ApiParts;
+use api::service::ApiService;
 use proto::v1;
 use serde_json::Value;
 use tokio::time::timeout;
@@ -32,7 +32,7 @@ impl Default for PbxOutages {
 
 impl PbxOutages {
     /// Returns false also if the state of the PBX is unknown.
-    pub async fn affect(&self, service: &ApiParts, domain: &str) -> bool {
+    pub async fn affect(&self, service: &ApiService, domain: &str) -> bool {
         let read = async {
             let rights = v1::ConnectorRights { is_operator: true, ..Default::default() };
             let request = v1::ListPbxsRequest { rights: Some(rights), domain: String::new() };

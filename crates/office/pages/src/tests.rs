@@ -25,7 +25,7 @@ async fn the_sender_of_an_expired_session_is_a_guest() {
         ..api::config::ApiConfig::default()
     };
     let closing = CancellationToken::new();
-    let service = ApiParts::new(Arc::new(managers), access, &config, closing.clone());
+    let service = ApiService::new(Arc::new(managers), access, &config, closing.clone());
     let sessions = Sessions::new(&[]);
     let alice = User::Account(PresentityKey::of("sip:alice@vedette.test").unwrap(), Bytes::new());
     let expired = sessions.cookie(&sessions.begin(alice, unix_now() - LIFETIME), false);

@@ -23,7 +23,7 @@ use api::rest::counted;
 use api::rest::input::{Segments, Sent, body};
 use api::server::routing::{delete, get, patch, post, put};
 use api::server::{MAX_BODY, REQUEST_TIME};
-use api::service::ApiParts;
+use api::service::ApiService;
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{StatusCode, Uri, header};
 use axum::middleware::{Next, from_fn};
@@ -67,7 +67,7 @@ pub enum ScimType {
     Uniqueness,
 }
 
-pub fn router(service: Arc<ApiParts>) -> Router {
+pub fn router(service: Arc<ApiService>) -> Router {
     Router::new()
         .route("/scim/v2/Users", get(list).merge(post(create)))
         .route("/scim/v2/Users/{id}", get(read).merge(put(replace)))

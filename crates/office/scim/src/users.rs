@@ -9,7 +9,7 @@ use api::error::ApiError;
 use api::features::people::record;
 use api::managers::clock;
 use api::server::base_path::BaseUrl;
-use api::service::ApiParts;
+use api::service::ApiService;
 use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
@@ -38,7 +38,7 @@ const MAX_NAME_IN_ADDRESS: usize = 48;
 pub struct Users {
     /// The URL below which the resources are.
     pub root: String,
-    service: Arc<ApiParts>,
+    service: Arc<ApiService>,
     caller: Caller,
     /// For new users whose `userName` has no domain of the tenant.
     domain: String,
@@ -53,10 +53,10 @@ struct StoredUser {
     attributes: UserAttributes,
 }
 
-impl FromRequestParts<Arc<ApiParts>> for Users {
+impl FromRequestParts<Arc<ApiService>> for Users {
     type Rejection = ScimError;
 
-    async fn from_request_parts(parts: &mut Parts, service: &Arc<ApiParts>) -> Result<Users, ScimError> {
+    async fn from_request_parts(parts: &mut Parts, service: &Arc<ApiService>) -> Result<Users, ScimError> {
         let guest = Caller::guest(&parts.extensions)?.through(Door::Scim);
         let caller = service.gate.identify(&parts.headers, guest).await?;
         let rights = caller

@@ -17,7 +17,7 @@ pub use api::server::base_path::{BadBasePath, BasePath};
 pub use api::server::cors::{BadCorsOrigin, CorsOrigin};
 pub use api::server::health;
 use api::server::{HttpServer, cors, proxies};
-use api::service::ApiParts;
+use api::service::ApiService;
 use api::{grpc, refusals, rest, xcap};
 pub use api::{metrics, server};
 use axum::Router;
@@ -109,7 +109,7 @@ impl Web {
 
     async fn run(self, shutdown: CancellationToken) {
         let Web { config, server, managers, access, sessions, brand, languages, reloader } = self;
-        let service = Arc::new(ApiParts::new(managers.clone(), access, &config, shutdown.clone()));
+        let service = Arc::new(ApiService::new(managers.clone(), access, &config, shutdown.clone()));
         let ready = if config.needs_manager { both(config.ready, managers.clone()) } else { config.ready };
         let trusted_proxies: proxies::TrustedProxies = Arc::new(RwLock::new(config.trusted_proxies.into()));
         // The timeout of a call begins with its first byte, not when its message is complete.

@@ -3,7 +3,7 @@
 use api::clients::throttle::Rates;
 use api::config::{ApiConfig, HttpLimits};
 use api::server::proxies::TrustedProxies;
-use api::service::ApiParts;
+use api::service::ApiService;
 use ipnet::IpNet;
 use tokio::sync::watch;
 
@@ -28,7 +28,7 @@ impl ApiReloader {
     }
 
     /// Passes each change on. Never returns, because `self` has the sender.
-    pub(crate) async fn follow(&self, service: &ApiParts, proxies: &TrustedProxies) {
+    pub(crate) async fn follow(&self, service: &ApiService, proxies: &TrustedProxies) {
         let mut changes = self.0.subscribe();
         changes.mark_changed();
         while changes.changed().await.is_ok() {

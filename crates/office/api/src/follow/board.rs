@@ -11,7 +11,7 @@ use super::feed::{Feed, Outage, TileAccess};
 use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
 use crate::error::ApiError;
-use crate::service::ApiParts;
+use crate::service::ApiService;
 
 pub struct StatusBoard {
     pub people: Arc<[PresentityKey]>,
@@ -51,7 +51,7 @@ enum Sight {
 impl StatusBoard {
     /// Opens a board for a request that was counted. Returns with all statuses, or with the refusal of the managers.
     pub async fn open(
-        service: &ApiParts,
+        service: &ApiService,
         caller: &Caller,
         people: Arc<[PresentityKey]>,
     ) -> Result<StatusBoard, ApiError> {
@@ -65,7 +65,7 @@ impl StatusBoard {
     /// Opens a board also while no manager answers. After `wait` it returns with people who are [`SeenPerson::Awaited`].
     pub async fn open_within(
         wait: Duration,
-        service: &ApiParts,
+        service: &ApiService,
         caller: &Caller,
         people: Arc<[PresentityKey]>,
     ) -> Result<StatusBoard, ApiError> {
@@ -123,7 +123,7 @@ fn request(caller: &Caller, people: &[PresentityKey]) -> v1::FollowBoardRequest 
 
 impl Sight {
     async fn of_caller(
-        service: &ApiParts,
+        service: &ApiService,
         caller: &Caller,
         people: &[PresentityKey],
     ) -> Result<Sight, ApiError> {

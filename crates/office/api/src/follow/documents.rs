@@ -16,7 +16,7 @@ use super::recheck::Rechecks;
 use super::selection::refuse_list;
 use crate::error::ApiError;
 use crate::gate::Grant;
-use crate::service::ApiParts;
+use crate::service::ApiService;
 
 /// The index of a presentity, and its state; `None` if the state is unavailable.
 type PlacedState = (usize, Option<v1::PresentityState>);
@@ -29,7 +29,7 @@ struct LiveDocuments {
 /// Follows each presentity after its position. Returns the states, each with the index of its presentity. The stream has an error when
 /// its rights end or the process stops, and its reader must end it there.
 pub async fn follow(
-    service: &Arc<ApiParts>,
+    service: &Arc<ApiService>,
     grant: Grant,
     after: Vec<Option<Position>>,
     if_unavailable: IfUnavailable,
@@ -79,7 +79,7 @@ impl LiveDocuments {
     }
 }
 
-async fn next_check(service: &ApiParts, grant: &Grant) -> Result<(), ApiError> {
+async fn next_check(service: &ApiService, grant: &Grant) -> Result<(), ApiError> {
     let Some(checked) = service.closing.run_until_cancelled(service.gate.recheck(grant)).await else {
         return Err(ApiError::busy("this process stops", "call again with the last `position` as `after`"));
     };

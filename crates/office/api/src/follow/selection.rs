@@ -24,14 +24,14 @@ use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
 use crate::managers::readers::CONCURRENT;
 use crate::metrics;
-use crate::service::ApiParts;
+use crate::service::ApiService;
 
 /// For a lookup that can only refuse a request. A board does not wait for billing or for a majority that is down.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Finds at most `max` people for one caller.
 pub struct PeopleSelector<'a> {
-    pub service: &'a ApiParts,
+    pub service: &'a ApiService,
     pub caller: &'a Caller,
     pub max: usize,
 }
@@ -443,7 +443,7 @@ impl SelectedPeople {
 }
 
 /// Refuses a list in a stream of single presentities, where it would be a person who is always offline. The rights were checked.
-pub async fn refuse_list(service: &ApiParts, address: &PresentityKey) -> Result<(), ApiError> {
+pub async fn refuse_list(service: &ApiService, address: &PresentityKey) -> Result<(), ApiError> {
     let is_list = async {
         if service.readers.resolve(RequestKind::Read, address).await.ok()?.is_account {
             return Some(false);
@@ -466,7 +466,7 @@ pub async fn refuse_list(service: &ApiParts, address: &PresentityKey) -> Result<
 }
 
 /// Returns the stored lists in the domains of these addresses; `None` if the call fails.
-async fn stored_lists(service: &ApiParts, addresses: &[PresentityKey]) -> Option<HashSet<String>> {
+async fn stored_lists(service: &ApiService, addresses: &[PresentityKey]) -> Option<HashSet<String>> {
     let domains: BTreeSet<_> = addresses.iter().map(|address| address.domain().to_owned()).collect();
     let rights = v1::ConnectorRights { is_operator: false, domains: domains.into_iter().collect() };
     let found = service.managers.read::<op::FindLists>(rights).await.ok()?;

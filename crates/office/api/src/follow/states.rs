@@ -19,7 +19,7 @@ use crate::clients::caller::Caller;
 use crate::clients::rights::Rights;
 use crate::error::ApiError;
 use crate::managers::readers::RECHECK;
-use crate::service::ApiParts;
+use crate::service::ApiService;
 
 /// The people of one answer or stream.
 const MAX_PEOPLE: usize = 2_000;
@@ -37,7 +37,7 @@ struct States {
 
 /// What a stream checks again. The checks run beside the board, so that a slow check does not stop the changes.
 struct Checks {
-    service: Arc<ApiParts>,
+    service: Arc<ApiService>,
     caller: Caller,
     selected: SelectedPeople,
     selected_at: Instant,
@@ -50,7 +50,11 @@ struct Live {
     had_outage: bool,
 }
 
-pub async fn read(service: &ApiParts, caller: &Caller, of: &[String]) -> Result<v1::PersonStates, ApiError> {
+pub async fn read(
+    service: &ApiService,
+    caller: &Caller,
+    of: &[String],
+) -> Result<v1::PersonStates, ApiError> {
     let selected = select(service, caller, of).await?;
     Ok(States::open(service, caller, &selected).await?.all())
 }
@@ -58,7 +62,7 @@ pub async fn read(service: &ApiParts, caller: &Caller, of: &[String]) -> Result<
 /// Returns all people, and then their changes. The stream has an error when its rights end, no manager answers or the process stops,
 /// and its reader must end it there.
 pub async fn follow(
-    service: Arc<ApiParts>,
+    service: Arc<ApiService>,
     caller: Caller,
     of: &[String],
 ) -> Result<BoxStream<'static, Result<v1::PersonStates, ApiError>>, ApiError> {
@@ -74,7 +78,7 @@ pub async fn follow(
     Ok(stream::iter([Ok(first)]).chain(later).boxed())
 }
 
-async fn select(service: &ApiParts, caller: &Caller, of: &[String]) -> Result<SelectedPeople, ApiError> {
+async fn select(service: &ApiService, caller: &Caller, of: &[String]) -> Result<SelectedPeople, ApiError> {
     service.gate.access.check::<op::GetStates>(caller)?;
     if of.is_empty() {
         return Err(ApiError::bad_request(
@@ -165,7 +169,7 @@ impl Checks {
 
 impl States {
     async fn open(
-        service: &ApiParts,
+        service: &ApiService,
         caller: &Caller,
         selected: &SelectedPeople,
     ) -> Result<States, ApiError> {

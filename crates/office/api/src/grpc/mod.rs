@@ -38,7 +38,7 @@ use crate::error::ApiError;
 use crate::follow::{IfUnavailable, documents, states};
 use crate::gate::addresses::address;
 use crate::server::{MAX_BODY, REQUEST_TIME};
-use crate::service::ApiParts;
+use crate::service::ApiService;
 use crate::{metrics, refusals};
 
 pub const SERVICES: [&str; 4] =
@@ -56,12 +56,12 @@ pub fn is_call(headers: &HeaderMap) -> bool {
     headers.get(header::CONTENT_TYPE).is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
 }
 
-pub struct Grpc(Arc<ApiParts>);
+pub struct Grpc(Arc<ApiService>);
 
 impl Grpc {
     /// Serves `Presence`. A message is read before its method checks the token, so the limit for documents applies only
     /// to clients with a valid token.
-    pub fn presence(service: Arc<ApiParts>) -> MethodRouter {
+    pub fn presence(service: Arc<ApiService>) -> MethodRouter {
         any(async move |request: axum::extract::Request| {
             let is_document = request.uri().path().ends_with("/SetDocument");
             let (head, body) = request.into_parts();
@@ -76,15 +76,15 @@ impl Grpc {
         })
     }
 
-    pub fn states(service: Arc<ApiParts>) -> StatesServer {
+    pub fn states(service: Arc<ApiService>) -> StatesServer {
         StatesServer::new(Grpc(service)).max_decoding_message_size(MAX_BODY)
     }
 
-    pub fn call_policy(service: Arc<ApiParts>) -> CallPolicyServer {
+    pub fn call_policy(service: Arc<ApiService>) -> CallPolicyServer {
         CallPolicyServer::new(Grpc(service)).max_decoding_message_size(MAX_BODY)
     }
 
-    pub fn usage(service: Arc<ApiParts>) -> UsageServer {
+    pub fn usage(service: Arc<ApiService>) -> UsageServer {
         UsageServer::new(Grpc(service)).max_decoding_message_size(MAX_BODY)
     }
 

@@ -19,16 +19,16 @@ use crate::features::conditions::{Conditional, Tagged};
 use crate::server::ClientAddress;
 use crate::server::base_path::BaseUrl;
 use crate::server::routing::{PendingResponse, on};
-use crate::service::ApiParts;
+use crate::service::ApiService;
 
 pub struct BoundRoute {
     pub route: RouteDescription,
-    pub handler: MethodRouter<Arc<ApiParts>>,
+    pub handler: MethodRouter<Arc<ApiService>>,
 }
 
 pub fn bind<const SEGMENTS: usize, Query, Body, Reply, Extractors: 'static, Arguments>(
     route: HttpRoute<SEGMENTS, Query, Body, Reply>,
-    handler: impl Handler<Extractors, Arc<ApiParts>, Future = PendingResponse>
+    handler: impl Handler<Extractors, Arc<ApiService>, Future = PendingResponse>
     + Serves<Arguments, Query, Body, Reply>,
 ) -> BoundRoute {
     let route = route.description();

@@ -22,7 +22,7 @@ use crate::config::CallState;
 use crate::error::ApiError;
 use crate::gate::checks::with_plus;
 use crate::server::ClientAddress;
-use crate::service::ApiParts;
+use crate::service::ApiService;
 
 /// The name of the source that represents a call.
 const SOURCE: &str = "http:call-state";
@@ -55,7 +55,7 @@ pub async fn report(
 impl CallState {
     async fn report(
         self,
-        service: &ApiParts,
+        service: &ApiService,
         peer: ClientAddress,
         query: Parameters<CallStateQuery>,
         method: Method,

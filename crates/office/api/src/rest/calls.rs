@@ -16,7 +16,7 @@ use crate::error::ApiError;
 use crate::features::conditions::{Conditional, Tagged, TaggedReply, etag, revision};
 use crate::gate::checks::with_plus;
 use crate::managers::clock;
-use crate::service::ApiParts;
+use crate::service::ApiService;
 
 pub async fn decide(
     service: Shared,
@@ -66,7 +66,7 @@ pub async fn set_rules(
 }
 
 /// Returns why parts of the rules probably have no effect; empty if there is no such part.
-pub async fn warning(service: &ApiParts, user: &PresentityKey, rules: &CallRules) -> String {
+pub async fn warning(service: &ApiService, user: &PresentityKey, rules: &CallRules) -> String {
     let now = clock::now();
     let limits = service.people.target_limits(user).await;
     // A forward to a forbidden target has no effect, so it hides no later one.
@@ -82,7 +82,7 @@ pub async fn warning(service: &ApiParts, user: &PresentityKey, rules: &CallRules
 }
 
 /// Returns a warning if neither the status nor the rules of a user act on calls.
-pub async fn ignored(service: &ApiParts, user: &PresentityKey) -> Option<String> {
+pub async fn ignored(service: &ApiService, user: &PresentityKey) -> Option<String> {
     let details = service.people.details_or_default(user).await;
     service.people.ignored_rules(user, &details).await
 }

@@ -14,7 +14,7 @@ use proto::v1::MemberChange;
 use super::input::{JsonReply, Segments, Sent, Shared, body, time};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::service::ApiParts;
+use crate::service::ApiService;
 
 /// The default name of a downloaded backup.
 const BACKUP_FILE: &str = "attachment; filename=\"vedette.backup\"";
@@ -134,7 +134,7 @@ pub async fn backup(service: Shared, caller: Caller) -> Result<Response, ApiErro
 }
 
 async fn change_member(
-    service: &ApiParts,
+    service: &ApiService,
     caller: &Caller,
     name: &str,
     change: MemberChange,

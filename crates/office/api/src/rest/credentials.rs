@@ -23,7 +23,7 @@ use crate::error::ApiError;
 use crate::features::credentials::NewCredential;
 use crate::managers::clock;
 use crate::server::base_path::BaseUrl;
-use crate::service::ApiParts;
+use crate::service::ApiService;
 
 const DEFAULT_ENTRIES: u32 = 100;
 const AUDIT_COLUMNS: [&str; 10] =
@@ -191,7 +191,7 @@ pub async fn audit(
 
 /// Returns entries of the audit log as a download, and records that in the log.
 pub async fn audit_table(
-    service: &Arc<ApiParts>,
+    service: &Arc<ApiService>,
     caller: &Caller,
     request: v1::AuditRequest,
 ) -> Result<Response, ApiError> {

@@ -25,7 +25,7 @@ use super::csv::{self, CSV};
 use super::input::{Parameters, PresentityPath, Shared, parameters, time};
 use crate::clients::caller::Caller;
 use crate::error::ApiError;
-use crate::service::ApiParts;
+use crate::service::ApiService;
 
 /// The changes that a manager returns at a time.
 const PAGE: u32 = 10_000;
@@ -90,7 +90,7 @@ pub async fn history(
 }
 
 async fn page(
-    service: &ApiParts,
+    service: &ApiService,
     caller: &Caller,
     presentity: &PresentityKey,
     since: &Since,
@@ -178,7 +178,7 @@ pub async fn export(
 
 /// Returns a page of the changes before a change, or of the latest changes, newest first. Also returns `before` of the next page.
 pub async fn earlier_changes(
-    service: &ApiParts,
+    service: &ApiService,
     caller: &Caller,
     presentity: &PresentityKey,
     before: Option<v1::Change>,
@@ -204,7 +204,7 @@ pub fn domain_of(text: &str) -> Result<String, ApiError> {
 
 /// Refuses a domain that is not served, unless the record has changes from a time when it was. Returns the piece that shows this.
 async fn first_if_not_served(
-    service: &ApiParts,
+    service: &ApiService,
     domain: &str,
     pieces: &mut ReceivedStream<v1::ExportPiece>,
 ) -> Result<Option<v1::ExportPiece>, ApiError> {
@@ -225,7 +225,7 @@ async fn first_if_not_served(
 }
 
 async fn exported(
-    service: &ApiParts,
+    service: &ApiService,
     caller: &Caller,
     piece: v1::ExportPiece,
     format: ExportFormat,

@@ -23,12 +23,12 @@ use serde_json::Value;
 use crate::clients::caller::{Caller, Door};
 use crate::error::ApiError;
 use crate::server::MAX_BODY;
-use crate::service::ApiParts;
+use crate::service::ApiService;
 
 /// The beginning of the User-Agent of `vedette ctl`.
 const CTL: &[u8] = b"vedette-ctl";
 
-pub type Shared = State<Arc<ApiParts>>;
+pub type Shared = State<Arc<ApiService>>;
 pub type JsonReply<T> = Result<Json<T>, ApiError>;
 pub type Parameters<T> = Result<Query<T>, QueryRejection>;
 pub type Sent<T> = Result<JsonBody<T>, BytesRejection>;
@@ -50,10 +50,10 @@ impl<S: Send + Sync, T> FromRequest<S> for JsonBody<T> {
     }
 }
 
-impl FromRequestParts<Arc<ApiParts>> for Caller {
+impl FromRequestParts<Arc<ApiService>> for Caller {
     type Rejection = ApiError;
 
-    async fn from_request_parts(parts: &mut Parts, service: &Arc<ApiParts>) -> Result<Caller, ApiError> {
+    async fn from_request_parts(parts: &mut Parts, service: &Arc<ApiService>) -> Result<Caller, ApiError> {
         let is_ctl =
             parts.headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(CTL));
         let door = if is_ctl { Door::Ctl } else { Door::Api };
@@ -87,12 +87,12 @@ impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for Segment
 /// The presentity that is the only variable part of the path.
 pub struct PresentityPath(pub PresentityKey);
 
-impl FromRequestParts<Arc<ApiParts>> for PresentityPath {
+impl FromRequestParts<Arc<ApiService>> for PresentityPath {
     type Rejection = ApiError;
 
     async fn from_request_parts(
         parts: &mut Parts,
-        service: &Arc<ApiParts>,
+        service: &Arc<ApiService>,
     ) -> Result<PresentityPath, ApiError> {
         let Segments(uri) = Segments::<String>::from_request_parts(parts, service).await?;
         service.addresses.presentity(&uri).map(PresentityPath)

@@ -48,14 +48,14 @@ use crate::config::CallState;
 use crate::error::ApiError;
 use crate::refusals::RouteLabel;
 use crate::server::{MAX_BODY, REQUEST_TIME};
-use crate::service::ApiParts;
+use crate::service::ApiService;
 use crate::{grpc, metrics};
 
 /// Has the warning of an answer whose format has no place for it.
 pub const WARNING: HeaderName = HeaderName::from_static(names::WARNING);
 
 /// Returns the API with its limits.
-pub fn router(service: Arc<ApiParts>, call_state: CallState, calendar_bytes: usize) -> Router {
+pub fn router(service: Arc<ApiService>, call_state: CallState, calendar_bytes: usize) -> Router {
     let mut router = Router::new();
     for BoundRoute { route, mut handler } in routes::all() {
         if let Some(bytes) = route.max_body {

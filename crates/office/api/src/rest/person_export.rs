@@ -28,7 +28,7 @@ use crate::features::credentials::among;
 use crate::features::people::record;
 use crate::gate::of_domain;
 use crate::managers::clock;
-use crate::service::ApiParts;
+use crate::service::ApiService;
 
 pub async fn export(
     service: Shared,
@@ -44,7 +44,7 @@ pub async fn export(
 
 /// Returns the export of a person as a download, and records that in the audit log.
 pub async fn export_person(
-    service: &Arc<ApiParts>,
+    service: &Arc<ApiService>,
     caller: &Caller,
     address: &PresentityKey,
 ) -> Result<Response, ApiError> {
@@ -126,7 +126,7 @@ pub async fn export_person(
 }
 
 async fn exported_document(
-    service: &ApiParts,
+    service: &ApiService,
     caller: &Caller,
     owner: &PresentityKey,
     kind: DocumentKind,

@@ -25,7 +25,7 @@ use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::features::conditions::{self, Conditional, Tagged, TaggedReply, revision};
 use crate::gate::addresses::address;
-use crate::service::ApiParts;
+use crate::service::ApiService;
 
 const EVERYTHING: &str = "everything";
 /// Whether the presentity can be reached, and how.
@@ -99,7 +99,7 @@ pub async fn remove_rule(
 
 /// Stores the rules that `edit` makes of the present ones, and returns them.
 pub async fn change(
-    service: &ApiParts,
+    service: &ApiService,
     caller: &Caller,
     subject: &PresentityKey,
     condition: &Precondition,
@@ -152,7 +152,7 @@ fn listed(subject: &PresentityKey, rules: &Ruleset) -> json::Rules {
 
 /// Returns the aliases of the users among the exceptions of a rule, which its watchers may name instead.
 async fn aliases_of_exceptions(
-    service: &ApiParts,
+    service: &ApiService,
     caller: &Caller,
     subject: &PresentityKey,
     except: &[String],

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use api::clients::caller::{Caller, ChosenTenant};
 use api::error::ApiError;
 use api::rest::tenants::usage_table;
-use api::service::ApiParts;
+use api::service::ApiService;
 use askama::Template;
 use http_api::json::{self, DefinedIn, TenantState};
 use proto::v1;
@@ -89,7 +89,10 @@ pub async fn usage(visit: Visit) -> Answer {
 }
 
 /// Returns the domains whose PBX or connector fails, each with its mark.
-pub async fn faults(service: &ApiParts, caller: &Caller) -> Result<BTreeMap<String, &'static str>, ApiError> {
+pub async fn faults(
+    service: &ApiService,
+    caller: &Caller,
+) -> Result<BTreeMap<String, &'static str>, ApiError> {
     let (pbxs, listed) = tokio::try_join!(service.pbxs.list(caller, ""), service.connectors.list(caller))?;
     let mut faults = BTreeMap::new();
     for connector in listed {
@@ -112,7 +115,7 @@ fn pbx_health(pbx: &v1::Pbx) -> v1::Health {
     health
 }
 
-async fn links(service: &ApiParts, caller: &Caller, domain: &str) -> Result<Vec<LinkHealth>, ApiError> {
+async fn links(service: &ApiService, caller: &Caller, domain: &str) -> Result<Vec<LinkHealth>, ApiError> {
     let mut links = Vec::new();
     for pbx in service.pbxs.list(caller, "").await?.pbxs {
         let health = pbx_health(&pbx);
@@ -135,7 +138,7 @@ async fn links(service: &ApiParts, caller: &Caller, domain: &str) -> Result<Vec<
 }
 
 async fn entries(
-    service: &ApiParts,
+    service: &ApiService,
     caller: &Caller,
 ) -> Result<Vec<(Moment, json::AuditedChange)>, ApiError> {
     let request = v1::AuditRequest { limit: MAX_SEARCHED, ..v1::AuditRequest::default() };

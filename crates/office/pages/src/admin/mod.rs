@@ -38,7 +38,7 @@ use api::clients::rights::Rights;
 use api::error::ApiError;
 use api::rest::input::Shared;
 use api::server::routing::{get, post};
-use api::service::ApiParts;
+use api::service::ApiService;
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, FromRequestParts, State};
@@ -142,7 +142,7 @@ impl FromRequestParts<Arc<Pages>> for Visit {
 }
 
 impl Visit {
-    fn service(&self) -> &ApiParts {
+    fn service(&self) -> &ApiService {
         &self.pages.service
     }
 

@@ -1,7 +1,7 @@
 //! Finds out whether the PBX would dial a number, so that a page offers no call that is certain to fail.
 
 use api::clients::caller::Caller;
-use api::service::ApiParts;
+use api::service::ApiService;
 use control_link::Numbers;
 use presence::compositor::SourceOrigin;
 use presence::status::Status;
@@ -13,7 +13,7 @@ use crate::pbx_outages::STATE_TIMEOUT;
 
 /// Returns false also if the state of the PBX is unknown; the call itself is checked again.
 pub async fn would_fail(
-    service: &ApiParts,
+    service: &ApiService,
     caller: &Caller,
     own_details: &v1::PersonDetails,
     number: &str,

@@ -7,7 +7,7 @@ use api::clients::caller::Caller;
 use api::clients::throttle::RequestKind;
 use api::error::ApiError;
 use api::metrics::refused;
-use api::service::ApiParts;
+use api::service::ApiService;
 use axum::http::StatusCode;
 use placement::PresentityKey;
 use proto::{op, v1};
@@ -24,7 +24,7 @@ const ATTEMPTS: usize = 2;
 
 /// Returns whose password this is, and a name for the kind of the password.
 pub async fn check(
-    service: &ApiParts,
+    service: &ApiService,
     guest: &Caller,
     account: &str,
     password: &str,
@@ -86,7 +86,7 @@ pub async fn check(
 
 /// Performs a call that checks a password of the pages, within the limits of wrong passwords. The outer error is that of the limits.
 pub async fn attempt<T>(
-    service: &ApiParts,
+    service: &ApiService,
     client: &Caller,
     account: &PresentityKey,
     call: impl Future<Output = Result<T, Status>>,
@@ -106,7 +106,7 @@ fn counted_as(account: &PresentityKey) -> PresentityKey {
 }
 
 async fn by_digest(
-    service: &ApiParts,
+    service: &ApiService,
     guest: &Caller,
     address: &PresentityKey,
     password: &str,

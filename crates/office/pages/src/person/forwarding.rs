@@ -11,7 +11,7 @@ mod values;
 use api::clients::caller::Caller;
 use api::error::ApiError;
 use api::rest::calls::{self, checked};
-use api::service::ApiParts;
+use api::service::ApiService;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use call_rules::{BadRules, ForwardTarget};
@@ -84,7 +84,7 @@ pub async fn set(pages: Shared, visitor: Visitor, body: Bytes) -> Answer {
 }
 
 /// Returns why a part of a person's call rules probably has no effect; empty if there is no such part.
-pub async fn warning(service: &ApiParts, caller: &Caller, who: &PresentityKey) -> Result<String, ApiError> {
+pub async fn warning(service: &ApiService, caller: &Caller, who: &PresentityKey) -> Result<String, ApiError> {
     match checked(&service.documents.get(caller, who, DocumentKind::CallRules).await?.document, who) {
         Ok(rules) => Ok(calls::warning(service, who, &rules).await),
         Err(_) => Ok(String::new()),
@@ -93,7 +93,7 @@ pub async fn warning(service: &ApiParts, caller: &Caller, who: &PresentityKey) -
 
 /// Returns the form with its grids and names replaced by the notation of the call rules, or else all fields with a wrong value.
 async fn in_notation(
-    service: &ApiParts,
+    service: &ApiService,
     caller: &Caller,
     who: &PresentityKey,
     typed: &Fields,

@@ -2,7 +2,7 @@
 
 use api::clients::caller::Caller;
 use api::error::ApiError;
-use api::service::ApiParts;
+use api::service::ApiService;
 use call_rules::{ForwardTarget, TargetLimits};
 use catalogue::Words;
 use placement::PresentityKey;
@@ -32,7 +32,7 @@ pub struct ColleagueNames {
 impl ColleagueNames {
     /// Reads the colleagues to suggest, and those with the `shown` numbers and addresses.
     pub async fn read(
-        service: &ApiParts,
+        service: &ApiService,
         caller: &Caller,
         who: &PresentityKey,
         shown: &[String],
@@ -53,7 +53,7 @@ impl ColleagueNames {
 
     /// Reads the colleagues whom a typed name may mean.
     pub async fn search(
-        service: &ApiParts,
+        service: &ApiService,
         caller: &Caller,
         who: &PresentityKey,
         typed: &str,
@@ -118,7 +118,7 @@ impl ColleagueNames {
     }
 
     /// Returns why some targets may not ring. They are not refused, because a mailbox or a group of the PBX is no colleague either.
-    pub async fn doubts(&self, service: &ApiParts, targets: Vec<String>) -> Vec<Phrase> {
+    pub async fn doubts(&self, service: &ApiService, targets: Vec<String>) -> Vec<Phrase> {
         let mut doubts = Vec::new();
         for target in targets {
             let doubt = self.doubt(service, &target).await;
@@ -127,7 +127,7 @@ impl ColleagueNames {
         doubts
     }
 
-    async fn doubt(&self, service: &ApiParts, target: &str) -> Option<Phrase> {
+    async fn doubt(&self, service: &ApiService, target: &str) -> Option<Phrase> {
         if let Some(person) = self.person(target) {
             let details = service.people.details_or_default(&PresentityKey::restored(&person.address)).await;
             return catalogue::is_blocked(&details.person?.person?).then(|| t("me-target-blocked"));
@@ -142,7 +142,7 @@ impl ColleagueNames {
     }
 
     async fn find(
-        service: &ApiParts,
+        service: &ApiService,
         caller: &Caller,
         who: &PresentityKey,
         search: &str,

@@ -3,7 +3,7 @@
 use api::clients::caller::Caller;
 use api::error::ApiError;
 use api::rest::calendars::web_url;
-use api::service::ApiParts;
+use api::service::ApiService;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use calendar::UserCalendar;
@@ -32,7 +32,7 @@ pub struct CalendarFields {
 
 impl CalendarFields {
     pub async fn read(
-        service: &ApiParts,
+        service: &ApiService,
         caller: &Caller,
         who: &PresentityKey,
     ) -> Result<CalendarFields, ApiError> {

@@ -28,7 +28,7 @@ use crate::clients::caller::Caller;
 use crate::error::ApiError;
 use crate::follow::{IfUnavailable, documents};
 use crate::gate::checks::{check_followed, with_plus};
-use crate::service::ApiParts;
+use crate::service::ApiService;
 
 /// The interval of comments, which show the client and every proxy that the stream works.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
@@ -48,7 +48,7 @@ struct Wanted {
 
 /// `GET /v1/events?presentity={uri}[&presentity={uri}...][&after={id}][&unavailable=true]`.
 pub async fn follow(
-    Shared(service): Shared<Arc<ApiParts>>,
+    Shared(service): Shared<Arc<ApiService>>,
     caller: Caller,
     query: Result<Query<Vec<(String, String)>>, QueryRejection>,
     headers: HeaderMap,
@@ -82,7 +82,7 @@ pub fn response(events: impl Stream<Item = Event> + Send + 'static) -> Response 
 
 fn parse(
     query: Result<Query<Vec<(String, String)>>, QueryRejection>,
-    service: &ApiParts,
+    service: &ApiService,
 ) -> Result<Wanted, ApiError> {
     let Query(pairs) = query.map_err(|error| {
         ApiError::bad_request(error.body_text(), "percent-encode the parameters as UTF-8")

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use crate::clients::throttle::RequestKind;
 use crate::error::ApiError;
 use crate::metrics;
-use crate::service::ApiParts;
+use crate::service::ApiService;
 
 /// A request does not depend on the answer, so it does not wait for a billing server that is down.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
@@ -26,7 +26,7 @@ enum Account {
 }
 
 /// The rights of the caller must have been checked.
-async fn lookup(service: &ApiParts, address: &PresentityKey) -> Account {
+async fn lookup(service: &ApiService, address: &PresentityKey) -> Account {
     match timeout(LOOKUP_TIMEOUT, service.readers.resolve(RequestKind::Read, address)).await {
         Ok(Ok(resolved)) if resolved.is_account => Account::Exists,
         Ok(Ok(resolved)) if resolved.is_denied => Account::Unknown,
@@ -35,14 +35,14 @@ async fn lookup(service: &ApiParts, address: &PresentityKey) -> Account {
 }
 
 /// Returns how many of these names billing is asked about.
-fn lookups(service: &ApiParts, names: usize) -> usize {
+fn lookups(service: &ApiService, names: usize) -> usize {
     let asked = names.min(service.limits().name_lookups);
     ::metrics::counter!(metrics::UNCHECKED_NAMES).increment((names - asked) as u64);
     asked
 }
 
 /// Returns the aliases of a user; none if billing does not answer at once.
-pub async fn aliases(service: &ApiParts, user: &PresentityKey) -> Vec<PresentityKey> {
+pub async fn aliases(service: &ApiService, user: &PresentityKey) -> Vec<PresentityKey> {
     let resolved = timeout(LOOKUP_TIMEOUT, service.readers.resolve(RequestKind::Read, user)).await;
     resolved
         .into_iter()
@@ -54,17 +54,17 @@ pub async fn aliases(service: &ApiParts, user: &PresentityKey) -> Vec<Presentity
 
 /// Returns a warning about those of the addresses in `domain` that billing does not know, and about a domain that looks like `domain`
 /// misspelt; empty if there is neither. Documents may be stored before the accounts exist, so this is no refusal.
-pub async fn warning(service: &ApiParts, domain: &str, addresses: Vec<PresentityKey>) -> String {
+pub async fn warning(service: &ApiService, domain: &str, addresses: Vec<PresentityKey>) -> String {
     warning_about(service, domain, addresses, false).await
 }
 
 /// The same for the entries of a list, which may be lists.
-pub async fn entries_warning(service: &ApiParts, domain: &str, entries: Vec<PresentityKey>) -> String {
+pub async fn entries_warning(service: &ApiService, domain: &str, entries: Vec<PresentityKey>) -> String {
     warning_about(service, domain, entries, true).await
 }
 
 async fn warning_about(
-    service: &ApiParts,
+    service: &ApiService,
     domain: &str,
     addresses: Vec<PresentityKey>,
     takes_lists: bool,
@@ -101,20 +101,20 @@ fn is_misspelt(other: &str, domain: &str) -> bool {
 }
 
 /// Returns the URI of an address that is no account, and whether the address is a list.
-async fn unknown(service: &ApiParts, address: &PresentityKey) -> Option<(String, bool)> {
+async fn unknown(service: &ApiService, address: &PresentityKey) -> Option<(String, bool)> {
     if lookup(service, address).await != Account::Unknown {
         return None;
     }
     Some((address.uri(), is_list(service, address).await))
 }
 
-async fn is_list(service: &ApiParts, address: &PresentityKey) -> bool {
+async fn is_list(service: &ApiService, address: &PresentityKey) -> bool {
     let stored = timeout(LOOKUP_TIMEOUT, service.documents.stored(address, DocumentKind::List)).await;
     matches!(stored, Ok(Ok(list)) if !list.document.is_empty())
 }
 
 /// As [`settle`], for the entries of a list: the name of another list, such as `department.sales`, is meant as that list.
-pub async fn settle_entries(service: &ApiParts, domain: &str, doubts: Vec<Doubt>) -> Result<(), ApiError> {
+pub async fn settle_entries(service: &ApiService, domain: &str, doubts: Vec<Doubt>) -> Result<(), ApiError> {
     let check = async |(place, doubt): (usize, Doubt)| {
         let is_asked = place < service.limits().name_lookups && doubt.user.domain() == domain;
         (!(is_asked && is_list(service, &doubt.user).await)).then_some(doubt)
@@ -125,7 +125,7 @@ pub async fn settle_entries(service: &ApiParts, domain: &str, doubts: Vec<Doubt>
 
 /// Refuses the first name that is probably not meant as a user. `domain` is that of the document's user, whose rights were
 /// checked. The caller learns nothing about the accounts of other domains.
-pub async fn settle(service: &ApiParts, domain: &str, mut doubts: Vec<Doubt>) -> Result<(), ApiError> {
+pub async fn settle(service: &ApiService, domain: &str, mut doubts: Vec<Doubt>) -> Result<(), ApiError> {
     doubts.sort_by_key(|doubt| !doubt.is_likely);
     let asked = lookups(service, doubts.len());
     let ask = async |(place, doubt): (usize, &Doubt)| match place < asked && doubt.user.domain() == domain {

@@ -9,7 +9,7 @@ use presence::time::Timestamp;
 use super::written;
 use crate::managers::clock;
 use crate::rest::input::accounts;
-use crate::service::ApiParts;
+use crate::service::ApiService;
 
 /// A user and a domain that no rule names.
 const STRANGER: (&str, &str) = ("any.other", "other.invalid");
@@ -25,7 +25,7 @@ struct Sample {
 }
 
 /// Returns the warning about one of the subject's rules; empty if there is none.
-pub async fn warning(service: &ApiParts, subject: &PresentityKey, rule: &Rule, rules: &Ruleset) -> String {
+pub async fn warning(service: &ApiService, subject: &PresentityKey, rule: &Rule, rules: &Ruleset) -> String {
     let json::Rule { watchers, except, until, .. } = written(rule);
     let now = clock::now().date();
     if until.parse::<jiff::Timestamp>().is_ok_and(|until| until < now) {

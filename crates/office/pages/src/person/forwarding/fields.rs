@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use api::clients::caller::Caller;
 use api::error::ApiError;
 use api::managers::clock;
-use api::service::ApiParts;
+use api::service::ApiService;
 use call_rules::{Call, CallRules, Decision, ForwardTarget, TargetLimits};
 use document_kinds::DocumentKind;
 use placement::PresentityKey;
@@ -65,7 +65,7 @@ pub struct Forwards {
 
 impl CallFields {
     pub async fn read(
-        service: &ApiParts,
+        service: &ApiService,
         caller: &Caller,
         who: &PresentityKey,
     ) -> Result<CallFields, ApiError> {
