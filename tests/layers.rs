@@ -7,182 +7,40 @@ use std::process::Command;
 use crate::exports::exported_types;
 use crate::imports::Imports;
 
-/// Crate folder, and the crates of the workspace that it may depend on outside its tests.
-const MAY_IMPORT: &[(&str, &[&str])] = &[
-    ("proto", &[]),
-    ("proto/rpc", &["proto"]),
+/// The layers from the lowest to the highest, each with its folders. A crate depends only on its own layer and on lower ones.
+const LAYERS: [&[&str]; 5] = [
+    &["proto", "crates/protocol", "crates/support"],
+    &["cluster", "crates/core"],
+    &ROLES,
+    &["crates/office"],
+    &["crates/tools", "crates/vedette"],
+];
+
+const ROLES: [&str; 3] = ["crates/dispatcher", "crates/subscription-manager", "crates/auth-adapter"];
+
+/// Crates that depend on no other crates of the workspace than these.
+const MAY_IMPORT_ONLY: [(&str, &[&str]); 4] = [
+    // It replicates commands, and knows nothing of presence.
     ("cluster", &["placement", "proto", "rpc", "runtime", "tls"]),
-    ("crates/protocol/address", &[]),
-    ("crates/core/placement", &["address"]),
-    ("crates/protocol/sip", &["limits"]),
-    ("crates/support/runtime", &[]),
-    ("crates/support/notation", &["address"]),
-    ("crates/support/settings", &["notation"]),
-    ("crates/support/tls", &["settings"]),
-    ("crates/support/http-client", &["tls"]),
-    ("crates/support/traces", &["address", "proto", "rpc", "sip", "tls"]),
-    ("crates/protocol/presence", &["sip"]),
-    (
-        "crates/core/presence-agent",
-        &[
-            "calendar",
-            "call-rules",
-            "document-kinds",
-            "limits",
-            "mutants",
-            "notation",
-            "catalogue",
-            "shard",
-            "presence",
-            "sip",
-            "placement",
-            "proto",
-        ],
-    ),
-    (
-        "crates/core/shard",
-        &["document-kinds", "mutants", "catalogue", "placement", "presence", "proto", "sip"],
-    ),
-    ("crates/support/mutants", &[]),
-    ("crates/core/document-kinds", &["calendar", "call-rules", "placement", "presence", "xcap"]),
-    (
-        "crates/core/catalogue",
-        &["call-rules", "document-kinds", "notation", "placement", "presence", "proto", "sip"],
-    ),
-    (
-        "crates/office/http-api",
-        &[
-            "calendar",
-            "call-rules",
-            "document-kinds",
-            "notation",
-            "catalogue",
-            "placement",
-            "presence",
-            "proto",
-            "verdict",
-        ],
-    ),
-    ("crates/core/verdict", &[]),
-    ("crates/support/limits", &[]),
-    ("crates/support/sheets", &["notation", "address", "proto", "settings"]),
-    ("crates/core/router", &["limits", "catalogue", "placement", "presence-agent", "proto", "sip"]),
-    ("crates/core/proxy", &["limits", "presence", "sip", "placement"]),
+    // A dispatcher has no shared state.
+    ("crates/core/proxy", &["limits", "placement", "presence", "sip"]),
     (
         "crates/dispatcher",
         &[
             "dns",
             "http-client",
+            "placement",
+            "proto",
             "proxy",
-            "sip",
-            "placement",
-            "proto",
             "rpc",
             "runtime",
+            "sip",
             "tls",
             "traces",
             "verdict",
         ],
     ),
-    (
-        "crates/subscription-manager",
-        &[
-            "runtime",
-            "presence-agent",
-            "router",
-            "calendar",
-            "call-rules",
-            "connectors",
-            "control-link",
-            "pbx",
-            "document-kinds",
-            "limits",
-            "presence",
-            "sip",
-            "placement",
-            "cluster",
-            "proto",
-            "rpc",
-            "history",
-            "logins",
-            "catalogue",
-            "tls",
-            "traces",
-            "http-api",
-            "verdict",
-        ],
-    ),
-    (
-        "crates/auth-adapter",
-        &[
-            "http-client",
-            "limits",
-            "notation",
-            "sip",
-            "placement",
-            "proto",
-            "rpc",
-            "settings",
-            "sheets",
-            "runtime",
-            "tls",
-        ],
-    ),
-    (
-        "crates/office/web",
-        &[
-            "calendar",
-            "call-rules",
-            "control-link",
-            "document-kinds",
-            "limits",
-            "notation",
-            "presence",
-            "sip",
-            "placement",
-            "proto",
-            "rpc",
-            "runtime",
-            "tls",
-            "xcap",
-            "http-api",
-            "http-client",
-            "catalogue",
-            "sheets",
-            "verdict",
-        ],
-    ),
-    ("crates/protocol/xcap", &[]),
-    ("crates/protocol/call-rules", &["notation", "presence", "sip", "address"]),
-    ("crates/protocol/calendar", &["presence"]),
-    ("crates/office/connectors", &["http-client", "presence", "sip", "placement", "settings", "tls"]),
-    ("crates/protocol/control-link", &["notation", "address", "presence", "sip"]),
-    (
-        "crates/office/pbx",
-        &["control-link", "connectors", "dns", "placement", "presence", "proxy", "settings", "sip", "tls"],
-    ),
-    ("crates/core/dns", &["proxy", "sip"]),
-    ("crates/core/history", &[]),
-    ("crates/office/logins", &["connectors", "http-client", "limits", "catalogue", "placement", "proto"]),
-    (
-        "crates/tools/ctl",
-        &[
-            "auth-adapter",
-            "cluster",
-            "http-client",
-            "notation",
-            "placement",
-            "proto",
-            "rpc",
-            "sip",
-            "settings",
-            "sheets",
-            "tls",
-            "http-api",
-            "catalogue",
-            "verdict",
-        ],
-    ),
+    // It measures other servers too.
     ("crates/tools/load", &["sip"]),
 ];
 
@@ -202,6 +60,7 @@ const PURE: &[&str] = &[
     "crates/core/verdict",
     "crates/support/mutants",
     "crates/office/http-api",
+    "crates/office/provisioning",
     "crates/core/catalogue",
     "crates/support/limits",
     "crates/protocol/xcap",
@@ -253,19 +112,42 @@ const USERS: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn a_crate_imports_only_the_layers_below_it() {
-    let allowed: BTreeMap<_, BTreeSet<_>> =
-        MAY_IMPORT.iter().map(|(folder, below)| (*folder, below.iter().copied().collect())).collect();
-    let ours: BTreeSet<_> =
-        allowed.keys().map(|folder| folder.rsplit('/').next().unwrap_or(folder)).collect();
+fn a_crate_imports_only_its_own_layer_and_lower_ones() {
+    let crates = crates();
+    let layers: BTreeMap<_, _> = crates.iter().map(|folder| (name_of(folder), layer_of(folder))).collect();
 
-    for (folder, below) in &allowed {
-        let imported: BTreeSet<_> =
-            dependencies(folder).into_iter().filter(|name| ours.contains(name.as_str())).collect();
-        let forbidden: Vec<_> =
-            imported.iter().filter(|name| *name != "runtime" && !below.contains(name.as_str())).collect();
+    for folder in &crates {
+        let is_higher =
+            |name: &String| layers.get(name.as_str()).is_some_and(|layer| *layer > layer_of(folder));
+        let forbidden: Vec<_> = dependencies(folder).into_iter().filter(is_higher).collect();
         assert!(forbidden.is_empty(), "{folder} may not import {forbidden:?}");
     }
+    for (folder, allowed) in MAY_IMPORT_ONLY {
+        let is_forbidden =
+            |name: &String| layers.contains_key(name.as_str()) && !allowed.contains(&name.as_str());
+        let forbidden: Vec<_> = dependencies(folder).into_iter().filter(is_forbidden).collect();
+        assert!(forbidden.is_empty(), "{folder} may not import {forbidden:?}");
+    }
+}
+
+#[test]
+fn the_three_roles_and_the_cluster_build_nothing_of_the_office_even_for_their_tests() {
+    let built = all_dependencies(&[&ROLES[..], &["cluster"]].concat(), "normal,build,dev");
+
+    let crates = crates();
+    let office: Vec<_> = crates.iter().filter(|folder| folder.starts_with("crates/office/")).collect();
+    let forbidden: Vec<_> = office.iter().filter(|folder| built.contains(name_of(folder))).collect();
+    assert!(built.contains("shard") && !office.is_empty(), "the crates are found");
+    assert!(forbidden.is_empty(), "{forbidden:?}; `cargo tree --workspace -i NAME` shows the way");
+}
+
+#[test]
+fn the_files_of_raft_import_each_other_in_no_circle() {
+    let files = texts(&root().join("cluster/src"));
+
+    let in_circles = Imports::read_folder(&files, "raft").in_circles();
+
+    assert!(in_circles.is_empty(), "keep the order in raft/mod.rs:\n{}", in_circles.join("\n"));
 }
 
 #[test]
@@ -273,7 +155,7 @@ fn no_build_of_the_server_can_contain_a_mutant() {
     let manifest = |folder| std::fs::read_to_string(root().join(folder).join("Cargo.toml")).unwrap();
 
     assert!(!manifest("crates/support/mutants").contains("[features]"), "only its twin has the feature");
-    for folder in MAY_IMPORT.iter().map(|(folder, _)| *folder).chain(["crates/vedette", "."]) {
+    for folder in crates().iter().map(String::as_str).chain(["."]) {
         let names_twin = |line: &str| line.contains("path") && line.contains("twins/");
         assert!(!manifest(folder).lines().any(names_twin), "{folder} depends on a twin of the simulation");
     }
@@ -282,8 +164,8 @@ fn no_build_of_the_server_can_contain_a_mutant() {
 #[test]
 fn the_top_level_modules_of_a_crate_import_each_other_in_no_circle() {
     let mut in_circles = Vec::new();
-    for folder in MAY_IMPORT.iter().map(|(folder, _)| *folder).chain(["crates/vedette"]) {
-        let imports = Imports::read(&texts(&root().join(folder).join("src")));
+    for folder in crates() {
+        let imports = Imports::read(&texts(&root().join(&folder).join("src")));
         in_circles.extend(imports.in_circles().iter().map(|import| format!("{folder}: {import}")));
     }
 
@@ -293,7 +175,7 @@ fn the_top_level_modules_of_a_crate_import_each_other_in_no_circle() {
 #[test]
 fn the_name_of_an_exported_type_is_used_once() {
     let mut places: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for (folder, _) in MAY_IMPORT {
+    for folder in crates().iter().filter(|folder| *folder != "crates/vedette") {
         let files = texts(&root().join(folder).join("src"));
         for (name, file) in exported_types(&files) {
             let place = format!("{folder}/src/{file}");
@@ -321,7 +203,7 @@ fn a_pure_crate_has_no_lock() {
 
 #[test]
 fn a_pure_crate_depends_on_nothing_that_does_io_and_bans_clocks_by_lint() {
-    let below = all_dependencies(PURE);
+    let below = all_dependencies(PURE, "normal,no-proc-macro");
     let impure: Vec<_> = IMPURE.iter().filter(|name| below.contains(**name)).collect();
     assert!(
         impure.is_empty(),
@@ -343,7 +225,7 @@ fn a_pure_crate_depends_on_nothing_that_does_io_and_bans_clocks_by_lint() {
 
 #[test]
 fn every_dependency_of_a_crate_is_named_in_its_code() {
-    for folder in MAY_IMPORT.iter().map(|(folder, _)| *folder).chain(["crates/vedette", "tests"]) {
+    for folder in crates().iter().map(String::as_str).chain(["tests"]) {
         let files = sources(&root().join(folder)).into_iter();
         let code: String = files.map(|file| std::fs::read_to_string(file).unwrap()).collect();
         for table in ["dependencies", "dev-dependencies", "build-dependencies"] {
@@ -390,17 +272,37 @@ pub fn root() -> PathBuf {
         .to_owned()
 }
 
+/// Returns the folders of the crates in all layers.
+fn crates() -> Vec<String> {
+    let mut folders = Vec::new();
+    for top in LAYERS.concat() {
+        let inner = std::fs::read_dir(root().join(top)).unwrap().flatten();
+        folders.extend(inner.map(|entry| format!("{top}/{}", entry.file_name().display())));
+        folders.push(top.to_owned());
+    }
+    folders.retain(|folder| root().join(folder).join("Cargo.toml").is_file());
+    folders
+}
+
+fn name_of(folder: &str) -> &str {
+    folder.rsplit('/').next().unwrap_or(folder)
+}
+
+fn layer_of(folder: &str) -> usize {
+    LAYERS.iter().position(|layer| layer.iter().any(|top| folder.starts_with(top))).unwrap()
+}
+
 fn dependencies(folder: &str) -> Vec<String> {
     entries(folder, "dependencies")
 }
 
-/// Returns the packages that are linked with any of these crates, also through other crates.
-fn all_dependencies(folders: &[&str]) -> BTreeSet<String> {
+/// Returns the packages on which any of these crates depends by such edges, also through other crates.
+fn all_dependencies(folders: &[&str], edges: &str) -> BTreeSet<String> {
     let mut tree = Command::new(env!("CARGO"));
     tree.current_dir(root());
-    tree.args(["tree", "--offline", "--locked", "--edges", "normal,no-proc-macro", "--prefix", "none"]);
+    tree.args(["tree", "--offline", "--locked", "--edges", edges, "--prefix", "none"]);
     for folder in folders {
-        tree.arg("--package").arg(Path::new(folder).file_name().expect("a crate is named after its folder"));
+        tree.arg("--package").arg(name_of(folder));
     }
     let output = tree.output().expect("cargo starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
