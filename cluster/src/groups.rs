@@ -62,7 +62,7 @@ impl Group {
 
     /// Proposes a command to the current leader; never blocks. One event tells the outcome: `Committed` with this
     /// node's id, incarnation and `ticket` in it, `Failed`, or `Lost`. A ticket names one command of this incarnation
-    /// and must not be used again. A command above `Limits::entry_bytes` is `Failed`.
+    /// and must not be used again. A command above `NodeLimits::entry_bytes` is `Failed`.
     pub fn propose(&self, ticket: u64, command: Bytes) -> Result<(), QueueFull> {
         self.propose_with(ticket, command, Urgency::Everywhere)
     }

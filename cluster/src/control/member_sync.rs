@@ -25,7 +25,7 @@ pub struct MemberSync {
     pub system: RaftGroup,
     pub groups: OpenGroups,
     pub read: AppliedPosition,
-    /// See `Timings::leave_grace`.
+    /// See `RaftTimings::leave_grace`.
     pub leave_grace: Duration,
     pub lease: Duration,
 }

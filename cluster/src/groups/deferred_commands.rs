@@ -2,7 +2,7 @@
 //!
 //! They wait only shortly after an urgent command, when the next urgent command is likely to follow soon.
 //!
-//! A value: time is an argument.
+//! This type reads no clock; the caller passes the time.
 
 use std::time::Duration;
 

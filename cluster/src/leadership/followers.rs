@@ -4,7 +4,7 @@
 //! group works. So an append is due every few seconds, and at each tick while the follower is not current. If no append is answered then,
 //! the heartbeats end, and the silence replaces the node whose disk or group has failed.
 //!
-//! A value: time is an argument.
+//! This type reads no clock; the caller passes the time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

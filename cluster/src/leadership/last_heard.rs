@@ -4,7 +4,7 @@
 //! from the time when the node became a member, because before that it had no reason to send anything. The previous
 //! leader is an exception: it had to send heartbeats, and its silence caused the election.
 //!
-//! A value: time is an argument.
+//! This type reads no clock; the caller passes the time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -4,7 +4,7 @@
 //! has been healthy for a while: its members do not change, and each reachable one has the whole log. A manager
 //! transfers one group at a time, and waits twice as long after each failure.
 //!
-//! A value: time is an argument.
+//! This type reads no clock; the caller passes the time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

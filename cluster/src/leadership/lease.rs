@@ -1,7 +1,7 @@
 //! The lease: until when a node may act on what it owns, because no other leader can have given it away yet.
 //!
 //! The leader records for each voter when it *sent* the append that this voter acknowledged last. From the oldest of
-//! these times on, a majority grants no vote to another candidate for `Timings::lease` (see `config` in
+//! these times on, a majority grants no vote to another candidate for `RaftTimings::lease` (see `config` in
 //! `raft/start.rs`), and every lease ends with that. It is measured from the sending, so it does not depend on the
 //! delay of an answer.
 //!
@@ -21,14 +21,15 @@
 //!
 //! The leader's consumer replaces a silent member, so a grant is no newer than that member's last answer. A member that returns gets no
 //! grant until the commands that the leader has proposed meanwhile are committed (`Network::lease_offer`). That does not cover a
-//! member that returns between the decision of the consumer and its proposal.
+//! member that returns between the decision of the consumer and its proposal. That member can hold a lease until the proposal is in the
+//! log, so the consumer must tolerate a short overlap; the presence agent does so by its epochs.
 //!
 //! During a transfer of the leadership, voters may vote before the lease ends. So the former leader's lease is certainly over only
 //! when every member has answered the new leader, or a lease after the election.
 //!
 //! openraft counts the start of a voter as a message of its last leader, so a restarted voter grants no vote for a lease.
 //!
-//! A value: time is an argument.
+//! This type reads no clock; the caller passes the time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

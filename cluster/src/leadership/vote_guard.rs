@@ -3,7 +3,7 @@
 //! An accepted heartbeat extends the leader's lease, so the follower must grant no vote for the length of a lease. openraft does that after
 //! an append, but does not see heartbeats. So heartbeats and vote requests pass this guard under one lock, and the first excludes the other.
 //!
-//! A value: time is an argument.
+//! This type reads no clock; the caller passes the time.
 
 use tokio::time::Instant;
 

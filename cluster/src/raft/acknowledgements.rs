@@ -14,7 +14,7 @@ use crate::config::FAR_WAIT;
 use crate::leadership::raft_role::LeaderId;
 use crate::planted::Planted;
 
-/// What the members have acknowledged in the latest leadership of this node. A value: time is an argument.
+/// What the members have acknowledged in the latest leadership of this node. This type reads no clock; the caller passes the time.
 #[derive(Debug, Default)]
 pub struct Acknowledgements {
     leader_id: Option<LeaderId>,

@@ -8,7 +8,7 @@
 //! **Otherwise: in an append without records**, as soon as a majority has answered. It needs no answer if the follower has just
 //! confirmed these records. The next entry or heartbeat checks whether it is still alive and follows.
 //!
-//! A value: time is an argument.
+//! This type reads no clock; the caller passes the time.
 
 use std::time::Duration;
 

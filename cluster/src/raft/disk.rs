@@ -1,7 +1,7 @@
 //! What the log requires of its storage: batches that are atomic and synced, and reads in the order of the keys.
 //!
 //! Another storage engine is one more implementation, checked by the same tests. Values stay near 60 KiB (see
-//! `Limits::entry_bytes`).
+//! `NodeLimits::entry_bytes`).
 
 use std::io;
 use std::ops::RangeInclusive;

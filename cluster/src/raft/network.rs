@@ -69,7 +69,7 @@ pub struct Network {
     pub follower_delay: Arc<FollowerDelay>,
     /// Notified when a member lacks records that it has acknowledged; see `older_disk`.
     pub reversion: Arc<Notify>,
-    /// See `Timings::append_wait`.
+    /// See `RaftTimings::append_wait`.
     pub append_wait: Duration,
 }
 

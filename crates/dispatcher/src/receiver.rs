@@ -276,7 +276,7 @@ impl Receiver {
     }
 
     /// Sends one round of empty datagrams to silent phones. Phones that became silent at the same time are all handled within a
-    /// fifth of `Settings::keep_alive`.
+    /// fifth of `ProxySettings::keep_alive`.
     pub fn keep_flows_open(&self) {
         // Send none while leaving: load balancers have moved the phones to other dispatchers, which learn the flows from their NOTIFYs.
         if self.is_leaving() && !self.config.timings.drain.is_zero() {

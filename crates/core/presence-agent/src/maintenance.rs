@@ -1,4 +1,4 @@
-//! Periodic work: the Boot command, expiry, takeovers, and the commit of what was delivered.
+//! Proposes the commands that no client asks for: `Boot`, `Expire`, `TakeOver` and `Delivered`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

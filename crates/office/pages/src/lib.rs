@@ -18,6 +18,8 @@
 //! | `language` | the texts in each language |
 //! | `language_choice` | the language of a request |
 //! | `wall` | the wallboard, and the event stream of all live pages |
+//! | `admin` | the pages of a tenant's administrator; each form is an `Editor` |
+//! | `brand` | the provider's name, logo and colour |
 //! | `operator` | subscriptions, the cluster, and why a watcher sees what it sees |
 //! | `unknown_path` | the page for a mistyped address |
 //! | `view` | how a status, a time and an error are shown |

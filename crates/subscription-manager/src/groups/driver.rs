@@ -425,7 +425,8 @@ impl Driver {
                 let deleted = runtime::long_step(inherit).await;
                 self.follow_new_state(index, deleted);
             }
-            // The leaders of several groups are different managers.
+            // Claim the lead only if there is one group. Several groups may have different leaders, and dispatchers would send every
+            // PUBLISH here.
             GroupEvent::Leadership { mine, .. } => {
                 self.agent.set_leads(mine && self.shell.routes.slots.groups().len() == 1)
             }

@@ -458,7 +458,7 @@ impl Notifier {
         } else if self.deliveries.awaits_retry(id) {
             Some("the previous NOTIFY has failed, and its retry is not due")
         } else if !cx.now.has_lease() {
-            Some("this manager has no contact with a majority")
+            Some("this manager has no lease: it lacks a majority, log entries or the newest catalogue")
         } else if !self.clients.has_room() {
             Some("too many NOTIFYs have no response yet")
         } else {

@@ -41,8 +41,8 @@ pub(crate) struct PublishRequest {
     subject: String,
     /// The body in UTF-8, if it was sent in another encoding.
     converted: Option<Bytes>,
-    /// The response if the entity-tag is valid. The tag is checked first (step 3), and only the log has the current
-    /// one.
+    /// A refusal that waits for the check of the entity-tag, because a 412 takes precedence (RFC 3903 section 6, step 3), and only the
+    /// log has the current tag.
     pub flaw: Option<Refusal>,
 }
 

@@ -195,7 +195,8 @@ impl Server<'_> {
         }
     }
 
-    /// Applies the limits of billing and the rules of the presentity to a request of an identified sender.
+    /// Applies the limits of billing and the rules of the presentity to a request of an identified sender, and checks the body of a
+    /// PUBLISH.
     fn grant(
         &mut self,
         cx: &mut Context<'_>,

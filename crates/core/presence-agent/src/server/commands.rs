@@ -114,8 +114,8 @@ impl Server<'_> {
         };
         let command = with_call_times(cx, command);
         cx.outbox.trace_step(client.id.key, TraceStep::Proposed);
-        // The report of a call needs no deadline. Dispatchers order the reports of a call and repeat each until it is
-        // stored, so a late report cannot overwrite a newer one.
+        // Only `SetSource` and `SetDocument` have a deadline, and the report of a call needs none: dispatchers order the reports of a call
+        // and repeat each until it is stored, so a late report cannot overwrite a newer one.
         let deadline =
             if matches!(intent, Intent::Observe(_)) { Timestamp::default() } else { cx.now.write_deadline() };
         cx.outbox.propose_write(Waiting::Commit { client, intent }, command, deadline);

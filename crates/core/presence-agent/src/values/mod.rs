@@ -32,7 +32,8 @@ pub struct Now {
     pub log: Timestamp,
     /// Seconds since the Unix epoch by the managers' wall clocks, for nonces, hours and meetings.
     pub unix: u64,
-    /// Until when this node may send NOTIFYs; set by the leader's last contact with a majority.
+    /// Until when this node may send NOTIFYs. It follows the leader's last contact with a majority, and is `Instant(0)` while this
+    /// replica or its catalogue is behind.
     pub lease: Instant,
 }
 

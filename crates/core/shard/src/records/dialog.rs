@@ -282,7 +282,7 @@ impl Dialog {
         }
     }
 
-    /// Returns the package. Only a newer build records a package that this build lacks, and then this build does not start.
+    /// Returns the package, or `presence` if this build lacks it. So a new package must be accepted only from a new level.
     pub fn package(&self) -> &'static package::Package {
         package::find(self.event()).unwrap_or(package::presence())
     }

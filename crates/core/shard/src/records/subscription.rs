@@ -214,7 +214,8 @@ impl Subscription {
         self.epoch += 1;
     }
 
-    /// Sets the owner. A new one does not know the CSeqs that were used. Returns whether it is a new one.
+    /// Sets the owner, and raises the epoch if the owner is new, because a new owner does not know the used CSeqs. Returns whether the
+    /// owner is new.
     pub(crate) fn set_owner(&mut self, owner: NodeId) -> bool {
         let is_new = owner != self.owner;
         if is_new {

@@ -1,4 +1,5 @@
 //! The office's part of the driver of a group: it gives each output of the agent's jobs to the connectors and the PBXs.
+//! [`ConnectorLink`] also starts the reads of calendars.
 
 use std::any::Any;
 

@@ -164,7 +164,7 @@ pub fn reporting_on(event: &str) -> Option<&'static Package> {
     PACKAGES.iter().find(|package| package.reports_on == Some(event))
 }
 
-/// Returns the package `presence`, which every level of the cluster supports.
+/// Returns the package `presence`.
 pub fn presence() -> &'static Package {
     &PACKAGES[0]
 }
