@@ -392,7 +392,7 @@ impl Notifier {
             self.disown(foreign);
         }
         for (id, due) in owned {
-            self.take_over(cx, id, due);
+            self.adopt(cx, id, due);
         }
         self.scan = last.map(Some);
         if self.scan.is_none() {
@@ -406,24 +406,24 @@ impl Notifier {
             with_due_position(cx.shard, id).filter(|(subscription, _)| subscription.owner == cx.config.node);
         let Some(due) = ours.map(|(_, due)| due) else { return self.disown(id) };
         self.schedule_recheck(cx, id);
-        self.take_over(cx, id, due);
+        self.adopt(cx, id, due);
     }
 
     /// Owns a subscription, and notifies its watcher unless the previous owner has delivered the newest state.
-    fn take_over(&mut self, cx: &mut Context<'_>, id: SubscriptionId, due: Position) {
+    fn adopt(&mut self, cx: &mut Context<'_>, id: SubscriptionId, due: Position) {
         // No position shows the changes of a list's entries, of the lists that watch a presentity, or of a peer's user. So
         // these subscriptions always count as due; otherwise a change during the takeover would be lost.
         let live = cx.shard.subscription(id).filter(|subscription| subscription.ended.is_none());
-        let is_unknown = live.is_some_and(|live| {
+        let has_no_position = live.is_some_and(|live| {
             live.dialog.is_list()
                 || live.dialog.package().reports_on.is_some()
                 || is_of_peer(cx, &live.dialog)
         });
         let may_be_due =
-            is_unknown || cx.shard.node(cx.config.node).is_none_or(|node| node.may_be_due(id, due));
+            has_no_position || cx.shard.node(cx.config.node).is_none_or(|node| node.may_be_due(id, due));
         self.own(cx, id, if may_be_due { Position::default() } else { due });
         self.wake(cx, id);
-        if is_unknown {
+        if has_no_position {
             self.lists.mark_all(id);
             self.deliveries.compare_again(id);
         }

@@ -178,21 +178,21 @@ impl Notifier {
         let epoch = subscription.epoch;
         let due = cx.shard.due_position_with(subscription, presentity);
         // The answer to a request of the watcher, and a change of the subscription's state, are sent in any case and at once.
-        let is_due = watcher.delivered < subscription.asked_at;
+        let is_forced = watcher.delivered < subscription.asked_at;
         let withheld = |cause: &str| log_subscription!(Some(subscription), cause, "Withheld a NOTIFY");
         // A NOTIFY states the remaining lifetime in whole seconds, so in the last second the phone would refresh too late. Wait: the
         // refresh, or else the last NOTIFY, brings the change.
         let left = subscription.expires_at.0.saturating_sub(cx.now.log.0);
-        if !is_due && (1..1_000).contains(&left) {
+        if !is_forced && (1..1_000).contains(&left) {
             withheld("the subscription expires within a second");
             return self.retry_later(cx, id, Some(Duration::from_millis(left)));
         }
         let rates = self.pacing.rates(id, subscription);
-        if !is_due && rates.is_some_and(|rates| self.pacing.holds(id, rates, cx.now.monotonic)) {
+        if !is_forced && rates.is_some_and(|rates| self.pacing.holds(id, rates, cx.now.monotonic)) {
             return withheld("the watcher has asked for a lower rate");
         }
-        let content = match self.content(cx, id, subscription, is_due) {
-            Ok(Content::Document(shown)) if !is_due && shown.hash == watcher.document => {
+        let content = match self.content(cx, id, subscription, is_forced) {
+            Ok(Content::Document(shown)) if !is_forced && shown.hash == watcher.document => {
                 withheld("the watcher has this document");
                 return self.deliveries.skip(id, due);
             }
@@ -203,7 +203,7 @@ impl Notifier {
                 return self.deliveries.skip(id, due);
             }
         };
-        if is_due || watcher.document == 0 {
+        if is_forced || watcher.document == 0 {
             // A difference needs a document that the watcher has accepted (RFC 5263 section 4.4).
             self.partials.forget(id);
         }
@@ -225,7 +225,7 @@ impl Notifier {
             None => return,
         };
         // A request of the watcher may have brought another flow token, so the stored next hop is checked again then.
-        let hop = if is_due || hop.is_none() { self.renew_next_hop(cx, id, dialog, hop) } else { hop };
+        let hop = if is_forced || hop.is_none() { self.renew_next_hop(cx, id, dialog, hop) } else { hop };
         let ended = subscription.ended.map(Ended::as_str);
         let notify = Notify { subscription, cseq, version, ended, now: cx.now.log, branch: &branch };
         let target = NotifyTarget::Subscription { id, epoch };
@@ -260,17 +260,17 @@ impl Notifier {
         Some(hop)
     }
 
-    /// Returns the content of the next NOTIFY, or why there is none yet. `is_due`: a NOTIFY is sent even without a change.
+    /// Returns the content of the next NOTIFY, or why there is none yet. `is_forced`: a NOTIFY is sent even without a change.
     fn content(
         &mut self,
         cx: &mut Context<'_>,
         id: SubscriptionId,
         subscription: &Subscription,
-        is_due: bool,
+        is_forced: bool,
     ) -> Result<Content, Readiness> {
         let dialog = &subscription.dialog;
         let may_see = subscription.may_see_state();
-        if !is_due && (!may_see || subscription.ended.is_some() || dialog.is_dormant()) {
+        if !is_forced && (!may_see || subscription.ended.is_some() || dialog.is_dormant()) {
             return Err(Readiness::Unchanged);
         }
         if !may_see {
@@ -292,7 +292,7 @@ impl Notifier {
         if condition == Some(Condition::Always) {
             return Ok(Content::Suppressed(self.lists.tag(id).map_or(0, |(tag, _)| tag)));
         }
-        match (self.lists.prepare(cx, &mut self.peers, id, is_due), condition) {
+        match (self.lists.prepare(cx, &mut self.peers, id, is_forced), condition) {
             (Readiness::Ready, Some(Condition::Tag(tag))) if self.lists.skip_known(id, tag) => {
                 Ok(Content::Suppressed(tag))
             }
