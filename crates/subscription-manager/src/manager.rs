@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use anyhow::Context;
 use cluster::{Members, Startup};
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use proto::SupportReporter;
 use rpc::v1::presence_server::Presence;
@@ -168,9 +169,15 @@ impl Manager {
         let routes = office.add_services(parts.add_services(startup.routes()));
         let incoming = parts.config.node.internal_tls.accept(grpc, Protocol::Grpc);
         phases.links.spawn_vital("the gRPC server", serve_grpc(incoming, routes, phases.links.stopping()));
-        let (node, groups) = tokio::select! {
-            () = supervisor.until(&shutdown) => return stop_before_joining(supervisor, phases).await,
-            joined = startup.run() => joined?,
+        let joined = tokio::select! {
+            () = supervisor.until(&shutdown) => Ok(None),
+            joined = startup.run() => joined.map(Some),
+        };
+        let Ok(Some((node, groups))) = joined else {
+            shutdown.cancel();
+            phases.links.stop().await;
+            info!("The manager stopped");
+            return joined.map(drop).map_err(anyhow::Error::from).and(supervisor.outcome());
         };
 
         let neighbours = member::start(&parts, &node, sip.listen(BACKLOG)?, office, &phases).await;
@@ -178,16 +185,17 @@ impl Manager {
         let start_driver =
             |group, events| tally.counting(|| Driver::new(&parts.config, (group, events), &neighbours));
         let mut drivers = Drivers::new(neighbours.api.demux.clone(), phases.groups.clone(), groups);
-        let outcome = tokio::select! {
-            biased;
-            reason = node.ended() => Err(anyhow::Error::msg(reason)),
-            () = supervisor.until(&shutdown) => Ok(()),
+        tokio::select! {
+            _ = node.ended() => {}
+            () = supervisor.until(&shutdown) => {}
             never = drivers.follow(&node, start_driver) => match never {},
-        };
+        }
 
         shutdown.cancel();
         phases.background.stop().await;
         drivers.stop().await;
+        // The node may also have failed while the drivers stopped.
+        let outcome = node.ended().now_or_never().map_or(Ok(()), |reason| Err(anyhow::Error::msg(reason)));
         // The other managers still need this node's vote, so the links stay open until leadership is transferred.
         node.transfer_leadership().await;
         phases.links.stop().await;
@@ -195,12 +203,6 @@ impl Manager {
         info!("The manager stopped");
         outcome.and(supervisor.outcome())
     }
-}
-
-async fn stop_before_joining(supervisor: Supervisor, phases: Phases) -> anyhow::Result<()> {
-    phases.links.stop().await;
-    info!("The manager stopped");
-    supervisor.outcome()
 }
 
 async fn serve_grpc(incoming: Incoming, routes: Routes, stop: CancellationToken) -> anyhow::Result<()> {

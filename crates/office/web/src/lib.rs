@@ -27,7 +27,6 @@ use pages::brand::{self, Brand};
 use pages::language::Languages;
 use pages::language_choice;
 use parking_lot::RwLock;
-use runtime::Supervisor;
 use tokio_util::sync::CancellationToken;
 
 pub use crate::reload::ApiReloader;
@@ -136,17 +135,13 @@ impl Web {
             .merge(health::router(ready, config.metrics, &grpc::SERVICES, shutdown.clone()))
             .layer(from_fn_with_state(config.draining, server::close_while_draining));
         let name = announcement::server_name(config.listen);
-
-        let supervisor = Supervisor::default();
-        let background = supervisor.phase("background");
-        let (probed, announced) = (managers.clone(), name.clone());
-        background.spawn("probes of managers", async move { probed.probe(announced.as_deref()).await });
-        let reloaded = service.clone();
-        background.spawn("reloads", async move { reloader.follow(&reloaded, &trusted_proxies).await });
-        background.spawn("domains", async move { service.addresses.domains.follow(&service.managers).await });
-        server.serve(config.base_path.serve(router), shutdown).await;
-        // A probe after the announcement would list this server as running again.
-        background.stop().await;
+        // These four loops are one task, so the role ends if any of them does.
+        tokio::select! {
+            () = server.serve(config.base_path.serve(router), shutdown) => {}
+            () = managers.probe(name.as_deref()) => {}
+            () = reloader.follow(&service, &trusted_proxies) => {}
+            () = service.addresses.domains.follow(&managers) => {}
+        }
         if let Some(name) = name {
             managers.announce_stop(&name).await;
         }

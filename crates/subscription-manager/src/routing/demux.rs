@@ -66,7 +66,7 @@ struct Locked {
 }
 
 enum Caller {
-    MemberApi(oneshot::Sender<ApiReply>),
+    Api(oneshot::Sender<ApiReply>),
     History(oneshot::Sender<()>),
 }
 
@@ -146,7 +146,7 @@ impl Demux {
         let is_here = self.is_here(group);
         let (call, caller) = match input {
             DriverInput::Api(request, reply) if !is_here => {
-                (RoutedCall::Api(Box::new(request)), Caller::MemberApi(reply))
+                (RoutedCall::Api(Box::new(request)), Caller::Api(reply))
             }
             DriverInput::FlushHistory(reply) if !is_here => {
                 (RoutedCall::FlushHistory, Caller::History(reply))
@@ -169,11 +169,11 @@ impl Demux {
         let Some(caller) = self.0.locked.lock().callers.remove(&number) else { return };
         // The caller may have gone.
         match (caller, result) {
-            (Caller::MemberApi(caller), Ok(RoutedAnswer::Api(reply))) => _ = caller.send(*reply),
-            (Caller::MemberApi(caller), Err(CallFailure::Unreachable)) => {
+            (Caller::Api(caller), Ok(RoutedAnswer::Api(reply))) => _ = caller.send(*reply),
+            (Caller::Api(caller), Err(CallFailure::Unreachable)) => {
                 _ = caller.send(ApiReply::Unavailable(Cause::NoLeader))
             }
-            (Caller::MemberApi(caller), Err(CallFailure::Overloaded)) => {
+            (Caller::Api(caller), Err(CallFailure::Overloaded)) => {
                 _ = caller.send(ApiReply::Unavailable(Cause::Overloaded))
             }
             (Caller::History(caller), Ok(RoutedAnswer::Done)) => _ = caller.send(()),
