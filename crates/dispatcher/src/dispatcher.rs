@@ -467,7 +467,8 @@ async fn dismiss_phones(receiver: &Receiver) {
     let notice = receiver.config.timings.drain * 3 / 10;
     let closing = receiver.config.timings.drain * 7 / 10;
     info!(
-        message = format!("Closing the connections of phones within {:?}", receiver.config.timings.drain),
+        message =
+            format_args!("Closing the connections of phones within {:?}", receiver.config.timings.drain),
         connections = receiver.connections.len()
     );
     sleep(notice).await;

@@ -166,7 +166,7 @@ fn start(args: &RoleArgs) -> anyhow::Result<(Settings, Process, CancellationToke
     let (process, mut settings) = Process::start(args.file(), LOG, || args.load())?;
     info!(version = build_info::VERSION, commit = build_info::COMMIT, "Starting");
     if !build_info::is_optimised() {
-        warn!(message = format!("This build is {}", build_info::NOT_OPTIMISED));
+        warn!(message = format_args!("This build is {}", build_info::NOT_OPTIMISED));
     }
     settings.internal_tls = settings.tls.internal_tls()?;
     runtime::spawn(settings.internal_tls.clone().keep_fresh());

@@ -74,7 +74,7 @@ pub fn after_drain(signal: &CancellationToken, time: Duration) -> CancellationTo
     runtime::spawn(async move {
         signal.cancelled().await;
         if !token.is_cancelled() {
-            info!(message = format!("Draining: not ready, but serving for another {time:?}"));
+            info!(message = format_args!("Draining: not ready, but serving for another {time:?}"));
             tokio::time::sleep(time).await;
             token.cancel();
         }

@@ -132,7 +132,7 @@ impl<T: Send + Sync + 'static> Watched<T> {
 fn report(what: &'static str, certificate: Option<Certificate>, event: &str) {
     let Some(Certificate { serial, expires, .. }) = certificate else { return };
     gauge!(EXPIRES, "for" => what).set(expires.as_second() as f64);
-    info!(message = event, what, serial, %expires);
+    info!(message = format_args!("{event}"), what, serial, %expires);
 }
 
 impl File {

@@ -31,6 +31,7 @@ pub const OWN_MODULES: &[&str] = &[
     "presence_agent",
     "proxy",
     "router",
+    "runtime",
     "scim",
     "shard",
     "subscription_manager",

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | a number or a boolean | stays |
 //! | the format string of a statement in our crates | stays; it has no arguments, which `tests/log_messages.rs` checks |
+//! | `message = format_args!(...)` in our crates | stays; for a sentence whose values are not private |
 //! | a message that is a `String`, or the message of a library | masked |
 //! | any other text | masked, unless its field names a part of the service |
 
@@ -42,6 +43,7 @@ const PUBLIC_FIELDS: &[&str] = &[
     "managers",
     "node",
     "settings",
+    "task",
     "upstream",
     "version",
 ];

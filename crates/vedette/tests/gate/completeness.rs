@@ -16,8 +16,8 @@ use crate::{between, phone};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 const METHODS: [&str; 5] = ["get", "put", "post", "delete", "patch"];
-/// The files of the HTTP role that add routes whose path is no literal. `api/mod.rs` and `health.rs` add those of the OpenAPI
-/// document, `lib.rs`, `health.rs` and `reflection.rs` the gRPC services, `xcap.rs` the XCAP root, `scim/mod.rs` its 404, and `pages/login.rs` the
+/// The files of the HTTP role that add routes whose path is no literal. `rest/mod.rs` and `health.rs` add those of the OpenAPI
+/// document, web's `lib.rs`, `health.rs` and `reflection.rs` the gRPC services, `xcap.rs` the XCAP root, SCIM its 404, and `login.rs` the
 /// callback of OpenID Connect.
 const OTHER_ROUTERS: [(&str, usize); 7] = [
     ("api/src/rest/mod.rs", 1),

@@ -220,7 +220,7 @@ impl Backend for AccountsFile {
                 let Some(shrunk) = file.shrunk.as_mut().filter(|shrunk| shrunk.accounts == loaded.accounts)
                 else {
                     warn!(
-                        message = format!(
+                        message = format_args!(
                             "More than a tenth of the accounts are missing in the accounts file: it is used in {} s unless it changes",
                             SETTLED.as_secs()
                         ),
