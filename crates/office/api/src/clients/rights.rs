@@ -52,7 +52,10 @@ impl Rights {
             Rights::Everything => "every presentity".to_owned(),
             Rights::Domains(domains) => format!("the presentities of {}", domains.join(", ")),
             Rights::User(user) => format!("{} alone", user.uri()),
-            Rights::Reception(domains) => format!("reading and setting statuses in {}", domains.join(", ")),
+            Rights::Reception(domains) => format!(
+                "reading statuses in {}, and setting them as the source portal or portal:NAME",
+                domains.join(", ")
+            ),
             Rights::Screen(domains) => format!("reading statuses in {}", domains.join(", ")),
         }
     }

@@ -313,7 +313,7 @@ impl Access {
             Right::ReadState | Right::ReadPrivate => "reading needs a bearer token here",
             Right::SetStatus | Right::Change | Right::StartCall => "writing needs a bearer token",
             Right::OwnRecord => &format!("{RECORDS} need a bearer token"),
-            Right::Find => "people need a bearer token",
+            Right::Find => "reading the people of a company needs a bearer token",
             Right::Administer(things) => &format!("{things} need a bearer token"),
             Right::SeeCluster => "the state of the cluster needs the operator's token here",
             Right::Operate(what) => &format!("{what} needs the operator's token"),
