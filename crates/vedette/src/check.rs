@@ -3,14 +3,16 @@
 
 use std::io::IsTerminal;
 use std::net::Ipv4Addr;
+use std::path::PathBuf;
 
 use anyhow::{Context, bail};
 use auth_adapter::AuthAdapter;
 use dispatcher::Dispatcher;
+use serde_json::json;
 use tracing::Level;
 use web::Web;
 
-use crate::config::{Listing, Problems, RoleArgs, STAND_IN, Settings};
+use crate::config::{Listing, Problems, RoleArgs, STAND_IN, Settings, domain, home};
 use crate::up;
 
 #[derive(clap::Args)]
@@ -27,6 +29,12 @@ pub struct Args {
     /// The role to check [default: each role that has settings in the file, or `up` if no setting connects separate roles]
     #[arg(long, value_enum)]
     role: Option<Role>,
+    /// A domain to serve, as for `vedette up`; may be repeated
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = domain::parse)]
+    domain: Vec<String>,
+    /// The accounts file, as for `vedette up`; the check names the columns and rows that are not used
+    #[arg(long, value_name = "FILE", value_parser = home::flag())]
+    accounts: Option<PathBuf>,
     /// Also refuse the values that a reload refuses, and of which a start only warns
     #[arg(long)]
     reload: bool,
@@ -55,7 +63,14 @@ pub fn run(args: &Args) -> anyhow::Result<()> {
 }
 
 fn examine(args: &Args) -> anyhow::Result<()> {
-    let (mut settings, mut problems) = args.config.read()?;
+    let mut config = args.config.clone();
+    if !args.domain.is_empty() {
+        config.set.push(format!("domains={}", json!(args.domain)));
+    }
+    if let Some(file) = &args.accounts {
+        config.set.push(format!("auth.accounts={}", json!(file.to_string_lossy())));
+    }
+    let (mut settings, mut problems) = config.read()?;
     settings.warnings.iter().for_each(|warning| eprintln!("vedette: {warning}"));
     if args.reload {
         problems.take(settings.listing.check_reload(&Listing::default()), ());
@@ -171,6 +186,19 @@ mod tests {
     }
 
     const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/vedette.toml");
+
+    #[test]
+    fn an_accounts_file_is_checked_with_the_flags_of_up() {
+        let folder = tempfile::Builder::new().prefix("a b").tempdir().unwrap();
+        let file = folder.path().join("accounts.csv");
+        let flags = ["--domain", "lab.test", "--accounts", file.to_str().unwrap()];
+
+        std::fs::write(&file, "user,password\n101,secret\n").unwrap();
+        assert_eq!(examined(&flags), [""; 0]);
+
+        std::fs::write(&file, "user,password\n101,secret\n102,\n").unwrap();
+        assert!(examined(&flags).concat().contains("accounts.csv"));
+    }
 
     #[test]
     fn an_inner_port_on_all_addresses_is_valid_with_an_advertised_host() {

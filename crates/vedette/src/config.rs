@@ -62,7 +62,7 @@ pub struct RoleArgs {
     config: Option<PathBuf>,
     /// Overrides one key of the file, such as manager.name=manager-2
     #[arg(long, value_name = "KEY=VALUE")]
-    set: Vec<String>,
+    pub set: Vec<String>,
     #[command(flatten)]
     pbx: PbxFlags,
 }

@@ -100,7 +100,7 @@ impl Sheet {
             None => name.clone(),
         };
         let warnings = [
-            ("no account has these columns", columns.unused.iter().map(with_hint).collect()),
+            ("these columns are not read", columns.unused.iter().map(with_hint).collect()),
             ("these lines repeat the header row, and get no account", heads),
             ("the extensions on these lines have no SIP password, and get no account", without_password),
             (

@@ -229,7 +229,7 @@ fn a_sheet_in_windows_1252_and_one_with_more_columns_are_read_with_a_remark() {
     let loaded = read("accounts.csv", wide.as_bytes()).unwrap();
     let account = loaded.accounts.find(&PresentityKey::of("sip:j%C3%BCrgen%20h@lab.test").unwrap()).unwrap();
     assert_eq!((account.blocked, account.max_expires), (true, 600));
-    assert_eq!(loaded.warnings, ["no account has these columns: room"]);
+    assert_eq!(loaded.warnings, ["these columns are not read: room"]);
 }
 
 #[test]
