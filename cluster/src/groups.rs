@@ -1,8 +1,8 @@
 //! The handle of a replicated group, for its consumer.
 //!
 //! `open_groups` starts and removes the groups of this node on its `store`. `forwarder` sends commands to the leader: over gRPC, or
-//! directly into the `leader_queue` if this node leads. There the `proposer` makes log entries of the queue. One task does both;
-//! `reporter` has the time-outs.
+//! directly into the `leader_queue` if this node leads. There the `proposer` makes log entries of the queue. The `forwarder` runs in the
+//! task of the `proposer`. `reporter` reports new leaders, and commands that failed or timed out.
 
 mod deferred_commands;
 pub mod forwarder;

@@ -58,7 +58,7 @@ struct Flight {
     since: Instant,
 }
 
-/// The interval at which a leader without a time checks again.
+/// The interval at which a leader that cannot stamp entries yet checks again.
 const AWAIT_TIME: Duration = Duration::from_millis(50);
 /// A larger entry is delayed for no follower: its commands share the sync already, and a backlog of them would take long to apply.
 const MAX_DELAYED_COMMANDS: usize = 8;
@@ -128,7 +128,7 @@ impl Proposer {
         Ok(())
     }
 
-    /// Gives openraft the entries that are due. Returns when to try again, if only time is missing for the next entry.
+    /// Gives openraft the entries that are due. Returns when to try again, if the next entry waits for more commands or for a stamp.
     async fn submit_entries(&mut self) -> Result<Option<Instant>, Stopped> {
         loop {
             let now = Instant::now();
@@ -228,7 +228,7 @@ fn fill(stamp: Stamp, gathered: &VecDeque<LogItem>, limits: &NodeLimits) -> (Byt
     }
 }
 
-/// Never returns without a time.
+/// Sleeps for ever if `until` is `None`.
 pub(super) async fn sleep_until(until: Option<Instant>) {
     match until {
         Some(until) => tokio::time::sleep_until(until).await,

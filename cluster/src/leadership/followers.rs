@@ -2,7 +2,7 @@
 //!
 //! A heartbeat is cheap and waits for no disk, because it passes openraft at neither end. For the same reason it does not show that the
 //! group works. So an append is due every few seconds, and at each tick while the follower is not current. If no append is answered then,
-//! the heartbeats end, and the silence replaces the node whose disk or group has failed.
+//! the heartbeats end, and the silence of a node whose disk or group has failed causes an election or a takeover.
 //!
 //! This type reads no clock; the caller passes the time.
 

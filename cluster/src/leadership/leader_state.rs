@@ -139,7 +139,7 @@ impl LeaderState {
         last_heard.record_request(node, role, Instant::now());
     }
 
-    /// Records an answer of this node.
+    /// Records an answer from the member `node`.
     pub fn message_received(&self, node: NodeId) {
         let mut known = self.known.lock();
         let Known { role, last_heard, .. } = &mut *known;

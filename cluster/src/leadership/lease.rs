@@ -19,7 +19,8 @@
 //! kept, and the newest one counts whose entries are applied. A leader must have applied what was in its log before
 //! it led.
 //!
-//! The leader's consumer replaces a silent member, so a grant is no newer than that member's last answer. A member that returns gets no
+//! The leader's consumer takes over what a silent member owns, so a grant is no newer than that member's last answer. A member that returns
+//! gets no
 //! grant until the commands that the leader has proposed meanwhile are committed (`Network::lease_offer`). That does not cover a
 //! member that returns between the decision of the consumer and its proposal. That member can hold a lease until the proposal is in the
 //! log, so the consumer must tolerate a short overlap; the presence agent does so by its epochs.

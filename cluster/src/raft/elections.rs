@@ -1,6 +1,7 @@
 //! Runs the elections of a group, and reports the changes of its role and its lease to the node.
 //!
-//! openraft's own elections are switched off, because it starts one after its own silence alone. Here `election_timer` decides when to
+//! openraft's own elections are switched off, because openraft starts an election as soon as this node misses the leader, without asking
+//! the other voters. Here `election_timer` decides when to
 //! start one, after pre-votes of the other voters.
 
 use std::collections::BTreeSet;

@@ -102,7 +102,8 @@ pub async fn start(
     let flow_key = config.secret.derive("flow");
     let dispatchers =
         Links::new(config.limits, config.node.internal_tls.clone(), flow_key, demux.clone(), egress.clone());
-    // Nothing is awaited before this, or a dispatcher of this process could connect over TCP.
+    // Offer the pipe in memory before the first await. The port listens already, so a dispatcher of this process could otherwise connect
+    // over TCP.
     let accepting = dispatchers.clone().serve(sip, phases.links.stopping());
     let recorder = open_history(config, node).await;
 

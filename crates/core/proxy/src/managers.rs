@@ -1,7 +1,8 @@
 //! The managers: their ranking for each request, and their health.
 //!
-//! PUBLISH and REGISTER go to the leader first, which need not send their commands to another manager. While no manager leads all
-//! groups they are ranked by the presentity. Both keep the requests of one presentity in order. All other requests are ranked by
+//! PUBLISH and REGISTER go to the leader first, which need not send their commands to another manager. With several groups, or without a
+//! known leader, the managers are ranked by the presentity. Either way the requests of one presentity stay in order. All other requests are
+//! ranked by
 //! Call-ID, so a dialog stays at the manager that owns it. The ranking covers all members, whatever their health: a manager that is
 //! down is skipped, and gets its requests again when it returns.
 //!

@@ -152,8 +152,9 @@ impl PendingRequests {
         self.entries.get_mut(&key)?.original.take()
     }
 
-    /// Sends a request again after a pause, unless the request is `max_age` old. Returns whether the request waits. Such requests are
-    /// not authenticated, so they wait only while half of the room is free; otherwise any sender could fill the room with them.
+    /// Sends a request again after a pause, unless the request is `max_age` old. Returns whether the request waits. A request is postponed
+    /// while its vouch may be on the way. Such requests are not authenticated, so they wait only while half of the room is free; otherwise
+    /// any sender could fill the room with them.
     pub fn postpone(&mut self, key: Key, max_age: Duration, now: Instant) -> bool {
         if self.entries.len() > self.limits.window / 2 || self.bytes > self.limits.window_bytes / 2 {
             return false;

@@ -44,7 +44,7 @@ impl Network for Sender<'_> {
             Transport::Udp => self.to_phone_by_datagram(to, response),
             _ => self.0.connections.send_response(to.connection, response),
         };
-        // The failure is counted; the phone retransmits its request.
+        // Only a closed or full connection fails here. The failure is counted, and the response is lost.
         let _ = self.counted_to_phone(sent);
     }
 

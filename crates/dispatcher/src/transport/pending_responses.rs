@@ -1,9 +1,9 @@
 //! Counts the responses that a phone awaits on its connection.
 //!
 //! A phone may close its side after its last request (a half-closed connection): it still gets the responses, but no requests. Only
-//! requests to managers count. They may stay unanswered, so callers of [`PendingResponses::settled`] need a time-out.
+//! requests to managers count. An unanswered request counts until the proxy gives it up, after 32 s.
 //!
-//! For the same reason a drain closes a connection only between two requests.
+//! A drain closes a connection only while no response is pending, or the phone would lose that response.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 

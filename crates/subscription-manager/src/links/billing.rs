@@ -225,7 +225,8 @@ impl AuthLink {
         }
     }
 
-    /// Resolves the adapters' names and passes reports of changed accounts to the drivers, forever. All adapters
+    /// Resolves the adapters' names, keeps the stream for authorisation requests to each adapter open, and passes reports of changed
+    /// accounts to the drivers. Never returns. All adapters
     /// are followed: each reports a change when it stops answering from old data.
     pub async fn follow(self, demux: Demux) {
         let mut streams = JoinSet::new();

@@ -167,7 +167,8 @@ impl Links {
         }
     }
 
-    /// Sends a response on the connection of its request. If that is closed, the phone repeats the request.
+    /// Sends a response on the connection of its request. If that connection is closed, the response is dropped, and the dispatcher sends
+    /// the request to the next manager.
     pub fn respond(&self, link: LinkId, bytes: Bytes) {
         self.enqueue(&mut self.0.table.lock(), link, bytes);
     }

@@ -14,7 +14,7 @@ use crate::settings::ProxyTimings;
 pub(super) struct PendingRequest {
     key: Key,
     pub request: Bytes,
-    /// The request as the phone sent it, if it has an offer.
+    /// The request as the phone sent it, if a manager may send it on to the upstream or a phone ([`sip::control::Offer`]).
     pub original: Option<Box<Relayed>>,
     /// Increases from request to request, so that requests move to another manager in the order of their arrival.
     pub number: u64,

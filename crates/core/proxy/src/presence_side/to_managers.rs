@@ -31,7 +31,8 @@ impl PresenceSide {
         // A retransmission of a pending request skips these checks, so a drain still completes that request.
         if !self.pending.holds(key) {
             if self.is_draining {
-                // Send no response: the phone then retransmits the request, and a load balancer sends it to another dispatcher.
+                // Send no response. A phone on UDP retransmits, and a load balancer sends that copy to another dispatcher; a connection is
+                // closed soon.
                 return network.note(ProxyEvent::Dropped(DropReason::Draining));
             }
             if self.pending.was_just_refused(key, now) {
