@@ -82,19 +82,19 @@ impl Elections {
     /// Ends when the group does.
     pub async fn run(mut self) {
         let mut topology = self.network.peers.local.watch_topology();
-        let mut leads_alone = self.follow_role();
+        let mut leads_as_only_voter = self.follow_role();
         loop {
             // The lease of the only voter never ends, so it needs no timer once its metrics are shown. That spares an idle
             // node the wake-ups.
-            let needs_timer = !leads_alone || !self.is_shown;
+            let needs_timer = !leads_as_only_voter || !self.is_shown;
             let wake = self.step().await.min(self.watch_lease());
             tokio::select! {
                 changed = self.watch.changed() => match changed {
-                    Ok(()) => leads_alone = self.follow_role(),
+                    Ok(()) => leads_as_only_voter = self.follow_role(),
                     Err(_) => break,
                 },
                 // The topology says which members are standbys, so it can change the role without a change in openraft.
-                Ok(()) = topology.changed() => leads_alone = self.follow_role(),
+                Ok(()) = topology.changed() => leads_as_only_voter = self.follow_role(),
                 Some((round, voter)) = self.pre_votes.recv() => if self.count_pre_vote(round, voter) {
                     self.elect().await;
                 },
@@ -118,12 +118,13 @@ impl Elections {
         self.leader_state.set_followers(role.members.clone());
         // A standby owns nothing and gets no lease, so it is left out of the members, once a switchover has taken its vote.
         role.members.retain(|node| role.voters.contains(*node) || !local.is_standby(*node));
-        let leads_alone = role.is_leading() && role.voters.have_majority(|voter| voter == self.group.node());
+        let leads_as_only_voter =
+            role.is_leading() && role.voters.have_majority(|voter| voter == self.group.node());
         self.leader_state.set_group_count(local.topology().slots.groups().len());
         self.leader_state.set_role(role);
         local.note_change();
         self.is_shown = false;
-        leads_alone
+        leads_as_only_voter
     }
 
     fn show(&mut self) {

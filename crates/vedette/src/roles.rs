@@ -21,7 +21,7 @@ use crate::{build_info, promotion, shutdown};
 const LOG: &str = "info,openraft=off,sled=warn,h2=error";
 
 pub async fn dispatcher(args: RoleArgs) -> anyhow::Result<()> {
-    let (mut settings, mut process, shutdown) = start(&args)?;
+    let (mut settings, mut process, signal) = start(&args)?;
     let config = settings.connect_dispatcher().await?;
     cluster::check_releases(&settings.dispatcher.directory, &settings.internal_tls).await?;
     warn_if_exposed("dispatcher.inner", config.inner.bind, &settings);
@@ -29,7 +29,7 @@ pub async fn dispatcher(args: RoleArgs) -> anyhow::Result<()> {
     let cluster = config.cluster.clone();
     let refused =
         topology::secrets::refused(cluster.clone(), config.secret.ids(), config.internal_tls.clone());
-    let drained = shutdown::after_drain(&shutdown, config.timings.drain.max(settings.http.drain_time()));
+    let drained = shutdown::after_drain(&signal, config.timings.drain.max(settings.http.drain_time()));
     let dispatcher = process.bind_dispatcher(config).await?;
     let ready = dispatcher_ready(&dispatcher);
     let http = serve_http(&settings, Api::Beside, ready, &mut process, &drained).await?;
@@ -39,7 +39,7 @@ pub async fn dispatcher(args: RoleArgs) -> anyhow::Result<()> {
     let (http, stop) = stop_after(http, drained);
     info!(listen = ?dispatcher.listeners(), "The dispatcher is serving");
     tokio::select! {
-        () = dispatcher.serve_until(shutdown, stop) => {}
+        () = dispatcher.serve_until(signal, stop) => {}
         replaced = cluster.replaced() => return Err(replaced.into()),
         objection = refused => bail!("{objection}"),
     }
