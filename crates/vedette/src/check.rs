@@ -187,8 +187,8 @@ mod tests {
 
     const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/vedette.toml");
 
-    #[test]
-    fn an_accounts_file_is_checked_with_the_flags_of_up() {
+    #[tokio::test]
+    async fn an_accounts_file_is_checked_with_the_flags_of_up() {
         let folder = tempfile::Builder::new().prefix("a b").tempdir().unwrap();
         let file = folder.path().join("accounts.csv");
         let flags = ["--domain", "lab.test", "--accounts", file.to_str().unwrap()];

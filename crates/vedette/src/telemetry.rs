@@ -168,7 +168,7 @@ mod tests {
     fn every_metric_has_a_help_text() {
         let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let folders = |folder| std::fs::read_dir(folder).unwrap().map(|found| found.unwrap().path());
-        let upper: Vec<_> = folders(workspace.join("crates")).collect();
+        let upper: Vec<_> = folders(workspace.join("crates")).filter(|path| path.is_dir()).collect();
         let lower = upper.clone().into_iter().flat_map(folders);
         let crates = lower.chain(upper).chain([workspace.join("cluster")]);
         let texts = crates.filter_map(|folder| std::fs::read_to_string(folder.join("src/metrics.rs")).ok());

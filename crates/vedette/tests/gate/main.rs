@@ -76,7 +76,7 @@ fn the_support_archive_has_nothing_private_at_level_debug() {
 
     let leaks = office.record.findings().leaks();
     assert!(leaks.is_empty(), "{leaks:?}");
-    assert!(office.get("/v1/support").contains(" DEBUG web::refusals"));
+    assert!(office.get("/v1/support").contains(" DEBUG api::refusals"));
 }
 
 fn try_all_doors(office: &Office) {
