@@ -103,7 +103,7 @@ impl History {
         if applied.outcome == Outcome::Refused(CommandRefusal::Late) {
             seen.count(Seen::CommandLate);
         }
-        if applied.outcome == Outcome::Refused(CommandRefusal::Moved)
+        if matches!(applied.outcome, Outcome::Refused(CommandRefusal::OutdatedId | CommandRefusal::Moved))
             && let Some(indices) = key.and_then(|key| self.requests.get_mut(&key))
         {
             indices.pop();

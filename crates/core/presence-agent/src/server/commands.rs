@@ -133,6 +133,14 @@ impl Server<'_> {
             // A split has moved the slot meanwhile, so the new group must answer. That also holds for a read, which would
             // find no state here.
             (intent, _) if cx.has_moved_intent(&intent) => self.responder.pass_on(cx, client, intent.slot()),
+            // A split came after the count of the account's subscriptions, and the command changed nothing. Count again. A 503 would fail a
+            // SUBSCRIBE that nothing is wrong with.
+            (_, Outcome::Refused(CommandRefusal::OutdatedId)) => {
+                let request = client.request.clone();
+                if let Ok(checked) = request.checked() {
+                    self.start_request(cx, client, &checked);
+                }
+            }
             // The command has missed its deadline and changed nothing. Drop the transaction, so that a retransmission is
             // proposed again with a new deadline.
             (_, Outcome::Refused(CommandRefusal::Late)) => {
@@ -159,6 +167,11 @@ impl Server<'_> {
 
     /// Sends the final response for the outcome of a command.
     fn answer(&mut self, cx: &mut Context<'_>, client: ClientRequest, intent: Intent, outcome: Outcome) {
+        debug_assert_ne!(
+            outcome,
+            Outcome::Refused(CommandRefusal::OutdatedId),
+            "such a request is handled again"
+        );
         match (intent, outcome) {
             (_, Outcome::Refused(refusal)) => self.responder.refuse(cx, client, &Refusal::Command(refusal)),
             (Intent::Publish(_), Outcome::Published { tag, lifetime }) => {
