@@ -114,6 +114,7 @@ impl Office for ManagerOffice {
             Integrations::new(connectors.clone(), pbxs.clone(), manager.egress.clone(), manager.pbxs.clone());
         let pbx_client = PbxClient::new(manager.dispatchers.clone(), self.sent_by.clone(), &self.secret);
         let auth = manager.auth.clone();
+        let has_accounts = manager.has_accounts;
         let link = &self.link;
         link.open(OfficeApi::new(manager, integrations.clone(), pbx_client, self.pbx_links.clone()));
 
@@ -125,6 +126,9 @@ impl Office for ManagerOffice {
         background.spawn("certificates of connectors", connectors.clone().keep_fresh());
         if let Some(tls) = pbxs.tls.clone() {
             background.spawn("certificates of AMI", tls.keep_fresh());
+        }
+        if has_accounts {
+            background.spawn("end of the demo", tasks::demo::run(link.clone()));
         }
         if let Some(auth) = auth {
             background

@@ -109,7 +109,8 @@ fn demo_accounts(api: &MemberApi, time: u64) -> Option<Work> {
     if api.pbxs.borrow().has_any {
         return None;
     }
-    let has_demo = api.has_demo_adapter || api.has_accounts && demo::is_in_directory(&api.known_catalogue());
+    let has_demo = api.has_demo_adapter
+        || api.has_accounts && !demo::open_in_catalogue(&api.known_catalogue()).is_empty();
     has_demo.then(|| {
         let mut health = Health::default();
         health.succeeded(time, ["accounts with public passwords are served".to_owned()]);

@@ -42,6 +42,22 @@ fn a_pbx_ends_the_demo_accounts_and_their_subscriptions_until_they_have_other_pa
 }
 
 #[test]
+fn the_demo_accounts_stay_closed_after_the_last_pbx_is_removed() {
+    let server = VEDETTE.up(&["--managers", "1"]);
+    let pbx = silent_pbx();
+    server.ctl(&["pbx", "add", "vedette.test", &address(&pbx), "--force"]);
+    until("the last account is blocked", || server.ctl(&["people", "show", "admin"]).contains("blocked"));
+
+    server.ctl(&["pbx", "vedette.test", "--remove"]);
+
+    for user in presence_agent::auth::demo::USERS {
+        let answer = || answer_text(&Phone::new(user, server.sip).subscribe("bob").0);
+        until("the agents know of the removal", || !answer().contains("Demo"));
+        assert!(answer().starts_with("403"), "{user}: {}", answer());
+    }
+}
+
+#[test]
 fn a_pbx_of_the_settings_ends_the_demo_accounts_of_the_directory_and_of_an_older_folder() {
     for is_older in [false, true] {
         let folder = tempfile::tempdir().unwrap();

@@ -1,7 +1,5 @@
 //! Passes each answer of billing to the part that asked, and each report of changed accounts to all parts.
 
-use tracing::warn;
-
 use super::{Agent, context, server};
 use crate::api::{ApiReply, Cause};
 use crate::auth::{Authorisation, AuthorisationRequest, BillingDecision, Invalidated, demo, peers};
@@ -30,11 +28,6 @@ impl Agent {
             return;
         }
         self.env.has_pbx = has_pbx;
-        if !has_pbx && !demo::accounts(&self.env).is_empty() {
-            warn!(
-                "The last PBX is removed, so the public passwords of the demo accounts work again. Erase these people, or set `auth.accounts`"
-            );
-        }
         self.recheck_demo_accounts(now);
     }
 

@@ -1,9 +1,10 @@
-//! The demo accounts. Their passwords are public, so they work only while the cluster has no PBX.
+//! The demo accounts. Their passwords are public, so a PBX ends them.
 //!
 //! The rule is not limited to the domain of the PBX, because users watch across domains, and an administrator has all domains of a tenant.
 
 use catalogue::Tenancy;
 use placement::PresentityKey;
+use proto::v1::SipAccount;
 use sip::digest::{Algorithm, ha1};
 
 use super::{Authorisation, AuthorisationRequest, BillingDecision, Proof};
@@ -18,9 +19,11 @@ pub fn password(user: &str) -> String {
     format!("{user}pw")
 }
 
-/// Returns whether an account of the catalogue has the public password of its user.
-pub fn is_in_directory(tenancy: &Tenancy) -> bool {
-    addresses(tenancy).any(|address| has_public_password(tenancy, &address))
+/// Returns the accounts of the catalogue that have the public password of their user, and are not blocked.
+pub fn open_in_catalogue(tenancy: &Tenancy) -> Vec<PresentityKey> {
+    let is_open =
+        |address: &String| public_account(tenancy, address).is_some_and(|account| !account.is_blocked);
+    addresses(tenancy).filter(is_open).map(|address| PresentityKey::restored(&address)).collect()
 }
 
 /// Returns the denial of a demo account in a cluster with a PBX.
@@ -56,19 +59,18 @@ pub(crate) fn accounts(env: &Environment) -> Vec<PresentityKey> {
 fn is_demo_account(env: &Environment, address: &str) -> bool {
     let Some((user, _)) = address.split_once('@') else { return false };
     if env.config.has_accounts {
-        USERS.contains(&user) && has_public_password(&env.tenancy, address)
+        USERS.contains(&user) && public_account(&env.tenancy, address).is_some()
     } else {
         ADAPTER_USERS.contains(&user) && env.config.settings.demo_accounts
     }
 }
 
-fn has_public_password(tenancy: &Tenancy, address: &str) -> bool {
-    let Some((user, domain)) = address.split_once('@') else { return false };
-    let account = tenancy.catalogue.present(address).and_then(|person| person.account);
-    account.is_some_and(|account| {
-        let [md5, ..] = catalogue::ha1s(&account, user);
-        !account.is_blocked && md5 == ha1(Algorithm::Md5, user, domain, &password(user))
-    })
+/// Returns the account of an address, if it has the public password of its user.
+fn public_account(tenancy: &Tenancy, address: &str) -> Option<SipAccount> {
+    let (user, domain) = address.split_once('@')?;
+    let account = tenancy.catalogue.present(address)?.account?;
+    let [md5, ..] = catalogue::ha1s(&account, user);
+    (md5 == ha1(Algorithm::Md5, user, domain, &password(user))).then_some(account)
 }
 
 fn addresses(tenancy: &Tenancy) -> impl Iterator<Item = String> {
