@@ -101,11 +101,11 @@ fn a_leader_that_shuts_down_waits_for_the_message_in_flight_and_sends_no_other()
     leave(&mut server, "m2", "or tea?");
     let first = register(&mut server, "r1");
 
-    assert!(!server.drain());
+    assert!(!server.begin_stop());
     let mut sent = server.receive_response(&udp(DESK), &first[0], 200);
     sent.extend(server.advance(100));
 
-    assert!(messages(sent).is_empty() && server.drain());
+    assert!(messages(sent).is_empty() && server.begin_stop());
 }
 
 #[test]

@@ -330,8 +330,8 @@ impl Server {
     }
 
     /// Begins the shutdown of the manager. Returns whether it can stop.
-    pub fn drain(&mut self) -> bool {
-        self.agent.drain();
+    pub fn begin_stop(&mut self) -> bool {
+        self.agent.begin_stop();
         self.agent.is_idle()
     }
 

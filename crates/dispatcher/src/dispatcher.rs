@@ -232,7 +232,7 @@ impl Dispatcher {
             shutdown.cancelled().await;
         }
 
-        receiver.proxy.lock().drain();
+        receiver.proxy.lock().begin_stop();
         accepting.stop().await;
         await_last_answers(&receiver).await;
         manager_link::announce_stop(&receiver).await;

@@ -28,7 +28,7 @@ use crate::local_addresses::{Flow, LocalAddresses};
 use crate::locator::Locator;
 use crate::network::{Network, Queue, full};
 use crate::observer::Observer;
-use crate::presence_side::{PresenceSide, Sender};
+use crate::presence_side::{PresenceSide, SenderAuthentication};
 use crate::refusal::ProxyRefusal;
 use crate::registrations::Registrations;
 use crate::settings::{AddedUpstream, ProxySettings};
@@ -266,7 +266,7 @@ impl PbxSide {
 
     /// Sends a request to the managers that this half has taken, but that no PBX or phone serves. The upstream has had its turn, so the
     /// request has no offer of the upstream; otherwise a SUBSCRIBE would go back and forth.
-    fn hand_back(&mut self, request: &Message, from: &Flow, sender: Sender, cx: &mut Context) {
+    fn hand_back(&mut self, request: &Message, from: &Flow, sender: SenderAuthentication, cx: &mut Context) {
         let parameters = self.via_parameters(request, from, cx.presence);
         self.request_managers(request, from, &ViaParameters { offer: None, ..parameters }, &sender, cx);
     }
@@ -279,7 +279,7 @@ impl PbxSide {
             _ => {
                 if cx.presence.check_source(request, from, cx.now, cx.network) {
                     let parameters = self.via_parameters(request, from, cx.presence);
-                    self.request_managers(request, from, &parameters, &Sender::Unverified, cx);
+                    self.request_managers(request, from, &parameters, &SenderAuthentication::Unverified, cx);
                 }
             }
         }
@@ -290,7 +290,7 @@ impl PbxSide {
         request: &Message,
         from: &Flow,
         parameters: &ViaParameters,
-        sender: &Sender,
+        sender: &SenderAuthentication,
         cx: &mut Context,
     ) {
         let PresenceSide { forwarder, local, .. } = &*cx.presence;

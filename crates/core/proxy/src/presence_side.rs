@@ -61,7 +61,7 @@ pub(crate) struct PresenceSide {
 
 /// Whether the sender of a request is authenticated.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Sender {
+pub(crate) enum SenderAuthentication {
     /// The managers still have to authenticate the sender.
     Unverified,
     /// The upstream has verified the sender by its own challenge. The phone cannot answer another challenge of the same realm.

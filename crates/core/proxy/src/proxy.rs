@@ -19,7 +19,7 @@ use crate::managers::{ManagerHealths, ManagerId, Pong};
 use crate::network::{DropReason, Network, ProxyEvent, Queue, ServerAddress, full};
 use crate::pbx_side::{Context, PbxSide};
 use crate::pending_requests::PendingRequests;
-use crate::presence_side::{PresenceSide, Sender};
+use crate::presence_side::{PresenceSide, SenderAuthentication};
 use crate::refusal::ProxyRefusal;
 use crate::settings::ProxySettings;
 use crate::throttle::{Admission, Excess, ThrottledSource};
@@ -255,12 +255,14 @@ impl Proxy {
         // A request in a manager's own subscription at a server skips the limit of refusals. After a takeover the server gets a 481 for
         // each dialog of the old manager, and would be blocked for that.
         if SubscriberTag::of(request).is_some() {
-            return self.request_managers(request, from, &Sender::Unverified, now, network);
+            return self.request_managers(request, from, &SenderAuthentication::Unverified, now, network);
         }
         // The SUBSCRIBE of a peer never goes to a PBX, so it cannot come back in a loop.
         if let Some(watcher) = self.presence.watcher_of_peer(request, from) {
             return match watcher {
-                Ok(watcher) => self.request_managers(request, from, &Sender::OfPeer(watcher), now, network),
+                Ok(watcher) => {
+                    self.request_managers(request, from, &SenderAuthentication::OfPeer(watcher), now, network)
+                }
                 Err(refusal) => self.presence.refuse(request, from, refusal, network),
             };
         }
@@ -277,7 +279,7 @@ impl Proxy {
             Method::Cancel => self.presence.cancel(request, from, now, network),
             _ => {
                 if self.presence.check_source(request, from, now, network) {
-                    self.request_managers(request, from, &Sender::Unverified, now, network);
+                    self.request_managers(request, from, &SenderAuthentication::Unverified, now, network);
                 }
             }
         }
@@ -288,7 +290,7 @@ impl Proxy {
         &mut self,
         request: &Message,
         from: &Flow,
-        sender: &Sender,
+        sender: &SenderAuthentication,
         now: Instant,
         network: &mut dyn Network,
     ) {

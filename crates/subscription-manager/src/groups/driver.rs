@@ -312,7 +312,7 @@ impl Driver {
     fn take_signal(&mut self, event: Signal) {
         match event {
             Signal::Shutdown => {
-                self.agent.drain();
+                self.agent.begin_stop();
                 self.shell.group.hurry_erasure();
             }
             Signal::Topology => self.follow_topology(),

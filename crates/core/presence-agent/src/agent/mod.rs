@@ -288,9 +288,9 @@ impl Agent {
     }
 
     /// Refuses new requests from now on; pending ones are completed.
-    pub fn drain(&mut self) {
+    pub fn begin_stop(&mut self) {
         self.status.draining = true;
-        self.jobs.mailboxes().drain();
+        self.jobs.mailboxes().begin_stop();
     }
 
     /// Returns whether no request and no delivery of a kept message is pending.

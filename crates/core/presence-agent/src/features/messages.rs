@@ -43,7 +43,7 @@ pub(crate) struct Mailboxes {
     /// Until then the response to the last kept message is expected.
     awaited_until: Option<Instant>,
     /// The node shuts down, and could not remove a message that a phone accepts.
-    is_draining: bool,
+    is_stopping: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -88,13 +88,13 @@ impl Mailboxes {
             clients,
             unanswered: BTreeMap::new(),
             awaited_until: None,
-            is_draining: false,
+            is_stopping: false,
         }
     }
 
     /// Follows the leadership, and sends the messages that are due. Without the lease another node may lead, so they wait.
     pub fn tick(&mut self, cx: &mut Context<'_>, term: Option<u64>) {
-        let leads = term.is_some() && !self.is_draining;
+        let leads = term.is_some() && !self.is_stopping;
         self.awaited_until.take_if(|until| *until <= cx.now.monotonic);
         if leads != std::mem::replace(&mut self.leads, leads) {
             (self.mailboxes, self.due) = Default::default();
@@ -120,8 +120,8 @@ impl Mailboxes {
     }
 
     /// Sends no more kept messages.
-    pub fn drain(&mut self) {
-        self.is_draining = true;
+    pub fn begin_stop(&mut self) {
+        self.is_stopping = true;
     }
 
     /// Returns whether the node can stop without the next leader repeating a message that a phone has accepted.

@@ -292,8 +292,8 @@ impl Deliveries {
         false
     }
 
-    /// Returns what the watcher has; `None` while a NOTIFY is in flight.
-    pub fn watcher(&self, id: SubscriptionId) -> Option<Accepted> {
+    /// Returns what the watcher has accepted; `None` while a NOTIFY is in flight.
+    pub fn accepted(&self, id: SubscriptionId) -> Option<Accepted> {
         let delivery = self.owned.get(&id).filter(|delivery| delivery.in_flight.is_none())?;
         let is_current = delivery.delivered > Position::default() && delivery.failures.is_none();
         Some(Accepted { delivered: delivery.delivered, document: delivery.document, is_current })

@@ -453,7 +453,7 @@ impl Notifier {
     fn obstacle(&self, cx: &Context<'_>, id: SubscriptionId) -> Option<&'static str> {
         if !self.deliveries.dirty().contains(&id) {
             None
-        } else if self.deliveries.watcher(id).is_none() {
+        } else if self.deliveries.accepted(id).is_none() {
             Some("the previous NOTIFY has no response yet")
         } else if self.deliveries.awaits_retry(id) {
             Some("the previous NOTIFY has failed, and its retry is not due")

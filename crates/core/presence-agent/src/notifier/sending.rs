@@ -173,7 +173,7 @@ impl Notifier {
         if self.scan.is_some() && self.deliveries.has_older_epoch(id, subscription.epoch) {
             return self.handle_gained(cx, id);
         }
-        let Some(watcher) = self.deliveries.watcher(id) else { return };
+        let Some(watcher) = self.deliveries.accepted(id) else { return };
         let dialog = &subscription.dialog;
         let epoch = subscription.epoch;
         let due = cx.shard.due_position_with(subscription, presentity);

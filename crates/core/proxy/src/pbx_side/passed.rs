@@ -19,7 +19,7 @@ use super::{Context, PbxSide};
 use crate::forward;
 use crate::local_addresses::Flow;
 use crate::pending_requests::Relayed;
-use crate::presence_side::Sender;
+use crate::presence_side::SenderAuthentication;
 
 /// By the hash of Call-ID and From tag.
 pub(super) struct PassedSubscriptions(Cache<u64, Passed>);
@@ -105,7 +105,7 @@ impl PbxSide {
                 // The phone's next request may answer a challenge of the managers.
                 self.passed.0.remove(&key(response));
                 match cx.presence.parse(edit.finish()) {
-                    Some(request) => self.hand_back(&request, &from, Sender::Unverified, cx),
+                    Some(request) => self.hand_back(&request, &from, SenderAuthentication::Unverified, cx),
                     None => cx.respond(phone, forward::without_via(response)),
                 }
             }

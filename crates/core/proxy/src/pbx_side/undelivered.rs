@@ -17,7 +17,7 @@ use crate::forward;
 use crate::local_addresses::{Flow, LocalAddresses};
 use crate::observer::phones;
 use crate::pending_requests::Relayed;
-use crate::presence_side::{PresenceSide, Sender};
+use crate::presence_side::{PresenceSide, SenderAuthentication};
 use crate::upstream::branch::RelayBranch;
 
 /// Messages that wait for the upstream at most. The response to any further one is final.
@@ -159,8 +159,8 @@ impl PbxSide {
         // With a 503 no server has checked the credentials: the upstream is overloaded, or cannot be reached.
         let is_checked = status != 503 && undelivered.challenged.peek(&challenge).is_some();
         let sender = match phones::authenticated(&relayed.request) {
-            Some(_) if is_checked => Sender::VerifiedByUpstream,
-            _ => Sender::Unverified,
+            Some(_) if is_checked => SenderAuthentication::VerifiedByUpstream,
+            _ => SenderAuthentication::Unverified,
         };
         self.hand_back(&relayed.request, &relayed.from, sender, cx);
         true

@@ -5,7 +5,7 @@ use sip::control::RequestOrigin;
 use sip::{Edit, Instant, Message, Method, Name};
 use smallvec::SmallVec;
 
-use super::{PresenceSide, RefusedOwnRequest, Sender};
+use super::{PresenceSide, RefusedOwnRequest, SenderAuthentication};
 use crate::branch::{self, InnerBranch, Key};
 use crate::forward::{self, Forwarded};
 use crate::local_addresses::Flow;
@@ -21,7 +21,7 @@ impl PresenceSide {
         request: &Message,
         from: &Flow,
         forwarded: Forwarded,
-        sender: &Sender,
+        sender: &SenderAuthentication,
         now: Instant,
         network: &mut dyn Network,
     ) {
@@ -183,15 +183,15 @@ impl PresenceSide {
     }
 
     /// Returns the request with the proof of its sender; `None` if the managers have to authenticate the sender.
-    fn with_proof(&self, request: &Bytes, sender: &Sender) -> Option<Bytes> {
+    fn with_proof(&self, request: &Bytes, sender: &SenderAuthentication) -> Option<Bytes> {
         match sender {
-            Sender::Unverified => None,
-            Sender::VerifiedByUpstream => {
+            SenderAuthentication::Unverified => None,
+            SenderAuthentication::VerifiedByUpstream => {
                 let message = self.parse(request.clone())?;
                 debug_assert_eq!(message.method(), Method::Message, "see `sip::Signed`");
                 Some(self.own_requests.sign(&message))
             }
-            Sender::OfPeer(watcher) => {
+            SenderAuthentication::OfPeer(watcher) => {
                 let request = self.parse(request.clone())?;
                 let edit = Edit::new(&request).strip(Name::PAssertedIdentity);
                 Some(edit.insert(Name::PAssertedIdentity, format!("<{}>", watcher.uri())).finish())

@@ -51,7 +51,7 @@ impl Proxy {
     }
 
     /// Stops accepting new requests; pending ones are completed.
-    pub fn drain(&mut self) {
+    pub fn begin_stop(&mut self) {
         self.presence.is_draining = true;
     }
 

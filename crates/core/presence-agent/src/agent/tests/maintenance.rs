@@ -46,7 +46,7 @@ fn a_manager_that_does_not_serve_answers_options_with_the_reason() {
     }
     assert_eq!(ping(&mut agent), "SIP/2.0 503 No Majority Of Managers");
 
-    agent.drain();
+    agent.begin_stop();
     assert_eq!(ping(&mut agent), "SIP/2.0 503 Manager Shuts Down");
 }
 
