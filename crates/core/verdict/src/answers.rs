@@ -1,5 +1,6 @@
 //! Turns the answers of the managers into the input of the verdict. Managers and API servers both use this conversion.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use proto::v1::{self, Health, NodeStatus, Work};
@@ -21,6 +22,7 @@ impl Observations {
         let work = Work::merged(nodes(answers).flat_map(|node| node.work.clone()));
         Observations {
             members: newest.members.iter().map(|member| observed(member, answers)).collect(),
+            is_one_machine: newest.members.iter().all(is_on_loopback),
             placed: newest.holders.iter().map(|holders| (holders.group, holders.voters.clone())).collect(),
             opening_group: newest.splitting.map(|split| split.child),
             failing_work: work.iter().filter(|work| work.is_failing()).map(failing).collect(),
@@ -34,6 +36,10 @@ impl Observations {
 
 fn nodes(answers: &[StatusAnswer]) -> impl Iterator<Item = &NodeStatus> {
     answers.iter().filter_map(|(_, answer)| answer.as_ref().ok())
+}
+
+fn is_on_loopback(member: &v1::Member) -> bool {
+    member.grpc.parse().is_ok_and(|address: SocketAddr| address.ip().is_loopback())
 }
 
 fn observed(member: &v1::Member, answers: &[StatusAnswer]) -> ObservedMember {

@@ -223,12 +223,13 @@ fn layout(observations: &Observations, groups: &[GroupState<'_>]) -> Vec<Finding
         return vec![FindingKind::FewManagers.at(ServicePart::Cluster, text, "Run at least three managers. After a restore or a promotion, check that the other managers run and join.")];
     }
     let mut findings = Vec::new();
-    if observations.serving_site().any(|member| member.zone.is_empty()) {
+    // On one machine no zone could separate the managers, so the warning would have no remedy.
+    if !observations.is_one_machine && observations.serving_site().any(|member| member.zone.is_empty()) {
         let text = "Managers without a zone may share a machine or a data centre, and fail together.";
         findings.push(FindingKind::NoZones.at(
             ServicePart::Cluster,
             text,
-            "On several machines set `manager.zone`; the Helm chart does so from Kubernetes 1.35 on.",
+            "Set `manager.zone` of each manager to the name of its machine or data centre.",
         ));
     }
     for state in groups {

@@ -13,6 +13,8 @@ use crate::register::ProcessSighting;
 pub struct Observations {
     /// The members of the newest topology.
     pub members: Vec<ObservedMember>,
+    /// The managers reach each other on loopback, as those of `vedette up` do.
+    pub is_one_machine: bool,
     /// The groups that not every manager holds, with the voters that the topology gives them.
     pub placed: BTreeMap<u32, Vec<u64>>,
     /// The new group of a split in progress. It is judged once the split has ended.

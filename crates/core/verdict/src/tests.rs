@@ -27,6 +27,20 @@ fn a_weak_layout_is_a_warning() {
 }
 
 #[test]
+fn managers_on_one_machine_need_no_zones() {
+    let warns = |addresses: [&str; 3]| {
+        let member = |grpc: &str| proto::v1::Member { grpc: grpc.into(), ..Default::default() };
+        let status = proto::v1::NodeStatus { members: addresses.map(member).into(), ..Default::default() };
+        let is_one_machine = Observations::of(&[(addresses[0].into(), Ok(status))]).is_one_machine;
+        found(&Observations { is_one_machine, ..cluster("   ", 0) })
+    };
+
+    assert_eq!(warns(["127.0.0.1:7101", "127.0.0.2:7102", "[::1]:7103"]), NONE);
+    assert_eq!(warns(["192.0.2.1:7100", "192.0.2.2:7100", "192.0.2.3:7100"]), ["no_zones"]);
+    assert_eq!(warns(["m1:7100", "m2:7100", "m3:7100"]), ["no_zones"]);
+}
+
+#[test]
 fn a_manager_that_answers_without_a_current_replica_does_not_count() {
     let mut observed = cluster("abc", 0);
     report(&mut observed, 1).groups[2].lags.insert(3, LONG);

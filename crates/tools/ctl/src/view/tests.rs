@@ -14,8 +14,6 @@ Phones are served, but a part has failed.
 Can fail without harm: nothing.
 fault:   Manager m3 does not answer: Connection refused (os error 111).
          Start it, or check its network. If it is gone for good: `vedette ctl member remove m3`.
-warning: Managers without a zone may share a machine or a data centre, and fail together.
-         On several machines set `manager.zone`; the Helm chart does so from Kubernetes 1.35 on.
 
 3 managers, 1 not answering; cluster 0000000000000abc, level 1
 totals: presentities 3, publications 2, bindings 0, subscriptions 5
