@@ -29,7 +29,7 @@ const REMEDIES: [(&str, &str); 8] = [
 pub enum Failure {
     #[error("{0}")]
     Usage(String),
-    #[error("no server answers at {api} ({reason}): {}", remedy_for_no_answer(.reason))]
+    #[error("no server answers at {api} ({reason}): {}", remedy_for_no_answer(.api, .reason))]
     Unreachable { api: String, reason: String },
     #[error("the server at {api} is not Vedette's API ({reason}): set --api URL or VEDETTE_API to the API")]
     NotVedette { api: String, reason: String },
@@ -132,13 +132,16 @@ fn explanation(status: u16, Refusal { error, hint, request_id, .. }: &Refusal) -
     format!("{error}; {hint} (request {request_id})")
 }
 
-fn remedy_for_no_answer(reason: &str) -> &'static str {
+fn remedy_for_no_answer(api: &str, reason: &str) -> &'static str {
     if reason.contains("the proxy ") {
         "check --api-proxy"
     } else if reason.contains("connection closed before message completed") {
         "the command may have taken effect, so look before you repeat it; --api URL or VEDETTE_API names another server"
+    } else if api == crate::API {
+        "if this machine is part of a cluster, set --api URL or VEDETTE_API to a running API server, or ask the managers with \
+         --config FILE; otherwise start Vedette with `vedette up`"
     } else {
-        "start one with `vedette up`, or set --api URL or VEDETTE_API to another; without both, --config FILE asks the managers"
+        "start that server, or set --api URL or VEDETTE_API to another; without both, --config FILE asks the managers"
     }
 }
 

@@ -680,6 +680,17 @@ mod tests {
             .to_string();
 
         assert!(failure.starts_with(&format!("no server answers at http://{closed}")), "{failure}");
-        assert!(failure.contains("vedette up") && !failure.contains('\n'), "{failure}");
+        assert!(failure.contains("start that server") && !failure.contains('\n'), "{failure}");
+    }
+
+    #[test]
+    fn a_new_cluster_is_advised_only_for_the_default_address() {
+        let advises_up = |api: &str| {
+            let api = Client::new(api).unwrap().api().to_owned();
+            Failure::Unreachable { api, reason: "refused".into() }.to_string().contains("vedette up")
+        };
+
+        assert!(advises_up(API));
+        assert!(!advises_up("http://node-2.test:8080"));
     }
 }
