@@ -82,6 +82,20 @@ pub enum RequestFailure {
     Redirects,
 }
 
+impl RequestFailure {
+    const NO_PUBLIC_ADDRESS: &str = "the host has no public address";
+
+    /// Returns whether the server may be in a network that the guard does not permit. For a tenant that includes an unknown host,
+    /// because a different answer would show which inner hosts exist.
+    pub fn may_be_private(&self) -> bool {
+        match self {
+            RequestFailure::Forbidden(forbidden) => matches!(forbidden, Forbidden::Address(_)),
+            RequestFailure::Unanswered(reason) => reason.ends_with(RequestFailure::NO_PUBLIC_ADDRESS),
+            _ => false,
+        }
+    }
+}
+
 /// Finds the addresses of a host name.
 pub trait HostLookup: Send + Sync + 'static {
     fn lookup(&self, host: &str) -> Lookup;
@@ -197,7 +211,7 @@ impl Connect {
             found.sort_by_key(IpAddr::is_ipv6);
         }
         let missing = if self.guard.hides_inner_hosts {
-            "the host has no public address"
+            RequestFailure::NO_PUBLIC_ADDRESS
         } else {
             "the host has no address"
         };

@@ -43,10 +43,7 @@ async fn read(
     order: &CalendarOrder,
 ) -> Result<CalendarResult, String> {
     let client = client?;
-    let (fetched, _permit) = fetch(&client, order).await.map_err(|failure| match failure {
-        RequestFailure::TooLong(max) => refusal(BadCalendar::TooLarge(max)),
-        failure => failure.to_string(),
-    })?;
+    let (fetched, _permit) = fetch(&client, order).await.map_err(reason_of)?;
     let Fetched::Changed { body, validators: Validators { etag, last_modified } } = fetched else {
         return Ok(CalendarResult::Unchanged);
     };
@@ -85,10 +82,37 @@ async fn parse(
     Ok(CalendarResult::Read(meetings, Box::new(last_read), version))
 }
 
+fn reason_of(failure: RequestFailure) -> String {
+    match failure {
+        RequestFailure::TooLong(max) => refusal(BadCalendar::TooLarge(max)),
+        _ if failure.may_be_private() => {
+            format!("{failure}; `manager.calendar_networks` lists the permitted private networks")
+        }
+        _ => failure.to_string(),
+    }
+}
+
 /// Returns the reason, and counts a file above the limit.
 fn refusal(bad: BadCalendar) -> String {
     if matches!(bad, BadCalendar::TooLarge(_)) {
         counter!(FULL, "bound" => "calendar").increment(1);
     }
     bad.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use connectors::guard::Forbidden;
+
+    use super::*;
+
+    #[test]
+    fn the_refusal_of_a_private_server_names_the_setting() {
+        let names_setting = |failure| reason_of(failure).contains("`manager.calendar_networks`");
+
+        assert!(names_setting(Forbidden::Address([10, 0, 0, 1].into()).into()));
+        assert!(names_setting(RequestFailure::Unanswered("the host has no public address".into())));
+        assert!(!names_setting(RequestFailure::Unanswered("connection refused".into())));
+        assert!(!names_setting(RequestFailure::Status(404)));
+    }
 }

@@ -637,6 +637,7 @@ refusal-slow-server = keine vollständige Antwort innerhalb von { $seconds } s
 refusal-no-host = der Server wurde nicht gefunden
 refusal-private-host = der Server hat keine öffentliche Adresse
 refusal-private-address = die Adresse { $address } ist nicht öffentlich; nur der Betreiber kann ihr Netz freigeben
+refusal-calendar-networks = die Einstellung manager.calendar_networks nennt die freigegebenen privaten Netze
 refusal-calendar-owner = auch abgelehnte Termine zählen, weil Ihre E-Mail-Adresse unbekannt ist; wenden Sie sich an Ihren Administrator
 
 ## Refusals of typed addresses, numbers and patterns

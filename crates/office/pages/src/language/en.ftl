@@ -678,6 +678,8 @@ refusal-slow-server = no complete answer within { $seconds } s
 refusal-no-host = the host has no address
 refusal-private-host = the host has no public address
 refusal-private-address = the address { $address } is not public; only an operator can permit its network
+refusal-calendar-networks = the setting manager.calendar_networks lists the permitted private networks
+    .original = `manager.calendar_networks` lists the permitted private networks
 refusal-calendar-owner = declined meetings count too, because your mail address is unknown; ask your administrator
     .original = the owner is unknown, so declined meetings count too; set `owner`, or the person's mail address
 
