@@ -18,6 +18,10 @@ fn people_are_imported_found_by_name_and_erased() {
     assert_eq!(refused.status.code(), Some(1));
     assert!(text(&refused.stdout).contains("line 4: this row has 7 cells"), "{refused:?}");
     assert!(text(&run(&server, &["people", "import", "-", "--preview"], STAFF).stdout).contains("2 to add"));
+    for (flag, needs_confirm) in [("--hide-missing", true), ("--complete", false)] {
+        let preview = text(&run(&server, &["people", "import", "-", "--preview", flag], STAFF).stdout);
+        assert_eq!(preview.ends_with("with --confirm to store them\n"), needs_confirm, "{preview}");
+    }
     assert_eq!(server.ctl(&["people", "search", "quandt"]), "no people\n");
     assert_eq!(
         text(&run(&server, &["people", "import", "-"], STAFF).stdout),
@@ -81,6 +85,9 @@ fn a_number_that_billing_gives_to_another_account_names_nobody_in_the_directory(
 
     let report = text(&[imported.stdout, imported.stderr].concat());
     assert!(report.contains("1 added") && report.contains("an alias of the account bob@"), "{report}");
+    let preview =
+        run(&server, &["people", "import", "-", "--preview"], "user,password\ndora,a-long-secret\n");
+    assert!(text(&preview.stderr).contains("of the file are left out"), "{preview:?}");
     for line in [
         "people invite 101@vedette.test",
         "token add phone --role user --scope 101@vedette.test",

@@ -193,13 +193,22 @@ fn view(imported: &Imported) -> String {
     let refused =
         imported.rows.iter().filter(|row| RowAction::named(&row.action) == Some(RowAction::Refused));
     parts.extend(listed("refused", refused.map(with_reason).collect()));
-    let next = if imported.preview && imported.refused == 0 && !imported.rows.is_empty() {
-        "; run it without --preview to store them"
-    } else {
-        ""
-    };
-    parts.push(imported.summary() + next);
+    parts.push(imported.summary() + next_step(imported));
     parts.join("\n\n")
+}
+
+/// Returns the end of the last line: how to store what a preview shows.
+fn next_step(imported: &Imported) -> &'static str {
+    if !imported.preview || imported.refused > 0 || imported.rows.is_empty() {
+        return "";
+    }
+    // `needs_confirmation` is also set if many people are only listed as missing, and such an import is stored without --confirm.
+    let moves = imported.rows.iter().any(|row| !row.former_address.is_empty());
+    if imported.needs_confirmation && (imported.hidden > 0 || moves) {
+        "; run it without --preview and with --confirm to store them"
+    } else {
+        "; run it without --preview to store them"
+    }
 }
 
 fn changes(rows: &[ImportedRow]) -> String {
