@@ -104,9 +104,10 @@ pub async fn change_person(
     let address = service.addresses.person_address(&caller, &address)?;
     let set = body(sent, PERSON_HINT)?;
     // The path may have an alias.
-    let address = match service.people.get(&caller, &address).await {
+    let (address, tenant) = match service.people.get(&caller, &address).await {
         Ok(details) => {
-            crate::features::people::record(&details).ok_or_else(|| no_person(&address))?.address.clone()
+            let person = crate::features::people::record(&details).ok_or_else(|| no_person(&address))?;
+            (person.address.clone(), details.tenant)
         }
         // The details need the group of the person, but the change needs only the catalogue. Every manager resolves an alias.
         Err(error)
@@ -114,7 +115,7 @@ pub async fn change_person(
                 && (set.address.is_empty()
                     || service.addresses.person_address(&caller, &set.address)? == address) =>
         {
-            address.to_string()
+            (address.to_string(), String::new())
         }
         Err(error) => return Err(error),
     };
@@ -126,9 +127,9 @@ pub async fn change_person(
             hint,
         ));
     }
-    Ok(changed(
-        service.people.set(&caller, v1::PersonFields { address, ..set.into() }, false, &condition).await?,
-    ))
+    let fields = v1::PersonFields { address, ..set.into() };
+    let Tagged(person, revision) = changed(service.people.set(&caller, fields, false, &condition).await?);
+    Ok(Tagged(json::Person { tenant, ..person }, revision))
 }
 
 pub async fn renumber_person(

@@ -77,7 +77,7 @@ pub struct Person {
     pub blocked: bool,
     #[serde(skip_serializing_if = "is_false")]
     pub publishes_for_domain: bool,
-    /// Only in the answer to a GET of one person.
+    /// Only in the answer to a GET or a PATCH of one person. A PATCH omits it while the person's group is unavailable.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub tenant: String,
     /// The registered phones; only in the answer to a GET of one person.

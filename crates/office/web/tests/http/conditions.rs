@@ -118,6 +118,19 @@ async fn the_form_of_a_person_does_not_replace_a_change_that_overtakes_it() {
 }
 
 #[tokio::test]
+async fn the_answer_to_a_patch_of_a_person_has_the_tenant_as_a_get_has() {
+    let managers = TestManager::pair().await;
+    let api = Api::start(&[&managers[0].address]).await;
+    api.add_person("bob", "Bob").await;
+    let read = api.operate(Method::GET, BOB, Value::Null).await;
+
+    let changed = api.operate(Method::PATCH, BOB, name("Robert")).await;
+
+    assert!(read["tenant"].is_string(), "{read}");
+    assert_eq!(changed["tenant"], read["tenant"]);
+}
+
+#[tokio::test]
 async fn the_repeat_of_a_stored_write_succeeds_although_its_condition_has_become_false() {
     let managers = TestManager::pair().await;
     let api = Api::start(&[&managers[0].address, &managers[1].address]).await;
