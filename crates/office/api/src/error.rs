@@ -71,7 +71,8 @@ impl ApiError {
     }
 
     pub fn unauthorized(error: &str) -> ApiError {
-        let hint = "send the header `Authorization: Bearer TOKEN` with one of `http.token` and `http.tokens`, or a stored token";
+        let hint = "send the header `Authorization: Bearer TOKEN` with one of `http.token` and `http.tokens`, or a stored token; \
+            `vedette up` prints the token that it creates, and keeps it in the file `token` of its data folder";
         ApiError::new(StatusCode::UNAUTHORIZED, error, hint).inviting(Invitation::Authenticate)
     }
 

@@ -131,6 +131,17 @@ async fn the_answer_to_a_patch_of_a_person_has_the_tenant_as_a_get_has() {
 }
 
 #[tokio::test]
+async fn a_write_without_a_token_is_told_where_the_token_of_a_single_server_is() {
+    let managers = TestManager::pair().await;
+    let api = Api::start(&[&managers[0].address]).await;
+
+    let (status, refusal) = api.ask(Method::PATCH, BOB, None, &name("Robert")).await;
+
+    assert_eq!(status, 401);
+    assert!(refusal["hint"].to_string().contains("the file `token` of its data folder"), "{refusal}");
+}
+
+#[tokio::test]
 async fn the_repeat_of_a_stored_write_succeeds_although_its_condition_has_become_false() {
     let managers = TestManager::pair().await;
     let api = Api::start(&[&managers[0].address, &managers[1].address]).await;
