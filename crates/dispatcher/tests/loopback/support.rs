@@ -1,4 +1,7 @@
 //! Simulated phones and managers on loopback.
+//!
+//! These phones are bare sockets, not phones of the test kit. The tests send malformed and partial messages, choose branches, and check each
+//! retransmission and the end of a connection. The kit's phone hides all that, and would block the thread on which the dispatcher runs.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

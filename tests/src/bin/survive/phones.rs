@@ -1,5 +1,8 @@
 //! All phones behind one UDP socket: their transactions, retransmissions and schedule.
 //!
+//! These are not phones of the test kit, which have a socket and a thread each and wait for every answer. A run has thousands of phones,
+//! and counts their retransmissions and time-outs.
+//!
 //! One thread reads the socket, so that no datagram is lost while the main thread is busy. Everything else runs in
 //! `run_until`, on the main thread.
 

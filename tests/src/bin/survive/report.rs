@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use sip::Message;
 
 use crate::probe::Refused;
-use crate::request::retry_after;
 use crate::watcher::Notified;
 
 /// The counters of all phones over all rounds.
@@ -105,7 +104,7 @@ impl Tally {
             412 => {}
             status => *self.refused.entry((method, status)).or_default() += 1,
         }
-        retry_after(answer).unwrap_or(PAUSE)
+        answer.retry_after().map_or(PAUSE, |seconds| Duration::from_secs(seconds.into()))
     }
 }
 

@@ -1,9 +1,8 @@
 //! The headers that all requests of phones have.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
-use sip::{Instant, Message, Name, RequestWriter};
+use sip::{Instant, Name, RequestWriter};
 
 /// The headers that are constant in a dialog or a sequence of PUBLISHes, and the CSeq.
 #[derive(Clone, Debug)]
@@ -78,11 +77,4 @@ pub struct Via {
 }
 
 /// In seconds. Longer than any run, so that nothing expires.
-const LIFETIME: u32 = 7200;
-
-/// Returns the value of Retry-After.
-pub fn retry_after(answer: &Message) -> Option<Duration> {
-    let value = answer.text(Name::RetryAfter)?;
-    let digits: String = value.chars().take_while(char::is_ascii_digit).collect();
-    digits.parse().ok().map(Duration::from_secs)
-}
+pub const LIFETIME: u32 = 7200;
