@@ -1,5 +1,7 @@
 //! The small company of the catalogue's tests, and plans for it.
 
+// The catalogue's own tests need this file too. A crate for it would link a second copy of the catalogue into those tests, with other
+// types, and a public module would put test code into the server.
 #[path = "../../../core/catalogue/src/testing.rs"]
 #[expect(dead_code, reason = "the tests of the catalogue use the rest")]
 mod company;
