@@ -151,7 +151,9 @@ Example:
     #[command(after_help = "\
 Examples:
   vedette ctl watch alice@vedette.test
-  vedette ctl watch alice@vedette.test --json | jq .basic")]
+  vedette ctl watch alice@vedette.test --json | jq .basic
+
+The columns are the time, the basic status of RFC 3863 (open: can be reached; or closed), the status and the note.")]
     Watch {
         /// An address such as alice@vedette.test
         uri: String,
@@ -485,6 +487,10 @@ async fn perform(
             let done =
                 client.call(routes::SET_SOURCE.at([&publish.uri, &publish.source]).body(&body)).await?;
             warn(&done.warning);
+            // The line on the standard output repeats the name as it was typed, because scripts may compare it.
+            if let Some(remark) = view::other_name(&body.status).filter(|_| !as_json) {
+                eprintln!("vedette ctl: {remark}");
+            }
             answer(out, as_json, &done, |done| view::published(done, &body))
         }
         Command::Policy(args) => policy::policy(client, args, as_json, out).await,

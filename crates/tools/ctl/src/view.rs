@@ -8,6 +8,7 @@ use http_api::json::{
     ClusterStatus, GroupCounts, History, ManagerStatus, Member, MemberSupport, NodeStatus, PresentityState,
     SeenCall, SetSource, Source, SourceChanged, Sources, UpgradeStatus, Watchers,
 };
+use presence::status::Status;
 
 use super::table::Align::{Left, Right, Whole};
 use super::table::{Table, WIDTH, cut, printable, printable_lines};
@@ -187,6 +188,15 @@ pub fn change(state: &PresentityState, now: SystemTime) -> String {
     let line =
         format!("{}  {:<6}  {state_text:<24}  {}", time(now), state.basic, or_dash(state.notes.join(" | ")));
     cut(&printable(&line), WIDTH)
+}
+
+/// The names of the columns of [`change`].
+pub const CHANGE_HEADING: &str = "TIME       BASIC   STATUS                    NOTE";
+
+/// Returns a remark if a status was typed with another name than the one that Vedette shows.
+pub fn other_name(typed: &str) -> Option<String> {
+    let name = Status::parse(typed)?.name();
+    (name != typed).then(|| printable(&format!("{typed} is shown as {name}")))
 }
 
 pub fn published(done: &SourceChanged, set: &SetSource) -> String {

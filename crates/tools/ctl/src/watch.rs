@@ -2,7 +2,7 @@
 //!
 //! When the API restarts, it reconnects, reports the interruption, and does not repeat a state that is already printed.
 
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 use std::time::{Duration, SystemTime};
 
 use http_api::json::PresentityState;
@@ -35,7 +35,9 @@ pub async fn until_interrupted(
 
 async fn follow(client: &Client, uri: &str, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let mut stream = open(client, uri).await?;
-    let mut screen = Screen { out, as_json, shown: None };
+    // A script reads only changes, so the heading is for a terminal.
+    let heading = (!as_json && std::io::stdout().is_terminal()).then_some(view::CHANGE_HEADING);
+    let mut screen = Screen { out, as_json, heading, shown: None };
     loop {
         let reason = screen.show_all(stream).await?;
         notice(&format!("the connection to the API at {} is lost ({reason}); reconnecting", client.api()));
@@ -63,6 +65,8 @@ fn notice(text: &str) {
 struct Screen<'a> {
     out: &'a mut dyn Write,
     as_json: bool,
+    /// Printed before the first state.
+    heading: Option<&'static str>,
     shown: Option<PresentityState>,
 }
 
@@ -92,6 +96,9 @@ impl Screen<'_> {
     fn show(&mut self, state: PresentityState) -> Result<(), Failure> {
         if self.shown.as_ref() == Some(&state) {
             return Ok(());
+        }
+        if let Some(heading) = self.heading.take() {
+            writeln!(self.out, "{heading}")?;
         }
         let line = match self.as_json {
             true => serde_json::to_string(&state)?,
@@ -143,10 +150,10 @@ mod tests {
         format!("http://{address}")
     }
 
-    fn states(positions: &[&str]) -> axum::response::Response {
-        let state = |position: &&str| PresentityState {
+    fn state(position: &str) -> PresentityState {
+        PresentityState {
             presentity: "sip:alice@vedette.test".into(),
-            position: (*position).into(),
+            position: position.into(),
             basic: "open".into(),
             notes: vec![],
             activities: vec![],
@@ -154,10 +161,28 @@ mod tests {
             calls: vec![],
             counts: Default::default(),
             document: String::new(),
-        };
+        }
+    }
+
+    fn states(positions: &[&str]) -> axum::response::Response {
         let events: Vec<_> =
             positions.iter().map(|p| Event::default().json_data(state(p)).unwrap()).collect();
         Sse::new(stream::iter(events.into_iter().map(Ok::<_, Infallible>))).into_response()
+    }
+
+    #[test]
+    fn the_heading_stands_once_above_its_columns() {
+        let mut out = Vec::new();
+        let mut screen =
+            Screen { out: &mut out, as_json: false, heading: Some(view::CHANGE_HEADING), shown: None };
+
+        screen.show(state("1.0")).unwrap();
+        screen.show(state("2.0")).unwrap();
+
+        let text = String::from_utf8(out).unwrap();
+        let lines: Vec<_> = text.lines().collect();
+        assert_eq!(lines.len(), 3, "{text}");
+        assert_eq!(lines[0].find("BASIC"), lines[1].find("open"), "{text}");
     }
 
     #[tokio::test]
