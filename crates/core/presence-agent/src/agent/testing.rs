@@ -1,7 +1,7 @@
 //! Agents for tests, and a manager: an agent with a log that commits every proposal.
 
 use bytes::Bytes;
-use placement::{PresentityKey, Urgency};
+use placement::{GroupId, PresentityKey, Slot, Urgency};
 use presence::status::Status;
 use presence::time::Timestamp;
 use proto::v1::command::Kind;
@@ -34,6 +34,8 @@ pub struct Manager {
     pub requests: u32,
     /// No leader receives the commands that record subscriptions.
     pub fails_subscriptions: bool,
+    /// This slot leaves the group, as in a split, between the proposal of the next subscription and its entry.
+    pub moving_slot: Option<Slot>,
     index: u64,
 }
 
@@ -55,6 +57,7 @@ impl Manager {
             questions: Vec::new(),
             urgencies: Vec::new(),
             fails_subscriptions: false,
+            moving_slot: None,
             index,
             requests: state.map_or(0, |state| state.requests),
         };
@@ -158,9 +161,13 @@ impl Manager {
             }
             for (ticket, command, urgency) in lab.proposed {
                 let decoded: proto::v1::Command = prost::Message::decode(command.clone()).unwrap();
-                if self.fails_subscriptions && matches!(decoded.kind, Some(Kind::Subscribe(_))) {
+                let is_subscription = matches!(decoded.kind, Some(Kind::Subscribe(_)));
+                if self.fails_subscriptions && is_subscription {
                     self.agent.handle_failed(ticket, now);
                     continue;
+                }
+                if let Some(slot) = self.moving_slot.take_if(|_| is_subscription) {
+                    self.agent.shard.forget_slots([(slot, GroupId(2))]);
                 }
                 self.urgencies.push(urgency);
                 self.index += 1;

@@ -1,5 +1,6 @@
 use std::collections::BTreeSet;
 
+use placement::Slot;
 use presence::status::Status;
 
 use crate::agent::testing::{Manager, config, now};
@@ -19,6 +20,22 @@ fn a_reload_changes_quotas_but_not_the_sizes_of_tables() {
 
     assert_eq!(manager.request("PUBLISH sip:bob@lab.test", "", BODY), 413);
     assert_eq!(manager.request("SUBSCRIBE sip:bob@lab.test", "", ""), 200);
+}
+
+#[test]
+fn a_subscribe_whose_quota_was_counted_before_a_split_is_proposed_again_and_accepted() {
+    let subscribe = |moving_slot| {
+        let mut manager = Manager::start(config(false), None);
+        manager.moving_slot = moving_slot;
+        let identity = "P-Asserted-Identity: <sip:bob@lab.test>\r\n";
+        let status = manager.request("SUBSCRIBE sip:bob@lab.test", identity, "");
+        (status, manager.urgencies.len())
+    };
+    let (_, usual_proposals) = subscribe(None);
+
+    let overtaken = subscribe(Some(Slot::of_text("somebody@else.test")));
+
+    assert_eq!(overtaken, (200, usual_proposals + 1));
 }
 
 #[test]
