@@ -10,8 +10,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use futures_util::future::BoxFuture;
-use futures_util::future::join;
+use futures_util::StreamExt;
+use futures_util::future::{BoxFuture, join};
+use futures_util::stream::FuturesOrdered;
 use hickory_resolver::config::{
     ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts,
 };
@@ -37,7 +38,7 @@ pub struct DnsSettings {
     /// Empty: the name servers of the system.
     pub name_servers: Vec<SocketAddr>,
     pub system: SystemDns,
-    /// The time for an answer; then the query is repeated, or sent to the next name server.
+    /// The time for an answer; then the query is repeated once, or sent to the next name server.
     pub timeout: Duration,
     /// The most queries of one search at the same time.
     pub parallel: usize,
@@ -72,6 +73,8 @@ struct Sources {
     search_list: Vec<Name>,
     /// A name with fewer dots is tried with the search list first (resolv.conf(5)).
     ndots: usize,
+    /// The time for a query with its repetitions at all name servers.
+    query_timeout: Duration,
 }
 
 /// The records and the end of their validity.
@@ -87,6 +90,15 @@ impl Client {
 
     pub(crate) fn parallel(&self) -> usize {
         self.settings.parallel.max(1)
+    }
+
+    pub(crate) fn timeout(&self) -> Duration {
+        self.settings.timeout
+    }
+
+    pub(crate) fn is_in_hosts_file(&self, host: &str) -> bool {
+        let (Some(sources), Ok(name)) = (self.sources(), host.into_name()) else { return false };
+        sources.absolute_names(name).iter().any(|name| sources.in_hosts_file(name).is_some())
     }
 
     /// Returns `None` if the query fails. Boxed, because each crate that awaits it would compile the resolver again.
@@ -144,7 +156,7 @@ impl Client {
         if let Err(error) = file.and_then(|file| hosts.read_hosts_conf(file)) {
             debug!(%error, "The hosts file cannot be read");
         }
-        Ok(Sources { resolver, hosts, search_list, ndots })
+        Ok(Sources { resolver, hosts, search_list, ndots, query_timeout: self.settings.timeout * 2 })
     }
 
     /// Returns `None` if the settings have name servers, or the system has none.
@@ -179,9 +191,14 @@ impl Sources {
             return Ok(Some(answer));
         }
         let mut result = Ok(None);
+        // Ask for all names at once. Otherwise each domain of the search list would add its time-out.
+        let mut answers = FuturesOrdered::new();
         for tried in names {
             let is_as_written = tried.num_labels() == written.num_labels();
-            match self.answer(question, tried).await {
+            answers.push_back(async move { (is_as_written, self.answer(question, tried).await) });
+        }
+        while let Some((is_as_written, answer)) = answers.next().await {
+            match answer {
                 Ok(Some(answer)) => return Ok(Some(answer)),
                 Ok(None) => {}
                 // A later name, such as one under a wildcard, would lead to another server.
@@ -238,7 +255,8 @@ impl Sources {
 
     /// Returns `None` if the name does not exist, or has no such records.
     async fn query(&self, name: Name, kind: RecordType) -> Result<Option<Lookup>, NetError> {
-        match self.resolver.lookup(name, kind).await {
+        let lookup = tokio::time::timeout(self.query_timeout, self.resolver.lookup(name, kind));
+        match lookup.await.unwrap_or(Err(NetError::Timeout)) {
             Ok(lookup) => Ok(Some(lookup).filter(|lookup| !lookup.answers().is_empty())),
             Err(error) if error.is_no_records_found() => Ok(None),
             Err(error) => Err(error),

@@ -1,20 +1,22 @@
 //! Finds the servers of upstreams, PBXs, control links and peers in the DNS, and follows their changes.
 //!
-//! [`Search`] has the rules of RFC 3263, and `client` sends its queries.
+//! [`Search`] has the rules of RFC 3263, and `client` sends its queries. `fallback` decides what follows from a failed query for SRV records.
 
 mod client;
+mod fallback;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use client::Client;
 pub use client::{DnsSettings, SystemDns};
+use fallback::Fallback;
 use futures_util::{StreamExt, stream};
-use proxy::upstream::locate::{Destination, Search};
+use proxy::upstream::locate::{Destination, DnsQuestion, Search};
 use proxy::upstream::servers::ServerList;
 use sip::Transport;
 use sip::remote::RemoteServer;
-use tracing::warn;
+use tracing::{debug, warn};
 
 /// Clones share their cache. The default has no name server, and finds only destinations that are addresses.
 #[derive(Clone, Default)]
@@ -37,15 +39,17 @@ const MIN_PAUSE: Duration = Duration::from_secs(5);
 const MAX_PAUSE: Duration = Duration::from_secs(300);
 /// The pause after the first search that fails or finds no server. It doubles up to [`MIN_PAUSE`].
 const FIRST_RETRY: Duration = Duration::from_secs(1);
+/// For so many time-outs of a name server, the address of a name does not replace SRV records whose queries fail.
+const SRV_PATIENCE: u32 = 8;
 
 impl Dns {
     pub fn new(settings: DnsSettings) -> Dns {
         Dns(Some(Arc::new(Client::new(settings))))
     }
 
-    /// Looks a destination up once.
+    /// Looks a destination up once. There is no later search to wait for, so a failed query counts as one without records.
     pub async fn locate(&self, destination: &Destination, transports: &[Transport]) -> FoundServers {
-        self.run(&mut Search::new(destination, transports)).await.0
+        self.run(&mut Search::new(destination, transports), &mut Fallback::default()).await.0
     }
 
     /// Passes the first result and each different result to `changed`. Returns only if the destination is an address.
@@ -58,8 +62,21 @@ impl Dns {
         let mut search = Search::new(destination, transports);
         let mut known = None;
         let mut retry = FIRST_RETRY;
+        let mut fallback = Fallback::default();
+        let patience = self.0.as_ref().map_or(Duration::ZERO, |client| client.timeout() * SRV_PATIENCE);
         loop {
-            let (found, valid_until) = self.run(&mut search).await;
+            let begun = Instant::now();
+            let (mut found, valid_until) = self.run(&mut search, &mut fallback).await;
+            if fallback
+                .end_search(!found.servers.is_empty(), begun)
+                .is_some_and(|since| since.elapsed() < patience)
+            {
+                debug!(
+                    host = destination.domain(),
+                    "The queries for SRV records fail, so the port of the server is unknown"
+                );
+                found.servers = ServerList::default();
+            }
             let is_usable = found.is_complete && !found.servers.is_empty();
             if known.as_ref() != Some(&found) {
                 if !found.is_complete && !found.servers.is_empty() {
@@ -88,7 +105,7 @@ impl Dns {
     }
 
     /// Performs all queries of a search. Returns also when the first of its records expires.
-    async fn run(&self, search: &mut Search<'_>) -> (FoundServers, Option<Instant>) {
+    async fn run(&self, search: &mut Search<'_>, fallback: &mut Fallback) -> (FoundServers, Option<Instant>) {
         let Some(client) = &self.0 else {
             return (FoundServers { servers: search.found(), is_complete: search.wanted().is_empty() }, None);
         };
@@ -105,6 +122,10 @@ impl Dns {
             });
             let answers: Vec<_> = queries.buffer_unordered(client.parallel()).collect().await;
             for (question, answer) in answers {
+                fallback.record(&question, answer.as_ref().map(|(records, _)| records));
+                if matches!(&question, DnsQuestion::Addresses(host) if client.is_in_hosts_file(host)) {
+                    fallback.record_hosts_file();
+                }
                 if let Some((records, until)) = answer {
                     valid_until = [valid_until, until].into_iter().flatten().min();
                     search.answer(question, records);

@@ -4,9 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use dispatcher::SocketLimits;
-use dns::{Dns, DnsSettings, SystemDns};
+use dns::{Dns, DnsSettings, FoundServers, SystemDns};
 use proxy::upstream::locate::Destination;
 use sip::Transport;
+use tokio::sync::mpsc;
 
 use crate::nameserver::NameServer;
 use crate::support::soon;
@@ -123,11 +124,73 @@ async fn changes_of_the_hosts_file_and_of_resolv_conf_are_noticed() {
     assert_eq!(addresses_of_pbx(&dns).await, ["127.0.0.40:5070"]);
 }
 
+#[tokio::test]
+async fn a_failed_first_query_for_srv_records_does_not_lead_to_the_default_port() {
+    let server = NameServer::start().await;
+    server.srv("_sip._udp.pbx.test", 10, "pbx.test", 5070);
+    server.a("pbx.test", [127, 0, 0, 1]);
+    server.fail("_udp.pbx.test");
+    let mut results = follow_pbx(limits().dns(&[server.address]));
+
+    let while_failing = soon(results.recv()).await.unwrap();
+    server.fail("other.test");
+    let afterwards = soon(results.recv()).await.unwrap();
+
+    assert_eq!(while_failing, [""; 0]);
+    assert_eq!(afterwards, ["127.0.0.1:5070"]);
+}
+
+#[tokio::test]
+async fn a_name_server_that_fails_every_query_for_srv_records_leads_to_the_default_port_in_the_end() {
+    let server = NameServer::start().await;
+    server.a("pbx.test", [127, 0, 0, 1]);
+    server.fail("_udp.pbx.test");
+    let quick = SocketLimits { lookup: Duration::from_millis(100), ..limits() };
+    let mut results = follow_pbx(quick.dns(&[server.address]));
+
+    let mut found = Vec::new();
+    while found.is_empty() {
+        found = soon(results.recv()).await.unwrap();
+    }
+
+    assert_eq!(found, ["127.0.0.1:5060"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_name_of_the_hosts_file_is_found_after_four_time_outs_whatever_the_search_list() {
+    let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+    let etc = tempfile::tempdir().unwrap();
+    std::fs::write(etc.path().join("resolv.conf"), "nameserver 127.0.0.1\nsearch a.test b.test c.test\n")
+        .unwrap();
+    std::fs::write(etc.path().join("hosts"), "127.0.0.3 pbx.test\n").unwrap();
+    let mut results = follow_pbx(at_port(etc.path(), silent.local_addr().unwrap().port()));
+
+    let found = tokio::time::timeout(limits().lookup * 5, results.recv()).await;
+
+    assert_eq!(found.unwrap().unwrap(), ["127.0.0.3:5060"]);
+}
+
+/// Returns the addresses of each different result for `pbx.test`.
+fn follow_pbx(dns: Dns) -> mpsc::UnboundedReceiver<Vec<String>> {
+    let (sender, results) = mpsc::unbounded_channel();
+    tokio::spawn(async move {
+        let send = |found: &FoundServers| {
+            let _ = sender.send(found.servers.addresses().map(|address| address.to_string()).collect());
+        };
+        dns.follow(&Destination::parse("sip:pbx.test").unwrap(), &SPEAKS, send).await;
+    });
+    results
+}
+
 /// Returns a resolver with the files in `etc`, whose name server has the port of `server`.
 fn of_system(etc: &Path, server: &NameServer) -> Dns {
+    at_port(etc, server.address.port())
+}
+
+fn at_port(etc: &Path, port: u16) -> Dns {
     Dns::new(DnsSettings {
         name_servers: Vec::new(),
-        system: SystemDns { folder: etc.to_owned(), port: server.address.port() },
+        system: SystemDns { folder: etc.to_owned(), port },
         timeout: limits().lookup,
         parallel: 4,
         cached: 16,
