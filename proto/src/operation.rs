@@ -42,6 +42,7 @@ pub struct OperationInfo {
     pub kind: OperationKind,
     pub right: Right,
     /// The lowest level of the cluster at which the operation can succeed. The content of a request may need a higher level.
+    /// Only the description of the HTTP API shows it; the managers refuse what their level lacks.
     pub level: u32,
     /// Whether the reply is a stream of messages.
     pub is_stream: bool,

@@ -17,7 +17,7 @@ pub mod writes;
 
 use std::error::Error;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -64,8 +64,7 @@ pub struct ManagerClient {
     probes: AtomicU64,
     /// The id of the cluster; 0 before the first answer.
     cluster: AtomicU64,
-    /// The cluster's level and log time, from the latest status of a manager with leaders.
-    level: AtomicU32,
+    /// The cluster's log time, from the latest status of a manager with leaders.
     clock: Mutex<Option<LogClock>>,
     outages: Mutex<Outages>,
 }
@@ -118,7 +117,6 @@ impl ManagerClient {
             turn: AtomicUsize::new(0),
             probes: AtomicU64::new(0),
             cluster: AtomicU64::new(0),
-            level: AtomicU32::new(0),
             clock: Mutex::default(),
             outages: Mutex::default(),
         })
@@ -225,7 +223,6 @@ impl ManagerClient {
     ) -> Result<EncodedReply, Status> {
         let operation = request.operation;
         if !operation.kind.is_write() {
-            self.check_level(operation.level).await?;
             return self.read_encoded(self.in_turn(), request).await;
         }
         let stamp = self.stamp(operation, request.message.len(), caller).await?;
@@ -249,7 +246,7 @@ impl ManagerClient {
         join_all(answers).await.into_iter().flatten().flatten().collect()
     }
 
-    /// Returns the stamp of a write whose request has so many bytes. Refuses a write that needs a higher level.
+    /// Returns the stamp of a write whose request has so many bytes.
     async fn stamp(
         &self,
         operation: OperationInfo,
@@ -257,7 +254,6 @@ impl ManagerClient {
         caller: &Caller,
     ) -> Result<WriteStamp, Status> {
         let clock = self.log_clock().await?;
-        self.check_level(operation.level).await?;
         if operation.kind == WriteSeries {
             return Ok(WriteStamp::of_series(bytes, clock, caller));
         }

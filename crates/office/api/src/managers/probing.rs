@@ -1,4 +1,4 @@
-//! Asks every manager for its status, and so finds the members, the serving managers, and the cluster's level and log time.
+//! Asks every manager for its status, and so finds the members, the serving managers, and the cluster's log time.
 //!
 //! Managers return the addresses of all members with their status, so one configured address of any manager is enough, and members may
 //! change.
@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use placement::ClusterId;
 use proto::op;
 use proto::v1::{Member, NodeStatus, StatusRequest};
-use rpc::{EncodedRequest, OperationCodec, RefusalCause};
+use rpc::{EncodedRequest, OperationCodec};
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 use tonic::metadata::MetadataMap;
@@ -149,26 +149,6 @@ impl ManagerClient {
         self.cluster.load(Ordering::Relaxed)
     }
 
-    fn has_level(&self, level: u32) -> bool {
-        self.level.load(Ordering::Relaxed) >= level
-    }
-
-    /// Returns whether the cluster has a level, also in the second after a start or an upgrade.
-    async fn confirms_level(&self, level: u32) -> bool {
-        if !self.has_level(level) {
-            self.probe_all().await;
-        }
-        self.has_level(level)
-    }
-
-    /// Refuses a request that needs a higher level. While no manager serves, the call that follows reports that.
-    pub(super) async fn check_level(&self, level: u32) -> Result<(), Status> {
-        if level > 1 && !self.confirms_level(level).await && self.any_serving() {
-            return Err(RefusalCause::needs_level(level));
-        }
-        Ok(())
-    }
-
     async fn probe_all(&self) {
         self.probe_all_with(&MetadataMap::new()).await;
     }
@@ -189,7 +169,6 @@ impl ManagerClient {
         let probes = known.iter().zip(probes).map(|(manager, (status, clock))| {
             let (answer, result) = manager.record(status.and_then(|status| self.own(manager, status)));
             if let Some(status) = answer.as_ref().filter(|status| has_leaders(status)) {
-                self.level.store(status.level, Ordering::Relaxed);
                 *self.clock.lock() = clock;
                 crate::managers::clock::follow(status);
             }
