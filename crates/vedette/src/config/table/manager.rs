@@ -94,10 +94,10 @@ pub const SETTINGS: &[Setting] = rows! {
     /// level 3 or later]. Set it alike at all managers. The parts of a split group always share the limit.
     "manager.quotas_across_groups": Switch, example("true");
     /// Whether a phone without push counts as offline 32 s after its connection closed, or after it stopped answering the PBX's OPTIONS.
-    /// Off by default in a cluster that 0.3.0 or an earlier release created.
+    /// Off by default in a cluster that was founded below level 4.
     "manager.end_dead_flows": Switch, example("true");
     /// Whether only the operator changes the forbidden targets, tokens, connectors and PBXs that the operator has set for a tenant.
-    /// Off by default in a cluster that 0.3.0 or an earlier release created.
+    /// Off by default in a cluster that was founded below level 4.
     "manager.lock_operator_entries": Switch, example("true");
     /// A SUBSCRIBE to the mailbox with this name means the subscriber's own mailbox.
     "manager.voicemail_code": Text, default(r#""*97""#);
