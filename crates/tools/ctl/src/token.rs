@@ -2,11 +2,14 @@
 
 use std::env;
 use std::ffi::OsString;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use url::Url;
 
 const VARIABLE: &str = "VEDETTE_TOKEN";
+/// The home folder of the user of the packaged service.
+const SERVICE_HOME: &str = "/var/lib/vedette";
 
 pub enum TokenSource {
     Fixed(Token),
@@ -44,15 +47,22 @@ impl TokenSource {
             TokenSource::Fixed(token) => Ok(token.clone()),
             TokenSource::File(file) => match std::fs::read_to_string(file) {
                 Ok(text) => Ok(Token { text: text.trim().to_owned(), origin: file.display().to_string() }),
-                Err(error) => Err(format!(
-                    "the server requires a token: set {VARIABLE}, or run this as the user of `vedette up`, who has it in {} ({error}); \
-                     the packaged service has it in /var/lib/vedette/token",
-                    file.display()
-                )),
+                Err(error) => Err(missing(file, &error, Path::new(SERVICE_HOME).is_dir())),
             },
             TokenSource::Missing => Err(format!("the server requires a token: set {VARIABLE}")),
         }
     }
+}
+
+/// Returns how to provide a token. The command does not read the service's token itself: the user `vedette` could replace that file by a
+/// link, and root would then send another file to the service.
+fn missing(file: &Path, error: &io::Error, has_service: bool) -> String {
+    let remedy = if has_service {
+        "for the packaged service run `sudo -u vedette vedette ctl ...`, also as root"
+    } else {
+        "run this as the user of `vedette up`"
+    };
+    format!("the server requires a token: {remedy}, or set {VARIABLE} ({}: {error})", file.display())
 }
 
 fn file_of(api: &Url) -> Option<PathBuf> {
@@ -79,6 +89,15 @@ fn file_name(api: &Url) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn beside_the_packaged_service_a_missing_token_names_the_command_that_works() {
+        let text =
+            |has_service| missing(Path::new("/root/token"), &io::ErrorKind::NotFound.into(), has_service);
+
+        assert!(text(true).contains("`sudo -u vedette vedette ctl ...`"), "{}", text(true));
+        assert!(text(false).contains("the user of `vedette up`") && !text(false).contains("sudo"));
+    }
 
     #[test]
     fn equivalent_urls_have_the_same_token_file() {
