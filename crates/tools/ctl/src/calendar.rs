@@ -40,6 +40,7 @@ enum Step {
     /// Replace the calendar and all its options
     Set(Set),
     /// Remove the calendar
+    #[command(visible_alias = "delete")]
     Remove { person: String },
 }
 

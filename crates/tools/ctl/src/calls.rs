@@ -1,17 +1,21 @@
 //! `vedette ctl calls`: what happens to the calls of a user.
 
+use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
-use http_api::json::{CallAction, CallDecision, CallRulesDocument};
+use http_api::json::{CallAction, CallDecision, CallRulesDocument, ExplainedCause, RuleHandling};
 use http_api::names::JSON;
-use http_api::query::CallQuery;
+use http_api::query::{CallQuery, ExplainQuery};
 use http_api::routes;
 
 use super::client::Client;
 use super::failure::Failure;
 use super::names;
 use super::table::printable;
+
+/// The users of the demo that have a public password.
+const DEMO_USERS: [&str; 5] = ["alice", "bob", "carol", "reception", "admin"];
 
 #[derive(Debug, clap::Args)]
 pub struct Calls {
@@ -24,7 +28,7 @@ pub struct Calls {
     #[arg(long, value_name = "FILE", conflicts_with = "remove")]
     set: Option<PathBuf>,
     /// Remove the rules
-    #[arg(long)]
+    #[arg(long, alias = "delete")]
     remove: bool,
 }
 
@@ -42,13 +46,48 @@ pub async fn run(client: &Client, args: Calls, as_json: bool, out: &mut dyn Writ
     let query = CallQuery { called: uri.clone(), caller: from.clone() };
     let decision = client.call(routes::DECIDE_CALL.query(&query)).await?;
     let all = serde_json::json!({ "rules": rules, "decision": decision });
+    let mut notes = String::new();
+    for account in demo_addresses(&uri, &from) {
+        if !as_json && is_refused_beside_pbx(client, &account).await {
+            notes += &format!(
+                "\nthe account {account} is refused; if it is a demo account, it needs another SIP password to work beside a PBX"
+            );
+        }
+    }
     let from = if from.is_empty() { String::new() } else { format!(" from {}", printable(&from)) };
     let rules = match rules.is_empty() {
         true => "no rules".to_owned(),
         false => format!("rules: {}", serde_json::to_string_pretty(&rules)?),
     };
     super::answer(out, as_json, &all, |_| {
-        format!("a call to {}{from} {}\n\n{rules}", printable(&uri), view(&decision))
+        format!("a call to {}{from} {}{notes}\n\n{rules}", printable(&uri), view(&decision))
+    })
+}
+
+/// Returns the addresses of the called user and the caller, if they have the name of a demo account.
+fn demo_addresses(called: &str, caller: &str) -> BTreeSet<String> {
+    let domain = called.split_once('@').map_or("", |(_, domain)| domain);
+    let of_demo = |party: &str| {
+        let party = party.trim_start_matches("sip:");
+        let (user, domain) = party.split_once('@').unwrap_or((party, domain));
+        DEMO_USERS.contains(&user).then(|| format!("{user}@{domain}"))
+    };
+    [called, caller].into_iter().filter_map(of_demo).collect()
+}
+
+/// A decision gives a caller no reason about accounts, so this asks the managers separately. Returns false if a request fails.
+async fn is_refused_beside_pbx(client: &Client, account: &str) -> bool {
+    if !client.call(routes::PBXS).await.is_ok_and(|all| !all.pbxs.is_empty()) {
+        return false;
+    }
+    let query = ExplainQuery {
+        watcher: account.to_owned(),
+        presentity: account.to_owned(),
+        event: "presence".to_owned(),
+    };
+    let found = client.call(routes::EXPLAIN.query(&query)).await;
+    found.is_ok_and(|found| {
+        found.decided_by == ExplainedCause::Billing && found.handling == RuleHandling::Block
     })
 }
 
@@ -88,6 +127,14 @@ fn view(decision: &CallDecision) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_caller_without_a_domain_is_a_demo_account_of_the_called_domain() {
+        let found = |called, caller| Vec::from_iter(demo_addresses(called, caller));
+
+        assert_eq!(found("sip:alice@a.test", "bob"), ["alice@a.test", "bob@a.test"]);
+        assert_eq!(found("731@a.test", "100"), [""; 0]);
+    }
 
     #[test]
     fn a_decision_is_a_sentence() {

@@ -15,21 +15,29 @@ use super::table::{Align, Table, printable};
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The name of a connector; without it all are listed
+    /// The name of a connector; without it, or with `list`, all are listed
     name: Option<String>,
+    /// The name after `remove` or `delete`. These words are no subcommands, because a connector may have such a name.
+    #[arg(hide = true, value_name = "NAME", conflicts_with_all = ["set", "remove"])]
+    removed: Option<String>,
     /// Set the connector to that in a JSON file; - is the standard input
     #[arg(long, value_name = "FILE", conflicts_with = "remove", requires = "name")]
     set: Option<PathBuf>,
     /// Remove the connector
-    #[arg(long, requires = "name")]
+    #[arg(long, alias = "delete", requires = "name")]
     remove: bool,
 }
 
 pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
-    let Some(name) = args.name else {
-        return super::answer(out, as_json, &client.call(routes::CONNECTORS).await?, list);
+    let (name, is_removal) = match (args.name, args.removed) {
+        (None, _) => return super::answer(out, as_json, &client.call(routes::CONNECTORS).await?, list),
+        (Some(name), None) => (name, args.remove),
+        (Some(verb), Some(name)) if verb == "remove" || verb == "delete" => (name, true),
+        (Some(_), Some(word)) => {
+            return Err(Failure::Usage(format!("unexpected argument {word:?} (see --help)")));
+        }
     };
-    if args.remove {
+    if is_removal {
         client.call(routes::REMOVE_CONNECTOR.at([&name])).await?;
         return super::answer(out, as_json, &serde_json::json!({ "removed": name }), |_| {
             format!("{} is removed\n", printable(&name))
@@ -37,7 +45,13 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
     }
     let connector = match args.set {
         Some(file) => client.call(routes::SET_CONNECTOR.at([&name]).file(JSON, text(&file)?)).await?,
-        None => client.call(routes::CONNECTOR.at([&name])).await?,
+        None => match client.call(routes::CONNECTOR.at([&name])).await {
+            // `list` is the verb only if no connector has that name.
+            Err(Failure::Refused { status: 404, .. }) if name == "list" => {
+                return super::answer(out, as_json, &client.call(routes::CONNECTORS).await?, list);
+            }
+            connector => connector?,
+        },
     };
     super::answer(out, as_json, &connector, one)
 }

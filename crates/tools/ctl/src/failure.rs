@@ -11,7 +11,11 @@ use super::table::{printable, printable_lines};
 /// The error for a path that the API lacks, from a release whose errors have no codes.
 pub const NO_SUCH_PATH: &str = "there is nothing at this path";
 /// The beginnings of errors and remedies in the terms of the API, and the remedies with commands.
-const REMEDIES: [(&str, &str); 8] = [
+const REMEDIES: [(&str, &str); 9] = [
+    (
+        "start the newer release there",
+        "start the newer release at these managers, or remove a lost one with `vedette ctl member remove`; then finish again",
+    ),
     ("`GET /v1/pbxs`", "`vedette ctl pbx` lists them"),
     ("`GET /v1/connectors`", "`vedette ctl connectors` lists them"),
     ("`GET /v1/tenants`", "`vedette ctl tenant` lists them"),

@@ -14,7 +14,7 @@ use super::client::Client;
 use super::failure::Failure;
 use super::table::Align::{Left, Right};
 use super::table::{Table, printable};
-use super::view::{newest, nodes};
+use super::view::{findings, newest, nodes};
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Step {
@@ -111,9 +111,7 @@ pub async fn run(
 /// Returns the [`changes`], and a line for each group that is out of service.
 pub fn progress(cluster: &ClusterStatus) -> Vec<String> {
     let mut lines = changes(cluster);
-    for finding in
-        cluster.verdict().findings.iter().filter(|finding| finding.kind == FindingKind::GroupDown.name())
-    {
+    for finding in findings(cluster).filter(|finding| finding.kind == FindingKind::GroupDown.name()) {
         lines.push(printable(&format!(
             "not served: group {} has no leader; `vedette ctl status` has the remedy",
             finding.name
@@ -299,7 +297,7 @@ fn has(node: &NodeStatus, group: u32) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::view::tests::{away, up};
+    use crate::view::tests::{away, judged, up};
 
     #[test]
     fn the_list_names_replicas_that_are_away_and_counts_the_steps_to_come() {
@@ -347,7 +345,7 @@ splits and moves still to come: 4";
             let mut leader = up(1, "leader");
             let holders = GroupHolders { group, voters: vec![1, 2, 3], former: vec![], is_moving: false };
             leader.status.as_mut().unwrap().holders.push(holders);
-            ClusterStatus { managers: vec![leader], ..Default::default() }
+            judged(&ClusterStatus { managers: vec![leader], ..Default::default() })
         };
         let mut progress = Progress::default();
 
@@ -391,7 +389,7 @@ splits and moves still to come: 4";
         let holders = GroupHolders { group: 2, voters: vec![3, 1, 2], former: vec![], is_moving: false };
         leader.status.as_mut().unwrap().holders.push(holders);
 
-        let lines = progress(&ClusterStatus { managers: vec![leader], ..Default::default() });
+        let lines = progress(&judged(&ClusterStatus { managers: vec![leader], ..Default::default() }));
 
         assert_eq!(lines, ["not served: group 2 has no leader; `vedette ctl status` has the remedy"]);
     }

@@ -30,7 +30,7 @@ pub struct History {
     #[arg(long, value_name = "F")]
     format: Option<Format>,
     /// Delete the recorded changes of this presentity at all managers
-    #[arg(long, requires = "uri", conflicts_with_all = ["from", "to", "limit", "format"])]
+    #[arg(long, alias = "remove", requires = "uri", conflicts_with_all = ["from", "to", "limit", "format"])]
     delete: bool,
 }
 

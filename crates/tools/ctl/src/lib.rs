@@ -222,7 +222,7 @@ docs/calls.md describes the rules.")]
 Examples:
   vedette ctl connectors                                  all, with what waits, the last delivery and the last error
   vedette ctl connectors helpdesk --set helpdesk.json     {\"kind\": \"webhook\", \"url\": \"https://...\", \"secret\": \"whsec_...\"}
-  vedette ctl connectors helpdesk --remove
+  vedette ctl connectors remove helpdesk
 
 docs/connectors.md describes the settings. Secrets are not shown, and stay if the file leaves them out.")]
     Connectors(connectors::Args),
@@ -233,7 +233,7 @@ Examples:
   vedette ctl pbx add acme.example 192.0.2.20     check a PBX, and relay the phones of the domain to it
   vedette ctl pbx check                           what works, what is missing, and the lines to paste at the PBX
   vedette ctl pbx acme.example --set pbx.json     {\"server\": \"pbx.acme.example\", \"user\": \"199\", \"password\": \"...\"}
-  vedette ctl pbx acme.example --remove
+  vedette ctl pbx remove acme.example
 
 docs/pbx-reference.md describes the settings. Passwords are not shown, and stay if the file leaves them out.")]
     Pbx(pbx::Args),
@@ -290,7 +290,7 @@ Examples:
 Examples:
   vedette ctl upgrade            the feature level that each manager supports
   vedette ctl upgrade check      before an upgrade: check that every manager votes and no change is in progress
-  vedette ctl upgrade finish     use the new features; afterwards no manager can be downgraded
+  vedette ctl upgrade finish     use the new features; there is no way back, also not by `helm rollback`
 
 Until an upgrade is finished the cluster behaves like the older release. It finishes automatically an hour after the last manager
 was upgraded, or after manager.finish_upgrade_seconds.")]
@@ -604,6 +604,19 @@ mod tests {
         ] {
             assert!(parse(line).is_err(), "{line}");
         }
+    }
+
+    #[test]
+    fn remove_and_delete_mean_the_same() {
+        let command = |line: &str| format!("{:?}", parse(line).unwrap().command);
+
+        for noun in ["pbx", "people", "tenant", "token", "member", "calendar"] {
+            assert_eq!(command(&format!("{noun} remove a")), command(&format!("{noun} delete a")));
+        }
+        for noun in ["pbx", "connectors", "calls", "list", "history"] {
+            assert_eq!(command(&format!("{noun} a --remove")), command(&format!("{noun} a --delete")));
+        }
+        assert!(command("pbx remove a").contains("Remove") && command("pbx list").contains("List"));
     }
 
     #[test]

@@ -24,6 +24,7 @@ pub enum Step {
         name: String,
     },
     /// Remove a manager permanently; returns when it is no voter in any group
+    #[command(visible_alias = "delete")]
     Remove {
         /// Such as manager-2; or the address of a failed dispatcher or API server, which the status then forgets
         name: String,

@@ -26,12 +26,14 @@ pub struct Args {
     #[arg(long, value_name = "FILE", conflicts_with = "remove", requires = "domain")]
     set: Option<PathBuf>,
     /// Remove the PBX
-    #[arg(long, requires = "domain")]
+    #[arg(long, alias = "delete", requires = "domain")]
     remove: bool,
 }
 
 #[derive(Debug, clap::Subcommand)]
 enum Step {
+    /// List the PBXs; the default
+    List,
     /// Check a PBX and store it, or add parts to the present entry
     #[command(after_help = "\
 Examples:
@@ -45,21 +47,26 @@ Examples:
         /// A domain of the PBX; not needed if there is one PBX
         domain: Option<String>,
     },
+    /// Remove the PBX of a domain
+    #[command(visible_alias = "delete")]
+    Remove {
+        /// A served domain
+        domain: String,
+    },
 }
 
 pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     match args.step {
         Some(Step::Add(add)) => return entry::add(client, *add, as_json, out).await,
         Some(Step::Check { domain }) => return entry::check(client, domain, as_json, out).await,
-        None => {}
+        Some(Step::Remove { domain }) => return remove(client, &domain, as_json, out).await,
+        Some(Step::List) | None => {}
     }
     let Some(domain) = args.domain else {
         return super::answer(out, as_json, &client.call(routes::PBXS).await?, list);
     };
     if args.remove {
-        client.call(routes::REMOVE_PBX.at([&domain])).await?;
-        let text = format!("the PBX of {} is removed", printable(&domain));
-        return super::answer(out, as_json, &serde_json::json!({ "removed": domain }), |_| text.clone());
+        return remove(client, &domain, as_json, out).await;
     }
     let pbx = match args.set {
         Some(file) => client.call(routes::SET_PBX.at([&domain]).file(JSON, text(&file)?)).await?,
@@ -69,6 +76,12 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
     super::answer(out, as_json, &pbx, |pbx| {
         printable_lines(&serde_json::to_string_pretty(pbx).unwrap_or_default())
     })
+}
+
+async fn remove(client: &Client, domain: &str, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+    client.call(routes::REMOVE_PBX.at([domain])).await?;
+    let text = format!("the PBX of {} is removed", printable(domain));
+    super::answer(out, as_json, &serde_json::json!({ "removed": domain }), |_| text.clone())
 }
 
 /// Adds the PBXs to the output of `status`. Without a token, and at an older release, there are none.

@@ -107,6 +107,7 @@ enum Step {
         end_all: bool,
     },
     /// Erase a person with state, rules, forwards, messages, calendar, history and sessions, for good
+    #[command(visible_aliases = ["remove", "delete"])]
     Erase {
         person: String,
         /// Do not ask

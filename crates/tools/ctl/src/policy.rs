@@ -54,6 +54,7 @@ enum Handling {
     /// Their subscriptions are refused
     Block,
     /// Remove the rule about them
+    #[value(alias = "delete")]
     Remove,
 }
 
@@ -70,7 +71,7 @@ pub struct ListArgs {
     #[arg(long, value_name = "FILE", conflicts_with = "entries")]
     set: Option<PathBuf>,
     /// Remove the list
-    #[arg(long, conflicts_with_all = ["entries", "set"])]
+    #[arg(long, alias = "delete", conflicts_with_all = ["entries", "set"])]
     remove: bool,
 }
 

@@ -15,7 +15,7 @@ use super::failure::Failure;
 use super::table::Align::{Left, Right, Whole};
 use super::table::{Table, printable};
 use super::terminal::confirm;
-use super::view::{newest, nodes, or_dash, span};
+use super::view::{findings, newest, nodes, or_dash, span};
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Step {
@@ -190,8 +190,7 @@ fn sites(cluster: &ClusterStatus) -> String {
 /// Returns the first finding of the verdict that concerns a whole site.
 fn site_finding(cluster: &ClusterStatus) -> Option<String> {
     let kinds = [FindingKind::GroupDown, FindingKind::StandbySiteDown].map(FindingKind::name);
-    let finding =
-        cluster.verdict().findings.into_iter().find(|finding| kinds.contains(&finding.kind.as_str()))?;
+    let finding = findings(cluster).find(|finding| kinds.contains(&finding.kind.as_str()))?;
     Some(printable(&format!("{} {}", finding.text, finding.remedy)))
 }
 

@@ -13,10 +13,10 @@ use crate::{answer, group, pbx, view};
 
 /// The width of the severity before a finding.
 const LABEL: usize = "warning: ".len();
+const NO_VERDICT: &str = "the API server is too old to send a verdict: use the `vedette ctl` of its release";
 
 pub async fn run(client: &Client, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
-    let mut cluster: ClusterStatus = client.call(routes::STATUS).await?;
-    cluster.verdict = Some(cluster.verdict());
+    let cluster: ClusterStatus = client.call(routes::STATUS).await?;
     answer(out, as_json, &cluster, text)?;
     if !as_json {
         pbx::add_to_status(client, out).await?;
@@ -27,7 +27,8 @@ pub async fn run(client: &Client, as_json: bool, out: &mut dyn Write) -> Result<
 
 /// Prints only the verdict, and fails unless the cluster is well.
 pub async fn check(client: &Client, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
-    let verdict = client.call(routes::STATUS).await?.verdict();
+    let verdict = client.call(routes::STATUS).await?.verdict;
+    let verdict = verdict.ok_or_else(|| Failure::NotDone(NO_VERDICT.to_owned()))?;
     // A reader that ends early must not turn the exit status into a success.
     let printed = answer(out, as_json, &verdict, verdict_text);
     if verdict.is_well { printed } else { Err(Failure::NotDone("the cluster is not well".to_owned())) }
@@ -35,9 +36,9 @@ pub async fn check(client: &Client, as_json: bool, out: &mut dyn Write) -> Resul
 
 /// Formats the status without the PBXs and the positions.
 pub fn text(cluster: &ClusterStatus) -> String {
-    let verdict = cluster.verdict();
     let managers = view::status(cluster, group::changes(cluster).into_iter());
-    format!("{}\n{}{managers}", verdict_text(&verdict), processes(&verdict.processes))
+    let Some(verdict) = &cluster.verdict else { return format!("{NO_VERDICT}\n\n{managers}") };
+    format!("{}\n{}{managers}", verdict_text(verdict), processes(&verdict.processes))
 }
 
 /// Findings in a row that have the same remedy show it once.

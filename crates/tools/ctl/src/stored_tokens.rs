@@ -55,7 +55,7 @@ enum Step {
         ends: Option<String>,
     },
     /// Revoke a token, at all servers at once
-    #[command(visible_alias = "remove")]
+    #[command(visible_aliases = ["remove", "delete"])]
     Revoke {
         /// Its name or its id
         name: String,

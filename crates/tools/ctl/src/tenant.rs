@@ -57,6 +57,7 @@ enum Step {
     /// Show the people, phones and subscriptions of each tenant and day, for invoices
     Usage(UsageFlags),
     /// Remove an empty tenant, or with --with-people any tenant; of a tenant of the settings only the options
+    #[command(visible_alias = "delete")]
     Remove {
         name: String,
         /// Erase its people and everything else of it, after a question
@@ -191,13 +192,14 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
     }
 }
 
-/// Returns the tenant of `--tenant`. Refuses an API server of 0.3.0, which would apply the command to all tenants.
+/// Returns the tenant of `--tenant`.
 pub async fn chosen(client: &Client, name: &str) -> Result<Tenant, Failure> {
     let mut tenants = client.call(routes::TENANTS).await?.tenants;
     // Tenants of the settings may share a domain.
     tenants.sort_by_key(|tenant| tenant.name == name);
-    let chosen = tenants.pop().filter(|tenant| !tenant.state.is_absent());
-    chosen.ok_or_else(|| Failure::NotDone("this API server does not know --tenant: upgrade it".into()))
+    tenants.pop().ok_or_else(|| {
+        Failure::NotDone(format!("there is no tenant {name:?}; `vedette ctl tenant` lists them"))
+    })
 }
 
 /// Shows the tenant of `--tenant` with its PBXs, connectors, tokens and latest changes.
@@ -389,16 +391,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_server_that_ignores_the_choice_of_a_tenant_is_refused() {
-        // Release 0.3.0 reports no `state`.
-        let tenants =
-            async || Json(Tenants { tenants: vec![Tenant { name: "acme".into(), ..Tenant::default() }] });
+    async fn the_chosen_tenant_is_the_named_one_among_those_that_share_its_domain() {
+        let named = |name: &str| Tenant { name: name.into(), ..Tenant::default() };
+        let tenants = async move || Json(Tenants { tenants: vec![named("acme"), named("branch")] });
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = Client::new(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
         tokio::spawn(axum::serve(listener, Router::new().route("/v1/tenants", get(tenants))).into_future());
 
         let result = chosen(&client.with_token("secret".into()), "acme").await;
 
-        assert!(matches!(result, Err(Failure::NotDone(_))));
+        assert_eq!(result.unwrap().name, "acme");
     }
 }

@@ -17,7 +17,7 @@ pub enum Step {
     Status,
     /// Check whether an upgrade may begin; exits with 1 and the reasons if not
     Check,
-    /// Use the features of the newer release
+    /// Use the features of the newer release, with no way back to the older one; exits with 1 if the upgrade stays unfinished
     Finish,
 }
 
@@ -36,9 +36,7 @@ pub async fn run(
 ) -> Result<(), Failure> {
     match step.unwrap_or(Step::Status) {
         Step::Status => super::answer(out, as_json, &client.call(routes::UPGRADE).await?, view::upgrade),
-        Step::Finish => {
-            super::answer(out, as_json, &client.call(routes::FINISH_UPGRADE).await?, view::upgrade)
-        }
+        Step::Finish => finish(client, as_json, out).await,
         Step::Check => {
             let status = client.call(routes::STATUS).await?;
             let upgrade = if_known(client.call(routes::UPGRADE).await)?;
@@ -55,6 +53,47 @@ pub async fn run(
     }
 }
 
+async fn finish(client: &Client, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
+    client.require_token()?;
+    let before = client.call(routes::UPGRADE).await?;
+    // This is no question, because scripts run the command, also on a terminal.
+    super::warn(&no_way_back(&before).unwrap_or_default());
+    let after = client.call(routes::FINISH_UPGRADE).await?;
+    let outcome = outcome(before.level, &after).map_err(Failure::NotDone)?;
+    super::answer(out, as_json, &after, |after| format!("{outcome}: {}", view::upgrade(after)))
+}
+
+/// Returns the warning before the level is raised, if the level can be raised.
+fn no_way_back(UpgradeStatus { level, next, .. }: &UpgradeStatus) -> Option<String> {
+    (*next != 0).then(|| {
+        format!(
+            "raising the cluster to level {next}. There is no way back: managers of level {level} will refuse to start, also after \
+             `helm rollback`"
+        )
+    })
+}
+
+/// Returns what `finish` has done, or why the upgrade is not finished.
+fn outcome(level_before: u32, after: &UpgradeStatus) -> Result<&'static str, String> {
+    let level = after.level;
+    let is_raised = level > level_before;
+    let silent = view::silent_members(after);
+    // A silent manager may run a newer release than the others, unless the cluster has the level of this build.
+    if !silent.is_empty() && (level < LEVEL || !after.prevented.is_empty()) {
+        let change = if is_raised { "was raised to" } else { "stays at" };
+        return Err(format!(
+            "the upgrade is not finished: the cluster {change} level {level}, and there is no answer from {silent}; start each, or \
+             remove a lost manager with `vedette ctl member remove`, then finish again"
+        ));
+    }
+    if after.next != 0 || !after.prevented.is_empty() {
+        return Err(format!(
+            "the upgrade is not finished: the cluster is at level {level}; `vedette ctl upgrade` shows the next step"
+        ));
+    }
+    Ok(if is_raised { "the upgrade is finished" } else { "nothing to finish" })
+}
+
 fn if_known<T>(answer: Result<T, Failure>) -> Result<Option<T>, Failure> {
     match answer {
         Ok(answer) => Ok(Some(answer)),
@@ -67,11 +106,10 @@ impl State {
     /// Returns the reasons why an upgrade, which restarts one manager after the other, would interrupt the service or could not be
     /// finished.
     fn obstacles(&self) -> Vec<String> {
-        let mut findings = self.status.verdict().findings;
-        findings
-            .retain(|finding| FindingKind::named(&finding.kind).is_some_and(FindingKind::prevents_upgrade));
+        let findings = view::findings(&self.status)
+            .filter(|finding| FindingKind::named(&finding.kind).is_some_and(FindingKind::prevents_upgrade));
         let mut found: Vec<_> =
-            findings.iter().map(|finding| format!("{} {}", finding.text, finding.remedy)).collect();
+            findings.map(|finding| format!("{} {}", finding.text, finding.remedy)).collect();
         found.extend(self.too_old().map(|refusal| refusal.to_string()));
         let members = self.members.iter().flat_map(|members| &members.members);
         for member in members.filter(|member| member.state == MemberRole::Leaving) {
@@ -104,11 +142,11 @@ mod tests {
     use http_api::json::{Diverged, MemberState, MemberSupport};
 
     use super::*;
-    use crate::view::tests::{away, up};
+    use crate::view::tests::{away, judged, up};
 
     #[test]
     fn an_upgrade_can_begin_if_all_members_vote() {
-        assert_eq!(healthy().obstacles(), [""; 0]);
+        assert_eq!(obstacles(healthy()), [""; 0]);
     }
 
     #[test]
@@ -118,20 +156,20 @@ mod tests {
             let member = MemberSupport { node: 2, name: "m2".into(), supports, error: String::new() };
             state.upgrade =
                 Some(UpgradeStatus { level, next: 0, prevented: String::new(), members: vec![member] });
-            state.obstacles()
+            obstacles(state)
         };
         let first_release = State { upgrade: None, members: None, ..healthy() };
 
         assert_eq!(supporting(LEVEL - 1, LEVEL - 1), [""; 0]);
         assert!(supporting(LEVEL - 1, LEVEL - 2).concat().starts_with("m2 runs a release"));
         assert!(supporting(LEVEL - 2, LEVEL - 2).concat().starts_with("m2 runs a release"));
-        assert!(first_release.obstacles().concat().contains("one release at a time"));
+        assert!(obstacles(first_release).concat().contains("one release at a time"));
     }
 
     #[test]
     fn every_obstacle_to_an_upgrade_is_reported() {
         let has = |state: State, text: &str| {
-            let found = state.obstacles();
+            let found = obstacles(state);
             assert!(found.len() == 1 && found[0].contains(text), "{found:?}");
         };
         let member = |change: fn(&mut MemberState)| {
@@ -161,7 +199,7 @@ mod tests {
         for manager in &mut state.status.managers {
             manager.status.as_mut().unwrap().diverged = vec![Diverged { one: 1, other: 3 }];
         }
-        assert!(state.obstacles()[0].contains("m1 and m3 have different states"));
+        assert!(obstacles(state)[0].contains("m1 and m3 have different states"));
         let mut state = healthy();
         state.status.managers[0].status.as_mut().unwrap().groups[1].leader = 0;
         has(state, "m1 has no current copy of group 1");
@@ -173,7 +211,57 @@ mod tests {
         state.members.as_mut().unwrap().members[0].state = "drained".into();
         state.status.managers[0].status.as_mut().unwrap().is_withdrawn = true;
 
-        assert_eq!(state.obstacles(), [""; 0]);
+        assert_eq!(obstacles(state), [""; 0]);
+    }
+
+    #[test]
+    fn finish_fails_while_a_silent_manager_leaves_the_upgrade_open() {
+        let raised_to_serve =
+            UpgradeStatus { prevented: "m2 does not answer".into(), ..at(LEVEL - 1, [LEVEL, 0]) };
+
+        let unknown = outcome(LEVEL - 1, &at(LEVEL - 1, [LEVEL - 1, 0])).unwrap_err();
+        let partial = outcome(LEVEL - 2, &raised_to_serve).unwrap_err();
+
+        assert!(unknown.contains("stays at level") && unknown.contains("no answer from m2"), "{unknown}");
+        assert!(
+            partial.contains("was raised to level") && partial.contains("no answer from m2"),
+            "{partial}"
+        );
+    }
+
+    #[test]
+    fn finish_says_whether_it_has_raised_the_level() {
+        assert_eq!(outcome(LEVEL - 1, &at(LEVEL, [LEVEL, LEVEL])), Ok("the upgrade is finished"));
+        assert_eq!(outcome(LEVEL, &at(LEVEL, [LEVEL, 0])), Ok("nothing to finish"));
+        assert_eq!(outcome(LEVEL - 1, &at(LEVEL - 1, [LEVEL - 1, LEVEL - 1])), Ok("nothing to finish"));
+    }
+
+    #[test]
+    fn finish_warns_only_if_it_can_raise_the_level() {
+        let open = UpgradeStatus { next: LEVEL, ..at(LEVEL - 1, [LEVEL, LEVEL]) };
+
+        assert!(no_way_back(&open).unwrap().contains("no way back"));
+        assert_eq!(no_way_back(&at(LEVEL, [LEVEL, LEVEL])), None);
+    }
+
+    /// A manager that supports 0 is silent.
+    fn at(level: u32, supports: [u32; 2]) -> UpgradeStatus {
+        let member = |(node, supports)| MemberSupport {
+            node,
+            name: format!("m{node}"),
+            supports,
+            error: String::new(),
+        };
+        UpgradeStatus {
+            level,
+            next: 0,
+            prevented: String::new(),
+            members: (1..).zip(supports).map(member).collect(),
+        }
+    }
+
+    fn obstacles(state: State) -> Vec<String> {
+        State { status: judged(&state.status), ..state }.obstacles()
     }
 
     fn healthy() -> State {

@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use http_api::json::{
     ClusterStatus, GroupCounts, History, ManagerStatus, Member, MemberSupport, NodeStatus, PresentityState,
-    SeenCall, SetSource, Source, SourceChanged, Sources, UpgradeStatus, Watchers,
+    SeenCall, SetSource, Source, SourceChanged, Sources, UpgradeStatus, VerdictFinding, Watchers,
 };
 use presence::status::Status;
 
@@ -231,9 +231,18 @@ pub fn removed(done: &SourceChanged) -> String {
 /// Formats the feature levels of the managers and the next step of the upgrade.
 pub fn upgrade(upgrade: &UpgradeStatus) -> String {
     let UpgradeStatus { level, next, prevented, members } = upgrade;
+    let silent = silent_members(upgrade);
     let summary = match (next, &**prevented) {
+        (0, "") if !silent.is_empty() => format!(
+            "the cluster is at level {level}, the highest that the answering managers support; there is no answer from {silent}"
+        ),
         (0, "") => format!("the cluster is at level {level}, the highest that its managers support"),
         (0, prevented) => format!("not finished: {prevented}"),
+        // A manager serves only at its own level and the one before.
+        (next, _) if members.iter().any(|member| member.supports > level + 1) => format!(
+            "the cluster does not serve at level {level}; start the newer release at all managers, or raise the cluster to level \
+             {next} by `vedette ctl upgrade finish`"
+        ),
         (next, _) => format!(
             "the cluster is at level {level} and can be raised to level {next} by `vedette ctl upgrade finish`; \
              until then each manager can be downgraded to the release of level {level}"
@@ -245,6 +254,12 @@ pub fn upgrade(upgrade: &UpgradeStatus) -> String {
         table.row([name.clone(), supports]);
     }
     format!("{}\n\n{}", printable(&summary), table.render())
+}
+
+/// Returns the names of the members that do not answer; empty if all answer.
+pub fn silent_members(upgrade: &UpgradeStatus) -> String {
+    let silent = upgrade.members.iter().filter(|member| member.supports == 0);
+    printable(&silent.map(|member| &*member.name).collect::<Vec<_>>().join(", "))
 }
 
 /// Formats the time of day in UTC, like the logs.
@@ -446,6 +461,10 @@ impl<'a> Names<'a> {
 
 pub fn nodes(cluster: &ClusterStatus) -> impl Iterator<Item = &NodeStatus> {
     cluster.managers.iter().filter_map(|manager| manager.status.as_ref())
+}
+
+pub fn findings(cluster: &ClusterStatus) -> impl Iterator<Item = &VerdictFinding> {
+    cluster.verdict.iter().flat_map(|verdict| &verdict.findings)
 }
 
 /// Returns the answer with the newest topology.

@@ -35,6 +35,8 @@ fn a_pbx_ends_the_demo_accounts_and_their_subscriptions_until_they_have_other_pa
     while !alice.notified().text(Name::SubscriptionState).unwrap().starts_with("terminated") {}
     for user in presence_agent::auth::demo::USERS {
         assert_is_off(user, server.sip);
+        let calls = server.ctl(&["calls", user]);
+        assert!(calls.contains("if it is a demo account"), "{calls}");
     }
     server.ctl(&["people", "set", "bob", "--sip-password-file", &file(&server, "bobs own password")]);
     let answer = Phone::new("bob", server.sip).subscribe("carol").0;

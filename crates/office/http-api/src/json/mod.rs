@@ -118,7 +118,6 @@ mod credentials;
 mod errors;
 mod health;
 mod logins;
-mod observations;
 mod pbxs;
 mod people;
 mod person_export;

@@ -1,7 +1,10 @@
+mod verdicts;
+
 use std::time::Duration;
 
 use http_api::json::{Change, Contact, Follower, GroupStatus, Member, PresentityCounts, Watcher};
 
+pub use self::verdicts::judged;
 use super::*;
 
 #[test]
@@ -71,6 +74,27 @@ m1       level 2
 m2       level 1
 m3       does not answer at 127.0.0.1:7103: no answer";
     assert_eq!(upgrade(&mixed).trim_end(), expected);
+}
+
+#[test]
+fn an_upgrade_promises_nothing_about_a_silent_manager_or_a_skipped_release() {
+    let member =
+        |node, supports| MemberSupport { node, name: format!("m{node}"), supports, error: "".into() };
+    let silent =
+        UpgradeStatus { level: 4, next: 0, prevented: "".into(), members: vec![member(1, 4), member(2, 0)] };
+    let skipped =
+        UpgradeStatus { level: 3, next: 4, members: vec![member(1, 5), member(2, 0)], ..silent.clone() };
+
+    assert!(upgrade(&silent).contains("the answering managers support; there is no answer from m2"));
+    assert!(upgrade(&skipped).starts_with("the cluster does not serve at level 3"));
+    assert!(!upgrade(&skipped).contains("downgraded"));
+}
+
+#[test]
+fn a_status_without_a_verdict_says_so_and_shows_the_managers() {
+    let text = crate::status::text(&ClusterStatus { managers: vec![up(1, "leader")], ..Default::default() });
+
+    assert!(text.starts_with("the API server is too old") && text.contains("\nm1 "), "{text}");
 }
 
 #[test]
@@ -294,7 +318,7 @@ fn the_choice_available_is_answered_with_the_status_that_results() {
 }
 
 fn status(cluster: &ClusterStatus) -> String {
-    format!("{}\n{}", crate::status::text(cluster).trim_end(), positions(cluster))
+    format!("{}\n{}", crate::status::text(&judged(cluster)).trim_end(), positions(cluster))
 }
 
 fn alice() -> PresentityState {

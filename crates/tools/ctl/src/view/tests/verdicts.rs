@@ -1,23 +1,12 @@
-//! The verdict of a status that has none.
+//! Gives the statuses of tests the verdict that an API server sends with them.
 
+use http_api::json::{ClusterStatus, GroupStatus, ManagerStatus, Member, NodeStatus};
 use proto::v1;
-use verdict::{Observations, StatusAnswer};
+use verdict::StatusAnswer;
 
-use super::{ClusterStatus, GroupStatus, ManagerStatus, Member, NodeStatus, Verdict, Work};
-
-impl ClusterStatus {
-    /// Returns the verdict for a client. An API server before version 0.4.0 sends no verdict, so the rest of its answer is judged.
-    pub fn verdict(&self) -> Verdict {
-        if let Some(verdict) = &self.verdict {
-            return verdict.clone();
-        }
-        let mut answers: Vec<_> = self.managers.iter().map(answer).collect();
-        // The work is that of the whole cluster, so it counts once.
-        if let Some(first) = answers.iter_mut().find_map(|(_, answer)| answer.as_mut().ok()) {
-            first.work = self.work.iter().filter(|work| work.is_failing()).map(failing).collect();
-        }
-        verdict::judge(&Observations::of(&answers)).into()
-    }
+pub fn judged(cluster: &ClusterStatus) -> ClusterStatus {
+    let verdict = ClusterStatus::of(cluster.managers.iter().map(answer).collect()).verdict;
+    ClusterStatus { verdict, ..cluster.clone() }
 }
 
 fn answer(manager: &ManagerStatus) -> StatusAnswer {
@@ -72,17 +61,6 @@ fn group(status: &GroupStatus) -> v1::GroupStatus {
         committed: status.committed,
         complete_until,
         log_time,
-        ..Default::default()
-    }
-}
-
-fn failing(work: &Work) -> v1::Work {
-    v1::Work {
-        kind: work.kind.to_string(),
-        name: work.name.clone(),
-        is_of_tenant: work.is_of_tenant,
-        failing: 1,
-        health: Some(v1::Health { last_error: work.remark(), ..Default::default() }),
         ..Default::default()
     }
 }
