@@ -76,7 +76,7 @@ start_without_third_manager() {
   eventually "the log names the silent manager and the remedy" grep -q 'upgrade finish.*manager-3' "$DIR/manager-1.log"
   has_level "$old_level" || fail "the cluster has raised itself without manager-3"
   ! ctl presence alice@vedette.test >/dev/null 2>&1 || fail "the cluster serves at level $old_level"
-  eventually "the operator raises the level" ctl upgrade finish
+  eventually "the operator raises the level" shows "was raised to level" upgrade finish
   eventually "the level rises" has_level $((old_level + 1))
   check_data "without the third manager the cluster serves after the operator's command"
 }
@@ -99,7 +99,7 @@ check_data() { # STEP
 }
 
 shows() { # TEXT COMMAND...
-  [[ $(ctl "${@:2}") == *"$1"* ]]
+  [[ $(ctl "${@:2}" 2>&1) == *"$1"* ]]
 }
 
 has_level() { # LEVEL
