@@ -140,7 +140,7 @@ impl LeaderState {
     }
 
     /// Records an answer from the member `node`.
-    pub fn message_received(&self, node: NodeId) {
+    pub fn record_answer(&self, node: NodeId) {
         let mut known = self.known.lock();
         let Known { role, last_heard, .. } = &mut *known;
         last_heard.record_answer(node, role, Instant::now());

@@ -447,7 +447,7 @@ impl GroupLink {
     }
 
     fn answer_received(&self) {
-        self.network.leader_state.message_received(NodeId(self.to.target));
+        self.network.leader_state.record_answer(NodeId(self.to.target));
     }
 
     fn peer(&self) -> Result<Peer, Unreachable> {
