@@ -487,9 +487,8 @@ async fn perform(
             let done =
                 client.call(routes::SET_SOURCE.at([&publish.uri, &publish.source]).body(&body)).await?;
             warn(&done.warning);
-            // The line on the standard output repeats the name as it was typed, because scripts may compare it.
-            if let Some(remark) = view::other_name(&body.status).filter(|_| !as_json) {
-                eprintln!("vedette ctl: {remark}");
+            if !as_json && done.status.is_empty() {
+                report_other_status(client, &publish.uri, &body.status).await;
             }
             answer(out, as_json, &done, |done| view::published(done, &body))
         }
@@ -514,6 +513,22 @@ async fn perform(
         Command::Backup(args) => backup::run(client, &args, as_json, out).await,
         Command::Support(args) => support::run(client, &args, as_json, out).await,
         Command::Auth(auth) => auth::run(auth, as_json, out).await,
+    }
+}
+
+/// Says if the user has another status than the published one: `busy` is another name of `on-the-phone`, and another source may outrank this one.
+/// The standard output repeats the status as it was typed, because scripts may compare it.
+async fn report_other_status(client: &Client, uri: &str, published: &str) {
+    if published.is_empty() {
+        return;
+    }
+    // The status is stored, so a failed read is no failure of the command.
+    let read = routes::PRESENCE.at([uri]).query(&PresenceQuery { consistent: true });
+    if let Ok(state) = client.call(read).await
+        && state.status != published
+    {
+        let status = table::printable(&state.status);
+        eprintln!("vedette ctl: the resulting status is {status}; `vedette ctl sources` lists its sources");
     }
 }
 

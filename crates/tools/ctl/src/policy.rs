@@ -346,9 +346,9 @@ pub async fn explain(
 ) -> Result<(), Failure> {
     let (watcher, presentity) =
         (address(client, args.watcher).await?, address(client, args.presentity).await?);
-    let query = ExplainQuery { watcher, presentity, event: args.event };
+    let query = ExplainQuery { watcher, presentity, event: args.event.clone() };
     let found = client.call(routes::EXPLAIN.query(&query)).await?;
-    super::answer(out, as_json, &found, view_explanation)
+    super::answer(out, as_json, &found, |found| view_explanation(found, &args.event))
 }
 
 /// Returns a valid id that is the same for the same watchers: an XML name.
@@ -409,7 +409,7 @@ fn view_rules(Rules { owner, rules, from_client, .. }: &Rules) -> String {
     format!("{}\n\n{}{origin}", printable(owner), table.render())
 }
 
-fn view_explanation(found: &Explanation) -> String {
+fn view_explanation(found: &Explanation, event: &str) -> String {
     let rules = found.rules.join(", ");
     let because = match found.decided_by {
         ExplainedCause::OwnState => "everybody sees their own state".to_owned(),
@@ -436,7 +436,11 @@ fn view_explanation(found: &Explanation) -> String {
         found.handling,
     );
     if found.subscriptions.is_empty() {
-        text += "\nThere is no subscription to this package; that of a BLF key is shown with --event dialog.\nA refused one is in the log of the managers.\n";
+        text += &format!("\nThere is no subscription to the event {}.", printable(event));
+        if event != "dialog" {
+            text += " That of a BLF key is shown with --event dialog.";
+        }
+        text += "\nA refused subscription is in the log of the managers.\n";
     } else {
         let head = [
             ("SUBSCRIPTION", Left),

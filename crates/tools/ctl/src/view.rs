@@ -8,7 +8,6 @@ use http_api::json::{
     ClusterStatus, GroupCounts, History, ManagerStatus, Member, MemberSupport, NodeStatus, PresentityState,
     SeenCall, SetSource, Source, SourceChanged, Sources, UpgradeStatus, VerdictFinding, Watchers,
 };
-use presence::status::Status;
 
 use super::table::Align::{Left, Right, Whole};
 use super::table::{Table, WIDTH, cut, printable, printable_lines};
@@ -192,12 +191,6 @@ pub fn change(state: &PresentityState, now: SystemTime) -> String {
 
 /// The names of the columns of [`change`].
 pub const CHANGE_HEADING: &str = "TIME       BASIC   STATUS                    NOTE";
-
-/// Returns a remark if a status was typed with another name than the one that Vedette shows.
-pub fn other_name(typed: &str) -> Option<String> {
-    let name = Status::parse(typed)?.name();
-    (name != typed).then(|| printable(&format!("{typed} is shown as {name}")))
-}
 
 pub fn published(done: &SourceChanged, set: &SetSource) -> String {
     let note = if set.note.is_empty() { String::new() } else { format!(" ({})", set.note) };

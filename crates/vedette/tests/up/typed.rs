@@ -132,3 +132,26 @@ fn a_history_without_a_range_says_when_it_leaves_changes_out() {
 
     assert_eq!(rows(), (true, 32));
 }
+
+#[test]
+fn publish_names_the_resulting_status_if_another_source_outranks_it() {
+    let server = VEDETTE.up(&["--managers", "1"]);
+    let remark_of = |source: &str, status: &str| {
+        let output =
+            server.ctl_command().args(["publish", ALICE, status, "--source", source]).output().unwrap();
+        String::from_utf8(output.stderr).unwrap()
+    };
+
+    assert_eq!(remark_of("crm", "on-the-phone"), "");
+    assert!(remark_of("desk", "away").contains("the resulting status is on-the-phone"));
+}
+
+#[test]
+fn explain_recommends_the_event_of_blf_keys_only_for_another_event() {
+    let server = VEDETTE.up(&["--managers", "1"]);
+    let recommends =
+        |event| server.ctl(&["explain", "bob", ALICE, "--event", event]).contains("--event dialog");
+
+    assert!(recommends("presence"));
+    assert!(!recommends("dialog"));
+}

@@ -293,12 +293,6 @@ fn a_published_status_is_confirmed_with_its_position() {
 }
 
 #[test]
-fn another_name_of_a_status_is_explained() {
-    assert_eq!(other_name("busy").as_deref(), Some("busy is shown as on-the-phone"));
-    assert_eq!([other_name("on-the-phone"), other_name("")], [None, None]);
-}
-
-#[test]
 fn the_choice_available_is_answered_with_the_status_that_results() {
     let done = SourceChanged {
         presentity: "sip:a@b".into(),
