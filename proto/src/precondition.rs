@@ -64,7 +64,9 @@ impl UnmetCondition {
     /// Returns the reason of a refusal about `thing`.
     pub fn reason(self, thing: impl Display) -> String {
         match self {
-            UnmetCondition::IfMatch => format!("{thing} does not exist with the ETag in If-Match"),
+            UnmetCondition::IfMatch => {
+                format!("{thing} has another ETag than that in If-Match, or does not exist")
+            }
             UnmetCondition::IfNoneMatch => format!("{thing} exists, which If-None-Match excludes"),
         }
     }

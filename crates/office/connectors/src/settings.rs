@@ -151,7 +151,7 @@ pub enum Flaw {
     #[error(transparent)]
     Placeholder(#[from] UnknownPlaceholder),
     #[error(
-        "`secret` must be `whsec_` and 24 to 64 random bytes in base64; create one with `openssl rand -base64 32`"
+        "`secret` must be `whsec_` and 24 to 64 random bytes in base64; create one with `echo whsec_$(openssl rand -base64 32)`"
     )]
     Secret,
     #[error("`statuses`: there is no status {0:?}, but {names}", names = presence::status::Status::names().collect::<Vec<_>>().join(", "))]

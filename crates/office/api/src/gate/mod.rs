@@ -129,7 +129,12 @@ impl ApiGate {
             }
             rights => rights.cover(&resolved.main),
         };
-        is_covered.then_some(resolved.main).ok_or_else(|| not_opened(rights, address))
+        match (is_covered, is_read) {
+            (true, _) => Ok(resolved.main),
+            (false, true) => Err(not_opened(rights, address)),
+            // A screen may read the address, so "does not open" would mislead.
+            (false, false) => Err(outside(rights, &format!("this token may not act for {}", address.uri()))),
+        }
     }
 
     /// Returns the main address of a person, and the view that the person's rules give the caller. Refuses a person whose rules give

@@ -104,8 +104,12 @@ async fn no_such_path(headers: HeaderMap) -> Response {
         .into_response()
 }
 
-async fn no_such_method() -> ApiError {
-    let hint = "`GET /` lists the paths with their methods";
+async fn no_such_method(headers: HeaderMap) -> ApiError {
+    let hint = if headers.contains_key(header::ACCESS_CONTROL_REQUEST_METHOD) {
+        "scripts in a browser may call the API only from the sites in the setting `http.cors_origins`"
+    } else {
+        "`GET /` lists the paths with their methods"
+    };
     ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "this path has no such method", hint)
 }
 

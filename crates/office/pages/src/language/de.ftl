@@ -230,6 +230,7 @@ refusal-see-calendars = {""}
 refusal-language = diese Sprache wird nicht angeboten
 refusal-reload = laden Sie die Seite neu
 refusal-not-opened = diese Anmeldung hat keinen Zugriff auf { $address }
+refusal-not-acting = diese Anmeldung darf nicht für { $address } handeln
 refusal-account-ended = dieses Konto ist gesperrt oder entfernt
 refusal-status-hidden = { $address } zeigt Ihnen den Status nicht
 refusal-token-data = ein Token hat keine eigenen Daten

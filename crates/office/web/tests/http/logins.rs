@@ -91,6 +91,9 @@ async fn a_screen_gets_notes_only_by_its_token_or_by_a_setting() {
 
             assert_eq!(text.contains("Ill until"), is_shown, "{path}: {text}");
         }
+        let write = api.http.request(Method::DELETE, api.url("/v1/presence/alice@vedette.test/sources/crm"));
+        let refusal = write.bearer_auth(token).send().await.unwrap().text().await.unwrap();
+        assert!(refusal.contains("may not act for"), "{refusal}");
         let logged_in = Browser::new(&api).log_in_with(token).await;
         assert!(logged_in.headers()["set-cookie"].to_str().unwrap().contains("Max-Age=34560000"));
     }

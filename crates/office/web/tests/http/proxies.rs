@@ -86,4 +86,7 @@ async fn only_listed_sites_get_responses_of_the_api_and_no_site_gets_pages() {
             assert!(response.status() == 200 && headers["access-control-allow-headers"] == "authorization");
         }
     }
+    let preflight = Client::new().request(Method::OPTIONS, without.url(ALICE)).header("origin", CRM);
+    let refusal = preflight.header("access-control-request-method", "GET").send().await.unwrap();
+    assert!(refusal.text().await.unwrap().contains("http.cors_origins"));
 }
