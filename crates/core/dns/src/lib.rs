@@ -16,7 +16,7 @@ use proxy::upstream::locate::{Destination, DnsQuestion, Search};
 use proxy::upstream::servers::ServerList;
 use sip::Transport;
 use sip::remote::RemoteServer;
-use tracing::{debug, warn};
+use tracing::{debug, info, warn};
 
 /// Clones share their cache. The default has no name server, and finds only destinations that are addresses.
 #[derive(Clone, Default)]
@@ -67,10 +67,8 @@ impl Dns {
         loop {
             let begun = Instant::now();
             let (mut found, valid_until) = self.run(&mut search, &mut fallback).await;
-            if fallback
-                .end_search(!found.servers.is_empty(), begun)
-                .is_some_and(|since| since.elapsed() < patience)
-            {
+            let guessed_since = fallback.end_search(!found.servers.is_empty(), begun);
+            if guessed_since.is_some_and(|since| since.elapsed() < patience) {
                 debug!(
                     host = destination.domain(),
                     "The queries for SRV records fail, so the port of the server is unknown"
@@ -79,12 +77,8 @@ impl Dns {
             }
             let is_usable = found.is_complete && !found.servers.is_empty();
             if known.as_ref() != Some(&found) {
-                if !found.is_complete && !found.servers.is_empty() {
-                    warn!(
-                        host = destination.domain(),
-                        servers = ?found.servers.targets(0).iter().map(|target| target.address).collect::<Vec<_>>(),
-                        "DNS queries for a server fail. Each counts as its last answer, or as empty if it had none: check the name servers"
-                    );
+                if known.is_some() || !found.is_complete {
+                    log_change(destination, &found, guessed_since.is_some());
                 }
                 changed(&found);
                 known = Some(found);
@@ -165,5 +159,29 @@ impl FoundServers {
                 host: destination.domain(),
             })
             .collect()
+    }
+}
+
+/// The caller reports a destination without servers, because only the caller knows the consequence.
+fn log_change(destination: &Destination, found: &FoundServers, is_guess: bool) {
+    let host = destination.domain();
+    let servers: Vec<_> = found.servers.targets(0).iter().map(|target| target.address).collect();
+    if servers.is_empty() {
+        return;
+    }
+    if is_guess {
+        warn!(
+            host,
+            ?servers,
+            "Queries for SRV records fail, so the default port is used: check the name servers, or write the server's port"
+        );
+    } else if found.is_complete {
+        info!(host, ?servers, "The DNS has answered with the addresses of a server");
+    } else {
+        warn!(
+            host,
+            ?servers,
+            "DNS queries for a server fail, so their last answers stay in use: check the name servers"
+        );
     }
 }

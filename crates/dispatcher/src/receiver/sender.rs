@@ -155,7 +155,7 @@ impl Network for Sender<'_> {
                 receiver.upstreams.record(upstream, |metrics| metrics.set_live(false));
                 warn!(
                     upstream = receiver.upstreams.name(upstream),
-                    "The upstream does not answer: calls and other requests for it are answered 504 until it does"
+                    "The upstream does not answer: calls and other requests for it are answered 504 until it does, or 503 while its name has no address"
                 );
             }
             ProxyEvent::UpstreamUnchecked(upstream) => {
