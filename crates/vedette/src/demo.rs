@@ -7,8 +7,8 @@ use auth_adapter::Accounts;
 use futures_util::TryStreamExt;
 pub use presence_agent::auth::demo::password;
 use proto::v1::{
-    AuditEntry, ConnectorRights, Contact, FindPeopleRequest, ImportRequest, ImportRow, PersonFields,
-    PublishRequest,
+    AuditEntry, ConnectorRights, Contact, FindPeopleRequest, GetPersonRequest, ImportRequest, ImportRow,
+    PersonFields, PublishRequest,
 };
 use rpc::v1::people_server::People;
 use rpc::v1::presence_server::Presence;
@@ -133,6 +133,15 @@ pub async fn fill(
         futures_util::future::try_join_all(statuses).await?;
     }
     Ok(())
+}
+
+/// Returns whether the first demo account of a domain is blocked, as all are after the first PBX.
+pub async fn has_ended(directory: &impl People, domain: &str) -> bool {
+    let rights = Some(ConnectorRights { is_operator: false, domains: vec![domain.to_owned()] });
+    let request = GetPersonRequest { rights, address: format!("{}@{domain}", USERS[0]) };
+    let Ok(details) = directory.get_person(Request::new(request)).await else { return false };
+    let person = details.into_inner().person.and_then(|shown| shown.person);
+    person.and_then(|person| person.account).is_some_and(|account| account.is_blocked)
 }
 
 fn by_demo<T>(message: T) -> Request<T> {

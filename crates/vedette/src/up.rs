@@ -168,6 +168,12 @@ pub async fn run(mut args: Args) -> anyhow::Result<()> {
         if has_company {
             let filled = demo::fill(&demo_api, folder.path(), &settings.domains, args.config.is_none()).await;
             filled.context("cannot store the demo company")?;
+            // From here on the directory has the only accounts that work, so the banner must not offer public passwords.
+            if !settings.manager.pbxs.is_empty()
+                || demo::has_ended(&demo_api.0, first_domain(&settings)).await
+            {
+                args.auth = Some(DIRECTORY.to_owned());
+            }
         }
         let banner = banner(&args, &settings, is_minted.then_some(&token), &folder, token_file.is_some());
         // A terminal that is not read would block the main thread. Phones are served also if the banner cannot be written.

@@ -114,21 +114,18 @@ impl Office for ManagerOffice {
             Integrations::new(connectors.clone(), pbxs.clone(), manager.egress.clone(), manager.pbxs.clone());
         let pbx_client = PbxClient::new(manager.dispatchers.clone(), self.sent_by.clone(), &self.secret);
         let auth = manager.auth.clone();
-        let has_accounts = manager.has_accounts;
         let link = &self.link;
         link.open(OfficeApi::new(manager, integrations.clone(), pbx_client, self.pbx_links.clone()));
 
         links.spawn("end of the hold", integrations.start_after_hold());
         links.spawn("hub of PBXs", self.pbx_hubs().hold_while_leading());
         background.spawn("kinds of PBXs", tasks::pbx_kinds::run(link.clone()));
+        background.spawn("end of the demo", tasks::demo::run(link.clone()));
         background.spawn("failed log-ins", tasks::logins::run(link.clone()));
         background.spawn("usage and removal of tenants", tasks::tenants::run(link.clone()));
         background.spawn("certificates of connectors", connectors.clone().keep_fresh());
         if let Some(tls) = pbxs.tls.clone() {
             background.spawn("certificates of AMI", tls.keep_fresh());
-        }
-        if has_accounts {
-            background.spawn("end of the demo", tasks::demo::run(link.clone()));
         }
         if let Some(auth) = auth {
             background

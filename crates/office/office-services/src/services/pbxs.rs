@@ -31,6 +31,7 @@ use crate::links::pbxs::names_in;
 use crate::links::requests::{JobRequest, PbxHealth};
 use crate::state::{OfficeApi, OfficeLink};
 use crate::writes::conditions::{catch_up_integrations, change_integration, time_left};
+use crate::writes::demo;
 
 pub struct PbxsService {
     link: OfficeLink,
@@ -116,6 +117,8 @@ impl Pbxs for PbxsService {
         let rights = rights.unwrap_or_default();
         let api = self.link.api()?;
         let domain = opened(&rights, &domain)?;
+        // The task that does this may not have finished, and does nothing without a PBX.
+        demo::end(&self.link).await?;
         let remove = |stored: &Bytes| {
             if stored.is_empty() {
                 refuse_if_in_file(api, &domain)?;

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use http_api::json::{PbxCheck, PbxVerdict};
+use http_api::json::{BackgroundWork, PbxCheck, PbxVerdict};
 use http_api::names::JSON;
 use http_api::routes;
 use serde_json::{Value, json};
@@ -87,7 +87,15 @@ pub async fn add(client: &Client, args: Add, as_json: bool, out: &mut dyn Write)
     if let Some(kind) = &check.kind {
         settings["kind"] = json!(kind);
     }
+    let status = client.call(routes::STATUS).await;
+    let has_demo =
+        status.is_ok_and(|status| status.work.iter().any(|work| work.kind == BackgroundWork::Demo));
     client.call(routes::SET_PBX.at([domain]).file(JSON, settings.to_string())).await?;
+    if has_demo {
+        crate::warn(
+            "a PBX ends the demo accounts, such as alice and admin, because their passwords are public",
+        );
+    }
     answer(out, as_json, &check, |check| format!("{}\nthe PBX of {} is stored", report(check), check.domain))
 }
 
