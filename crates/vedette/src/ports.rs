@@ -129,7 +129,8 @@ pub fn lock(data: &Path) -> anyhow::Result<File> {
 /// Writes a file with mode 0600 atomically.
 pub fn write_private(file: &Path, text: &str) -> anyhow::Result<()> {
     let context = || format!("cannot write {}", file.display());
-    let temporary = file.with_extension("new");
+    // Add the extension: replacing it would cut the port off a name such as `token-127.0.0.1-8080`, and servers would share the file.
+    let temporary = file.with_added_extension("new");
     let _ = std::fs::remove_file(&temporary);
     let mut open = std::fs::OpenOptions::new();
     let mut opened = open.write(true).create_new(true).mode(0o600).open(&temporary).with_context(context)?;
@@ -150,6 +151,23 @@ mod tests {
         assert_eq!(Inner::of(data.path(), 3).unwrap().0, first);
         let refused = Inner::of(data.path(), 5).unwrap_err().to_string();
         assert!(refused.contains("a cluster of 3 managers"), "{refused}");
+    }
+
+    #[test]
+    fn files_whose_names_differ_only_after_the_last_dot_are_written_at_the_same_time() {
+        let folder = tempfile::tempdir().unwrap();
+
+        std::thread::scope(|scope| {
+            for port in ["8080", "8081"] {
+                let file = folder.path().join(format!("token-127.0.0.1-{port}"));
+                scope.spawn(move || {
+                    for _ in 0..20 {
+                        write_private(&file, port).unwrap();
+                        assert_eq!(std::fs::read_to_string(&file).unwrap(), port);
+                    }
+                });
+            }
+        });
     }
 
     #[test]
