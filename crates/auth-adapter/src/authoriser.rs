@@ -84,9 +84,11 @@ struct PendingCall {
     outdated: bool,
 }
 
-/// Billing does not answer, and the cache has no usable answer.
+/// Billing fails, and the cache has no usable answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("billing does not answer, and there is no cached answer: retry later")]
+#[error(
+    "billing gives no usable answer, and none is cached: retry later, or read the cause in the log of the auth-adapter"
+)]
 pub struct Unavailable;
 
 #[expect(clippy::large_enum_variant, reason = "it is returned once and never stored")]

@@ -74,6 +74,7 @@ struct Set {
 pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write) -> Result<(), Failure> {
     let (Step::Show { person } | Step::Set(Set { person, .. }) | Step::Remove { person }) = &args.step;
     let address = names::address(client, person.clone()).await?;
+    let is_shown = matches!(args.step, Step::Show { .. });
     let calendar = match args.step {
         Step::Show { .. } => client.call(routes::CALENDAR.at([&address])).await?,
         Step::Set(set) => {
@@ -94,7 +95,17 @@ pub async fn run(client: &Client, args: Args, as_json: bool, out: &mut dyn Write
     };
     let is_new = |remark: &&String| !calendar.health.passed_over.contains(remark);
     calendar.passed_over.iter().filter(is_new).chain([&calendar.warning]).for_each(|warning| warn(warning));
-    answer(out, as_json, &calendar, |calendar| view(&address, calendar))
+    let meeting = if is_shown && !as_json { present_meeting(client, &address).await } else { String::new() };
+    answer(out, as_json, &calendar, |calendar| view(&address, calendar, meeting.clone()))
+}
+
+/// Returns the status that the calendar sets at this moment; empty if the sources cannot be read.
+async fn present_meeting(client: &Client, address: &str) -> String {
+    let Ok(found) = client.call(routes::SOURCES.at([address])).await else { return String::new() };
+    match found.sources.iter().find(|source| source.source == "icalendar") {
+        Some(meeting) => format!("{} ({})", meeting.status, meeting.note),
+        None => "no meeting".to_owned(),
+    }
 }
 
 impl Set {
@@ -123,7 +134,7 @@ impl Set {
     }
 }
 
-fn view(address: &str, calendar: &ShownCalendar) -> String {
+fn view(address: &str, calendar: &ShownCalendar, meeting: String) -> String {
     let ShownCalendar { url, health, .. } = calendar;
     let time = |at: &Option<String>| at.as_deref().map(moment).unwrap_or_default();
     let status = if calendar.do_not_disturb { "do not disturb" } else { "in a meeting" };
@@ -143,6 +154,7 @@ fn view(address: &str, calendar: &ShownCalendar) -> String {
             "meetings mean",
             format!("{status}{}", if calendar.shows_titles { ", with their titles" } else { "" }),
         ),
+        ("at present", meeting),
         ("complete until", time(&calendar.cut_at)),
         ("health", health.status.to_string()),
         ("last success", time(&health.last_success)),

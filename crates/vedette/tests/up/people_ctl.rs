@@ -244,6 +244,7 @@ fn a_calendar_is_set_from_a_file_shown_and_removed() {
     assert!(set.status.success(), "{set:?}");
     let shown = server.ctl(&["calendar", "show", "alice"]);
     assert!(shown.contains("do not disturb") && shown.contains("health         ok"), "{shown}");
+    assert!(shown.contains("at present     no meeting"), "{shown}");
     server.ctl(&["calendar", "remove", "alice"]);
     assert!(text(&run(&server, &["calendar", "show", "alice"], "").stderr).contains("has no calendar"));
 }

@@ -147,7 +147,7 @@ impl Mapping {
         }
         // Without a digest to verify an account may be without a secret.
         if secret.is_none() && request.proof() == Proof::Digest {
-            return Err(BillingFailure::Bad("there is neither a password nor an HA1 in the answer".into()));
+            return Err(BillingFailure::Bad("there is neither a password nor an HA1 in the answer: check `password` or `ha1_md5` in [auth.http.answer]".into()));
         }
         let requested = PresentityKey::of(&request.message.presentity);
         let domain = requested.as_ref().map_or("", PresentityKey::domain);

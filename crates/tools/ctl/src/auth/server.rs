@@ -1,5 +1,6 @@
 //! The calls to the server under test, and all its answers.
 
+use std::error::Error;
 use std::time::{Duration, Instant};
 
 use auth_adapter::backend::billing::{PIECE_TIMEOUT, PING_EVERY};
@@ -77,9 +78,19 @@ impl Server {
             let reason = rpc::reason(&Status::from_error(Box::new(error)));
             format!("cannot connect to {url}: {reason}")
         })?;
+        let mut lister = AccountListClient::new(channel.clone());
+        // Any gRPC answer will do, also a refusal. Only an error of the connection has a source.
+        if let Ok(Err(status)) = timeout(AT_ONCE, lister.list_accounts(ListAccountsRequest::default())).await
+            && status.source().is_some()
+        {
+            return Err(format!(
+                "{url} does not answer with gRPC ({}): for billing over HTTP, start `vedette auth` and check its address",
+                rpc::reason(&status)
+            ));
+        }
         Ok(Server {
-            client: AuthClient::new(channel.clone()),
-            lister: AccountListClient::new(channel),
+            client: AuthClient::new(channel),
+            lister,
             deadline,
             idle,
             exchanges: Vec::new(),

@@ -1,6 +1,6 @@
 //! The command line: exit codes, one line per check, and one line for an error.
 
-use std::io::Write;
+use std::io::{Read, Write};
 
 use super::billing::{Faults, Lie, Secrets};
 use super::server::{SCRIPT, check, start};
@@ -28,6 +28,21 @@ async fn each_check_is_a_line_with_the_expected_and_the_received_answer() {
     );
     assert!(text.contains("all at once: 100 requests, p50 ") && text.ends_with("0 skipped\n"), "{text}");
     assert_eq!(output.status.code(), Some(1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_without_grpc_is_reported_in_one_line() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        for mut connection in listener.incoming().flatten() {
+            // The end of the preface: a connection that closes earlier is reported as unreachable.
+            connection.read_exact(&mut [0; 24]).ok();
+            connection.write_all(b"HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n").ok();
+        }
+    });
+
+    assert_refused(&[&url, "--script", SCRIPT], "does not answer with gRPC").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
